@@ -21,9 +21,9 @@ struct schema_custom {
 };
 
 struct schema_field {
-    /* The limits, which a declaration may set. The decoder enforces them. */
-    uint64_t
-        min; /* Of a number, of a size or of a list's length. Above 0: the field is required. */
+    /* The limits, which a declaration may set. The decoder enforces them. `min` and `max` apply to
+     * a number, to the size of bytes, or to the length of a list. */
+    uint64_t min; /* Above 0: the field is required. */
     uint64_t max; /* 0: only the C type limits the field. An enum needs a `max`. */
     bool (*is_valid)(struct bytes bytes); /* Checks each byte string that is present. */
     bool is_timestamp;                    /* The number enters schema_reader.timestamp_max. */

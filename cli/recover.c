@@ -1,7 +1,6 @@
 #include "cli/recover.h"
 
 #include "cli/common/target.h"
-#include "config/parse.h"
 #include "node/io/commit_marker.h"
 #include "node/io/datadir.h"
 #include "node/io/redis_client.h"

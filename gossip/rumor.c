@@ -15,11 +15,6 @@ uint64_t rumor_incarnation(uint64_t epoch, uint64_t boot)
                                                                 << BOOT_SHIFT;
 }
 
-uint64_t rumor_boot(uint64_t incarnation)
-{
-    return incarnation >> BOOT_SHIFT;
-}
-
 bool rumor_is_plausible(const struct rumor *received, uint64_t known)
 {
     return received->incarnation <= RUMOR_INCARNATION_MAX &&
@@ -27,7 +22,8 @@ bool rumor_is_plausible(const struct rumor *received, uint64_t known)
             received->incarnation - known <= JUMP_MAX);
 }
 
-bool rumor_has_accuser(const struct rumor *rumor, uint16_t accuser)
+/* Return whether the rumor lists `accuser`. */
+static bool rumor_has_accuser(const struct rumor *rumor, uint16_t accuser)
 {
     ASSERT(rumor->accusers_count <= RUMOR_ACCUSERS_MAX);
     for (unsigned i = 0; i < rumor->accusers_count; i++) {

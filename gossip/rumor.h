@@ -41,14 +41,9 @@ struct rumor {
 bool rumor_merge(struct rumor *known, const struct rumor *received);
 /* Add an accuser. If the list is full, the lowest member numbers are kept. */
 void rumor_add_accuser(struct rumor *rumor, uint16_t accuser);
-/* Return whether the rumor lists `accuser`. */
-bool rumor_has_accuser(const struct rumor *rumor, uint16_t accuser);
 
 /* Return the first incarnation of a process. `epoch` and `boot` saturate at their field widths. */
 uint64_t rumor_incarnation(uint64_t epoch, uint64_t boot);
-/* Return the epoch and boot fields of an incarnation as one number, which grows with each
- * restart. */
-uint64_t rumor_boot(uint64_t incarnation);
 /* The highest valid incarnation. The limit is far above any first incarnation and prevents
  * wraparound. */
 #define RUMOR_INCARNATION_MAX ((uint64_t)1 << 63)

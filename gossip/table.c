@@ -162,7 +162,6 @@ enum table_effect table_merge(struct table *table, uint64_t now_ns, const struct
     struct table_record *record = &table->records[received->member];
     bool self = received->member == table->self;
     if (!rumor_is_plausible(received, record->rumor.incarnation) && !self) {
-        table->implausible++;
         return TABLE_UNCHANGED;
     }
     if (self) {

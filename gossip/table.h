@@ -38,8 +38,7 @@ struct table {
     uint64_t expire_ns; /* Next time that a suspicion may expire. */
     bool left;          /* This node has announced its shutdown and no longer refutes. */
     struct broadcast broadcast;
-    uint64_t implausible; /* Rumors dropped because of an implausible incarnation. */
-    void *context;        /* Passed to `changed`. */
+    void *context; /* Passed to `changed`. */
     void (*changed)(void *context, uint16_t member);
 };
 

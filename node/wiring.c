@@ -2,7 +2,6 @@
 
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
-#include "quorum/membership.h"
 #include "quorum/quorum.h"
 
 #include <string.h>

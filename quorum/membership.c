@@ -194,11 +194,6 @@ void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t
     member_observe_clock(&quorum->env, member, sent_ns, clock_ns);
 }
 
-bool quorum_member_live(const struct quorum *quorum, uint16_t member)
-{
-    return member_is_live(&quorum->env, member);
-}
-
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);

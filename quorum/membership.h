@@ -69,8 +69,6 @@ void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);
  * offset bounds the age of the writes that the member forwards. */
 void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t member,
                                  uint64_t sent_ns, uint64_t clock_ns);
-/* Return true if a member is reachable. */
-bool quorum_member_live(const struct quorum *quorum, uint16_t member);
 /* Set `n`, `r` and `w` to the values in effect with the current number of members. */
 void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8_t *w);
 /* Return true if enough replicas of a partition are live for default reads and writes. */

@@ -3,7 +3,6 @@
 
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
 #include "quorum/dispatch.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
@@ -291,11 +290,6 @@ void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t co
 {
     env_set_now(&quorum->env, now);
     wall_clock_observe(&quorum->env, common_ms);
-}
-
-int64_t quorum_wall_ms(const struct quorum *quorum)
-{
-    return wall_clock_ms(&quorum->env);
 }
 
 uint32_t quorum_suspect_waits(const struct quorum *quorum)

@@ -82,13 +82,11 @@ uint64_t quorum_sequence(const struct quorum *quorum);
 uint64_t quorum_hlc(const struct quorum *quorum);
 /* Advance the HLC to at least `hlc`. */
 void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc);
-/* Record the cluster's common wall clock, in Unix ms. It caps quorum_wall_ms, so a node whose clock
- * is far ahead deletes nothing early. A forward jump of the common clock takes effect after ten
- * minutes; until then expired values are only hidden. After a start, nothing expired is deleted
- * before the first call, or for at most one minute. */
+/* Record the cluster's common wall clock, in Unix ms. It caps the time by which expired data is
+ * deleted, so a node whose clock is far ahead deletes nothing early. A forward jump of the common
+ * clock takes effect after ten minutes; until then expired values are only hidden. After a start,
+ * nothing expired is deleted before the first call, or for at most one minute. */
 void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms);
-/* Return the time, in Unix ms, by which expired data is deleted. */
-int64_t quorum_wall_ms(const struct quorum *quorum);
 /* Return the number of requests that are waiting for suspect replicas. */
 uint32_t quorum_suspect_waits(const struct quorum *quorum);
 /* Begin a graceful shutdown. Each request in flight ends by `until_ns`, or immediately if too few

@@ -1,7 +1,5 @@
 #include "ring/generation.h"
 
-#include "base/mutant.h"
-
 bool generation_next(struct configuration *next, const struct generation_facts *facts)
 {
     ASSERT(next->closed <= next->generation);

@@ -6,7 +6,8 @@
 
 enum { VOTER_FORMAT = 1, VALUE_MAX = 64 * 1024 * 1024 };
 
-int ballot_compare(struct ballot a, struct ballot b)
+/* Order two ballots. Return -1, 0 or 1. */
+static int ballot_compare(struct ballot a, struct ballot b)
 {
     if (a.round != b.round) {
         return a.round < b.round ? -1 : 1;

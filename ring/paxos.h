@@ -53,9 +53,6 @@ struct proposal {
     bool asked;               /* Phase 2 has begun. */
 };
 
-/* Order two ballots. Return -1, 0 or 1. */
-int ballot_compare(struct ballot a, struct ballot b);
-
 /* Initialise a voter with no instance. */
 void voter_init(struct voter *voter);
 /* Free the accepted value. */

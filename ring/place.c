@@ -4,17 +4,6 @@
 
 #include <string.h>
 
-/* Return the index of the member named `name`, or -1. Only place_moves calls this linear search. */
-static int place_find(const struct place *place, const char *name)
-{
-    for (unsigned m = 0; m < place->members_count; m++) {
-        if (strcmp(place->names[m], name) == 0) {
-            return (int)m;
-        }
-    }
-    return -1;
-}
-
 void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
                 uint32_t partitions_count, unsigned n, const struct place *current)
 {
@@ -124,24 +113,4 @@ void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries
             primaries[replicas[0]]++;
         }
     }
-}
-
-uint32_t place_moves(const struct place *old, const struct place *new)
-{
-    uint32_t moves = 0;
-
-    ASSERT(old->partitions_count == new->partitions_count);
-    int *of = mem_alloc(new->members_count * sizeof(int));
-    for (unsigned m = 0; m < new->members_count; m++) {
-        of[m] = place_find(old, new->names[m]);
-    }
-    for (uint32_t p = 0; p < new->partitions_count; p++) {
-        const uint16_t *replicas = place_replicas(new, p);
-        for (unsigned i = 0; i < new->replicas_count; i++) {
-            int before = of[replicas[i]];
-            moves += before < 0 || !place_is_replica(old, p, (unsigned)before);
-        }
-    }
-    mem_free(of);
-    return moves;
 }

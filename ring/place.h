@@ -58,6 +58,3 @@ int place_index_of(const struct place *place, uint32_t partition, unsigned membe
 /* Count the partitions that each member holds (`loads`) and is primary for (`primaries`, which may
  * be NULL). Both arrays have members_count entries. */
 void place_loads(const struct place *place, uint32_t *loads, uint32_t *primaries);
-/* Return the number of vnodes in `new` that are not in `old`, which is the number of copies to
- * make. Members are matched by name. Both tables must have the same partition count. */
-uint32_t place_moves(const struct place *old, const struct place *new);

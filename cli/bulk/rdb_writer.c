@@ -89,6 +89,12 @@ static void flush(struct rdb_writer *writer)
     buf_clear(&writer->buffer);
 }
 
+/* Return the number of bytes in the file so far. */
+static uint64_t rdb_writer_size(const struct rdb_writer *writer)
+{
+    return writer->written_size + writer->buffer.size;
+}
+
 void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct bytes key,
                           int64_t expiry_ms, uint8_t type_byte)
 {
@@ -127,11 +133,6 @@ void rdb_writer_put_library(struct rdb_writer *writer, struct bytes code)
 {
     rdb_payload_put_library(&writer->buffer, code);
     flush(writer);
-}
-
-uint64_t rdb_writer_size(const struct rdb_writer *writer)
-{
-    return writer->written_size + writer->buffer.size;
 }
 
 int rdb_writer_error(const struct rdb_writer *writer)

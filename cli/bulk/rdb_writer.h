@@ -26,8 +26,6 @@ void rdb_writer_cancel_key(struct rdb_writer *writer);
 /* Append a library of functions, between two keys. */
 void rdb_writer_put_library(struct rdb_writer *writer, struct bytes code);
 
-/* Return the number of bytes in the file so far. */
-uint64_t rdb_writer_size(const struct rdb_writer *writer);
 /* Return the errno of the first failed write, or 0. */
 int rdb_writer_error(const struct rdb_writer *writer);
 /* Append the checksum, and durably move the file to its path. Return 0 or an errno. */

@@ -95,7 +95,9 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
                                                          password_file, target->password);
 }
 
-struct redis_client *target_try_connect(const struct target *target)
+/* Connect and log in like target_connect(), but print nothing and never return NULL: the caller
+ * checks redis_client_error(). */
+static struct redis_client *target_try_connect(const struct target *target)
 {
     return redis_client_connect(target->host, target->port, &target->options);
 }

@@ -28,9 +28,6 @@ MUST_CHECK bool target_read_password(const char *subcommand, const char *flag, c
 /* Connect and log in. The caller frees the connection. Return NULL after printing an error. To
  * reach another member, change the host and port in a copy of the target. */
 struct redis_client *target_connect(const struct target *target);
-/* Connect and log in like target_connect(), but print nothing and never return NULL: the caller
- * checks redis_client_error(). */
-struct redis_client *target_try_connect(const struct target *target);
 /* Return whether the node answers a PING, even with an error or by refusing the certificate or the
  * password. Prints nothing. */
 bool target_is_up(const struct target *target);

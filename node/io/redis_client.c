@@ -433,17 +433,6 @@ redisReply *redis_client_read_reply(struct redis_client *client)
     return reply;
 }
 
-struct bytes redis_client_read_raw(struct redis_client *client, size_t size_max)
-{
-    struct bytes bytes = redis_client_take_raw(client, size_max);
-
-    ASSERT(size_max > 0);
-    while (bytes.size == 0 && wait_and_transfer(client)) {
-        bytes = redis_client_take_raw(client, size_max);
-    }
-    return bytes;
-}
-
 redisReply *redis_client_command(struct redis_client *client, const char *format, ...)
 {
     char *command = NULL;

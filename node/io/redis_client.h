@@ -65,9 +65,6 @@ void redis_client_append_raw(struct redis_client *client, struct bytes bytes);
 MUST_CHECK bool redis_client_flush(struct redis_client *client);
 /* Send what is queued, and wait for the next reply. Return NULL on failure. */
 struct redisReply *redis_client_read_reply(struct redis_client *client);
-/* Send what is queued, wait for input, and return up to `size_max` bytes that follow the last
- * reply, unparsed. They are valid until the next call. The result is empty on failure. */
-struct bytes redis_client_read_raw(struct redis_client *client, size_t size_max);
 
 /* Return what to pass to poll(2), for a caller that drives several connections. Before polling,
  * the caller takes replies until redis_client_take_reply() returns NULL. */
@@ -78,7 +75,8 @@ MUST_CHECK bool redis_client_send(struct redis_client *client);
 MUST_CHECK bool redis_client_transfer(struct redis_client *client);
 /* Return the next reply that has been read completely, or NULL. Makes no system call. */
 struct redisReply *redis_client_take_reply(struct redis_client *client);
-/* Like redis_client_read_raw(), but only for bytes that have been read. Makes no system call. */
+/* Return up to `size_max` bytes that have been read after the last reply, unparsed. They are valid
+ * until the next call. Makes no system call. */
 struct bytes redis_client_take_raw(struct redis_client *client, size_t size_max);
 
 /* Return whether a membership command should be repeated after this reply: NULL, nil (the members

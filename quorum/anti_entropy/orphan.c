@@ -3,7 +3,6 @@
 #include "quorum/anti_entropy/orphan.h"
 
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/layer.h"

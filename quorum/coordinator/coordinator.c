@@ -406,7 +406,9 @@ void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
     (void)pending_on_response(coordinator->env, from, message);
 }
 
-void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
+/* Postpone the deadline of the request that has sent the message `id` to `until_ns`, while a
+ * response waits for a large value. `context` is the coordinator. An unknown id is ignored. */
+static void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
 {
     struct coordinator *coordinator = context;
     struct forward *forward = forward_find(coordinator->env, &OPERATION, id);

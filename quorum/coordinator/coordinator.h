@@ -74,9 +74,6 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
  * other is refused with `reason`, and its sender tries another replica. The request may end. */
 void coordinator_forward_or_refuse(struct coordinator *coordinator, struct request *request,
                                    enum refuse_reason reason);
-/* Postpone the deadline of the request that has sent the message `id` to `until_ns`, while a
- * response waits for a large value. `context` is the coordinator. An unknown id is ignored. */
-void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns);
 /* Load the local record, and continue with the query phase (`state` is REQUEST_LOADING) or with the
  * decision (REQUEST_DECIDING). The request may have ended on return. */
 void coordinator_load(struct coordinator *coordinator, struct request *request,

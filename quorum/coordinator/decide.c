@@ -6,7 +6,6 @@
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
-#include "quorum/coordinator/quorum_database.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"

@@ -370,7 +370,7 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
-    enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever value_max_bytes is. */
+    enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever max-value-bytes is. */
     const struct options *config = coordinator->env->config;
     uint64_t count_max = config->siblings_max, size_max = config->max_value_bytes;
     uint32_t remaining = 0;

@@ -2,7 +2,7 @@
  * durable acknowledgements.
  *
  * The write goes to every live replica. The sync of the local batch counts as this node's
- * acknowledgement. A `sequence` is the number of a batch of the group commit (vnode/commit.h). */
+ * acknowledgement. A `sequence` is the number of a batch (vnode/group_commit.h). */
 #pragma once
 
 #include "base/base.h"

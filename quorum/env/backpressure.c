@@ -3,7 +3,6 @@
 #include "quorum/env/backpressure.h"
 
 #include "quorum/env/env.h"
-#include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
 enum {

@@ -19,14 +19,12 @@
 
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/txn/commit.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
 
 static const uint64_t MS = 1000000;
 

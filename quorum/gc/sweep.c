@@ -6,7 +6,6 @@
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
-#include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"

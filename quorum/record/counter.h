@@ -12,7 +12,7 @@
  * increment, and no amount is counted twice.
  *
  * A replica never expires a counter on its own, because it may have missed an EXPIRE or PERSIST.
- * The counters of an expired value are hidden until a quorum deletes them (repair/sweep.c).
+ * The counters of an expired value are hidden until a quorum deletes them (gc/sweep.c).
  *
  * EXPIRE on a key that has counters and no value writes a counter TTL (VERSION_COUNTER_TTL). Once
  * that version expires, it hides everything that was counted before its expiry time. A counter TTL

@@ -8,6 +8,16 @@
 
 enum { INTENT_SOLE = 1, INTENT_LIVE = 2, INTENT_TYPE_SHIFT = 4, DOT_SIZE = 16 };
 
+/* Append the 16 bytes of a name. */
+static void decision_name_encode(const struct decision_name *name, struct buf *out)
+{
+    ASSERT(name->sequence >= 1);
+    buf_put_be16(out, name->slot);
+    buf_put_be16(out, name->member);
+    buf_put_be32(out, name->sequence);
+    buf_put_be64(out, name->id);
+}
+
 struct bytes intent_encode(const struct intent *intent, struct arena *arena)
 {
     size_t capacity = 40 + intent->replaced.size + intent->value.size;
@@ -36,6 +46,20 @@ static bool dots_are_valid(struct bytes dots)
         }
     }
     return true;
+}
+
+/* Read a name. `in->failed` is set if a field is out of range. */
+static struct decision_name decision_name_decode(struct reader *in)
+{
+    struct decision_name name;
+
+    name.slot = reader_be16(in);
+    name.member = reader_be16(in);
+    name.sequence = reader_be32(in);
+    name.id = reader_be64(in);
+    in->failed = in->failed || name.slot >= SLOTS_COUNT || name.sequence == 0 ||
+                 name.sequence > DECISION_SEQUENCE_MAX;
+    return name;
 }
 
 bool intent_decode(const struct version *version, struct intent *out)
@@ -79,28 +103,6 @@ const struct version *intent_find_other(const struct object *object, struct dot 
 bool intent_is_present(const struct object *object)
 {
     return intent_find_other(object, (struct dot){0}) != NULL;
-}
-
-void decision_name_encode(const struct decision_name *name, struct buf *out)
-{
-    ASSERT(name->sequence >= 1);
-    buf_put_be16(out, name->slot);
-    buf_put_be16(out, name->member);
-    buf_put_be32(out, name->sequence);
-    buf_put_be64(out, name->id);
-}
-
-struct decision_name decision_name_decode(struct reader *in)
-{
-    struct decision_name name;
-
-    name.slot = reader_be16(in);
-    name.member = reader_be16(in);
-    name.sequence = reader_be32(in);
-    name.id = reader_be64(in);
-    in->failed = in->failed || name.slot >= SLOTS_COUNT || name.sequence == 0 ||
-                 name.sequence > DECISION_SEQUENCE_MAX;
-    return name;
 }
 
 bool decision_name_equal(const struct decision_name *a, const struct decision_name *b)

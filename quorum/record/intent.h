@@ -48,10 +48,6 @@ const struct version *intent_find_other(const struct object *object, struct dot 
 /* Return true if `object` holds an intent. */
 bool intent_is_present(const struct object *object);
 
-/* Append the 16 bytes of a name. */
-void decision_name_encode(const struct decision_name *name, struct buf *out);
-/* Read a name. `in->failed` is set if a field is out of range. */
-struct decision_name decision_name_decode(struct reader *in);
 /* Return true if both names are equal. */
 bool decision_name_equal(const struct decision_name *a, const struct decision_name *b);
 /* Return a hash of a name. */

@@ -7,7 +7,7 @@
 #include "quorum/record/replicas.h"
 #include "ring/slot.h"
 
-enum { CLOCK_INTERVALS_MAX = 65536 };
+enum { DOTSET_INTERVALS_MAX = 65536 };
 
 /* -- The checks that the table names. */
 
@@ -129,7 +129,7 @@ static bool decode_dotset(struct bytes bytes, struct arena *arena, void *value)
     struct dotset owned, *set = value;
 
     dotset_init(&owned);
-    bool is_valid = dotset_decode(&owned, &in, CLOCK_INTERVALS_MAX) == OK && reader_done(&in);
+    bool is_valid = dotset_decode(&owned, &in, DOTSET_INTERVALS_MAX) == OK && reader_done(&in);
     *set = owned;
     copy_dotset(set, arena);
     dotset_release(&owned);

@@ -96,7 +96,7 @@ struct round_query {
 struct round_write {
     struct message *message;    /* A replicated write or a read repair, in the round's arena. */
     struct message *short_form; /* If not NULL, it is sent until a replica asks for `message`. */
-    uint64_t sequence;          /* This node counts once this batch is durable (vnode/commit.h). */
+    uint64_t sequence;          /* This node counts once this group commit is durable. */
     bool small;                 /* The write adds no value, so it needs less free disk space. */
     bool sloppy;                /* Hints count in place of unreachable replicas (sloppy.h). */
     /* REFUSE_LATE is no acknowledgement (vnode/settling.h). It restarts a read repair. */

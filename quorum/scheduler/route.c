@@ -3,7 +3,6 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/env/snitch.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

@@ -7,7 +7,6 @@
  * A job in any later state can return to INCOMING, and a job in any state but HELD can finish. */
 #include "quorum/scheduler/scheduler.h"
 
-#include "base/hash.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"

@@ -16,7 +16,6 @@
 #include "base/mutant.h"
 #include "quorum/anti_entropy/exchange.h"
 #include "quorum/anti_entropy/orphan.h"
-#include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"

@@ -4,7 +4,6 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/transfer/send.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/orphan_set.h"

@@ -12,7 +12,6 @@
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/missed_writes.h"
 #include "quorum/round/round.h"
-#include "quorum/transfer/receive.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"

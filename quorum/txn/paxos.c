@@ -46,7 +46,9 @@ void txn_chosen_encode(const struct txn_chosen *chosen, struct buf *out)
     buf_put_bytes(out, chosen->key);
 }
 
-bool txn_chosen_next(struct reader *in, struct txn_chosen *out)
+/* Read the next intent of a decision. Return false at the end, or with `in->failed` set if the
+ * value is malformed. The key is borrowed. */
+static bool txn_chosen_next(struct reader *in, struct txn_chosen *out)
 {
     struct key_parts parts;
 

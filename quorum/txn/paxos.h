@@ -65,9 +65,6 @@ void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
 void txn_paxos_delete(struct txn_ops *ops, const struct decision_name *name);
 /* Append an intent to the value of a decision. */
 void txn_chosen_encode(const struct txn_chosen *chosen, struct buf *out);
-/* Read the next intent of a decision. Return false at the end, or with `in->failed` set if the
- * value is malformed. The key is borrowed. */
-bool txn_chosen_next(struct reader *in, struct txn_chosen *out);
 /* Decode the value of a decision into a copy in `arena`. Return false if it is malformed. */
 MUST_CHECK bool txn_chosen_set_decode(struct bytes value, struct arena *arena,
                                       struct txn_chosen_set *out);

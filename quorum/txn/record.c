@@ -54,6 +54,13 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     return record;
 }
 
+/* Return true if both stamps are equal. */
+static bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
+{
+    return a->timestamp == b->timestamp && dot_equal(a->origin, b->origin) &&
+           a->revision == b->revision && a->others == b->others;
+}
+
 bool txn_record_same(const struct txn_record *a, const struct txn_record *b)
 {
     return a->live == b->live && (!a->live || txn_stamp_equal(&a->stamp, &b->stamp));
@@ -94,12 +101,6 @@ struct txn_stamp txn_stamp_absent(const struct txn_stamp *stamp, int64_t wall_ms
 {
     return (struct txn_stamp){stamp->timestamp, stamp->origin, stamp->revision,
                               ABSENT | (uint64_t)MAX(wall_ms, 0)};
-}
-
-bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b)
-{
-    return a->timestamp == b->timestamp && dot_equal(a->origin, b->origin) &&
-           a->revision == b->revision && a->others == b->others;
 }
 
 void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out)

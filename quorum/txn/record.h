@@ -20,8 +20,6 @@ bool txn_record_has_later_delete(const struct txn_record *record, const struct t
 bool txn_record_is_unchanged(const struct txn_record *record, const struct txn_stamp *stamp);
 /* Return the stamp of a key that is absent at `wall_ms`, with the rank of `stamp`. */
 struct txn_stamp txn_stamp_absent(const struct txn_stamp *stamp, int64_t wall_ms);
-/* Return true if both stamps are equal. */
-bool txn_stamp_equal(const struct txn_stamp *a, const struct txn_stamp *b);
 /* Append the TXN_STAMP_SIZE bytes of a stamp. */
 void txn_stamp_encode(const struct txn_stamp *stamp, struct buf *out);
 /* Read a stamp. `in->failed` is set if the input is too short. */

@@ -3,7 +3,6 @@
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
-#include "quorum/env/placement.h"
 #include "quorum/txn/call.h"
 #include "quorum/txn/op.h"
 #include "quorum/txn/paxos.h"

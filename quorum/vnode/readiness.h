@@ -2,8 +2,8 @@
  *
  * A vnode that may have missed writes is "behind": after a start, a pause of the process, a period
  * without a majority of its replicas, and a partition transfer. The vnode stays behind until its
- * clock has covered a report of every replica that counts in quorums. Later reports do not make it
- * fall behind again, because writes in flight always keep the replicas slightly apart.
+ * dot set has covered a report of every replica that counts in quorums. Later reports do not make
+ * it fall behind again, because writes in flight always keep the replicas slightly apart.
  *
  * The result only feeds the node's readiness signal (readiness_is_behind). No request depends
  * on it. Pure. */
@@ -17,7 +17,7 @@ struct vnodes;
 /* The state of one vnode. All zero: caught up. */
 struct vnode_readiness {
     bool behind;
-    uint32_t covered;       /* Bit i: the local clock has covered a report of replica i. */
+    uint32_t covered;       /* Bit i: the local dot set has covered a report of replica i. */
     uint64_t not_before_ns; /* Reports may be out of date until this time. */
 };
 

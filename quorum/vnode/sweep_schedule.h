@@ -1,6 +1,6 @@
 /* quorum/vnode/sweep_schedule.h - which slots active expiry and tombstone GC must read, and when.
  *
- * Every write updates the schedule. repair/sweep.c does the reading. */
+ * Every write updates the schedule. gc/sweep.c does the reading. */
 #pragma once
 
 #include "base/bytes.h"

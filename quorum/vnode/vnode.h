@@ -87,7 +87,7 @@ bool vnode_repair(const struct vnode *vnode, struct object *object, const struct
                   uint32_t versions_count, const struct dot *obsolete, uint32_t obsolete_count,
                   struct arena *arena);
 /* Add to the dot set the dots of `object` that this node issued before it lost data and that
- * `theirs`, which may be NULL, lacks (repair/orphan.c). `claimed` gets their indexes in
+ * `theirs`, which may be NULL, lacks (anti_entropy/orphan.c). `claimed` gets their indexes in
  * `object->versions` and must have space for all versions. Return their number. */
 uint32_t vnode_claim_orphans(struct vnode *vnode, const struct object *object, uint64_t actor,
                              const struct dotset *theirs, uint32_t *claimed);

@@ -31,7 +31,8 @@ static int redis_id(const char *name)
     return found == NULL ? -1 : (int)(found - REDIS_COMMANDS);
 }
 
-unsigned acl_command_id(const struct command_table *table, const struct command *command)
+/* Return the id of a command. */
+static unsigned acl_command_id(const struct command_table *table, const struct command *command)
 {
     int id = redis_id(command->name);
 

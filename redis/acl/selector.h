@@ -63,8 +63,6 @@ extern const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES];
 
 /* Return the upper bound of command ids. Some ids below the bound are unused. */
 unsigned acl_command_ids_count(const struct command_table *table);
-/* Return the id of a command. */
-unsigned acl_command_id(const struct command_table *table, const struct command *command);
 /* Return the full name of a command, such as "config|get", or NULL if the id is unused. */
 const char *acl_command_name(const struct command_table *table, unsigned id);
 /* Return whether a command belongs to a category, which is an index into ACL_CATEGORY_NAMES. */

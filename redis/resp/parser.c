@@ -124,7 +124,10 @@ static size_t unquote(struct bytes in, uint8_t **to)
     return at == in.size || is_space(in.data[at]) ? at : 0;
 }
 
-bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *args)
+/* Split a line into arguments with Redis's quoting rules. Double quotes allow the escapes \n \r
+ * \t \b \a \xHH, and single quotes allow only \'. Return false if a quote is unbalanced, or if a
+ * closing quote is followed by anything but white space. The arguments are allocated in `arena`. */
+static bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *args)
 {
     /* Redis ignores the rest of the line after a NUL. */
     const uint8_t *nul = line.size == 0 ? NULL : memchr(line.data, 0, line.size);

@@ -67,8 +67,3 @@ struct bytes resp_argument_at(struct bytes in, unsigned index);
  * request has ended, and that the parser is reset. */
 MUST_CHECK enum resp_result resp_skip(struct resp_parser *parser, const struct resp_limits *limits,
                                       struct bytes in, struct resp_args *args, size_t *used);
-
-/* Split a line into arguments with Redis's quoting rules. Double quotes allow the escapes \n \r
- * \t \b \a \xHH, and single quotes allow only \'. Return false if a quote is unbalanced, or if a
- * closing quote is followed by anything but white space. The arguments are allocated in `arena`. */
-MUST_CHECK bool resp_split_line(struct bytes line, struct arena *arena, struct resp_args *args);

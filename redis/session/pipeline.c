@@ -370,7 +370,8 @@ static void run(struct session *session, struct bytes bytes)
     schedule(session);
 }
 
-void pipeline_run(struct session *session)
+/* Continue a session without new input: resume its runnable calls and retry a blocked request. */
+static void pipeline_run(struct session *session)
 {
     run(session, (struct bytes){NULL, 0});
 }

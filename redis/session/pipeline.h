@@ -19,8 +19,6 @@ void pipeline_on_end(struct session *session);
 /* Record that the client's unread output is over the limit, or with 0 that it no longer is. An
  * unauthenticated session is closed instead of being given a larger buffer. */
 void pipeline_on_backlog(struct session *session, uint64_t unread_bytes);
-/* Continue a session without new input: resume its runnable calls and retry a blocked request. */
-void pipeline_run(struct session *session);
 /* Run the ready sessions, and a bounded number of those that admission control admits. Must not be
  * called from inside a handler. */
 void pipeline_run_ready(struct clients *clients);

@@ -59,7 +59,8 @@ bool set_add(struct data_call *call, struct collection *set, struct bytes member
     return member_put(call, set, member, (struct bytes){0});
 }
 
-bool set_contains(struct data_call *call, struct collection *set, struct bytes member)
+/* Return true if the set has the member. */
+static bool set_contains(struct data_call *call, struct collection *set, struct bytes member)
 {
     return member_get(call, set, member, NULL);
 }

@@ -1,10 +1,10 @@
 /* redis/types/set.h - the commands on sets, as pure functions (data.h).
  *
  * A set is a collection of members without values (member.h). Other modules read one with
- * set_contains and member_iterate, and build one with set_add. A set of up to 512 integers is
- * listed in numeric order, like an intset in Redis, and any other set of up to 128 members in
- * insertion order. Replies, errors and keyspace events are those of Redis 7.0; every command
- * answers WRONGTYPE for another type. */
+ * member_iterate, and build one with set_add. A set of up to 512 integers is listed in numeric
+ * order, like an intset in Redis, and any other set of up to 128 members in insertion order.
+ * Replies, errors and keyspace events are those of Redis 7.0; every command answers WRONGTYPE for
+ * another type. */
 #pragma once
 
 #include "redis/types/member.h"
@@ -16,8 +16,6 @@ enum { SET_INTERSECTION, SET_UNION, SET_DIFFERENCE, SET_STORE = 4 };
 
 /* Add a member. Return true if it is new. */
 bool set_add(struct data_call *call, struct collection *set, struct bytes member);
-/* Return true if the set has the member. */
-bool set_contains(struct data_call *call, struct collection *set, struct bytes member);
 
 /* SADD key member ...: reply with the number of new members. */
 void apply_sadd(struct data_call *call);

@@ -16,7 +16,7 @@
 struct churn_options {
     unsigned joins;
     uint64_t seed;
-    uint64_t deadline_ns; /* The run ends early at this cluster_real_ns. */
+    uint64_t deadline_ns; /* The run ends early at this CLOCK_MONOTONIC time. */
     bool verbose;
 };
 

@@ -15,7 +15,7 @@
 struct sizing_options {
     unsigned nodes, partitions;
     bool full_mesh;       /* Open all connections. */
-    uint64_t deadline_ns; /* The run fails at this cluster_real_ns. */
+    uint64_t deadline_ns; /* The run fails at this CLOCK_MONOTONIC time. */
     bool verbose;
 };
 

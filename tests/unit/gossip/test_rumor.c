@@ -87,7 +87,6 @@ TEST(a_later_process_is_above_all_refutations_of_earlier_ones)
 {
     ck_assert_uint_gt(rumor_incarnation(0, 8), rumor_incarnation(0, 7) + 200000000);
     ck_assert_uint_gt(rumor_incarnation(1, 1), rumor_incarnation(0, UINT64_MAX));
-    ck_assert_uint_gt(rumor_boot(rumor_incarnation(3, 4)), rumor_boot(rumor_incarnation(3, 3)));
 }
 
 TEST(no_accusation_can_exhaust_the_incarnations)
