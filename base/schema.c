@@ -182,6 +182,7 @@ struct decoder {
     const struct schema *schema;
     struct schema_reader *reader;
     size_t items_left; /* Each item of a list takes a byte of the input or more. */
+    size_t memory_left;
     struct level *top;
     struct level levels[SCHEMA_DEPTH_MAX + 1];
 };
@@ -233,11 +234,15 @@ static inline bool open_level(struct decoder *decoder, struct level level)
 static char *allocate(struct decoder *decoder, const struct schema_field *field, char *value,
                       uint32_t count)
 {
-    if (count > decoder->items_left || !within_limits(field, count)) {
+    size_t size = (size_t)count * field->size;
+
+    if (count > decoder->items_left || size > decoder->memory_left ||
+        !within_limits(field, count)) {
         return NULL;
     }
     decoder->items_left -= count;
-    char *items = arena_alloc_zero(decoder->reader->arena, (size_t)count * field->size);
+    decoder->memory_left -= size;
+    char *items = arena_alloc_zero(decoder->reader->arena, size);
     set_pointer(value + field->offset, items);
     if (field->shape == SCHEMA_LIST) {
         memcpy(value + field->count_offset, &count, sizeof(count));
@@ -341,6 +346,8 @@ static inline int on_token(struct decoder *decoder, enum token token, uint64_t n
 #define on_float(decoder, value, object) ((void)(value), on_nil(decoder, object))
 #define on_bin(decoder, base, at, size, object) \
     TAKE(decoder, object, TOKEN_BYTES, size, (const uint8_t *)(at))
+#define on_str(decoder, base, at, size, object) \
+    on_bin(decoder, base, (size) > 0 ? at : base, size, object) /* `at` may be NULL if empty. */
 #define on_ext(decoder, base, at, size, object) on_nil(decoder, object)
 #define on_array(decoder, count, object) TAKE(decoder, object, TOKEN_ARRAY, count, NULL)
 #define on_map(decoder, count, object) TAKE(decoder, object, TOKEN_MAP, count, NULL)
@@ -357,7 +364,6 @@ static inline int on_token(struct decoder *decoder, enum token token, uint64_t n
 #define on_true on_nil
 #define on_false on_nil
 #define on_double on_float
-#define on_str on_bin
 /* clang-format on */
 #undef MSGPACK_EMBED_STACK_SIZE
 #define MSGPACK_EMBED_STACK_SIZE SCHEMA_DEPTH_MAX
@@ -373,6 +379,7 @@ __attribute__((flatten)) bool schema_read(const struct schema *schema, struct sc
     parser.user.schema = schema;
     parser.user.reader = reader;
     parser.user.items_left = size;
+    parser.user.memory_left = SCHEMA_MEMORY_FACTOR * size + SCHEMA_MEMORY_EXTRA;
     parser.user.top = parser.user.levels;
     parser.user.levels[0] = (struct level){.field = &OUTERMOST, .value = value, .left = 1};
     parser_init(&parser);

@@ -8,7 +8,13 @@
 
 #include "base/arena.h"
 
-enum { SCHEMA_DEPTH_MAX = 16 }; /* Of the maps and arrays in an encoding. */
+enum {
+    SCHEMA_DEPTH_MAX = 16, /* Of the maps and arrays in an encoding. */
+    /* The decoded lists may take this multiple of the input's size, which suits a list of small
+     * uint64_t, plus room for the short lists whose items are mostly omitted fields. */
+    SCHEMA_MEMORY_FACTOR = 8,
+    SCHEMA_MEMORY_EXTRA = 1024 * 1024,
+};
 
 enum schema_kind { SCHEMA_UNUSED, SCHEMA_NUMBER, SCHEMA_BYTES, SCHEMA_STRUCT, SCHEMA_CUSTOM };
 enum schema_shape { SCHEMA_VALUE, SCHEMA_POINTER, SCHEMA_LIST };
@@ -127,9 +133,9 @@ struct schema_reader {
 /* Append the encoding of `value`. The size of `out` must not be limited. */
 void schema_write(const struct schema *schema, const void *value, struct buf *out);
 /* Read the input, which must be exactly one struct, into a zeroed `value`. Lists are allocated from
- * the arena, in proportion to the size of the input, and byte strings point into the input. An
- * empty one is not NULL. Return false if the input is malformed or breaks a limit; `value` is then
- * unspecified. */
+ * the arena, and byte strings point into the input. An empty one is not NULL, except in an absent
+ * embedded struct, which stays zeroed and is not checked. Return false if the input is malformed or
+ * breaks a limit; `value` is then unspecified. */
 MUST_CHECK bool schema_read(const struct schema *schema, struct schema_reader *reader, void *value);
 /* Replace all that the fields of `value` borrow by copies in `arena`. */
 void schema_copy(const struct schema *schema, void *value, struct arena *arena);

@@ -114,6 +114,8 @@ TEST(zero_fields_are_omitted_and_empty_ones_are_not_null)
     ck_assert(decode(BYTES_LITERAL("\x81\x06\x81\x01\x02"), &whole));
     ck_assert_ptr_nonnull(whole.parts);
     ck_assert_ptr_nonnull(whole.pointer->text.data);
+    ck_assert(decode(BYTES_LITERAL("\x81\x10\x91\xa0"), &whole)); /* An empty str. */
+    ck_assert_ptr_nonnull(whole.names[0].data);
 }
 
 TEST(integers_of_all_sizes_survive_a_round_trip)
@@ -205,8 +207,23 @@ TEST(corrupt_input_is_decoded_or_rejected_in_bounded_memory)
     mem_free(input);
 }
 
+TEST(a_long_list_of_tiny_items_takes_bounded_memory)
+{
+    enum { COUNT = 1 << 20, SIZE = 7 + COUNT };
+    uint8_t *input = mem_alloc(SIZE);
+    struct whole whole;
+
+    memcpy(input, "\x81\x07\xdd", 3);
+    be32_set(input + 3, COUNT);
+    memset(input + 7, 0x80, COUNT);
+    ck_assert(!decode((struct bytes){input, SIZE}, &whole));
+    ck_assert_uint_le(arena.used, 10 * SIZE);
+    mem_free(input);
+}
+
 UNIT_MAIN(every_kind_of_field_has_its_documented_encoding_and_is_copied,
           zero_fields_are_omitted_and_empty_ones_are_not_null,
           integers_of_all_sizes_survive_a_round_trip,
           malformed_input_and_broken_limits_are_rejected, the_nesting_of_unknown_fields_is_bounded,
-          corrupt_input_is_decoded_or_rejected_in_bounded_memory)
+          corrupt_input_is_decoded_or_rejected_in_bounded_memory,
+          a_long_list_of_tiny_items_takes_bounded_memory)
