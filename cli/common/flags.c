@@ -57,7 +57,7 @@ static const struct flag *find(const struct tables *tables, const char *name)
 
 static bool refuse_unknown(const char *subcommand, const struct tables *tables, const char *name)
 {
-    if (strcmp(name, "-a") == 0 || strncmp(name, "--pass", 6) == 0 ||
+    if (strncmp(name, "-a", 2) == 0 || strncmp(name, "--pass", 6) == 0 ||
         strncmp(name, "--requirepass", 13) == 0) {
         return flags_refuse(subcommand, "give the password with --password-file FILE or in the "
                                         "environment variable REDISCLI_AUTH");

@@ -72,6 +72,7 @@ TEST(an_error_says_what_is_allowed_and_shows_no_password)
         {"a --plna", "unknown option '--plna'; did you mean --plan?"},
         {"a --something=secret", "unknown option '--something'; see ringfort help x"},
         {"a --password=secret", "give the password with --password-file FILE"},
+        {"a -asecret", "give the password with --password-file FILE"},
         {"a --name", "--name needs a value"},
         {"a --name=", "--name needs a value"},
         {"a --plan=no", "--plan takes no value"},
