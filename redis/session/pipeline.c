@@ -236,7 +236,11 @@ static void check_input_memory(struct session *session)
 /* Append to the input buffer. If the bytes do not fit, fail the session and return false. */
 static bool buffer(struct session *session, struct bytes bytes)
 {
-    if (buf_append(&session->input.buf, bytes.data, bytes.size) != OK) {
+    struct buf *buf = &session->input.buf;
+    size_t size_max = session->clients->options->max_request_bytes + SESSION_INPUT_SLACK_BYTES;
+
+    buf->size_max = MAX(buf->size_max, size_max); /* CONFIG SET may have raised the option. */
+    if (buf_append(buf, bytes.data, bytes.size) != OK) {
         fail(session, "Protocol error: request larger than max-request-bytes");
         return false;
     }

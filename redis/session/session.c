@@ -5,11 +5,7 @@
 
 #include <stdio.h>
 
-enum {
-    INPUT_SLACK_BYTES =
-        64 * 1024 * 1024, /* Input that may arrive after a request of maximum size. */
-    INITIAL_CALLS = 32,   /* Calls that a session may start before its value sizes are known. */
-};
+enum { INITIAL_CALLS = 32 }; /* Calls that a session may start before its value sizes are known. */
 
 struct sessions {
     struct map by_id;
@@ -89,7 +85,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     list_init(&session->calls.list);
     session->calls.typical_bytes = sessions_output_limit(clients) / INITIAL_CALLS;
     resp_parser_init(&session->input.parser);
-    buf_init(&session->input.buf, (size_t)clients->options->max_request_bytes + INPUT_SLACK_BYTES);
+    buf_init(&session->input.buf, SESSION_INPUT_SLACK_BYTES);
     buf_init(&session->watches, CLIENTS_BUF_SIZE_MAX);
 
     list_push_back(&sessions->open, &session->link);

@@ -17,7 +17,8 @@
 
 enum {
     SESSION_NAME_MAX = 128,
-    SESSION_BACKLOG_BYTES = 64 * 1024, /* The most input that a session buffers while it waits. */
+    SESSION_INPUT_SLACK_BYTES = 64 << 20, /* What may arrive after a request of maximum size. */
+    SESSION_BACKLOG_BYTES = 64 * 1024,    /* The most input that is buffered during a wait. */
 };
 
 /* The reason why a session's next request cannot run. The request stays in the input buffer,

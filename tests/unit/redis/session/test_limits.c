@@ -83,6 +83,20 @@ TEST(a_large_request_is_discarded_while_others_hold_the_memory)
 }
 END_TEST
 
+TEST(a_higher_max_request_bytes_applies_to_open_connections)
+{
+    struct fake *fake = fake_new(1);
+
+    fake->options.max_request_bytes = fake->options.max_value_bytes = MB;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    ck_assert_str_eq(fake_ask(fake, 1, "CONFIG SET max-request-bytes 100mb"), "+OK\r\n");
+    send_push(fake, 1, "*99\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 66);
+    ck_assert_str_eq(fake_read(fake, 1), "");
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_discarded_request_aborts_its_transaction)
 {
     static const char *const HEADS[] = {"MULTI\r\n*5\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n",
@@ -155,6 +169,7 @@ TEST(the_cli_has_slots_beyond_max_clients)
 END_TEST
 
 UNIT_MAIN(a_large_request_is_discarded_while_others_hold_the_memory,
+          a_higher_max_request_bytes_applies_to_open_connections,
           a_discarded_request_aborts_its_transaction,
           a_stalled_client_is_closed_only_when_others_need_its_memory,
           the_largest_session_is_evicted_above_maxmemory_clients,
