@@ -4,7 +4,7 @@
 
 #include <string.h>
 
-enum { FORMAT_FIRST = 1, FORMAT_BASELINE, FORMAT_GENERATIONS, FORMAT_CONSISTENCY, FORMAT };
+enum { FORMAT = 5 };
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -230,7 +230,7 @@ static void put_set(struct buf *out, const struct configured_set *set)
 
 void configuration_encode(const struct configuration *configuration, struct buf *out)
 {
-    buf_put_u8(out, configuration->has_consistency ? FORMAT : FORMAT_GENERATIONS);
+    buf_put_u8(out, FORMAT);
     buf_put_be64(out, configuration->number);
     buf_put(out, configuration->cluster_id, 16);
     buf_put(out, configuration->bootstrap_hash, 16);
@@ -246,9 +246,7 @@ void configuration_encode(const struct configuration *configuration, struct buf 
     buf_put_be16(out, configuration->generation);
     buf_put_be16(out, configuration->closed);
     buf_put_be64(out, configuration->closed_number);
-    if (configuration->has_consistency) {
-        buf_put_be16(out, configuration->quorum_databases);
-    }
+    buf_put_be16(out, configuration->quorum_databases);
     buf_put_be16(out, configuration->members_count);
     buf_put_be32(out, configuration->partitions_count);
     for (unsigned i = 0; i < configuration->members_count; i++) {
@@ -262,9 +260,7 @@ void configuration_encode(const struct configuration *configuration, struct buf 
         buf_put_u8(out, (uint8_t)member->status);
         buf_put_be16(out, member->replaces);
         buf_put_be16(out, member->settled);
-        if (configuration->has_consistency) {
-            buf_put_varint(out, member->admitted);
-        }
+        buf_put_varint(out, member->admitted);
     }
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
@@ -289,7 +285,7 @@ static bool get_text(struct reader *in, char *out, size_t size, const char *char
     return true;
 }
 
-static bool get_member(struct reader *in, uint8_t format, struct configured_member *member)
+static bool get_member(struct reader *in, struct configured_member *member)
 {
     bool valid =
         get_text(in, member->ring.name, sizeof(member->ring.name), CONFIGURATION_NAME_CHARACTERS) &&
@@ -304,8 +300,8 @@ static bool get_member(struct reader *in, uint8_t format, struct configured_memb
     member->epoch = reader_be32(in);
     member->status = (enum member_status)reader_u8(in);
     member->replaces = reader_be16(in);
-    member->settled = format == FORMAT_FIRST ? 0 : reader_be16(in);
-    member->admitted = format > FORMAT_CONSISTENCY ? reader_varint(in) : 0;
+    member->settled = reader_be16(in);
+    member->admitted = reader_varint(in);
     if (in->failed || member->ring.name[0] == '\0' || member->status > MEMBER_GONE ||
         member->ring.weight > RING_WEIGHT_MAX || member->settled > RING_WEIGHT_MAX) {
         return false;
@@ -338,26 +334,25 @@ static bool get_members(struct reader *in, const struct configuration *configura
     return true;
 }
 
-static bool get_set(struct reader *in, uint8_t format, const struct configuration *configuration,
+static bool get_set(struct reader *in, const struct configuration *configuration,
                     struct configured_set *set)
 {
     if (!get_members(in, configuration, set->members, CONFIGURATION_REPLICAS_MAX, &set->count)) {
         return false;
     }
-    set->r = format == FORMAT_FIRST ? 0 : reader_u8(in);
-    set->w = format == FORMAT_FIRST ? 0 : reader_u8(in);
+    set->r = reader_u8(in);
+    set->w = reader_u8(in);
     return set->r <= set->count && set->w <= set->count;
 }
 
-static bool get_partition(struct reader *in, uint8_t format,
-                          const struct configuration *configuration,
+static bool get_partition(struct reader *in, const struct configuration *configuration,
                           struct configured_partition *partition)
 {
     uint64_t ago = reader_varint(in);
 
     if (in->failed || ago >= configuration->number ||
-        !get_set(in, format, configuration, &partition->old) ||
-        !get_set(in, format, configuration, &partition->new) ||
+        !get_set(in, configuration, &partition->old) ||
+        !get_set(in, configuration, &partition->new) ||
         !get_members(in, configuration, partition->leaving, CONFIGURATION_LEAVING_MAX,
                      &partition->leaving_count)) {
         return false;
@@ -395,33 +390,27 @@ static bool generations_are_valid(const struct configuration *head)
 }
 
 /* Read the fixed-size header. Return false if it is truncated or invalid. */
-static bool get_head(struct reader *in, uint8_t *format, struct configuration *head)
+static bool get_head(struct reader *in, struct configuration *head)
 {
-    *format = reader_u8(in);
+    uint8_t format = reader_u8(in);
     head->number = reader_be64(in);
     struct bytes ids = reader_bytes(in, 32);
     head->n = reader_u8(in);
     head->r = reader_u8(in);
     head->w = reader_u8(in);
-    head->settled = (struct configured_replication){head->n, head->r, head->w};
-    if (*format != FORMAT_FIRST) {
-        head->settled.n = reader_u8(in);
-        head->settled.r = reader_u8(in);
-        head->settled.w = reader_u8(in);
-        head->paused = reader_u8(in) != 0;
-        head->copies = reader_be32(in);
-        head->grants = reader_be32(in);
-    }
-    if (*format > FORMAT_BASELINE) {
-        head->generation = reader_be16(in);
-        head->closed = reader_be16(in);
-        head->closed_number = reader_be64(in);
-    }
-    head->has_consistency = *format > FORMAT_GENERATIONS;
-    head->quorum_databases = head->has_consistency ? reader_be16(in) : 0;
+    head->settled.n = reader_u8(in);
+    head->settled.r = reader_u8(in);
+    head->settled.w = reader_u8(in);
+    head->paused = reader_u8(in) != 0;
+    head->copies = reader_be32(in);
+    head->grants = reader_be32(in);
+    head->generation = reader_be16(in);
+    head->closed = reader_be16(in);
+    head->closed_number = reader_be64(in);
+    head->quorum_databases = reader_be16(in);
     head->members_count = reader_be16(in);
     head->partitions_count = reader_be32(in);
-    if (in->failed || *format == 0 || *format > FORMAT || head->number == 0 ||
+    if (in->failed || format != FORMAT || head->number == 0 ||
         !replication_is_valid((struct configured_replication){head->n, head->r, head->w}) ||
         !replication_is_valid(head->settled) || !generations_are_valid(head) ||
         head->members_count == 0 || head->members_count > CONFIGURATION_MEMBERS_MAX ||
@@ -437,9 +426,8 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
 {
     struct reader in = reader_of(bytes);
     struct configuration head = {0}, result;
-    uint8_t format;
 
-    if (!get_head(&in, &format, &head)) {
+    if (!get_head(&in, &head)) {
         return ERR_MALFORMED;
     }
     configuration_init(&result, head.members_count, head.partitions_count);
@@ -447,19 +435,14 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
     head.partitions = result.partitions;
     bool valid = true;
     for (unsigned i = 0; i < head.members_count && valid; i++) {
-        valid =
-            get_member(&in, format, &head.members[i]) && head.members[i].admitted <= head.number;
+        valid = get_member(&in, &head.members[i]) && head.members[i].admitted <= head.number;
     }
     for (uint32_t p = 0; p < head.partitions_count && valid; p++) {
-        valid = get_partition(&in, format, &head, &head.partitions[p]);
+        valid = get_partition(&in, &head, &head.partitions[p]);
     }
     if (!valid || !reader_done(&in) || !names_are_unique(&head)) {
         configuration_release(&head);
         return ERR_MALFORMED;
-    }
-    if (format == FORMAT_FIRST) {
-        /* Format 1 has no baseline, so a change in progress cannot be cancelled. */
-        configuration_set_baseline(&head);
     }
     *out = head;
     return OK;

@@ -83,7 +83,6 @@ struct configuration {
     uint8_t n, r, w;
     struct configured_replication settled; /* N, R and W before the current change began. */
     uint16_t quorum_databases; /* Bit i: database i has consistency = quorum. It never changes. */
-    bool has_consistency;      /* False if an older format has left `quorum_databases` unknown. */
     bool paused;               /* Rebalancing is paused: no move starts or copies data. */
     uint32_t copies;           /* Vnodes that are still to be copied. */
     uint32_t grants; /* Count of applied requests other than joins, leaves and removals. */
@@ -117,7 +116,7 @@ void configuration_release(struct configuration *configuration);
 void configuration_copy(struct configuration *copy, const struct configuration *from,
                         unsigned more);
 
-/* Append the encoding of `configuration` to `out`, in the newest format if `has_consistency`. */
+/* Append the encoding of `configuration` to `out`. */
 void configuration_encode(const struct configuration *configuration, struct buf *out);
 /* Decode any supported format. The caller releases *out. Return ERR_MALFORMED, leaving *out
  * untouched, if the input is truncated, exceeds a limit or is inconsistent. */

@@ -67,7 +67,6 @@ void topology_init(struct topology *topology)
     first->r = (uint8_t)options->r;
     first->w = (uint8_t)options->w;
     first->quorum_databases = options_quorum_databases(options);
-    first->has_consistency = true;
     for (unsigned i = 0; i < members->count; i++) {
         struct configured_member *member = &first->members[i];
         member->ring = ring[i] = members->items[i].ring;
@@ -228,7 +227,6 @@ void topology_adopt_consistency(struct topology *topology, uint16_t quorum_datab
     struct buf text;
 
     topology->latest.quorum_databases = quorum_databases;
-    topology->latest.has_consistency = true;
     if (changed == 0) {
         return;
     }
@@ -247,14 +245,6 @@ void topology_adopt_consistency(struct topology *topology, uint16_t quorum_datab
                        (int)text.size, text.data);
     }
     buf_release(&text);
-}
-
-/* A configuration in an older format takes the consistency levels from the options. */
-static void adopt_latest_consistency(struct topology *topology)
-{
-    topology_adopt_consistency(topology, topology->latest.has_consistency
-                                             ? topology->latest.quorum_databases
-                                             : options_quorum_databases(&topology->env->options));
 }
 
 void topology_apply(struct topology *topology)
@@ -503,7 +493,7 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     log_changes(topology, &next);
     bool has_reused = forget_replaced(topology, &next);
     replace(topology, &next, encoded, false /* at_startup */);
-    adopt_latest_consistency(topology);
+    topology_adopt_consistency(topology, topology->latest.quorum_databases);
     update_members(topology);
     topology_store(topology);
     if (topology->identity->phase == PHASE_EMPTY) {
@@ -570,7 +560,7 @@ void topology_restore(struct topology *topology, const struct configuration *con
     topology->effective = topology->latest.number - 1; /* Until the peers report otherwise. */
     topology->env->options.partitions = topology->latest.partitions_count;
     set_quorum_options(topology);
-    adopt_latest_consistency(topology);
+    topology_adopt_consistency(topology, topology->latest.quorum_databases);
     identity_set_bootstrap_hash(topology->identity, topology->latest.bootstrap_hash);
     member_table_assign(topology->members, &topology->latest, self);
     link_add_members(topology->links, 0);

@@ -29,10 +29,10 @@ uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member)
 
 enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struct bytes value)
 {
-    if (member >= epochs->env->options.members_count || (value.size != 12 && value.size != 4)) {
+    if (member >= epochs->env->options.members_count || value.size != 12) {
         return ERR_MALFORMED;
     }
-    uint64_t admitted = value.size == 12 ? be64_at(value.data + 4) : 0; /* 4: an older version. */
+    uint64_t admitted = be64_at(value.data + 4);
     if (admitted != epochs->env->members[member].admitted && !MUTANT(former_records_loaded)) {
         return OK;
     }

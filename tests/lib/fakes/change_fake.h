@@ -18,7 +18,6 @@ static inline void first(struct configuration *made, unsigned members_count, uin
 
     configuration_init(made, members_count, PARTITIONS);
     made->number = 1;
-    made->has_consistency = true;
     made->n = n;
     made->r = made->w = (uint8_t)(n / 2 + 1);
     for (unsigned i = 0; i < members_count; i++) {

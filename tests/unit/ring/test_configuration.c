@@ -14,8 +14,7 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
     made->r = made->w = 2;
     made->settled = (struct configured_replication){5, 3, 3};
     made->paused = prng_chance(prng, 2);
-    made->has_consistency = prng_chance(prng, 2);
-    made->quorum_databases = made->has_consistency ? (uint16_t)prng_next(prng) : 0;
+    made->quorum_databases = (uint16_t)prng_next(prng);
     made->copies = (uint32_t)prng_below(prng, 100);
     made->generation = 1 + (uint16_t)prng_below(prng, CONFIGURATION_GENERATION_MAX);
     made->closed = (uint16_t)(made->generation - prng_below(prng, 2));
@@ -133,45 +132,6 @@ TEST(seven_voters_are_spread_over_the_racks)
     configuration_release(&made);
 }
 
-static void put_text(struct buf *out, const char *text)
-{
-    buf_put_u8(out, (uint8_t)strlen(text));
-    buf_put(out, text, strlen(text));
-}
-
-TEST(format_1_decodes_with_no_change_in_progress)
-{
-    const uint8_t zeros[32] = {0};
-    struct configuration read;
-    struct buf bytes;
-
-    buf_init(&bytes, SIZE_MAX);
-    buf_put_u8(&bytes, 1);
-    buf_put_be64(&bytes, 9);
-    buf_put(&bytes, zeros, 32);
-    buf_put(&bytes, "\3\2\2", 3); /* n, r, w */
-    buf_put_be16(&bytes, 1);
-    buf_put_be32(&bytes, 1);
-    put_text(&bytes, "n1");
-    put_text(&bytes, "r1");
-    put_text(&bytes, "127.0.0.1:8001");
-    buf_put_be16(&bytes, 4); /* Weight. */
-    buf_put(&bytes, zeros, 16);
-    buf_put_be32(&bytes, 0);
-    buf_put_u8(&bytes, MEMBER_ACTIVE);
-    buf_put_be16(&bytes, CONFIGURATION_NO_MEMBER);
-    buf_put_varint(&bytes, 2);
-    buf_put(&bytes, "\0\1\0\0", 4); /* No old replica; n1; no leaving replica. */
-    ck_assert_int_eq(configuration_decode(buf_bytes(&bytes), &read), OK);
-    ck_assert_uint_eq(read.members[0].settled, 4);
-    ck_assert_uint_eq(read.settled.n, 3);
-    ck_assert(!read.paused);
-    ck_assert(!read.has_consistency);
-    ck_assert_uint_eq(read.partitions[0].epoch, 7);
-    configuration_release(&read);
-    buf_release(&bytes);
-}
-
 TEST(a_name_rack_or_address_with_other_characters_is_refused)
 {
     struct prng prng;
@@ -192,7 +152,6 @@ TEST(a_name_rack_or_address_with_other_characters_is_refused)
     }
 }
 
-UNIT_MAIN(a_name_rack_or_address_with_other_characters_is_refused,
-          format_1_decodes_with_no_change_in_progress, a_configuration_round_trips,
+UNIT_MAIN(a_name_rack_or_address_with_other_characters_is_refused, a_configuration_round_trips,
           corrupt_input_is_rejected_or_decodes_to_a_valid_configuration,
           seven_voters_are_spread_over_the_racks)
