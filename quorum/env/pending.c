@@ -9,7 +9,8 @@ _Static_assert(MESSAGE_END <= 64, "each type of message has a bit in `responses`
 void pending_init(struct env *env)
 {
     map_init(&env->pending.by_id);
-    list_init(&env->pending.all);
+    list_init(&env->pending.listening);
+    list_init(&env->pending.others);
 }
 
 void pending_release(struct env *env)
@@ -18,6 +19,11 @@ void pending_release(struct env *env)
 }
 
 /* -- One request. */
+
+static bool listens(const struct pending_kind *kind)
+{
+    return kind->on_member != NULL || kind->on_epoch != NULL;
+}
 
 static void arm(struct env *env, struct pending_request *request)
 {
@@ -41,9 +47,11 @@ static void on_timer(void *context, struct timer *timer)
 
 static void insert(struct env *env, struct pending_request *request)
 {
+    struct pending_table *table = &env->pending;
+
     request->id = env_next_id(env);
-    (void)map_set(&env->pending.by_id, request->id, request);
-    list_push_back(&env->pending.all, &request->link);
+    (void)map_set(&table->by_id, request->id, request);
+    list_push_back(listens(request->kind) ? &table->listening : &table->others, &request->link);
 }
 
 static void erase(struct env *env, struct pending_request *request)
@@ -113,18 +121,51 @@ bool pending_is_background(const struct env *env, uint64_t id)
     return request != NULL && request->kind->is_background;
 }
 
-struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)
+static struct pending_request *request_at(const struct list *link)
 {
-    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, env->pending.by_id.count);
+    return CONTAINER_OF(link, struct pending_request, link);
+}
+
+static const struct list *list_of(const struct env *env, const struct pending_kind *kind)
+{
+    return listens(kind) ? &env->pending.listening : &env->pending.others;
+}
+
+/* Begin an iteration over the requests of `kind` in `list`, or over all of them if it is NULL. */
+static struct pending_iterator iterate_list(struct env *env, const struct list *list,
+                                            const struct pending_kind *kind)
+{
     size_t count = 0;
 
-    LIST_FOR (link, &env->pending.all) {
-        const struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
-        if (kind == NULL || request->kind == kind) {
-            ids[count++] = request->id;
+    LIST_FOR (link, list) {
+        count += kind == NULL || request_at(link)->kind == kind;
+    }
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, count), *next = ids;
+    LIST_FOR (link, list) {
+        if (kind == NULL || request_at(link)->kind == kind) {
+            *next++ = request_at(link)->id;
         }
     }
     return (struct pending_iterator){ids, count};
+}
+
+struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)
+{
+    if (kind != NULL) {
+        return iterate_list(env, list_of(env, kind), kind);
+    }
+    const struct pending_table *table = &env->pending;
+    const struct list *a = table->listening.next, *b = table->others.next;
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, table->by_id.count);
+
+    for (size_t i = 0; i < table->by_id.count; i++) { /* Merge the two lists. */
+        bool takes_a = b == &table->others ||
+                       (a != &table->listening && request_at(a)->id < request_at(b)->id);
+        const struct list **from = takes_a ? &a : &b;
+        ids[i] = request_at(*from)->id;
+        *from = (*from)->next;
+    }
+    return (struct pending_iterator){ids, table->by_id.count};
 }
 
 struct pending_request *pending_next(const struct env *env, struct pending_iterator *iterator)
@@ -139,10 +180,9 @@ struct pending_request *pending_next(const struct env *env, struct pending_itera
 
 struct pending_request *pending_first(const struct env *env, const struct pending_kind *kind)
 {
-    LIST_FOR (link, &env->pending.all) {
-        struct pending_request *request = CONTAINER_OF(link, struct pending_request, link);
-        if (request->kind == kind) {
-            return request;
+    LIST_FOR (link, list_of(env, kind)) {
+        if (request_at(link)->kind == kind) {
+            return request_at(link);
         }
     }
     return NULL;
@@ -163,7 +203,7 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
 
 void pending_on_member(struct env *env, struct member_change change)
 {
-    struct pending_iterator all = pending_iterate(env, NULL);
+    struct pending_iterator all = iterate_list(env, &env->pending.listening, NULL);
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_member != NULL) {
@@ -174,7 +214,7 @@ void pending_on_member(struct env *env, struct member_change change)
 
 void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_list *before)
 {
-    struct pending_iterator all = pending_iterate(env, NULL);
+    struct pending_iterator all = iterate_list(env, &env->pending.listening, NULL);
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_epoch != NULL) {

@@ -62,9 +62,12 @@ struct pending_request {
     struct list link;
 };
 
+/* Each request is in one of the lists, which are in the order of the ids. Changes of members and
+ * epochs come in bursts, so they must not visit the watches, of which there may be a million. */
 struct pending_table {
     struct map by_id;
-    struct list all; /* In the order of the ids. */
+    struct list listening; /* The kinds with on_member or on_epoch. */
+    struct list others;
 };
 
 /* The ids that were in the table when an iteration began. */

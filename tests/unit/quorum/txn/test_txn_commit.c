@@ -176,7 +176,7 @@ static void begin_three(struct txn_cluster *cluster, const struct txn_access acc
     txn_cluster_run(cluster, 0);
     const struct quorum *quorum = cluster->nodes[A].quorum;
     unsigned decisions = 0;
-    LIST_FOR (link, &quorum->env.pending.all) {
+    LIST_FOR (link, &quorum->env.pending.others) {
         decisions +=
             CONTAINER_OF(link, struct pending_request, link)->context == &quorum->txn.decisions;
     }
