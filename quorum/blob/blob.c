@@ -10,6 +10,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/store.h"
@@ -833,15 +834,38 @@ static const struct pending_kind FETCH = {
 
 /* -- Replicating and serving. */
 
+/* Return the mask of the other replicas of `partition` that have reported the complete value. */
+static uint32_t holders_of(const struct env *env, const struct blob *blob, uint16_t partition)
+{
+    uint32_t holders = 0;
+
+    for (unsigned i = 0; i < blob->holders_count; i++) {
+        int replica = replica_index(env, partition, blob->holders[i]);
+        holders |= replica >= 0 ? 1U << replica : 0;
+    }
+    return holders;
+}
+
+/* Return true if the replicas that have the value, which is complete here, can acknowledge the
+ * write that follows. */
+static bool is_replicated(const struct env *env, const struct blob *blob)
+{
+    const struct replica_list *list = &env->replicas[blob->partition];
+    struct tally w = tally_of_w(list, &env->replica_sets[blob->partition]);
+    uint32_t own = list->self >= 0 ? 1U << list->self : 0;
+
+    return tally_is_met(blob->w != 0 ? tally_of_count(w, blob->w) : w,
+                        holders_of(env, blob, blob->partition) | own);
+}
+
 static void replicate_end_if_done(struct blobs *blobs, struct blob *blob)
 {
     struct env *env = blobs->env;
     const struct quorum_io *io = &env->options.io;
-    bool own = replica_index(env, blob->partition, env->options.self) >= 0;
     uint64_t token = blob->replicate_token;
 
     if (token != 0 && blob->complete &&
-        (blob->holders_count + own >= blob->needed || blob->offered_count == 0 ||
+        (is_replicated(env, blob) || blob->offered_count == 0 ||
          blob->replicate_until_ns <= env->now.ns)) {
         blob->replicate_token = 0;
         io->chunk(io->context, token, OK, (struct bytes){NULL, 0});
@@ -891,7 +915,7 @@ void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w,
     ASSERT(blob->users > 0);
     blob->replicate_token = token;
     blob->replicate_until_ns = blobs->env->now.ns + REPLICATE_IDLE_NS;
-    blob->needed = w != 0 ? w : blobs->env->w;
+    blob->w = w;
     blob_wake(blobs, blob, blob->replicate_until_ns);
     if (blob->complete) {
         offer(blobs, blob);
@@ -918,13 +942,8 @@ uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struc
     struct blob_ref ref;
     const struct blob *blob =
         op->large && blob_ref_decode(op->value, &ref) ? blob_find(blobs, &ref) : NULL;
-    uint32_t holders = 0;
 
-    for (unsigned i = 0; blob != NULL && i < blob->holders_count; i++) {
-        int replica = replica_index(blobs->env, partition, blob->holders[i]);
-        holders |= replica >= 0 ? 1U << replica : 0;
-    }
-    return holders;
+    return blob != NULL ? holders_of(blobs->env, blob, partition) : 0;
 }
 
 static void on_offer(struct blobs *blobs, struct blob *blob, uint16_t from)

@@ -105,7 +105,7 @@ struct blob {
     uint16_t offered[QUORUM_REPLICAS_MAX]; /* The replicas that have not responded. */
     uint16_t holders[QUORUM_REPLICAS_MAX]; /* The replicas that have the complete value. */
     unsigned offered_count, holders_count;
-    unsigned needed; /* The write's W. */
+    unsigned w; /* The write's W; 0: the default of each replica set. */
 };
 
 /* The recipient of a chunk that is being read. */
@@ -209,9 +209,9 @@ uint32_t blob_holders(const struct blobs *blobs, uint16_t partition, const struc
 /* Return true if a message can be handled now, normally because all large values that it refers to
  * are here. Otherwise the message is copied and deferred, or dropped. */
 bool blob_message_is_ready(struct blobs *blobs, uint16_t from, const struct message *message);
-/* After the last chunk, have `w` replicas fetch the value (0: the default W). The call ends in
- * io.chunk with OK and `token` (not 0), possibly before it returns, even if too few replicas
- * respond: the write that follows reports that. */
+/* After the last chunk, have `w` replicas of each set fetch the value (0: the default W). The call
+ * ends in io.chunk with OK and `token` (not 0), possibly before it returns, even if too few
+ * replicas respond: the write that follows reports that. */
 void blob_replicate(struct blobs *blobs, const struct blob_ref *ref, unsigned w, uint64_t token);
 
 /* -- References from records and requests. */

@@ -26,7 +26,7 @@
 #include "base/stopwatch.h"
 #include "quorum/env/pending.h"
 #include "quorum/record/merge.h"
-#include "quorum/round/tally.h"
+#include "quorum/record/tally.h"
 
 struct blob_ref;
 struct blobs;

@@ -6,7 +6,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/round/tally.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 
 #include <string.h>

@@ -4,7 +4,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/round/tally.h"
 #include "quorum/txn/call_codec.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -30,24 +29,6 @@ struct txn_reply txn_reply_of(enum outcome outcome)
         .outcome = outcome, .member = QUORUM_MEMBER_NONE, .blocker = QUORUM_MEMBER_NONE};
 }
 
-/* Return true if enough replicas are ready or suspect, as far as this node knows. */
-static bool may_have_quorum(const struct txn_calls *calls, uint16_t partition)
-{
-    const struct env *env = calls->env;
-    const struct replica_list *replicas = &env->replicas[partition];
-    const struct replica_sets *sets = &env->replica_sets[partition];
-    const struct tally need = {{replicas->new, replicas->old},
-                               {MAX(sets->new.r, sets->new.w), MAX(sets->old.r, sets->old.w)}};
-    uint32_t mask = 0;
-
-    for (unsigned i = 0; i < replicas->count; i++) {
-        mask |= (uint32_t)(replica_is_ready(calls->vnodes, partition, i) ||
-                           env->members[replicas->members[i]].silent)
-                << i;
-    }
-    return tally_is_met(need, mask);
-}
-
 /* A missing quorum is temporary if the partition moves or replicas are only suspect, so the call or
  * the transaction is then tried again. */
 static void finish(struct forward *forward, struct txn_reply *reply)
@@ -58,7 +39,7 @@ static void finish(struct forward *forward, struct txn_reply *reply)
 
     ASSERT(reply->outcome != OUTCOME_UNCERTAIN);
     if (reply->outcome == OUTCOME_NO_QUORUM && retry_ns < forward->pending.deadline_ns &&
-        may_have_quorum(calls, forward->plan.partition)) {
+        vnode_may_have_quorum(calls->vnodes, forward->plan.partition)) {
         if (forward->plan.repeatable) {
             forward_restart(forward, retry_ns);
             return;

@@ -6,6 +6,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/range_tombstone.h"
 
@@ -492,19 +493,29 @@ bool vnodes_lost_data(const struct vnodes *vnodes)
     return vnodes->lost_data_count > 0;
 }
 
+static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
+{
+    const struct env *env = vnodes->env;
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t mask = 0;
+
+    ASSERT(list->count > 0);
+    for (unsigned i = 0; i < list->count; i++) {
+        mask |= (uint32_t)(replica_is_ready(vnodes, partition, i) ||
+                           (with_suspects && env->members[list->members[i]].silent))
+                << i;
+    }
+    return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), mask);
+}
+
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
-    const struct replica_sets *sets = &vnodes->env->replica_sets[partition];
-    const struct replica_list *list = &vnodes->env->replicas[partition];
-    unsigned live = 0, live_old = 0;
+    return has_quorum(vnodes, partition, false /* with_suspects */);
+}
 
-    ASSERT(sets->new.count > 0);
-    for (unsigned i = 0; i < list->count; i++) {
-        bool ready = replica_is_ready(vnodes, partition, i);
-        live += ready && (list->new >> i & 1) != 0;
-        live_old += ready && (list->old >> i & 1) != 0;
-    }
-    return live >= MAX(sets->new.r, sets->new.w) && live_old >= MAX(sets->old.r, sets->old.w);
+bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition)
+{
+    return has_quorum(vnodes, partition, true /* with_suspects */);
 }
 
 void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/layer.h"
 #include "ring/place.h"
@@ -348,9 +349,48 @@ TEST(no_batch_depends_on_unsynced_metadata)
     ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
+static bool is_replicated;
+
+static void on_replicated(void *context, uint64_t token, enum err err, struct bytes chunk)
+{
+    (void)context, (void)token, (void)chunk;
+    is_replicated = err == OK;
+}
+
+static void on_offer(void *context, uint16_t member, const struct message *message)
+{
+    (void)context;
+    ck_assert_uint_eq(member, SOURCE);
+    ck_assert_int_eq(message->type, MESSAGE_BLOB_OFFER);
+}
+
+/* The write that follows needs W replicas of each set, and its time does not suffice for a copy. */
+TEST(a_value_is_replicated_to_both_sets_of_a_moving_partition)
+{
+    const struct replica_sets moving = {
+        .epoch = 2, .old = {1, 1, 1, {0}}, .new = {1, 1, 1, {SOURCE}}};
+    uint8_t ref[BLOB_REF_SIZE];
+    const struct message holds = {.type = MESSAGE_BLOB_OFFER_RESPONSE,
+                                  .blob_offer_response.ref = {ref, sizeof(ref)}};
+
+    begin_fetching();
+    fetch_first();
+    blob_ref_encode(&refs[0], ref);
+    placement_set(&env, 0, &moving);
+    env.options.io.send = on_offer;
+    env.options.io.chunk = on_replicated;
+    is_replicated = false;
+    ck_assert(blob_pin(&blobs, &refs[0]));
+    blob_replicate(&blobs, &refs[0], 1 /* w */, 7 /* token */);
+    ck_assert(!is_replicated);
+    blob_on_message(&blobs, SOURCE, &holds);
+    ck_assert(is_replicated);
+}
+
 UNIT_MAIN(chunks_are_handled_at_the_configured_rate, unsynced_bytes_slow_chunks_down,
           the_delay_ends_when_the_disk_has_caught_up, all_values_share_one_window_per_member,
           a_lost_chunk_halves_the_window, a_full_disk_stops_a_fetch,
           a_fetched_value_is_complete_only_after_its_sync,
           an_unreferenced_value_stays_while_a_member_fetches_it,
-          a_fetched_value_survives_a_process_pause, no_batch_depends_on_unsynced_metadata)
+          a_fetched_value_survives_a_process_pause, no_batch_depends_on_unsynced_metadata,
+          a_value_is_replicated_to_both_sets_of_a_moving_partition)

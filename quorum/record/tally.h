@@ -1,4 +1,4 @@
-/* quorum/round/tally.h - decides whether a set of replicas is a quorum.
+/* quorum/record/tally.h - decides whether a set of replicas is a quorum.
  *
  * A replica mask has bit i set for replica i of the partition's struct replica_list. While a
  * partition moves, it has a new and an old replica set, and a quorum is needed in both
@@ -31,6 +31,20 @@ static inline struct tally tally_max(struct tally a, struct tally b)
     a.needed[0] = MAX(a.needed[0], b.needed[0]);
     a.needed[1] = MAX(a.needed[1], b.needed[1]);
     return a;
+}
+
+/* Return the quorum of the default W of each set. */
+static inline struct tally tally_of_w(const struct replica_list *list,
+                                      const struct replica_sets *sets)
+{
+    return (struct tally){{list->new, list->old}, {sets->new.w, sets->old.w}};
+}
+
+/* Return the quorum that serves both reads and writes with the default R and W of each set. */
+static inline struct tally tally_of_r_and_w(const struct replica_list *list,
+                                            const struct replica_sets *sets)
+{
+    return tally_max(tally_of_w(list, sets), (struct tally){.needed = {sets->new.r, sets->old.r}});
 }
 
 /* Return the quorum of `count` replicas in each set of `tally`, or of all in a smaller set. */

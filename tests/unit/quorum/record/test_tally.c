@@ -1,6 +1,6 @@
-/* tests/unit/quorum/round/test_tally.c - every quorum of up to five replicas, against definitions
+/* tests/unit/quorum/record/test_tally.c - every quorum of up to five replicas, against definitions
  * that count one replica at a time. */
-#include "quorum/round/tally.h"
+#include "quorum/record/tally.h"
 
 #include "tests/lib/unit.h"
 

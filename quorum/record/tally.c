@@ -1,5 +1,5 @@
-/* quorum/round/tally.c - decides whether a set of replicas is a quorum. */
-#include "quorum/round/tally.h"
+/* quorum/record/tally.c - decides whether a set of replicas is a quorum. */
+#include "quorum/record/tally.h"
 
 struct tally tally_of_count(struct tally tally, unsigned count)
 {
