@@ -34,8 +34,8 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
     coordinator_init(&quorum->coordinator, &quorum->rounds);
     txn_protocol_init(&quorum->txn, &quorum->rounds);
-    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->coordinator,
-                       &quorum->txn);
+    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->blobs,
+                       &quorum->coordinator, &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);

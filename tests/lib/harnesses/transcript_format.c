@@ -529,6 +529,7 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
                    (!world->hide_replication || message.type >= MESSAGE_TXN_FORWARD) &&
+                   (!world->hide_probes || message.type != MESSAGE_PROBE) &&
                    (message.type != MESSAGE_REPORT ||
                     (world->show_clocks && message.report.vectors_count > 0))) {
             format_message(world, &text, &message);
