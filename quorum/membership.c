@@ -8,7 +8,6 @@
 #include "quorum/hints/hint_replay.h"
 #include "quorum/modules.h"
 #include "quorum/transfer/estimate.h"
-#include "quorum/transfer/receive.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/handoff_state.h"

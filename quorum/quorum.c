@@ -9,7 +9,6 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/hints/hint_replay.h"
 #include "quorum/modules.h"
-#include "quorum/transfer/receive.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/txn/commit.h"
 #include "quorum/vnode/group_commit.h"

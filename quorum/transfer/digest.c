@@ -129,7 +129,7 @@ struct slot_difference digest_compare(const struct transfers *transfers,
         return all;
     }
     bool usable = list->usable && may_skip(transfers, transfer);
-    /* A new vnode must also get the tombstones that it covers (restore_tombstones in receive.c). */
+    /* A new vnode must also get the tombstones that it covers (restore_tombstones, transfer.c). */
     if (usable && transfer->progress.reason == TRANSFER_DRAINING &&
         dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};

@@ -10,6 +10,23 @@
 
 struct transfers;
 
+/* The cost that had been merged at some time. */
+struct rate_sample {
+    uint64_t at_ns, cost;
+};
+
+/* The progress of all incoming transfers. Only estimate.c writes this struct. */
+struct transfer_report {
+    uint64_t began_ns; /* 0: no vnode is catching up. */
+    uint64_t logged_ns;
+    uint64_t bytes_before, keys_before; /* The statistics at `began_ns`. */
+    uint64_t cost;                      /* Of all keys merged so far. */
+    uint64_t progress_ns;               /* When a transfer last advanced. */
+    struct rate_sample older, newer;    /* The rate is measured from `older`. */
+    uint64_t updated_ns;                /* When `eta_s` was computed. */
+    uint32_t eta_s;
+};
+
 /* Record that a transfer has advanced. `cost` is that of the merged keys, and may be 0. */
 void estimate_on_progress(struct transfers *transfers, uint64_t cost);
 /* Recompute the estimate if it is due, and log when catch-ups begin, continue and end. */

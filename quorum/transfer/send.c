@@ -31,6 +31,25 @@
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
+enum { TRANSFER_CHUNK_BYTES = 256 * 1024 };
+
+/* Another member's request for one chunk, from its arrival until the chunk is sent. */
+struct send_job {
+    uint16_t member, partition;
+    uint64_t request;
+    struct buf from;      /* The chunk begins after this key; empty: at the first key. */
+    uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
+    struct dotset held;   /* The requester needs no values of these dots. */
+    struct dotset vector; /* The chunk's dot set. It is never newer than what the scan sees. */
+    bool clock_ready;
+    bool rebuilding;      /* The requester has discarded its own dot set. */
+    bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
+    bool suspended;       /* The requester cannot be sent anything at the moment. */
+    bool awaits_durable;  /* The chunk is built, and waits until its contents are durable. */
+    uint64_t scan_id;     /* 0: the scan has not started. */
+    uint64_t sequence;    /* The scan sees all batches before this one. */
+};
+
 /* Checking a chunk against the slot checksums before it is sent.
  *
  * A chunk declares every key that it omits deleted. If a disk silently lost a record, a transfer
@@ -318,8 +337,8 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended) {
-            return transfers->sends.until_ns > transfers->sender.filled_ns
-                       ? transfers->sends.until_ns
+            return transfers->sender.work.until_ns > transfers->sender.filled_ns
+                       ? transfers->sender.work.until_ns
                        : transfers->sender.filled_ns + (uint64_t)FILL_MS * 1000000;
         }
     }
@@ -558,7 +577,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     }
     set_chunk_end(transfers, job, !more && end == count, &chunk.chunk);
     transfers->sender.tokens -= (int64_t)bytes;
-    transfers->sends.work = chunk.chunk.keys_count + bytes / 1024;
+    transfers->sender.work.work = chunk.chunk.keys_count + bytes / 1024;
     transfers->env->stats.transfer_batches_sent++;
     transfers->env->stats.transfer_bytes_sent += bytes;
     /* The scan may have seen writes that are not durable yet. */
@@ -646,7 +665,7 @@ static void start_scans(struct transfers *transfers)
     for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0 ||
-            transfers->env->now.ns < transfers->sends.until_ns) {
+            transfers->env->now.ns < transfers->sender.work.until_ns) {
             continue;
         }
         if (!transfers->commit->batch_open) {
@@ -654,7 +673,7 @@ static void start_scans(struct transfers *transfers)
             job->clock_ready = true;
         }
         if (job->clock_ready) {
-            throttle_begin(&transfers->throttle, &transfers->sends, transfers->env->now.ns);
+            throttle_begin(&transfers->throttle, &transfers->sender.work, transfers->env->now.ns);
             job_scan(transfers, job);
             scans++;
         }
@@ -689,5 +708,14 @@ void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool 
             job->suspended = !live;
             wake(transfers);
         }
+    }
+}
+
+void transfer_send_on_reset(struct transfers *transfers, uint16_t partition)
+{
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct send_job *job = &transfers->sender.jobs[i];
+        job->vnode_was_reset = (job->vnode_was_reset || job->partition == partition) &&
+                               !MUTANT(chunk_discarded_vector);
     }
 }

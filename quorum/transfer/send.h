@@ -2,9 +2,30 @@
 #pragma once
 
 #include "base/base.h"
+#include "quorum/env/throttle.h"
 
 struct message;
 struct transfers;
+
+enum { SENT_CHECKSUMS = 64 };
+
+/* The running checksum of a slot that is sent in several chunks. */
+struct slot_checksum {
+    uint64_t sum;
+    uint64_t sequence;      /* The sum includes all batches before this one. */
+    uint64_t last_key_hash; /* The hash of the last key that was sent. */
+};
+
+/* The chunk requests of other members. Only send.c writes this struct. */
+struct transfer_sender {
+    struct send_job *jobs; /* In order of arrival. */
+    size_t jobs_count, jobs_capacity;
+    struct slot_checksum sent[SENT_CHECKSUMS]; /* Indexed by a hash of member and partition. */
+    int64_t tokens;                            /* The bytes that may be sent now. */
+    uint64_t filled_ns;                        /* When tokens were last added. */
+    struct throttle_work work;
+    uint64_t warned_ns; /* When a partition was last logged as impossible to send. */
+};
 
 /* Handle a MESSAGE_CHUNK_REQUEST: queue it, or refuse it with REFUSE_NOT_REPLICA,
  * REFUSE_CATCHING_UP or REFUSE_BUSY. The message may instead confirm a drain
@@ -18,6 +39,10 @@ void transfer_send_step(struct transfers *transfers);
 /* Suspend the requests of a suspect member, and resume them when it is live. They are dropped if
  * the member is down or has a `fresh` connection, over which it repeats them. */
 void transfer_send_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
+/* Invalidate the chunks that are being read from a partition whose dot set is discarded. Their
+ * scans may miss discarded records, and their dot sets would then declare those records replaced.
+ */
+void transfer_send_on_reset(struct transfers *transfers, uint16_t partition);
 /* Free all queued requests. */
 void transfer_send_release(struct transfers *transfers);
 /* Return when transfer_send_step must run next, or UINT64_MAX if no request is waiting. */

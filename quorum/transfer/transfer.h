@@ -1,13 +1,9 @@
-/* quorum/transfer/transfer.h - begins, records and ends the transfers into this node's vnodes.
+/* quorum/transfer/transfer.h - begins, runs and ends the transfers into this node's vnodes.
  *
  * A transfer copies a whole partition from another replica: to catch up when anti-entropy cannot,
  * to rebuild after data loss or corruption, or for a handoff. model/partition_model.py is the
- * specification. Each module of this folder owns a part of struct transfers:
- *
- *   transfer.h  which transfers exist, and why: it begins, restarts and ends them
- *   receive.h   the progress of each: its sender, request, chunk and cursor
- *   send.h      `sender`, the requests of other members
- *   estimate.h  `report` */
+ * specification. This module owns every struct transfer, and struct transfers except for `sender`
+ * (send.h) and `report` (estimate.h). The sender shares the throttle and the timer. */
 #pragma once
 
 #include "base/arena.h"
@@ -20,6 +16,8 @@
 #include "quorum/record/dotset.h"
 #include "quorum/record/replicas.h"
 #include "quorum/record/transfer_reason.h"
+#include "quorum/transfer/estimate.h"
+#include "quorum/transfer/send.h"
 #include "quorum/vnode/vnode.h"
 
 struct blobs;
@@ -38,16 +36,8 @@ struct store;
 struct store_epochs;
 struct summary;
 struct sweep_schedule;
+struct vnode_layer;
 struct vnodes;
-
-enum { SENT_CHECKSUMS = 64, TRANSFER_CHUNK_BYTES = 256 * 1024 };
-
-/* The running checksum of a slot that is sent in several chunks. */
-struct slot_checksum {
-    uint64_t sum;
-    uint64_t sequence;      /* The sum includes all batches before this one. */
-    uint64_t last_key_hash; /* The hash of the last key that was sent. */
-};
 
 /* One key of the range that is being merged. */
 struct merge_entry {
@@ -120,50 +110,6 @@ struct transfer {
     uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
 };
 
-/* Another member's request for one chunk, from its arrival until the chunk is sent. */
-struct send_job {
-    uint16_t member, partition;
-    uint64_t request;
-    struct buf from;      /* The chunk begins after this key; empty: at the first key. */
-    uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
-    struct dotset held;   /* The requester needs no values of these dots. */
-    struct dotset vector; /* The chunk's dot set. It is never newer than what the scan sees. */
-    bool clock_ready;
-    bool rebuilding;      /* The requester has discarded its own dot set. */
-    bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
-    bool suspended;       /* The requester cannot be sent anything at the moment. */
-    bool awaits_durable;  /* The chunk is built, and waits until its contents are durable. */
-    uint64_t scan_id;     /* 0: the scan has not started. */
-    uint64_t sequence;    /* The scan sees all batches before this one. */
-};
-
-/* The chunk requests of other members. */
-struct transfer_sender {
-    struct send_job *jobs; /* In order of arrival. */
-    size_t jobs_count, jobs_capacity;
-    struct slot_checksum sent[SENT_CHECKSUMS]; /* Indexed by a hash of member and partition. */
-    int64_t tokens;                            /* The bytes that may be sent now. */
-    uint64_t filled_ns;                        /* When tokens were last added. */
-    uint64_t warned_ns; /* When a partition was last logged as impossible to send. */
-};
-
-/* The cost that had been merged at some time. */
-struct rate_sample {
-    uint64_t at_ns, cost;
-};
-
-/* The progress of all incoming transfers (estimate.h). */
-struct transfer_report {
-    uint64_t began_ns; /* 0: no vnode is catching up. */
-    uint64_t logged_ns;
-    uint64_t bytes_before, keys_before; /* The statistics at `began_ns`. */
-    uint64_t cost;                      /* Of all keys merged so far. */
-    uint64_t progress_ns;               /* When a transfer last advanced. */
-    struct rate_sample older, newer;    /* The rate is measured from `older`. */
-    uint64_t updated_ns;                /* When `eta_s` was computed. */
-    uint32_t eta_s;
-};
-
 /* All partition transfers of this node, in both directions. */
 struct transfers {
     struct env *env;
@@ -194,10 +140,24 @@ struct transfers {
 
     /* Both directions share one throttle, but neither waits for the other. */
     struct throttle throttle;
-    struct throttle_work receives, sends;
+    struct throttle_work receives;
     struct timer timer; /* For the throttle, the sender and `at_ns`. */
     uint64_t served;    /* The requests served as a replica, as of the last tick. */
 };
+
+/* Initialize the module. All arguments must outlive it. */
+void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
+                    struct store_epochs *epochs);
+/* Free all transfers and send jobs. The durable records stay. */
+void transfers_release(struct transfers *transfers);
+/* Pause or resume the transfers from old to new replicas. Other transfers continue. */
+void transfers_set_paused(struct transfers *transfers, bool paused);
+/* Handle a change in a member's liveness. `fresh` means that the connection is new. */
+void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh);
+/* Wake the scans that wait for the open batch to close. */
+void transfer_on_batch_closed(struct transfers *transfers);
+/* Wake the transfers that wait for a batch to become durable. */
+void transfers_on_durable(struct transfers *transfers);
 
 /* Restore a transfer from its durable record. Return ERR_UNSUPPORTED for an unknown format, and
  * ERR_MALFORMED for an invalid or duplicate record. */
@@ -206,18 +166,6 @@ MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t parti
 /* Discard a vnode's dot set, dot log and unreadable records, in one batch. The counter of this
  * node's own dots is kept, so that no dot is issued twice. */
 void transfer_discard_vnode(struct transfers *transfers, uint16_t index);
-/* Free a transfer. Its durable record stays. */
-void transfer_free(struct transfers *transfers, struct transfer *transfer);
-/* Write the durable record of a transfer to the open batch. */
-void transfer_save(struct transfers *transfers, const struct transfer *transfer);
-/* Free the chunk that is being applied, if there is one. */
-void transfer_chunk_release(struct transfer *transfer);
-/* Forget the latest request and free its response. A response that arrives later is ignored. */
-void transfer_request_release(struct transfer *transfer);
-/* Give a transfer's next local scan a new id. */
-void transfer_renew_scan(struct transfers *transfers, struct transfer *transfer);
-/* Make the transfers take their next step by `at_ns`; 0 means at once. */
-void transfers_step_by(struct transfers *transfers, uint64_t at_ns);
 /* Return a cursor after all keys of `slot` and before those of the next one, in the step's
  * arena. */
 struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot);
@@ -233,32 +181,16 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
                                  struct bytes cursor, uint32_t slot_end);
 /* Return the most keys to read in one scan, which is less while the node has clients. */
 uint32_t transfer_keys_max(const struct transfers *transfers);
-/* Return the transfer whose latest local scan has this id, or NULL. */
-struct transfer *transfer_find(struct transfers *transfers, uint64_t scan_id);
-/* Return the candidate sources, borrowed, and set `count`. The list may include this node. */
-const uint16_t *transfer_sources(const struct transfers *transfers, const struct transfer *transfer,
-                                 unsigned *count);
 /* Return false if the local copy of a partition is known or suspected to lack records. */
 bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition);
 
 /* Catch-up of a vnode that has missed writes. */
 
-/* End the transfer of a vnode, which must have one, and begin the next step of its handoff, if
- * any. */
-void catchup_end(struct transfers *transfers, uint16_t partition);
 /* Begin to catch up by partition transfer, because anti-entropy cannot supply the missed writes.
  * `reason` is TRANSFER_TRUNCATED or TRANSFER_SUSPECT. The transfer ends once the vnode has all dots
  * that the replicas in the bit mask `replicas` reported. */
 void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_reason reason,
                    uint32_t replicas);
-
-/* Cleanup: deleting a partition of which this node is no longer a replica. */
-
-/* Return true unless a scan is in flight or has just failed. */
-bool cleanup_is_due(const struct transfers *transfers, const struct transfer *transfer);
-/* Scan the next keys and then delete them. No batch may be open. The cleanup ends in the callback
- * of its last scan. */
-void cleanup_scan(struct transfers *transfers, struct transfer *transfer);
 
 /* Handoff: moving a partition to its new replicas. */
 
@@ -269,10 +201,6 @@ void handoff_set_replicas(struct transfers *transfers, uint16_t partition,
 /* Begin the vnode's next handoff step (join, drain or cleanup), unless it has a transfer
  * already. */
 void handoff_next(struct transfers *transfers, uint16_t partition);
-/* Record that a transfer has completed. In a joint epoch, the vnode may then count as joined. */
-void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer);
-/* Record that the whole copy of a leaving member is merged, and confirm that to the member. */
-void handoff_on_drained(struct transfers *transfers, uint16_t partition, uint16_t leaving_member);
 /* Repeat the confirmations to the drained members, which may have missed or forgotten them. */
 void handoff_confirm_drained(struct transfers *transfers, uint16_t partition);
 /* On a leaving member, record a replica's confirmation. The last one starts the cleanup. */
@@ -283,10 +211,6 @@ void handoff_on_confirmation(struct transfers *transfers, uint16_t from, uint16_
 /* Begin to rebuild a vnode. The other replicas must have agreed not to rebuild theirs meanwhile
  * (scrub/compare.h). */
 void rebuild_begin(struct transfers *transfers, uint16_t partition);
-/* Discard the unreadable records of a vnode that is being rebuilt, and restart its transfer. */
-void rebuild_restart(struct transfers *transfers, uint16_t partition);
-/* Advance the push phase. If the phase ends, `transfer` is freed. */
-void rebuild_push_step(struct transfers *transfers, struct transfer *transfer);
 
 /* Rebuilding all vnodes of a node that may have lost acknowledged writes. */
 
