@@ -71,8 +71,8 @@ static struct call *release(struct blocked_call *blocked)
         call->timing.stopwatch = stopwatch_start(clients->clock_ns);
         if (call->session != NULL) {
             call->session->wait = (struct session_wait){.call = NULL};
-            call->session->active_ns = clients->now.ns;
-            call->session->input.unblocked_ns = clients->clock_ns;
+            call->session->unblocked_ns = clients->now.ns;
+            call->session->unblocked_clock_ns = clients->clock_ns;
         }
     }
     wait_queues_remove(clients, &blocked->waiter);

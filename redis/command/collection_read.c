@@ -19,7 +19,6 @@ static enum run continue_as_transaction(struct call *call, bool was_found)
     /* The transaction counts the lookup again. */
     uint64_t *lookups = was_found ? &clients->stats.hits : &clients->stats.misses;
     *lookups -= *lookups > 0;
-    call->path = PATH_TRANSACTION;
     return run_transaction(&in);
 }
 

@@ -8,8 +8,8 @@
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/blocked.h"
 #include "redis/command/data/access_time.h"
-#include "redis/command/multi.h"
 #include "redis/command/path.h"
+#include "redis/command/result.h"
 #include "redis/command/transact.h"
 #include "redis/command/unsupported.h"
 #include "redis/info/command_stats.h"
@@ -24,6 +24,7 @@
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
 #include "redis/session/transaction.h"
+#include "redis/types/connection.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -279,19 +280,22 @@ static bool unwrap_with(struct invocation *in)
     return true;
 }
 
-bool dispatch_check(struct invocation *in)
+/* Check a request without running it, and fill in the rest of `in`. RF.WITH and its options are
+ * removed from in->argv. Return false, with an error in in->reply, if the request is rejected. */
+static bool check_request(struct invocation *in)
 {
     return check_command(in) && (!has_trait(in, COMMAND_WITH) || unwrap_with(in)) && check_keys(in);
 }
 
 /* ---- Waiting ---- */
 
-enum session_block dispatch_wait_reason(struct invocation *in)
+/* Return what a checked request must wait for, and register the session there. */
+static enum session_block wait_reason(struct invocation *in)
 {
     struct session *session = in->session;
     bool has_password = has_trait(in, COMMAND_PASSWORD) ||
                         (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
-    size_t published_size = session->subscriptions.transaction_size;
+    size_t published_size = session->published_size;
 
     if (in->must_hold) {
         hold_schedule_retry(in->clients);
@@ -335,7 +339,7 @@ static struct call *call_of(const struct invocation *in)
 }
 
 /* Defer a request whose key is in flight. `argv` is the whole request, including any RF.WITH. */
-static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
+static enum session_block defer(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     uint64_t position = key_position(in->key);
     enum coalesce_kind kind = in->is_streamed ? COALESCE_TXN
@@ -343,12 +347,14 @@ static void defer(struct invocation *in, const struct bytes *argv, uint32_t argc
                                   ? COALESCE_NONE
                                   : command_coalesce_kind(in->command, argc);
 
-    if (key_order_reserve(in->session, position)) {
-        struct call *call = call_of(in);
-        key_order_hold(call, position);
-        key_order_enter(call, in->order);
-        key_order_defer(call, kind, argv, argc);
+    if (!key_order_reserve(in->session, position)) {
+        return BLOCK_KEY;
     }
+    struct call *call = call_of(in);
+    key_order_hold(call, position);
+    key_order_enter(call, in->order);
+    key_order_defer(call, kind, argv, argc);
+    return BLOCK_NONE;
 }
 
 /* ---- Running ---- */
@@ -385,6 +391,13 @@ static void reply_early(struct invocation *in, struct call *call)
     call_finish(call);
 }
 
+/* Answer a new request with the reply that is already in in->reply. */
+static enum session_block reply_now(struct invocation *in)
+{
+    reply_early(in, call_new(in->session, NULL));
+    return BLOCK_NONE;
+}
+
 static bool resolve_consistency(struct invocation *in)
 {
     struct call *call = in->call;
@@ -399,7 +412,8 @@ static bool resolve_consistency(struct invocation *in)
     return true;
 }
 
-void dispatch_announce(struct invocation *in)
+/* Count the command of in->call as started, and show it to MONITOR and SLOWLOG. */
+static void announce(struct invocation *in)
 {
     if (sessions_monitors_count(in->clients) > 0 && !has_trait(in, COMMAND_MONITOR_AFTER)) {
         monitor_feed(in);
@@ -429,7 +443,7 @@ static void run_handler(struct invocation *in)
     struct call *call = in->call;
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
-    dispatch_announce(in);
+    announce(in);
     in->reply = call_reply(call);
     if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
         call_finish(call);
@@ -474,54 +488,442 @@ static bool close_if_http(struct session *session, struct bytes name)
     return true;
 }
 
-/* Run, defer or block a request. `argv` is the whole request, including any RF.WITH. */
-static void execute_checked(struct invocation *in, const struct bytes *argv, uint32_t argc)
+/* Run or defer a request, or return why it must wait. `argv` includes any RF.WITH. */
+static enum session_block execute_checked(struct invocation *in, const struct bytes *argv,
+                                          uint32_t argc)
 {
     path_choose(in);
-    in->session->block = dispatch_wait_reason(in);
-    if (in->session->block != BLOCK_NONE) {
-        return;
+    enum session_block block = wait_reason(in);
+    if (block != BLOCK_NONE) {
+        return block;
     }
     if (path_is_behind_key(in)) {
-        defer(in, argv, argc);
+        return defer(in, argv, argc);
+    }
+    start_call(in);
+    return BLOCK_NONE;
+}
+
+/* Like dispatch_execute, for a queued command that EXEC runs outside its transaction. */
+static enum session_block execute_queued(struct session *session, const struct bytes *argv,
+                                         uint32_t argc)
+{
+    struct invocation in = invocation_of(session, argv, argc);
+
+    return check_request(&in) ? execute_checked(&in, argv, argc) : reply_now(&in);
+}
+
+/* ---- MULTI, EXEC, DISCARD and UNWATCH ----
+ *
+ * EXEC checks the queued commands again, and runs those that access data or publish as one
+ * transaction (transact.h). It then goes through the queue once more to collect the replies. The
+ * other commands, such as SELECT, INFO and CLIENT, run on this node at that point, so they have no
+ * effect unless the transaction has committed. The session stays blocked on its EXEC request until
+ * the last reply is there.
+ *
+ * A queue with one data command and no watched keys needs no transaction to be atomic. This makes
+ * it the only form that works in a database with consistency = quorum, or with a command such as
+ * KEYS or FLUSHDB. */
+
+#define ABORTED "EXECABORT Transaction discarded because of"
+
+enum { SLICE_NS = 10 * 1000 * 1000 }; /* EXEC yields to the event loop after this time. */
+
+static bool is_in_program(const struct command *command)
+{
+    return (command->traits & (COMMAND_READ | COMMAND_WRITE | COMMAND_PUBLISH)) != 0;
+}
+
+enum run run_multi(struct invocation *in)
+{
+    if (in->session->transaction != NULL) {
+        reply_error(&in->reply, "ERR MULTI calls can not be nested");
+        return RUN_REPLIED;
+    }
+    transaction_begin(in->session);
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+enum run run_exec(struct invocation *in)
+{
+    reply_error(&in->reply, "ERR EXEC without MULTI");
+    return RUN_REPLIED;
+}
+
+enum run run_discard(struct invocation *in)
+{
+    if (in->session->transaction == NULL) {
+        reply_error(&in->reply, "ERR DISCARD without MULTI");
+        return RUN_REPLIED;
+    }
+    transaction_end(in->session);
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+enum run run_unwatch(struct invocation *in)
+{
+    transaction_unwatch(in->session);
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
+
+/* ---- The queue ---- */
+
+/* A position in the queue. */
+struct cursor {
+    size_t offset;
+    uint8_t database;     /* The database after the SELECTs up to the current command. */
+    struct invocation in; /* The current command. */
+};
+
+static struct cursor cursor_of(const struct invocation *exec)
+{
+    return (struct cursor){
+        .database = exec->session->database,
+        .in = {.clients = exec->clients, .session = exec->session, .reply = exec->reply},
+    };
+}
+
+static bool cursor_next(struct cursor *cursor)
+{
+    struct invocation *in = &cursor->in;
+    const struct transaction *transaction = in->session->transaction;
+
+    if (cursor->offset == transaction->commands.size) {
+        return false;
+    }
+    in->argv = transaction_read(transaction, &cursor->offset, &in->clients->arena, &in->argc);
+    in->command = command_find_called(&in->clients->index, in->argv, in->argc);
+    if (in->command->in_multi == IN_MULTI_SELECT) {
+        (void)connection_parse_database(
+            NULL, in->argv[1], in->session->listener_mode == LISTENER_CLUSTER, &cursor->database);
+    }
+    return true;
+}
+
+static void queue(struct invocation *in)
+{
+    struct transaction *transaction = in->session->transaction;
+
+    if (in->command->in_multi == IN_MULTI_WATCH) {
+        reply_error(&in->reply, "ERR WATCH inside MULTI is not allowed");
+    } else if (in->has_options || in->command->in_multi == IN_MULTI_REFUSED ||
+               command_has_word(in->command->flags, BYTES_LITERAL("no_multi"))) {
+        transaction->failed = true;
+        reply_error(&in->reply, "ERR Command not allowed inside a transaction");
+    } else if (!transaction->failed && !session_may_buffer(in->session)) {
+        transaction_fail(transaction);
+        reply_error(&in->reply, ERROR_NO_MEMORY);
+    } else if (!transaction->failed && !transaction_add(transaction, in->argv, in->argc)) {
+        transaction->failed = true;
+        reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
     } else {
-        start_call(in);
+        in->command = NULL; /* The command must not count as rejected. */
+        reply_simple(&in->reply, "QUEUED");
     }
 }
 
-void dispatch_execute(struct session *session, const struct bytes *argv, uint32_t argc)
+/* ---- EXEC: checks ---- */
+
+/* Discard the transaction because of the error in in->reply. Cluster-mode clients recognize a
+ * redirection only as the whole reply, so such errors stay as they are. */
+static enum session_block abort_exec(struct invocation *in)
+{
+    struct buf *out = in->reply.buf;
+    struct bytes error =
+        arena_copy_bytes(&in->clients->arena, (struct bytes){out->data + 1, out->size - 1});
+    const uint8_t *space = memchr(error.data, ' ', error.size);
+    struct bytes prefix = {error.data, space == NULL ? 0 : (size_t)(space - error.data)};
+
+    if (!command_has_word("MOVED CLUSTERDOWN CROSSSLOT EXECABORT", prefix)) {
+        size_t skipped = bytes_equal(prefix, BYTES_LITERAL("ERR")) ? prefix.size + 1 : 0;
+        buf_clear(out);
+        buf_put_bytes(out, BYTES_LITERAL("-" ABORTED ": "));
+        buf_put(out, error.data + skipped, error.size - skipped);
+    }
+    if (in->command != NULL && sessions_monitors_count(in->clients) > 0) {
+        monitor_feed(in);
+    }
+    transaction_end(in->session);
+    return reply_now(in);
+}
+
+/* What EXEC has learned about its queue. */
+struct survey {
+    uint32_t data_count;          /* The commands that access data. */
+    int slot;                     /* The slot of the first key in cluster mode, or -1. */
+    struct invocation waiter;     /* The command that decides whether EXEC must wait. */
+    const struct command *misfit; /* A data command that cannot be part of a transaction. */
+    uint8_t misfit_database;
+};
+
+static bool check_slot(struct invocation *in, int *slot)
+{
+    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+
+    if (in->session->listener_mode != LISTENER_CLUSTER || keys.count == 0) {
+        return true;
+    }
+    int own = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
+    if (*slot >= 0 && *slot != own) {
+        reply_error(&in->reply, "CROSSSLOT Keys in request don't hash to the same slot");
+        return false;
+    }
+    *slot = own;
+    return true;
+}
+
+/* Check the queued commands again, because permissions and the node's state may have changed.
+ * Return false with an error in exec->reply. */
+static bool survey_queue(const struct invocation *exec, struct survey *survey)
+{
+    struct cursor cursor = cursor_of(exec);
+
+    *survey = (struct survey){.slot = -1, .waiter = *exec};
+    while (cursor_next(&cursor)) {
+        struct invocation *in = &cursor.in;
+        if (!is_in_program(in->command)) {
+            continue;
+        }
+        if (!check_request(in) || !check_slot(in, &survey->slot)) {
+            return false;
+        }
+        if (!command_accesses_data(in->command)) {
+            continue;
+        }
+        if (survey->data_count++ == 0 || (in->command->traits & COMMAND_WRITE) != 0) {
+            survey->waiter = *in;
+        }
+        if (in->command->apply == NULL ||
+            (!options_has_transactions(in->clients->options, cursor.database) &&
+             command_keys(in->command, in->argv, in->argc).count > 0)) {
+            survey->misfit = in->command;
+            survey->misfit_database = cursor.database;
+        }
+    }
+    survey->waiter.exclusive = true;
+    return true;
+}
+
+/* Decide whether EXEC needs a transaction. Return false with an error in in->reply if it needs one
+ * that is not possible. */
+static bool plan(struct invocation *in, const struct survey *survey, bool *is_atomic)
+{
+    bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
+                       in->consistency.token.size > 0;
+
+    *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL);
+    if (!*is_atomic) {
+        return true;
+    }
+    /* The checks of data commands cover the state of the node, but there may be none. */
+    if (survey->data_count == 0 && !hold_may_serve(in->session, NULL, clients_view(in->clients))) {
+        reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
+        return false;
+    }
+    if (survey->misfit != NULL && survey->misfit->apply == NULL) {
+        reply_error_printf(&in->reply,
+                           "ERR '%s' cannot be part of a transaction; send it by itself",
+                           survey->misfit->name);
+    } else if (survey->misfit != NULL) {
+        data_reply_no_transactions(&in->reply, "ERR", "exec", survey->misfit_database);
+    }
+    return survey->misfit == NULL && transact_check_options(in);
+}
+
+/* ---- EXEC: the replies ---- */
+
+/* Reply to a command that has run in the transaction. */
+static void replay(struct invocation *in)
+{
+    struct transaction *transaction = in->session->transaction;
+    struct reader results = reader_of(buf_bytes(&transaction->results));
+    struct program_result result;
+
+    (void)reader_bytes(&results, transaction->next_result);
+    bool has_result = program_next_result(&results, &result);
+    ASSERT(has_result); /* The number of results has been checked. */
+    transaction->next_result = transaction->results.size - reader_left(&results);
+    in->call = call_new(in->session, in->command);
+    in->call->timing = transaction->timing;
+    announce(in);
+    result_reply(in->call, &result);
+}
+
+/* Collect the remaining replies one at a time. Return why the session must wait, if it must. */
+static enum session_block collect_replies(const struct invocation *exec)
+{
+    struct session *session = exec->session;
+    struct clients *clients = exec->clients;
+    struct transaction *transaction = session->transaction;
+    struct cursor cursor = cursor_of(exec);
+    uint64_t yield_ns = clients->clock_ns + SLICE_NS;
+
+    cursor.offset = transaction->next;
+    while (session->calls.count == 0 && !transaction->aborted && cursor_next(&cursor)) {
+        session->input.request_size = cursor.offset - transaction->next; /* For admission. */
+        enum session_block block = BLOCK_NONE;
+        if (transaction->is_atomic && is_in_program(cursor.in.command)) {
+            replay(&cursor.in);
+        } else {
+            block = execute_queued(session, cursor.in.argv, cursor.in.argc);
+        }
+        if (block != BLOCK_NONE || session->closed) {
+            return block;
+        }
+        transaction->next = cursor.offset;
+        if (transaction->replies.size > clients->options->client_output_max_bytes) {
+            clients->stats.evicted++;
+            lifecycle_close(session);
+            return BLOCK_NONE;
+        }
+        if (clients->clock_ns > yield_ns && !session->closing) {
+            return BLOCK_FULL;
+        }
+    }
+    return session->calls.count > 0 ? BLOCK_IDLE : BLOCK_NONE;
+}
+
+/* Continue the session's EXEC, whose request `in` has been parsed again. */
+static enum session_block continue_exec(struct invocation *in)
+{
+    struct session *session = in->session;
+    struct transaction *transaction = session->transaction;
+    enum session_block block = session->closed ? BLOCK_NONE : collect_replies(in);
+
+    if (block != BLOCK_NONE || session->closed) {
+        return block;
+    }
+    transaction->running = false;
+    buf_release(&transaction->results);
+    session->last_command = in->command = transaction->exec;
+    in->call = call_new(session, in->command);
+    in->call->timing = transaction->timing;
+    in->call->failed = transaction->failed;
+    announce(in);
+    struct reply reply = call_reply(in->call);
+    if (!transaction->aborted) {
+        reply_array(&reply, transaction->count);
+    }
+    buf_put_bytes(reply.buf, buf_bytes(&transaction->replies));
+    transaction_end(session);
+    call_finish(in->call);
+    return BLOCK_NONE;
+}
+
+/* ---- EXEC: the transaction ---- */
+
+static void on_committed(struct call *call, const struct bytes *results)
+{
+    if (call->session != NULL) {
+        struct transaction *transaction = call->session->transaction;
+        transaction->aborted = results == NULL;
+        transaction->failed = call->failed;
+        transaction->timing.stopwatch = call->timing.stopwatch;
+        if (results != NULL) {
+            buf_put_bytes(&transaction->results, *results);
+        }
+    }
+    call->command = NULL; /* EXEC is counted when it replies. */
+    call_finish(call);
+}
+
+static void commit(struct invocation *in, const struct consistency_options *consistency)
+{
+    struct cursor cursor = cursor_of(in);
+
+    in->call = call_new(in->session, in->command);
+    in->call->consistency = *consistency;
+    struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
+    while (cursor_next(&cursor)) {
+        if (is_in_program(cursor.in.command)) {
+            transact_add(transact, &cursor.in, cursor.database);
+        }
+    }
+    transact_start(transact, on_committed);
+}
+
+static enum session_block begin_exec(struct invocation *in)
+{
+    struct session *session = in->session;
+    struct transaction *transaction = session->transaction;
+    struct consistency_options consistency;
+    struct survey survey;
+
+    if (session->calls.count > 0) { /* An earlier WATCH may still be in flight. */
+        return BLOCK_IDLE;
+    }
+    /* A client that has pipelined a WATCH which failed must not get an unguarded write. */
+    if (transaction->failed || session->watches.is_refused) {
+        reply_error(&in->reply, ABORTED " previous errors.");
+        return abort_exec(in);
+    }
+    bool is_valid = survey_queue(in, &survey) && plan(in, &survey, &transaction->is_atomic) &&
+                    consistency_resolve(session, &in->consistency, &consistency, &in->reply);
+    session->last_command = in->command;
+    if (!is_valid) {
+        return abort_exec(in);
+    }
+    session->input.request_size = transaction->commands.size; /* For admission control. */
+    enum session_block block = transaction->is_atomic ? wait_reason(&survey.waiter) : BLOCK_NONE;
+    if (block != BLOCK_NONE) {
+        return block;
+    }
+    transaction->running = true;
+    transaction->exec = in->command;
+    transaction->timing = call_timing_start(session, session->input.arrived_ns);
+    if (transaction->is_atomic) {
+        commit(in, &consistency);
+    }
+    return continue_exec(in);
+}
+
+/* ---- The hooks of redis/session/ ---- */
+
+/* Answer a request that has failed its checks. This also fails the transaction that it is part of.
+ */
+static enum session_block reject(struct invocation *in, enum command_in_multi rule)
+{
+    if (rule == IN_MULTI_EXEC) {
+        return abort_exec(in);
+    }
+    if (in->session->transaction != NULL) {
+        in->session->transaction->failed = true;
+    } else if (rule == IN_MULTI_WATCH && in->argc > 1) {
+        transaction_refuse_watch(in->session);
+    }
+    return reply_now(in);
+}
+
+enum session_block dispatch_execute(struct session *session, const struct bytes *argv,
+                                    uint32_t argc)
 {
     struct invocation in = invocation_of(session, argv, argc);
 
     if (session->calls.exclusive) {
-        session->block = BLOCK_IDLE;
-        return;
+        return BLOCK_IDLE;
     }
     if (transaction_is_running(session->transaction)) {
-        multi_continue(&in);
-        return;
+        return continue_exec(&in);
     }
     if (close_if_http(session, argv[0])) {
-        return;
+        return BLOCK_NONE;
     }
-    bool accepted = dispatch_check(&in);
-    enum multi_action action = multi_intercept(&in, accepted);
-    if (action == MULTI_PASS && accepted) {
-        execute_checked(&in, argv, argc);
-    } else if (action != MULTI_HANDLED) {
-        reply_early(&in, call_new(session, NULL));
+    bool accepted = check_request(&in);
+    enum command_in_multi rule = in.command == NULL ? IN_MULTI_QUEUED : in.command->in_multi;
+    if (!accepted) {
+        return reject(&in, rule);
     }
-}
-
-void dispatch_execute_queued(struct session *session, const struct bytes *argv, uint32_t argc)
-{
-    struct invocation in = invocation_of(session, argv, argc);
-
-    if (dispatch_check(&in)) {
-        execute_checked(&in, argv, argc);
-    } else {
-        reply_early(&in, call_new(session, NULL));
+    if (session->transaction == NULL || rule == IN_MULTI_RUNS) {
+        return execute_checked(&in, argv, argc);
     }
+    if (rule == IN_MULTI_EXEC) {
+        return begin_exec(&in);
+    }
+    queue(&in);
+    return reply_now(&in);
 }
 
 void dispatch_resume(struct call *call)
@@ -545,7 +947,7 @@ void dispatch_resume(struct call *call)
     call->timed_out = false;
     call->started_ns = clients->now.ns;
     call->timing = call_timing_start(call->session, call->arrived_ns);
-    if (dispatch_check(&in)) {
+    if (check_request(&in)) {
         run_handler(&in);
     } else {
         reply_early(&in, call);
@@ -558,7 +960,9 @@ void dispatch_on_done(struct call *call)
     uint64_t us = (clients_read_clock(clients) - call->timing.clock_ns) / 1000;
     struct call_duration duration = call_timing_finish(&call->timing, us);
 
-    multi_on_done(call);
+    if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
+        transaction_refuse_watch(call->session);
+    }
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
     /* EXEC is one request, whatever it contains. */

@@ -121,9 +121,6 @@ bool path_must_wait(const struct invocation *in)
     case ORDER_ANY_KEYS:
         return counts[ORDER_PLAIN_WRITE] + counts[ORDER_PLAIN_READ] > 0;
     default:
-        session->keys.blocked_position = key_position(in->key);
-        return counts[ORDER_PLAIN_WRITE] > 0 ||
-               (key_order_is_held(session, session->keys.blocked_position) &&
-                !key_order_is_streamed(session, session->keys.blocked_position));
+        return !key_order_may_stream(session, key_position(in->key));
     }
 }

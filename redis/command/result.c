@@ -23,7 +23,7 @@ static uint32_t publish_message(struct call *call, const struct side_effect *eff
 
     if (call->session != NULL) {
         /* Small messages share a window, so their sum must not pass for a large message. */
-        size_t *total = &call->session->subscriptions.transaction_size;
+        size_t *total = &call->session->published_size;
         *total = MAX(MAX(*total, size), MIN(*total + size, (size_t)PUBLICATION_LARGE_SIZE));
     }
     if (size > PUBLICATION_LARGE_SIZE) {
@@ -65,7 +65,7 @@ struct bytes result_publish(struct call *call, struct bytes results, struct buf 
     struct program_result result;
 
     if (call->session != NULL) {
-        call->session->subscriptions.transaction_size = 0;
+        call->session->published_size = 0;
     }
     for (const uint8_t *start = in.at; program_next_result(&in, &result); start = in.at) {
         int64_t receivers = publish_effects(call, result.effects);

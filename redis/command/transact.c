@@ -366,7 +366,7 @@ static void reply_to_watch(struct call *call, struct bytes stamps)
     size_t size = (size_t)keys_count(transact) * TXN_STAMP_SIZE + 2; /* With the final CRLF. */
 
     if (session == NULL || stamps.size < size ||
-        session->watches.size + transact->program.size + size >
+        session->watches.keys.size + transact->program.size + size >
             call->clients->options->max_request_bytes) {
         reply_error(&reply, "ERR the watched keys are larger than max-request-bytes");
         return;
@@ -376,7 +376,7 @@ static void reply_to_watch(struct call *call, struct bytes stamps)
         struct key_parts parts;
         enum err err = key_decode(keys_of(transact)[i], &parts);
         ASSERT(err == OK);
-        program_add_watch(&session->watches,
+        program_add_watch(&session->watches.keys,
                           &(struct program_watch){.database = parts.database,
                                                   .key = parts.user,
                                                   .stamp = txn_stamp_decode(&in)});

@@ -125,7 +125,7 @@ void redis_sections_put_clients(struct clients *clients, struct buf *out)
         blocked += session->block == BLOCK_PAUSE || session->wait.call != NULL;
         timed += session->wait.has_timeout;
         input_max = MAX(input_max, session->input.buf.capacity);
-        output_max = MAX(output_max, session->calls.held_bytes + session->output.unread_bytes);
+        output_max = MAX(output_max, session->calls.held_bytes + session->backlog.unread_bytes);
     }
     buf_printf(out,
                "client_recent_max_input_buffer:%zu\r\nclient_recent_max_output_buffer:%llu\r\n",

@@ -122,7 +122,7 @@ static void return_to_pool(struct call *call)
 struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns)
 {
     uint64_t clock_ns = session->clients->clock_ns;
-    uint64_t since_ns = MAX(arrived_ns, session->input.unblocked_ns);
+    uint64_t since_ns = MAX(arrived_ns, session->unblocked_clock_ns);
     bool has_queued = since_ns < clock_ns && !transaction_is_running(session->transaction);
 
     return (struct call_timing){
@@ -186,6 +186,12 @@ struct reply call_reply(struct call *call)
     }
     return (struct reply){
         .buf = buf, .resp = call->resp, .errors = &call->clients->errors, .failed = &call->failed};
+}
+
+struct reply call_reply_always(struct call *call)
+{
+    call->silent = false;
+    return call_reply(call);
 }
 
 /* Send the replies of the oldest calls, up to the first call that has not finished. */

@@ -28,6 +28,12 @@ struct value_range {
     int64_t first, last;
 };
 
+/* call.c writes a call, with these exceptions. dispatch.c sets what it decides about the request:
+ * `command`, `path`, `is_streamed`, `writes` and `consistency`. key_order.c owns `key`, outcome.c
+ * `fallbacks`, and slowlog.c `slowlog_args`. Whichever module starts work for the call or waits for
+ * it adds to `pending`, `value_bytes` and `timing`, and records `timed_out` and the time of a
+ * restart. The running handler writes its own reply, `args` and the last group, and may adapt
+ * `consistency`. */
 struct call {
     struct list link; /* In session->calls, or in the pool. */
     struct clients *clients;
@@ -95,6 +101,8 @@ bool call_is_oldest(const struct call *call);
 /* Return a writer for the call's reply. The caller must write the whole reply before it starts an
  * operation or sends anything else, because the buffer may be shared. */
 struct reply call_reply(struct call *call);
+/* Like call_reply, but send the reply in spite of CLIENT REPLY, as Redis does for SUBSCRIBE. */
+struct reply call_reply_always(struct call *call);
 /* Mark the reply complete, and send all replies that are now in order. The call must have nothing
  * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
  */

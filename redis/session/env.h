@@ -21,10 +21,25 @@
 struct call;
 struct session;
 
+/* The reason why a session's next request cannot run. The request stays in the input buffer,
+ * nothing after it is parsed, and it is parsed again when the session becomes ready. */
+enum session_block {
+    BLOCK_NONE,
+    BLOCK_KEY,       /* A call on its key is in flight, and the request is too large to defer. */
+    BLOCK_ORDER,     /* The request must follow calls in flight (redis/command/path.h). */
+    BLOCK_IDLE,      /* The request or a call in flight needs the session to itself. */
+    BLOCK_FULL,      /* The session has too many calls or too much unsent output. */
+    BLOCK_PAUSE,     /* CLIENT PAUSE is in effect. */
+    BLOCK_START,     /* The node is starting or stopping. */
+    BLOCK_ADMISSION, /* The session is queued by admission control. */
+    BLOCK_LOGIN,     /* The password check is delayed. */
+    BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
+};
+
 /* The only way from redis/session/ to the command layer above it. */
 struct session_hooks {
-    /* Execute or reject one request, or set session->block if the request must wait. */
-    void (*execute)(struct session *session, const struct bytes *argv, uint32_t argc);
+    /* Execute or reject one request, or return why it must wait. */
+    enum session_block (*execute)(struct session *session, const struct bytes *argv, uint32_t argc);
     /* Execute a call that has waited for an earlier call on the same key. */
     void (*resume)(struct call *call);
     /* Record a call whose command has run and whose reply is complete. */

@@ -104,7 +104,7 @@ void hold_drain(struct clients *clients, bool finish)
     finish = finish && hold->pause_until_ns == 0;
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        session->input.drain_end = finish ? session->input.received : 0;
+        session->drain_end = finish ? session->input.received : 0;
     }
     hold->draining = true;
     hold->drain_started_ns = clients->now.ns;
@@ -121,7 +121,7 @@ static bool arrived_before_drain(const struct session *session, const struct cal
 {
     uint64_t start = deferred != NULL ? deferred->request_start : session->input.request_start;
 
-    return start < session->input.drain_end;
+    return start < session->drain_end;
 }
 
 bool hold_may_serve(const struct session *session, const struct call *deferred,

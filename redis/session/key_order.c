@@ -167,6 +167,13 @@ void key_order_release(struct call *call)
     }
 }
 
+bool key_order_may_stream(struct session *session, uint64_t position)
+{
+    session->keys.blocked_position = position;
+    return session->keys.counts[ORDER_PLAIN_WRITE] == 0 &&
+           (!key_order_is_held(session, position) || key_order_is_streamed(session, position));
+}
+
 /* ---- Deferred calls ---- */
 
 bool key_order_reserve(struct session *session, uint64_t position)
@@ -175,7 +182,6 @@ bool key_order_reserve(struct session *session, uint64_t position)
         session->keys.deferred_bytes + session->input.request_size <= SESSION_BACKLOG_BYTES) {
         return true;
     }
-    session->block = BLOCK_KEY;
     session->keys.blocked_position = position;
     return false;
 }

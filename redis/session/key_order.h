@@ -55,6 +55,9 @@ void key_order_attach(struct session *session);
 bool key_order_is_held(const struct session *session, uint64_t position);
 /* Return true if the key at `position` is held, and all its holders are in the stream. */
 bool key_order_is_streamed(const struct session *session, uint64_t position);
+/* Return true if a transaction on the key at `position` may enter the stream now. Otherwise it must
+ * wait with BLOCK_ORDER, for a plain write or for a plain call on its key. */
+bool key_order_may_stream(struct session *session, uint64_t position);
 /* Count a new call under its order until key_order_release. A key must be held before this. */
 void key_order_enter(struct call *call, enum call_order order);
 /* Make later commands on the key at `position` wait for `call`, which must hold no key yet. */
@@ -63,8 +66,8 @@ void key_order_hold(struct call *call, uint64_t position);
  * run, make the session ready. The call's session must be open. */
 void key_order_release(struct call *call);
 
-/* Return true if the session's current request may be deferred. If it is too large, block the
- * session until the key at `position` is released and return false. */
+/* Return true if the session's current request may be deferred. If it is too large, return
+ * false: the request must then wait, with BLOCK_KEY, until the key at `position` is released. */
 bool key_order_reserve(struct session *session, uint64_t position);
 /* Defer a new call that holds a key, and copy its arguments. `kind` tells which calls it may share
  * an operation with. */

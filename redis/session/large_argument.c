@@ -30,7 +30,7 @@ static void on_timer(void *context, struct timer *timer)
     struct session *session = context;
 
     (void)timer;
-    if (session->input.paused && session->large_argument->remaining_bytes > 0) {
+    if (session->paused && session->large_argument->remaining_bytes > 0) {
         session_enqueue(session, SESSIONS_READY);
     }
 }
@@ -91,33 +91,7 @@ static const struct command *parse_leading_args(struct session *session)
     return command != NULL && command_large_value_index(command) == args->count ? command : NULL;
 }
 
-/* Move the received part of the value out of the input buffer, and put the reference there. */
-static void substitute_reference(struct session *session)
-{
-    struct session_input *input = &session->input;
-    struct bytes received = {input->buf.data + input->parser.at,
-                             input->buf.size - input->parser.at};
-    size_t length_at = input->parser.at - 2; /* Becomes the offset of the digits after '$'. */
-    uint8_t reference[BLOB_REF_SIZE];
-
-    while (input->buf.data[length_at - 1] != '$') {
-        length_at--;
-    }
-    blob_ref_encode(&session->large_argument->ref, reference);
-    struct bytes rest = large_argument_take(session, received);
-    ASSERT(rest.size == 0 || session->large_argument->remaining_bytes == 0);
-    rest = arena_copy_bytes(&session->clients->arena, rest);
-    struct buf before = input->buf; /* Its capacity is not needed while the value bypasses it. */
-    buf_init(&input->buf, before.size_max);
-    buf_put(&input->buf, before.data, length_at - 1);
-    buf_release(&before);
-    buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
-    buf_put(&input->buf, reference, sizeof(reference));
-    buf_put_bytes(&input->buf, rest);
-    resp_parser_init(&input->parser);
-}
-
-void large_argument_try_begin(struct session *session)
+const struct blob_ref *large_argument_try_begin(struct session *session)
 {
     struct clients *clients = session->clients;
     const struct resp_args *args = &clients->args;
@@ -129,11 +103,11 @@ void large_argument_try_begin(struct session *session)
         session->large_argument != NULL || session->transaction != NULL ||
         session->block != BLOCK_NONE || quorum == NULL || !login_is_authenticated(session) ||
         !clients_view(clients)->ready) {
-        return;
+        return NULL;
     }
     const struct command *command = parse_leading_args(session);
     if (command == NULL) {
-        return;
+        return NULL;
     }
     uint32_t index = args->count;
     struct bytes key = key_encode(&clients->arena, session->database, args->items[1]);
@@ -141,7 +115,7 @@ void large_argument_try_begin(struct session *session)
     bool allowed =
         acl_check(session->user, command, args->items, args->count, &denied_index) == ACL_ALLOWED;
     if (allowed && !quorum_blob_create(quorum, clients->now, size, ref.chunk_size, key, &ref)) {
-        return; /* The request is buffered instead, and gets its error when it is complete. */
+        return NULL; /* The request is buffered instead, and gets its error when it is complete. */
     }
     struct large_argument *argument = mem_alloc(sizeof(*argument));
     *argument = (struct large_argument){
@@ -153,7 +127,7 @@ void large_argument_try_begin(struct session *session)
     };
     buf_init(&argument->chunk, ref.chunk_size);
     session->large_argument = argument;
-    substitute_reference(session);
+    return &argument->ref;
 }
 
 void large_argument_end(struct session *session, bool executed)

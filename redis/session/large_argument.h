@@ -11,9 +11,9 @@
 
 #include "redis/session/env.h"
 
-/* If the session's input ends inside a large value, replace the value with a reference and begin to
- * store it. Otherwise do nothing. Overwrites clients->args. */
-void large_argument_try_begin(struct session *session);
+/* If the session's input ends inside a large value, begin to store it, and return the reference,
+ * borrowed, that must take its place. Otherwise return NULL. Overwrites clients->args. */
+const struct blob_ref *large_argument_try_begin(struct session *session);
 /* Consume the part of `bytes` that belongs to the session's large argument, and return the rest. */
 struct bytes large_argument_take(struct session *session, struct bytes bytes);
 /* Release the session's large argument, if it has one. `executed` tells whether its request ran. */

@@ -516,7 +516,7 @@ static uint64_t due_ns(const struct large_value *value)
 {
     const struct session *session = value->call->session;
     bool is_streaming = value->state == LARGE_STREAMING && session != NULL;
-    bool is_waiting = value->reading || (is_streaming && session->output.unread_bytes > 0);
+    bool is_waiting = value->reading || (is_streaming && session->backlog.unread_bytes > 0);
 
     return MIN(is_waiting ? UINT64_MAX : value->next_chunk_ns,
                value->call->clients->large_values->drain_end_ns);

@@ -43,17 +43,8 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
 
 void lifecycle_reset(struct session *session)
 {
-    session->resp = 2;
-    session->database = 0;
-    session->name[0] = '\0';
-    session->consistency = (struct consistency_request){0};
-    session_set_monitor(session, false);
-    session->mode = (struct session_mode){0};
-    transaction_free(session->transaction);
-    session->transaction = NULL;
-    buf_release(&session->watches);
-    mem_free(session->guarantees);
-    session->guarantees = NULL;
+    session_reset(session);
+    transaction_end(session);
     login_reset(session);
     pubsub_unsubscribe_all(session);
     routing_set_pushes(session, false);
@@ -90,5 +81,6 @@ void lifecycle_detach(struct session *session)
     large_argument_end(session, false);
     pubsub_unsubscribe_all(session);
     routing_detach(session);
+    session->closing = true;
     session_remove(session);
 }

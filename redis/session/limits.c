@@ -27,7 +27,7 @@ static struct session *largest_evictable(const struct clients *clients, uint64_t
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (!session->mode.no_evict &&
-            MAX(session->active_ns, session->output.reported_ns) <= silent_since_ns &&
+            MAX(session_active_ns(session), session->backlog.reported_ns) <= silent_since_ns &&
             (largest == NULL || session->buffer_bytes > largest->buffer_bytes)) {
             largest = session;
         }
@@ -75,7 +75,7 @@ static void evict_stalled(struct clients *clients)
 
     if (session != NULL && session->buffer_bytes >= STALLED_BYTES_MIN &&
         (session->calls.count == 0 || session->wait.call != NULL ||
-         session->output.unread_bytes > 0)) {
+         session->backlog.unread_bytes > 0)) {
         evict(session);
     }
 }
@@ -107,9 +107,9 @@ size_t limits_session_memory(const struct session *session)
 {
     return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
            (size_t)session->calls.request_bytes + (size_t)session->calls.held_bytes +
-           (size_t)session->output.unread_bytes + session->calls.count * sizeof(struct call) +
+           (size_t)session->backlog.unread_bytes + session->calls.count * sizeof(struct call) +
            large_value_session_memory(session) + transaction_memory(session->transaction) +
-           session->watches.capacity + (size_t)session->subscriptions.bytes +
+           session->watches.keys.capacity + (size_t)session->subscriptions.bytes +
            (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
            (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
 }
@@ -119,7 +119,7 @@ size_t limits_session_memory(const struct session *session)
 static bool waits_for_server(const struct session *session)
 {
     return session->calls.count > 0 || session->block != BLOCK_NONE ||
-           session->output.unread_bytes > 0 || session->mode.monitor ||
+           session->backlog.unread_bytes > 0 || session->mode.monitor ||
            pubsub_is_subscriber(session);
 }
 
@@ -131,7 +131,7 @@ static void close_idle(void *context, struct timer *timer)
     uint64_t next_ns = now_ns + timeout_ns; /* A session that opens later cannot be due earlier. */
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        uint64_t due_ns = session->active_ns + timeout_ns;
+        uint64_t due_ns = session_active_ns(session) + timeout_ns;
         if (due_ns > now_ns) {
             next_ns = MIN(next_ns, due_ns);
         } else if (!waits_for_server(session)) {

@@ -71,7 +71,7 @@ bool login_is_authenticated(const struct session *session)
     return session->login.authenticated || acl_is_open(session->clients->acl);
 }
 
-void login_set(struct session *session, bool authenticated)
+void login_set(struct session *session, struct acl_user *user, bool authenticated)
 {
     struct logins *logins = session->clients->logins;
 
@@ -81,13 +81,13 @@ void login_set(struct session *session, bool authenticated)
         list_push_back(&logins->unauthenticated, &session->login.unauthenticated_link);
         logins->unauthenticated_count++;
     }
+    session->user = user;
     session->login.authenticated = authenticated;
 }
 
 void login_reset(struct session *session)
 {
-    session->user = acl_default(session->clients->acl);
-    login_set(session, acl_is_open(session->clients->acl));
+    login_set(session, acl_default(session->clients->acl), acl_is_open(session->clients->acl));
 }
 
 /* ---- Connection slots ---- */

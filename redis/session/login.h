@@ -18,15 +18,15 @@
 #define LOGIN_CLI_ADDRESS "127.255.82.70"
 enum { LOGIN_CLI_SLOTS = 8 };
 
+struct acl_user;
 struct clients;
 struct session;
 
 struct session_login {
     bool authenticated;
-    bool changes_users; /* The call in flight changes users (redis/command/admin/users.h). */
-    bool delay_over;    /* The delay has passed, so one password may be checked. */
-    unsigned failures;  /* Wrong passwords, up to the number that lengthens the delay. */
-    uint64_t retry_ns;  /* The earliest time for the delayed attempt. */
+    bool delay_over;             /* The delay has passed, so one password may be checked. */
+    unsigned failures;           /* Wrong passwords, up to the number that lengthens the delay. */
+    uint64_t retry_ns;           /* The earliest time for the delayed attempt. */
     struct login_source *source; /* The bucket of its address; NULL before the first attempt. */
     struct list unauthenticated_link, delayed_link;
 };
@@ -42,8 +42,8 @@ void login_detach(struct session *session);
 
 /* Return true if the session has authenticated, or if the default user needs no password. */
 bool login_is_authenticated(const struct session *session);
-/* Record whether the session has authenticated. */
-void login_set(struct session *session, bool authenticated);
+/* Set the session's user, and record whether it has authenticated. */
+void login_set(struct session *session, struct acl_user *user, bool authenticated);
 /* Return the session to the default user, authenticated only if that user needs no password. */
 void login_reset(struct session *session);
 

@@ -360,14 +360,20 @@ struct op operation_for_request(const struct invocation *in, enum op_kind kind)
     return operation_for_key(in->call, kind, in->key);
 }
 
+enum run operation_run(struct invocation *in, const struct op *op,
+                       void (*on_op)(struct call *, uint32_t, const struct op_result *))
+{
+    in->call->on_op = on_op;
+    operation_start(in->call, 0, op);
+    return RUN_STARTED;
+}
+
 enum run operation_read_key(struct invocation *in,
                             void (*on_op)(struct call *, uint32_t, const struct op_result *))
 {
     struct op op = operation_for_request(in, OP_GET);
 
-    in->call->on_op = on_op;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_op);
 }
 
 void operation_start(struct call *call, uint32_t part, const struct op *op)

@@ -18,7 +18,10 @@ struct invocation;
 struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key);
 /* Return an operation on the request's only key, with the call's consistency options. */
 struct op operation_for_request(const struct invocation *in, enum op_kind kind);
-/* Start a read of the request's only key, with `on_op` as its callback, and return RUN_STARTED. */
+/* Start a handler's only operation, with `on_op` as its callback, and return RUN_STARTED. */
+enum run operation_run(struct invocation *in, const struct op *op,
+                       void (*on_op)(struct call *, uint32_t, const struct op_result *));
+/* Like operation_run, for a read of the request's only key. */
 enum run operation_read_key(struct invocation *in,
                             void (*on_op)(struct call *, uint32_t, const struct op_result *));
 /* Start an operation. call->on_op receives `part` and the result. `op` is borrowed for this call.

@@ -19,8 +19,6 @@ struct event_bytes {
 };
 
 struct session_output {
-    uint64_t unread_bytes;       /* The socket's backlog if it is over the limit, otherwise 0. */
-    uint64_t reported_ns;        /* When the IO layer last reported a change of that backlog. */
     struct event_bytes replies;  /* Flushed replies. */
     struct event_bytes messages; /* Pub/sub messages. */
     struct list evict_link;      /* Among the subscribers to be closed when the event ends. */

@@ -54,11 +54,8 @@ static void fail(struct session *session, const char *message)
     struct reply reply = call_reply(call);
 
     reply_error_printf(&reply, "ERR %s", message);
-    session->closing = true;
     call_finish(call);
-    if (session->wait.call != NULL) { /* The earlier reply may never come. */
-        lifecycle_close(session);
-    }
+    lifecycle_close_after_replies(session);
 }
 
 static bool is_full(const struct session *session)
@@ -69,7 +66,7 @@ static bool is_full(const struct session *session)
 
     return calls->count >= session->clients->options->client_pipeline_max ||
            expected_bytes > limit || calls->held_bytes > limit ||
-           session->output.unread_bytes > 0 || output_event_bytes(session) > limit;
+           session->backlog.unread_bytes > 0 || output_event_bytes(session) > limit;
 }
 
 static struct resp_limits parser_limits(const struct session *session)
@@ -110,7 +107,7 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
     input->request_size = size;
     input->has_more = after > 0;
     input->is_alone = before == 0 && after == 0;
-    clients->hooks.execute(session, clients->args.items, clients->args.count);
+    session->block = clients->hooks.execute(session, clients->args.items, clients->args.count);
     input->request_size = 0;
     if (session->block != BLOCK_NONE) {
         input->consumed = input->request_start;
@@ -227,10 +224,35 @@ static void check_input_memory(struct session *session)
     if (session->transaction != NULL) {
         transaction_fail(session->transaction);
     } else if (is_watch(buf_bytes(&input->buf))) {
-        session->mode.watch_refused = true;
+        transaction_refuse_watch(session);
     }
     input->is_refused = true;
     parse_buffered(session);
+}
+
+/* Move the received part of a large value out of the input buffer, and put the reference there. */
+static void substitute_reference(struct session *session, const struct blob_ref *ref)
+{
+    struct session_input *input = &session->input;
+    struct bytes received = {input->buf.data + input->parser.at,
+                             input->buf.size - input->parser.at};
+    size_t length_at = input->parser.at - 2; /* Becomes the offset of the digits after '$'. */
+    uint8_t reference[BLOB_REF_SIZE];
+
+    while (input->buf.data[length_at - 1] != '$') {
+        length_at--;
+    }
+    blob_ref_encode(ref, reference);
+    struct bytes rest = large_argument_take(session, received);
+    rest = arena_copy_bytes(&session->clients->arena, rest);
+    struct buf before = input->buf; /* Its capacity is not needed while the value bypasses it. */
+    buf_init(&input->buf, before.size_max);
+    buf_put(&input->buf, before.data, length_at - 1);
+    buf_release(&before);
+    buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
+    buf_put(&input->buf, reference, sizeof(reference));
+    buf_put_bytes(&input->buf, rest);
+    resp_parser_init(&input->parser);
 }
 
 /* Append to the input buffer. If the bytes do not fit, fail the session and return false. */
@@ -312,7 +334,7 @@ static void resume_runnable(struct session *session)
     struct call *call;
 
     while ((call = key_order_first_runnable(session)) != NULL) {
-        bool has_backlog = session->output.unread_bytes > 0 && !hold_is_draining(clients);
+        bool has_backlog = session->backlog.unread_bytes > 0 && !hold_is_draining(clients);
         if (has_backlog || hold_is_paused(clients, call->command)) {
             return; /* The end of the backlog or of the pause makes the session ready. */
         }
@@ -335,7 +357,7 @@ static void schedule(struct session *session)
     enum session_block block = session->block;
     bool is_backed_up = block != BLOCK_NONE && session->input.buf.size > SESSION_BACKLOG_BYTES;
 
-    if (block == BLOCK_FULL && session->calls.count == 0 && session->output.unread_bytes == 0) {
+    if (block == BLOCK_FULL && session->calls.count == 0 && session->backlog.unread_bytes == 0) {
         session_enqueue(session, SESSIONS_YIELDED); /* No other event would wake the session. */
     } else if (block == BLOCK_PEERS) {
         session_enqueue(session, SESSIONS_PUBLISHING);
@@ -368,7 +390,10 @@ static void run(struct session *session, struct bytes bytes)
         return;
     }
     if (session->input.buf.size > 0 && !session->closed && !session->input.is_refused) {
-        large_argument_try_begin(session);
+        const struct blob_ref *ref = large_argument_try_begin(session);
+        if (ref != NULL) {
+            substitute_reference(session, ref);
+        }
         check_input_memory(session);
     }
     schedule(session);
@@ -386,7 +411,7 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes)
 
     clients->stats.in_bytes += bytes.size;
     clients->stats.reads++;
-    session->active_ns = session->input.read_ns = clients->now.ns;
+    session->input.read_ns = clients->now.ns;
     if (bytes.size > 0) {
         record_arrival(&session->input, bytes.size, clients->now.ns);
     }
@@ -398,7 +423,8 @@ void pipeline_on_bytes(struct session *session, struct bytes bytes)
  * later. An overloaded node must not start requests for the second kind. */
 void pipeline_on_end(struct session *session)
 {
-    bool gave_up = session->clients->now.ns - session->input.read_ns >= GIVE_UP_NS;
+    uint64_t silent_since_ns = MAX(session->input.read_ns, session->paused_changed_ns);
+    bool gave_up = session->clients->now.ns - silent_since_ns >= GIVE_UP_NS;
 
     /* redis-server also closes a blocked or paused client. A delayed AUTH gives up its place in the
      * queue. */
@@ -413,8 +439,8 @@ void pipeline_on_end(struct session *session)
 
 void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
 {
-    session->output.unread_bytes = unread_bytes;
-    session->output.reported_ns = session->clients->now.ns;
+    session->backlog.unread_bytes = unread_bytes;
+    session->backlog.reported_ns = session->clients->now.ns;
     session_update_memory(session);
     large_value_wake(session->clients);
     if (unread_bytes > 0 && !login_is_authenticated(session)) {

@@ -42,7 +42,6 @@ struct session_subscriptions {
     uint32_t counts[CHANNEL_KINDS_COUNT];
     uint64_t bytes;              /* The sum of pubsub_cost, although topics may be shared. */
     uint64_t last_large_message; /* The number that clients_io.publish last returned, or 0. */
-    size_t transaction_size;     /* The bytes that the last script or EXEC has published. */
 };
 
 /* Other modules may read this struct. */

@@ -78,15 +78,15 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     session->id = id;
     session->number = ++sessions->last_number;
     session->listener_mode = listener_mode;
-    session->resp = 2;
-    session->opened_ns = session->active_ns = session->input.read_ns = clients->now.ns;
+    session->opened_ns = session->paused_changed_ns = clients->now.ns;
+    session_reset(session);
     snprintf(session->address, sizeof(session->address), "%s", address);
     list_init(&session->queue_link);
     list_init(&session->calls.list);
     session->calls.typical_bytes = sessions_output_limit(clients) / INITIAL_CALLS;
     resp_parser_init(&session->input.parser);
     buf_init(&session->input.buf, SESSION_INPUT_SLACK_BYTES);
-    buf_init(&session->watches, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&session->watches.keys, CLIENTS_BUF_SIZE_MAX);
 
     list_push_back(&sessions->open, &session->link);
     map_set(&sessions->by_id, id, session);
@@ -94,19 +94,31 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
     return session;
 }
 
+void session_reset(struct session *session)
+{
+    session->resp = 2;
+    session->database = 0;
+    session->name[0] = '\0';
+    session->consistency = (struct consistency_request){0};
+    session_set_monitor(session, false);
+    session->mode = (struct session_mode){0};
+    mem_free(session->guarantees);
+    session->guarantees = NULL;
+}
+
 void session_remove(struct session *session)
 {
     struct sessions *sessions = session->clients->sessions;
 
     ASSERT(!session->closed);
-    session->closed = session->closing = true;
+    session->closed = true;
     session_update_memory(session);
     session_dequeue(session);
     list_remove(&session->link);
     list_push_back(&sessions->closed, &session->link);
     map_remove(&sessions->by_id, session->id);
     sessions->count--;
-    sessions->paused_count -= session->input.paused;
+    sessions->paused_count -= session->paused;
     sessions->monitors_count -= session->mode.monitor;
 }
 
@@ -118,8 +130,7 @@ void sessions_free_closed(struct clients *clients)
         session_dequeue(session);
         list_remove(&session->link);
         buf_release(&session->input.buf);
-        transaction_free(session->transaction);
-        buf_release(&session->watches);
+        transaction_end(session);
         mem_free(session->guarantees);
         mem_free(session);
     }
@@ -161,9 +172,9 @@ void session_pause_reading(struct session *session, bool paused)
 {
     struct clients *clients = session->clients;
 
-    if (session->input.paused != paused && !session->closed) {
-        session->input.paused = paused;
-        session->input.read_ns = clients->now.ns;
+    if (session->paused != paused && !session->closed) {
+        session->paused = paused;
+        session->paused_changed_ns = clients->now.ns;
         clients->sessions->paused_count += paused ? 1 : (uint32_t)-1;
         clients->io.pause(clients->io.context, session->id, paused);
     }
@@ -173,6 +184,11 @@ void session_set_monitor(struct session *session, bool on)
 {
     session->clients->sessions->monitors_count += (uint32_t)on - session->mode.monitor;
     session->mode.monitor = on;
+}
+
+uint64_t session_active_ns(const struct session *session)
+{
+    return MAX(session->opened_ns, MAX(session->input.read_ns, session->unblocked_ns));
 }
 
 bool session_may_buffer(struct session *session)
@@ -186,8 +202,8 @@ void session_update_memory(struct session *session)
 {
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
                     session->calls.request_bytes + session->calls.held_bytes +
-                    session->output.unread_bytes + transaction_memory(session->transaction) +
-                    session->watches.capacity +
+                    session->backlog.unread_bytes + transaction_memory(session->transaction) +
+                    session->watches.keys.capacity +
                     (session->large_argument != NULL ? BLOB_CHUNK_MAX : 0);
 
     size = session->closed ? 0 : size;

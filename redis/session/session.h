@@ -14,26 +14,12 @@
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
+#include "redis/session/transaction.h"
 
 enum {
     SESSION_NAME_MAX = 128,
     SESSION_INPUT_SLACK_BYTES = 64 << 20, /* What may arrive after a request of maximum size. */
     SESSION_BACKLOG_BYTES = 64 * 1024,    /* The most input that is buffered during a wait. */
-};
-
-/* The reason why a session's next request cannot run. The request stays in the input buffer,
- * nothing after it is parsed, and it is parsed again when the session becomes ready. */
-enum session_block {
-    BLOCK_NONE,
-    BLOCK_KEY,       /* A call on its key is in flight, and the request is too large to defer. */
-    BLOCK_ORDER,     /* The request must follow calls in flight (redis/command/path.h). */
-    BLOCK_IDLE,      /* The request or a call in flight needs the session to itself. */
-    BLOCK_FULL,      /* The session has too many calls or too much unsent output. */
-    BLOCK_PAUSE,     /* CLIENT PAUSE is in effect. */
-    BLOCK_START,     /* The node is starting or stopping. */
-    BLOCK_ADMISSION, /* The session is queued by admission control. */
-    BLOCK_LOGIN,     /* The password check is delayed. */
-    BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
 };
 
 /* Queues of sessions that have work. A session is in at most one. */
@@ -49,7 +35,7 @@ struct arrival {
     uint64_t end, ns;
 };
 
-/* The request stream, written by pipeline.c, except for drain_end (hold.c). Offsets count bytes
+/* The request stream, written by pipeline.c. Offsets count bytes
  * from the start of the stream. */
 struct session_input {
     struct resp_parser parser;
@@ -57,20 +43,23 @@ struct session_input {
     struct refbuf *lent;        /* The former `buf` while a published message points into it. */
     uint64_t received;          /* Offset of the end of the stream. */
     uint64_t consumed;          /* Offset of the end of the last complete request. */
-    uint64_t drain_end;         /* Requests before this offset arrived before the shutdown. */
     struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */
-    uint64_t read_ns;           /* When bytes last arrived or reading resumed. */
-    bool paused;                /* The socket is not being read. */
+    uint64_t read_ns;           /* When bytes last arrived, or 0. */
     bool is_refused;            /* The current request is discarded, because memory is short. */
     bool ended;                 /* The client has closed its side of the connection. */
 
     /* The current request. */
-    size_t request_size;    /* 0 unless a request is being executed. */
+    size_t request_size;    /* 0 between requests. EXEC sets it for the commands that it runs. */
     uint64_t request_start; /* Offset of its first byte. */
     uint64_t arrived_ns;    /* When its last byte arrived. */
-    uint64_t unblocked_ns;  /* When the last blocking command stopped waiting. */
     bool has_more;          /* More input follows the request. */
     bool is_alone;          /* The request is all of the buffered input. */
+};
+
+/* The output that the client has not read. Written by pipeline.c. */
+struct session_backlog {
+    uint64_t unread_bytes; /* The socket's backlog if it is over the limit, otherwise 0. */
+    uint64_t reported_ns;  /* When the IO layer last reported a change of that backlog. */
 };
 
 /* The calls in flight, written by call.c. */
@@ -100,35 +89,52 @@ struct session_wait {
     bool unblocks_with_error;
 };
 
-/* Switches that commands set and RESET clears. */
+/* Switches that commands set and RESET clears. The next request also clears `reply_skip`. */
 struct session_mode {
     bool no_evict, no_touch;    /* CLIENT NO-EVICT, CLIENT NO-TOUCH */
     bool readonly;              /* READONLY. Only CLIENT LIST uses it. */
     bool monitor;               /* MONITOR. Set by session_set_monitor. */
     bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
     bool bulk_load;             /* RF.BULKLOAD */
-    bool watch_refused;         /* A WATCH has failed, so the next transaction must fail. */
 };
 
+/* Any module may read a session. session_new initializes it; after that each field has one writer.
+ */
 struct session {
+    /* Written by this module. */
     struct clients *clients;
     struct list link;       /* In sessions_all, or among the closed sessions. */
     struct list queue_link; /* In a session_queue. */
     uint64_t id;            /* The connection's id in clients_io. */
     uint64_t number;        /* CLIENT ID */
     enum listener_mode listener_mode;
-    uint8_t resp; /* Protocol version: 2 or 3. */
-    uint8_t database;
-    struct acl_user *user;
-    enum session_block block;
-    bool closing;          /* No more requests are parsed. */
+    bool paused;           /* The socket is not being read. */
     bool closed;           /* The connection is gone; the struct is freed when the event ends. */
     uint64_t buffer_bytes; /* As of the last session_update_memory. */
-    uint64_t opened_ns, active_ns;
-    const struct command *last_command; /* NULL if the last request named no command. */
+    uint64_t opened_ns, paused_changed_ns;
+    char address[64]; /* The client's host:port. */
 
+    /* The settings. Each is written by the command that sets it, and by session_reset. */
+    uint8_t resp; /* Protocol version: 2 or 3. */
+    uint8_t database;
     struct session_mode mode;
+    struct consistency_request consistency; /* RF.CONSISTENCY SET */
+    struct guarantees *guarantees;          /* NULL without RF.SESSION. */
+    char name[SESSION_NAME_MAX], lib_name[SESSION_NAME_MAX], lib_version[SESSION_NAME_MAX];
+
+    /* Single fields of other modules. */
+    enum session_block block; /* pipeline.c */
+    bool closing;             /* lifecycle.c: no more requests are parsed. */
+    bool changes_users;       /* users.c: the call in flight changes users. */
+    struct acl_user *user;    /* login.c */
+    uint64_t drain_end;       /* hold.c: the offset of the input when the shutdown began. */
+    size_t published_size;    /* result.c: the bytes that the last script or EXEC has published. */
+    uint64_t unblocked_ns, unblocked_clock_ns; /* blocked.c: the end of the last wait. */
+    const struct command *last_command;        /* dispatch.c: NULL if the request named none. */
+
+    /* The structs of other modules. */
     struct session_input input;
+    struct session_backlog backlog;
     struct session_calls calls;
     struct session_last_write last_write;
     struct session_wait wait;
@@ -137,14 +143,9 @@ struct session {
     struct session_admission admission;
     struct session_subscriptions subscriptions;
     struct session_routing routing;
-    struct consistency_request consistency; /* RF.CONSISTENCY SET */
-    struct transaction *transaction;        /* NULL outside MULTI. */
-    struct buf watches;            /* The watched keys, as program_add_watch encodes them. */
-    struct guarantees *guarantees; /* NULL without RF.SESSION. */
+    struct session_watches watches;
+    struct transaction *transaction;       /* NULL outside MULTI. */
     struct large_argument *large_argument; /* NULL unless the current request has one. */
-
-    char address[64]; /* The client's host:port. */
-    char name[SESSION_NAME_MAX], lib_name[SESSION_NAME_MAX], lib_version[SESSION_NAME_MAX];
     struct session_keys keys;
 };
 
@@ -169,6 +170,8 @@ uint64_t sessions_output_limit(const struct clients *clients);
 /* Add a session to the table, which owns it. The structs of other modules are left zeroed. */
 struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address);
+/* Return the settings to their defaults, except for the name and version of the library. */
+void session_reset(struct session *session);
 /* Mark a session closed and remove it from the table. It stays valid until sessions_free_closed. */
 void session_remove(struct session *session);
 /* Free all closed sessions. */
@@ -187,6 +190,9 @@ void sessions_wake(struct clients *clients, enum session_queue queue);
 void session_pause_reading(struct session *session, bool paused);
 /* Turn MONITOR mode on or off. */
 void session_set_monitor(struct session *session, bool on);
+/* Return when the session was opened, received bytes or ended a blocking wait, whichever is last.
+ */
+uint64_t session_active_ns(const struct session *session);
 /* Return true if the memory budget lets the session keep its incomplete request or its MULTI queue.
  * CLIENT NO-EVICT exempts a session. */
 bool session_may_buffer(struct session *session);

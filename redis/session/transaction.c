@@ -1,25 +1,41 @@
 #include "redis/session/transaction.h"
 
 #include "redis/resp/spec.h"
+#include "redis/session/session.h"
 
-struct transaction *transaction_new(size_t size_max)
+void transaction_begin(struct session *session)
 {
     struct transaction *transaction = mem_alloc_zero(1, sizeof(*transaction));
 
-    buf_init(&transaction->commands, size_max);
+    buf_init(&transaction->commands, (size_t)session->clients->options->max_request_bytes);
     buf_init(&transaction->replies, SIZE_MAX / 2); /* EXEC bounds the size. */
     buf_init(&transaction->results, SIZE_MAX / 2);
-    return transaction;
+    session->transaction = transaction;
 }
 
-void transaction_free(struct transaction *transaction)
+void transaction_end(struct session *session)
 {
+    struct transaction *transaction = session->transaction;
+
     if (transaction != NULL) {
         buf_release(&transaction->commands);
         buf_release(&transaction->replies);
         buf_release(&transaction->results);
         mem_free(transaction);
+        session->transaction = NULL;
     }
+    transaction_unwatch(session);
+}
+
+void transaction_unwatch(struct session *session)
+{
+    buf_release(&session->watches.keys);
+    session->watches.is_refused = false;
+}
+
+void transaction_refuse_watch(struct session *session)
+{
+    session->watches.is_refused = true;
 }
 
 bool transaction_add(struct transaction *transaction, const struct bytes *argv, uint32_t argc)

@@ -1,8 +1,6 @@
 /* redis/session/transaction.h - the commands queued since MULTI, and their replies.
  *
- * redis/command/multi.c decides what may be queued and runs EXEC. The session owns the struct.
- * Pure.
- */
+ * redis/command/dispatch.c decides what may be queued, and runs EXEC. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -10,6 +8,12 @@
 #include "redis/session/timing.h"
 
 struct command;
+struct session;
+
+struct session_watches {
+    struct buf keys; /* WATCH appends to this with program_add_watch. */
+    bool is_refused; /* A WATCH has failed. */
+};
 
 struct transaction {
     bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
@@ -28,10 +32,15 @@ struct transaction {
     struct buf replies;
 };
 
-/* Return an empty transaction that can queue up to `size_max` bytes. */
-struct transaction *transaction_new(size_t size_max);
-/* Free a transaction, which may be NULL. */
-void transaction_free(struct transaction *transaction);
+/* Create session->transaction, which can queue up to max-request-bytes. */
+void transaction_begin(struct session *session);
+/* Free session->transaction, if there is one, and forget the watched keys. */
+void transaction_end(struct session *session);
+/* Forget the watched keys, and any refused WATCH. */
+void transaction_unwatch(struct session *session);
+/* Note that a WATCH has failed, so that the next EXEC aborts. */
+void transaction_refuse_watch(struct session *session);
+
 /* Queue a copy of a command. Return false, and change nothing, if the transaction would exceed its
  * size. */
 MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,

@@ -156,7 +156,7 @@ void client_describe(struct buf *out, struct session *session)
         "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s%s%s%s%s%s%s%s db=%u",
         (unsigned long long)session->number, session->address, local, session->name,
         (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
-        (unsigned long long)((now_ns - session->active_ns) / 1000000000),
+        (unsigned long long)((now_ns - session_active_ns(session)) / 1000000000),
         session->mode.monitor ? "O" : "", listens ? "P" : "",
         session->transaction != NULL ? "x" : "", blocked ? "b" : "",
         session->mode.readonly ? "r" : "", session->mode.no_evict ? "e" : "",
@@ -171,8 +171,8 @@ void client_describe(struct buf *out, struct session *session)
     buf_printf(out, " rbs=0 rbp=0 obl=0 oll=%u omem=%llu tot-mem=%zu events=%s cmd=%s",
                session->calls.count - (session->input.request_size > 0 &&
                                        session->calls.count > 0), /* Exclude this call. */
-               (unsigned long long)(session->calls.held_bytes + session->output.unread_bytes),
-               limits_session_memory(session), session->input.paused ? "" : "r",
+               (unsigned long long)(session->calls.held_bytes + session->backlog.unread_bytes),
+               limits_session_memory(session), session->paused ? "" : "r",
                session->last_command == NULL ? "NULL" : session->last_command->name);
     buf_printf(out, " user=%.*s redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
                (int)session->user->name.size, (const char *)session->user->name.data, session->resp,
@@ -327,8 +327,7 @@ enum run run_client_reply(struct invocation *in)
 
     if (bytes_match_option(in->argv[2], "ON")) {
         session->mode.reply_off = session->mode.reply_skip = false;
-        in->call->silent = false;
-        in->reply = call_reply(in->call);
+        in->reply = call_reply_always(in->call);
         reply_ok(&in->reply);
     } else if (bytes_match_option(in->argv[2], "OFF")) {
         session->mode.reply_off = true;

@@ -44,9 +44,10 @@ enum run run_quit(struct invocation *in)
 enum run run_reset(struct invocation *in)
 {
     /* RESET ends CLIENT REPLY OFF, but a preceding SKIP still suppresses its reply. */
-    in->call->silent = in->call->silent && !in->session->mode.reply_off;
+    bool was_off = in->session->mode.reply_off;
+
     lifecycle_reset(in->session);
-    in->reply = call_reply(in->call);
+    in->reply = was_off ? call_reply_always(in->call) : call_reply(in->call);
     reply_simple(&in->reply, "RESET");
     return RUN_REPLIED;
 }
@@ -102,8 +103,7 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         lifecycle_close_after_replies(session);
         return false;
     }
-    session->user = user;
-    login_set(session, true);
+    login_set(session, user, true);
     return true;
 }
 

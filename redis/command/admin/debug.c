@@ -537,9 +537,13 @@ static size_t string_payload_size(struct bytes value)
 
 static void on_object(struct call *call, uint32_t part, const struct op_result *result)
 {
+    struct arena *arena = &call->clients->arena;
+    uint32_t argc;
+    struct bytes user = command_args_unpack(arena, buf_bytes(&call->args), &argc)[2];
+
     ASSERT(part == 0);
     *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) =
-        object_idle_s(call, result);
+        object_idle_s(call, key_position(key_encode(arena, call->database, user)), result);
     if (result->outcome != OUTCOME_DONE) {
         struct reply reply = call_reply(call);
         (void)outcome_check(&reply, result, false);
@@ -550,10 +554,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
         reply_object(call, bytes_of(object_string_encoding(result->value)),
                      object_string_references(result->value), string_payload_size(result->value));
     } else {
-        uint32_t argc;
-        const struct bytes *argv =
-            command_args_unpack(&call->clients->arena, buf_bytes(&call->args), &argc);
-        debug_dump_start(call, call->database, argv[2], on_object_dump);
+        debug_dump_start(call, call->database, user, on_object_dump);
     }
 }
 
@@ -567,10 +568,7 @@ static enum run debug_object(struct invocation *in)
     struct bytes key = key_encode(&in->clients->arena, in->session->database, user);
     struct op op = operation_for_key(in->call, OP_GET, key);
     invocation_keep_args(in);
-    in->call->on_op = on_object;
-    in->call->key.position = key_position(key); /* For the idle time. */
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_object);
 }
 
 /* ---- DEBUG ---- */

@@ -114,7 +114,7 @@ void apply_acl_change(struct data_call *call)
 static void finish(struct call *call)
 {
     if (call->session != NULL) {
-        call->session->login.changes_users = false;
+        call->session->changes_users = false;
     }
     call_finish(call);
 }
@@ -260,7 +260,7 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
     (void)program_add(&program, 0, without_passwords(&in->clients->arena, argv, argc), argc, 0);
-    in->session->login.changes_users = true;
+    in->session->changes_users = true;
     operation_transact(in->call,
                        &(struct txn_request){.program = buf_bytes(&program),
                                              .keys = &key,
@@ -348,7 +348,7 @@ static bool may_keep_waiting(const struct session *session, uint64_t *budget)
  * change of users receives its reply first. */
 static void disconnect(struct session *session)
 {
-    if (session->login.changes_users) {
+    if (session->changes_users) {
         lifecycle_close_after_replies(session);
     } else {
         lifecycle_close(session);
@@ -381,15 +381,14 @@ static void on_user_changed(void *context, const struct acl_user *user)
     }
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        const struct session_login *login = &session->login;
-        if (session->user != user || !login->authenticated) {
+        if (session->user != user || !session->login.authenticated) {
             continue;
         }
         if (!may_keep_waiting(session, &budget)) {
             disconnect(session);
         } else if (is_starting && user == acl_default(clients->acl)) {
             require_login(session); /* The connection was admitted under outdated rules. */
-        } else if ((!user->on || was_outdated) && !login->changes_users) {
+        } else if ((!user->on || was_outdated) && !session->changes_users) {
             lifecycle_close(session);
         }
     }
@@ -401,7 +400,7 @@ static void on_user_removing(void *context, const struct acl_user *user)
         struct session *session = CONTAINER_OF(item, struct session, link);
         if (session->user == user) {
             login_reset(session);
-            login_set(session, false);
+            login_set(session, session->user, false);
             disconnect(session);
         }
     }

@@ -94,9 +94,7 @@ enum run run_rf_get(struct invocation *in)
     struct op op = operation_for_request(in, OP_CAUSAL_GET);
 
     invocation_keep_args(in); /* The context token in the reply is bound to the key. */
-    in->call->on_op = on_rf_get;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_rf_get);
 }
 
 /* ---- RF.SET, RF.DEL ---- */
@@ -157,9 +155,7 @@ enum run run_rf_set(struct invocation *in)
         !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;
     }
-    in->call->on_op = outcome_on_written;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, outcome_on_written);
 }
 
 enum run run_rf_del(struct invocation *in)
@@ -169,9 +165,7 @@ enum run run_rf_del(struct invocation *in)
     if (!causal_options(in, 2, false, &op)) {
         return RUN_REPLIED;
     }
-    in->call->on_op = outcome_on_removed;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, outcome_on_removed);
 }
 
 /* ---- RF.EXPLAIN ---- */
@@ -258,7 +252,5 @@ enum run run_rf_explain(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_EXPLAIN);
 
-    in->call->on_op = on_rf_explain;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_rf_explain);
 }

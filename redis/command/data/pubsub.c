@@ -37,13 +37,6 @@ static uint32_t count_of(const struct session *session, enum channel_kind kind)
     return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
 }
 
-/* Send confirmations even after CLIENT REPLY OFF, as Redis does. */
-static void unsilence(struct invocation *in)
-{
-    in->call->silent = false;
-    in->reply = call_reply(in->call);
-}
-
 /* Check that all the subscriptions fit the size and memory limits. Return false after replying with
  * an error. */
 static bool check_subscription_limits(struct invocation *in)
@@ -98,7 +91,7 @@ enum run run_subscribe(struct invocation *in)
         !check_subscription_limits(in)) {
         return RUN_REPLIED;
     }
-    unsilence(in);
+    in->reply = call_reply_always(in->call);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_subscribe(in->session, kind, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
@@ -112,7 +105,7 @@ enum run run_unsubscribe(struct invocation *in)
     enum channel_kind kind = in->command->variant;
     const struct topic *topic;
 
-    unsilence(in);
+    in->reply = call_reply_always(in->call);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_unsubscribe(in->session, kind, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],

@@ -104,9 +104,9 @@ enum run run_getbit(struct invocation *in)
     return read_range(in, (struct value_range){(int64_t)(offset / 8), (int64_t)(offset / 8)});
 }
 
-int64_t object_idle_s(const struct call *call, const struct op_result *result)
+int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result)
 {
-    return access_time_idle_s(call->clients, call->database, call->key.position,
+    return access_time_idle_s(call->clients, call->database, position,
                               (int64_t)(result->timestamp >> 16));
 }
 
@@ -117,7 +117,7 @@ static void on_idletime(struct call *call, uint32_t part, const struct op_result
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {
         if (result->found) {
-            reply_integer(&reply, object_idle_s(call, result));
+            reply_integer(&reply, object_idle_s(call, call->key.position, result));
         } else {
             reply_null(&reply);
         }

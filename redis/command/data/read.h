@@ -21,7 +21,7 @@ enum run run_read_metadata(struct invocation *in);
 enum run run_getrange(struct invocation *in);
 /* Run GETBIT, which needs only one byte. */
 enum run run_getbit(struct invocation *in);
-/* Return the idle time in seconds of a value that was found at `call->key.position`. */
-int64_t object_idle_s(const struct call *call, const struct op_result *result);
+/* Return the idle time in seconds of a value that was found at the ring position `position`. */
+int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result);
 /* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */
 enum run run_object_idletime(struct invocation *in);

@@ -35,10 +35,8 @@ enum run run_get(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_GET);
 
-    in->call->on_op = on_get;
     in->call->value_use = VALUE_STREAMED;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_get);
 }
 
 /* ---- SET ---- */
@@ -105,9 +103,7 @@ enum run run_set(struct invocation *in)
         return RUN_REPLIED;
     }
     in->call->value_use = request.get ? VALUE_WHOLE : VALUE_UNUSED;
-    in->call->on_op = request.get ? on_set_get : on_set;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, request.get ? on_set_get : on_set);
 }
 
 /* ---- RESTORE ---- */
@@ -136,7 +132,5 @@ enum run run_restore(struct invocation *in)
         op.value = value.bytes;
         op.expiry_ms = value.expiry_ms;
     }
-    in->call->on_op = outcome_on_written;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, outcome_on_written);
 }

@@ -33,7 +33,5 @@ enum run run_incr(struct invocation *in)
         return RUN_REPLIED;
     }
     op.is_float = in->command->variant == COUNT_INCRBYFLOAT;
-    in->call->on_op = on_count;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_count);
 }

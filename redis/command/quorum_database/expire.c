@@ -14,9 +14,7 @@ enum run run_expire(struct invocation *in)
         return RUN_REPLIED;
     }
     op.ttl_flags |= op.expiry_ms <= in->clients->now.wall_ms ? TTL_ENDS : 0;
-    in->call->on_op = outcome_on_removed;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, outcome_on_removed);
 }
 
 enum run run_persist(struct invocation *in)
@@ -24,9 +22,7 @@ enum run run_persist(struct invocation *in)
     struct op op = operation_for_request(in, OP_EXPIRE);
 
     op.ttl_flags = TTL_PERSIST;
-    in->call->on_op = outcome_on_removed;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, outcome_on_removed);
 }
 
 /* If the time is invalid, call->state points to the error. As in Redis, the client gets that error
@@ -71,7 +67,5 @@ enum run run_getex(struct invocation *in)
                                                                            : 0;
     op.want_old = true;
     op.string_only = op.kind == OP_EXPIRE;
-    in->call->on_op = on_getex;
-    operation_start(in->call, 0, &op);
-    return RUN_STARTED;
+    return operation_run(in, &op, on_getex);
 }

@@ -137,10 +137,8 @@ enum run run_del(struct invocation *in)
 {
     if (in->argc == 2) {
         struct op op = operation_for_request(in, OP_DEL);
-        in->call->on_op = on_del;
         in->call->value_use = VALUE_UNUSED;
-        operation_start(in->call, 0, &op);
-        return RUN_STARTED;
+        return operation_run(in, &op, on_del);
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
     drop_duplicates(in->clients, fanout);
