@@ -17,13 +17,15 @@ struct activity {
     struct timeline timeline;
 };
 
-void activity_init(struct clients *clients)
+struct activity *activity_new(struct clients *clients)
 {
-    clients->activity = mem_alloc_zero(1, sizeof(*clients->activity));
-    prng_init(&clients->activity->prng, clients->seed);
+    struct activity *activity = mem_alloc_zero(1, sizeof(*activity));
+
+    prng_init(&activity->prng, clients->seed);
+    return activity;
 }
 
-void activity_release(struct clients *clients)
+void activity_free(struct clients *clients)
 {
     mem_free(clients->activity);
 }

@@ -16,10 +16,10 @@ enum {
     ACTIVITY_WINDOW_INTERVALS = 5,
 };
 
-/* Create clients->activity. */
-void activity_init(struct clients *clients);
+/* Return a new clients->activity. */
+struct activity *activity_new(struct clients *clients);
 /* Free clients->activity. */
-void activity_release(struct clients *clients);
+void activity_free(struct clients *clients);
 /* Close the interval and the window if they have ended. Call this at the start of every event. */
 void activity_on_event(struct clients *clients);
 /* Count a request that is about to run. */

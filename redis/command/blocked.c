@@ -497,17 +497,19 @@ void blocked_drain(struct clients *clients)
 
 /* ---- The module ---- */
 
-void blocked_init(struct clients *clients)
+struct blocked *blocked_new(struct clients *clients)
 {
-    clients->blocked = mem_alloc_zero(1, sizeof(*clients->blocked));
-    list_init(&clients->blocked->calls);
-    list_init(&clients->blocked->deferred);
-    clients->blocked->turn = (struct timer){.fire = on_turn, .context = clients};
+    struct blocked *blocked = mem_alloc_zero(1, sizeof(*blocked));
+
+    list_init(&blocked->calls);
+    list_init(&blocked->deferred);
+    blocked->turn = (struct timer){.fire = on_turn, .context = clients};
     wait_queues_init(clients, start_attempt);
+    return blocked;
 }
 
 /* A call that has an attempt in flight or a delayed reply is freed with that. */
-void blocked_release(struct clients *clients)
+void blocked_free(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->blocked->calls) {
         struct blocked_call *blocked = CONTAINER_OF(item, struct blocked_call, link);

@@ -16,10 +16,10 @@
 
 #include "redis/session/env.h"
 
-/* Create clients->blocked and clients->wait_queues. */
-void blocked_init(struct clients *clients);
+/* Return a new clients->blocked, and create clients->wait_queues. */
+struct blocked *blocked_new(struct clients *clients);
 /* Free both. All sessions must have been detached. */
-void blocked_release(struct clients *clients);
+void blocked_free(struct clients *clients);
 
 /* Run a checked request with PATH_BLOCKING, outside MULTI. The errors are those of
  * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */

@@ -98,28 +98,28 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->turn = (struct timer){.fire = on_turn, .context = clients};
 
     clients->acl = load_users(options);
-    sessions_init(clients);
-    output_init(clients);
-    login_init(clients);
+    clients->sessions = sessions_new();
+    clients->output = output_new();
+    clients->logins = login_new(clients);
     limits_init(clients);
-    pubsub_init(clients);
-    routing_init(clients);
-    hold_init(clients);
-    inflight_init(clients);
-    admission_init(clients);
-    calls_init(clients);
-    large_value_init(clients);
+    clients->pubsub = pubsub_new(clients);
+    clients->routing = routing_new(clients);
+    clients->hold = hold_new(clients);
+    clients->inflight = inflight_new(clients);
+    clients->admission = admission_new(clients);
+    clients->calls = calls_new(clients);
+    clients->large_values = large_value_new(clients);
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
                                                         .context = clients},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     clients->runners = runners_new();
-    command_stats_init(clients);
-    activity_init(clients);
-    dispatch_init(clients);
-    blocked_init(clients);
-    access_time_init(clients);
-    config_state_init(clients);
+    clients->command_stats = command_stats_new(clients);
+    clients->activity = activity_new(clients);
+    clients->dispatcher = dispatch_new();
+    clients->blocked = blocked_new(clients);
+    clients->access_times = access_time_new();
+    clients->config = config_state_new(clients);
     return clients;
 }
 
@@ -132,27 +132,27 @@ void clients_free(struct clients *clients)
     }
     sessions_free_closed(clients);
 
-    blocked_release(clients);
+    blocked_free(clients);
     latency_monitor_release(clients);
     acl_log_release(clients);
     slowlog_release(clients);
-    config_state_release(clients);
-    access_time_release(clients);
-    dispatch_release(clients);
-    activity_release(clients);
-    command_stats_release(clients);
+    config_state_free(clients);
+    access_time_free(clients);
+    dispatch_free(clients);
+    activity_free(clients);
+    command_stats_free(clients);
     runners_free(clients->runners);
     scripts_free(clients->scripts);
-    large_value_release(clients);
+    large_value_free(clients);
     operation_abandon_all(clients);
-    calls_release(clients);
-    admission_release(clients);
-    hold_release(clients);
-    routing_release(clients);
-    pubsub_release(clients);
-    login_release(clients);
-    output_release(clients);
-    sessions_release(clients);
+    calls_free(clients);
+    admission_free(clients);
+    hold_free(clients);
+    routing_free(clients);
+    pubsub_free(clients);
+    login_free(clients);
+    output_free(clients);
+    sessions_free(clients);
     acl_free(clients->acl);
 
     timers_free(clients->timers);

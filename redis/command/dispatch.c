@@ -33,13 +33,15 @@ struct dispatcher {
     struct buf early_reply; /* A reply that is written before the request has a call. */
 };
 
-void dispatch_init(struct clients *clients)
+struct dispatcher *dispatch_new(void)
 {
-    clients->dispatcher = mem_alloc_zero(1, sizeof(*clients->dispatcher));
-    buf_init(&clients->dispatcher->early_reply, CLIENTS_BUF_SIZE_MAX);
+    struct dispatcher *dispatcher = mem_alloc_zero(1, sizeof(*dispatcher));
+
+    buf_init(&dispatcher->early_reply, CLIENTS_BUF_SIZE_MAX);
+    return dispatcher;
 }
 
-void dispatch_release(struct clients *clients)
+void dispatch_free(struct clients *clients)
 {
     buf_release(&clients->dispatcher->early_reply);
     mem_free(clients->dispatcher);

@@ -15,10 +15,10 @@
 
 struct invocation;
 
-/* Create clients->dispatcher. */
-void dispatch_init(struct clients *clients);
+/* Return a new clients->dispatcher. */
+struct dispatcher *dispatch_new(void);
 /* Free clients->dispatcher. */
-void dispatch_release(struct clients *clients);
+void dispatch_free(struct clients *clients);
 
 /* Run, defer or reject a request, or return why it must wait. `argv` is borrowed for this call,
  * and `argc` must be positive. */

@@ -2,12 +2,12 @@
 
 enum { LATENCY_STEPS = 16 }; /* Percentiles are accurate to 1/16. */
 
-void command_stats_init(struct clients *clients)
+struct command_stats *command_stats_new(struct clients *clients)
 {
-    clients->command_stats = mem_alloc_zero(clients->commands->count, sizeof(struct command_stats));
+    return mem_alloc_zero(clients->commands->count, sizeof(struct command_stats));
 }
 
-void command_stats_release(struct clients *clients)
+void command_stats_free(struct clients *clients)
 {
     command_stats_reset(clients);
     mem_free(clients->command_stats);

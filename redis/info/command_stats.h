@@ -14,10 +14,11 @@ struct command_stats {
     struct histogram *latency; /* NULL until a call is recorded with latency-tracking on. */
 };
 
-/* Create clients->command_stats, an array indexed by command_number that other modules may read. */
-void command_stats_init(struct clients *clients);
+/* Return a new clients->command_stats, an array indexed by command_number that other modules may
+ * read. */
+struct command_stats *command_stats_new(struct clients *clients);
 /* Free clients->command_stats. */
-void command_stats_release(struct clients *clients);
+void command_stats_free(struct clients *clients);
 /* Clear all counters and histograms. */
 void command_stats_reset(struct clients *clients);
 /* Record a call that took `us` microseconds. */

@@ -21,7 +21,7 @@ struct admission {
     bool fanout_waits; /* A multi-key command has been refused extra operations. */
 };
 
-void admission_init(struct clients *clients)
+struct admission *admission_new(struct clients *clients)
 {
     struct admission *admission = mem_alloc_zero(1, sizeof(*admission));
 
@@ -29,10 +29,10 @@ void admission_init(struct clients *clients)
         list_init(&admission->queues[i]);
     }
     admission->window = MIN(clients->options->admitted_requests_max, (uint32_t)WINDOW_INITIAL);
-    clients->admission = admission;
+    return admission;
 }
 
-void admission_release(struct clients *clients)
+void admission_free(struct clients *clients)
 {
     mem_free(clients->admission);
 }

@@ -26,10 +26,10 @@ struct session_admission {
     bool granted;     /* The session has left its queue and may start one command. */
 };
 
-/* Create clients->admission. */
-void admission_init(struct clients *clients);
+/* Return a new clients->admission. */
+struct admission *admission_new(struct clients *clients);
 /* Free clients->admission. */
-void admission_release(struct clients *clients);
+void admission_free(struct clients *clients);
 /* Initialize session->admission. */
 void admission_attach(struct session *session);
 /* Remove the session from its queue, if it is in one. */

@@ -25,15 +25,17 @@ static void on_timer(void *context, struct timer *timer);
 
 /* ---- The pool ---- */
 
-void calls_init(struct clients *clients)
+struct calls *calls_new(struct clients *clients)
 {
-    clients->calls = mem_alloc_zero(1, sizeof(*clients->calls));
-    list_init(&clients->calls->pool);
-    list_init(&clients->calls->sleeping);
-    clients->calls->timer = (struct timer){.fire = on_timer, .context = clients};
+    struct calls *calls = mem_alloc_zero(1, sizeof(*calls));
+
+    list_init(&calls->pool);
+    list_init(&calls->sleeping);
+    calls->timer = (struct timer){.fire = on_timer, .context = clients};
+    return calls;
 }
 
-void calls_release(struct clients *clients)
+void calls_free(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->calls->sleeping) {
         call_free(CONTAINER_OF(item, struct call, sleep_link));

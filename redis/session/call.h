@@ -78,10 +78,10 @@ struct call {
     void (*on_free)(struct call *); /* Releases what `state` owns. May be NULL. */
 };
 
-/* Create clients->calls. */
-void calls_init(struct clients *clients);
+/* Return a new clients->calls. */
+struct calls *calls_new(struct clients *clients);
 /* Free clients->calls with the pooled and the sleeping calls. */
-void calls_release(struct clients *clients);
+void calls_free(struct clients *clients);
 /* Return the number of calls whose replies have not been sent or discarded. */
 uint32_t calls_count(const struct clients *clients);
 

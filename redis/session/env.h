@@ -74,6 +74,9 @@ struct clients_stats {
     uint64_t waits_us[WAIT_CAUSES_COUNT];                       /* The parts of those durations. */
 };
 
+/* redis/command/clients.c writes this struct. Any module may allocate from `arena`, parse into
+ * `args` and count in `stats` and `errors`. A module that is named below writes only its own field.
+ */
 struct clients {
     struct options *options; /* Borrowed. CONFIG SET changes them. */
     struct clients_io io;
@@ -96,7 +99,7 @@ struct clients {
     uint32_t peer_notify_events; /* The union of notify-keyspace-events of the other nodes. */
     struct timers *timers;
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
-    struct timer idle_check; /* Belongs to limits.c. */
+    struct timer idle_check; /* limits.c */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
@@ -109,7 +112,7 @@ struct clients {
     struct inflight *inflight;
     struct admission *admission;
     struct calls *calls;
-    struct coalesce_group *open_group; /* NULL unless a group is collecting operations. */
+    struct coalesce_group *open_group; /* operation.c: the group that is collecting, or NULL. */
     struct large_values *large_values;
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
@@ -118,11 +121,11 @@ struct clients {
     struct command_stats *command_stats;
     struct dispatcher *dispatcher;
     struct blocked *blocked;
-    struct wait_queues *wait_queues;
+    struct wait_queues *wait_queues; /* wait_queue.c */
     struct access_time *access_times;
     struct config_state *config;
     struct activity *activity;
-    struct slowlog *slowlog; /* Each of the three logs is NULL until it is first used. */
+    struct slowlog *slowlog; /* Each of the three logs creates itself when it is first used. */
     struct acl_log *acl_log;
     struct latency_events *latency_events;
 };

@@ -43,14 +43,16 @@ static void on_retry(void *context, struct timer *timer)
     wake_sessions(context);
 }
 
-void hold_init(struct clients *clients)
+struct hold *hold_new(struct clients *clients)
 {
-    clients->hold = mem_alloc(sizeof(*clients->hold));
-    *clients->hold = (struct hold){.pause_end = {.fire = on_pause_end, .context = clients},
-                                   .retry = {.fire = on_retry, .context = clients}};
+    struct hold *hold = mem_alloc(sizeof(*hold));
+
+    *hold = (struct hold){.pause_end = {.fire = on_pause_end, .context = clients},
+                          .retry = {.fire = on_retry, .context = clients}};
+    return hold;
 }
 
-void hold_release(struct clients *clients)
+void hold_free(struct clients *clients)
 {
     mem_free(clients->hold);
 }

@@ -8,10 +8,10 @@
 
 #include "redis/session/env.h"
 
-/* Create clients->hold. */
-void hold_init(struct clients *clients);
+/* Return a new clients->hold. */
+struct hold *hold_new(struct clients *clients);
 /* Free clients->hold. */
-void hold_release(struct clients *clients);
+void hold_free(struct clients *clients);
 
 /* Pause writes, or `all` commands, until the monotonic time `until_ns`. As in Redis, a pause in
  * effect is never shortened or narrowed. */

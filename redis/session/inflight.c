@@ -16,16 +16,16 @@ struct inflight {
     uint32_t weightless_count;
 };
 
-void inflight_init(struct clients *clients)
+struct inflight *inflight_new(struct clients *clients)
 {
     struct inflight *table = mem_alloc_zero(1, sizeof(*table));
 
     table->capacity = clients->options->requests_max;
     table->entries = mem_alloc_zero(table->capacity, sizeof(*table->entries));
-    clients->inflight = table;
+    return table;
 }
 
-void inflight_release(struct clients *clients, void (*abandon)(struct inflight_entry *))
+void inflight_free(struct clients *clients, void (*abandon)(struct inflight_entry *))
 {
     struct inflight *table = clients->inflight;
 

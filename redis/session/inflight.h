@@ -23,11 +23,11 @@ struct inflight_entry {
     } op;
 };
 
-/* Create clients->inflight. */
-void inflight_init(struct clients *clients);
+/* Return a new clients->inflight. */
+struct inflight *inflight_new(struct clients *clients);
 /* Free clients->inflight, after passing each remaining entry to `abandon`, which takes ownership of
  * what the entry points to. */
-void inflight_release(struct clients *clients, void (*abandon)(struct inflight_entry *));
+void inflight_free(struct clients *clients, void (*abandon)(struct inflight_entry *));
 
 /* Add an entry for an operation that writes `value_size` bytes, and increment call->pending. Return
  * the entry and set `*token`, or return NULL if the table is full. */

@@ -48,14 +48,14 @@ struct large_values {
 
 static void on_timer(void *context, struct timer *timer);
 
-void large_value_init(struct clients *clients)
+struct large_values *large_value_new(struct clients *clients)
 {
     struct large_values *values = mem_alloc_zero(1, sizeof(*values));
 
     list_init(&values->list);
     values->timer = (struct timer){.fire = on_timer, .context = clients};
     values->drain_end_ns = UINT64_MAX;
-    clients->large_values = values;
+    return values;
 }
 
 static struct large_value *value_new(struct call *call, uint32_t part, enum large_state state)
@@ -98,7 +98,7 @@ static void value_free(struct clients *clients, struct large_value *value)
     mem_free(value);
 }
 
-void large_value_release(struct clients *clients)
+void large_value_free(struct clients *clients)
 {
     while (!list_empty(&clients->large_values->list)) {
         struct large_value *value =

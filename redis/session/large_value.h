@@ -10,10 +10,10 @@
 
 #include "redis/session/env.h"
 
-/* Create clients->large_values. */
-void large_value_init(struct clients *clients);
+/* Return a new clients->large_values. */
+struct large_values *large_value_new(struct clients *clients);
 /* Free clients->large_values, and the calls that only wait for a large value. */
-void large_value_release(struct clients *clients);
+void large_value_free(struct clients *clients);
 
 /* Return false unless `op` writes a large value. Otherwise copy `op`, submit it once the chunks are
  * replicated, and return true. On failure call->on_op gets OUTCOME_BUSY or OUTCOME_DISK_FULL. */

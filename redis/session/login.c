@@ -33,17 +33,17 @@ struct logins {
 
 static void on_timer(void *context, struct timer *timer);
 
-void login_init(struct clients *clients)
+struct logins *login_new(struct clients *clients)
 {
     struct logins *logins = mem_alloc_zero(1, sizeof(*logins));
 
     list_init(&logins->unauthenticated);
     list_init(&logins->delayed);
     logins->timer = (struct timer){.fire = on_timer, .context = clients};
-    clients->logins = logins;
+    return logins;
 }
 
-void login_release(struct clients *clients)
+void login_free(struct clients *clients)
 {
     mem_free(clients->logins);
 }

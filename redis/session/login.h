@@ -31,10 +31,10 @@ struct session_login {
     struct list unauthenticated_link, delayed_link;
 };
 
-/* Create clients->logins. */
-void login_init(struct clients *clients);
+/* Return a new clients->logins. */
+struct logins *login_new(struct clients *clients);
 /* Free clients->logins. */
-void login_release(struct clients *clients);
+void login_free(struct clients *clients);
 /* Initialize session->login, and assign the user as login_reset does. */
 void login_attach(struct session *session);
 /* Remove the session from the lists of unauthenticated and delayed sessions. */

@@ -558,5 +558,5 @@ static void abandon(struct inflight_entry *entry)
 
 void operation_abandon_all(struct clients *clients)
 {
-    inflight_release(clients, abandon);
+    inflight_free(clients, abandon);
 }

@@ -16,17 +16,17 @@ struct output {
     struct list evicted;
 };
 
-void output_init(struct clients *clients)
+struct output *output_new(void)
 {
     struct output *output = mem_alloc_zero(1, sizeof(*output));
 
     buf_init(&output->replies, CLIENTS_BUF_SIZE_MAX);
     buf_init(&output->discarded, CLIENTS_BUF_SIZE_MAX);
     list_init(&output->evicted);
-    clients->output = output;
+    return output;
 }
 
-void output_release(struct clients *clients)
+void output_free(struct clients *clients)
 {
     buf_release(&clients->output->replies);
     buf_release(&clients->output->discarded);

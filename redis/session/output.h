@@ -24,10 +24,10 @@ struct session_output {
     struct list evict_link;      /* Among the subscribers to be closed when the event ends. */
 };
 
-/* Create clients->output. */
-void output_init(struct clients *clients);
+/* Return a new clients->output. */
+struct output *output_new(void);
 /* Free clients->output. */
-void output_release(struct clients *clients);
+void output_free(struct clients *clients);
 /* Initialize session->output. */
 void output_attach(struct session *session);
 /* Discard the unflushed replies of a session that is being closed, and forget the session. */

@@ -19,20 +19,20 @@ enum {
     VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
 };
 
-void pubsub_init(struct clients *clients)
+struct pubsub *pubsub_new(struct clients *clients)
 {
     struct pubsub *pubsub = mem_alloc_zero(1, sizeof(*pubsub));
 
-    clients->pubsub = pubsub;
     pubsub->seed = hash_seeded(BYTES_LITERAL("pubsub"), clients->seed);
     map_init(&pubsub->topics);
     map_init(&pubsub->subscriptions);
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
         list_init(&pubsub->kinds[i]);
     }
+    return pubsub;
 }
 
-void pubsub_release(struct clients *clients)
+void pubsub_free(struct clients *clients)
 {
     struct pubsub *pubsub = clients->pubsub;
 

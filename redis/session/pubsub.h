@@ -55,10 +55,10 @@ struct pubsub {
     uint64_t spent_steps, spent_at_ns;      /* Pattern matching work in the event at that time. */
 };
 
-/* Create clients->pubsub. */
-void pubsub_init(struct clients *clients);
+/* Return a new clients->pubsub. */
+struct pubsub *pubsub_new(struct clients *clients);
 /* Free clients->pubsub. No subscription may be left. */
-void pubsub_release(struct clients *clients);
+void pubsub_free(struct clients *clients);
 /* Initialize session->subscriptions. */
 void pubsub_attach(struct session *session);
 

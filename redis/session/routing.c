@@ -36,13 +36,15 @@ struct routing {
 
 static void on_timer(void *context, struct timer *timer);
 
-void routing_init(struct clients *clients)
+struct routing *routing_new(struct clients *clients)
 {
-    clients->routing = mem_alloc_zero(1, sizeof(*clients->routing));
-    clients->routing->check = (struct timer){.fire = on_timer, .context = clients};
+    struct routing *routing = mem_alloc_zero(1, sizeof(*routing));
+
+    routing->check = (struct timer){.fire = on_timer, .context = clients};
+    return routing;
 }
 
-void routing_release(struct clients *clients)
+void routing_free(struct clients *clients)
 {
     mem_free(clients->routing->local_ns);
     mem_free(clients->routing->primaries);

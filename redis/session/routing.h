@@ -26,10 +26,10 @@ struct session_routing {
     unsigned crossed_slot; /* The slot of that redirection. */
 };
 
-/* Create clients->routing. */
-void routing_init(struct clients *clients);
+/* Return a new clients->routing. */
+struct routing *routing_new(struct clients *clients);
 /* Free clients->routing. */
-void routing_release(struct clients *clients);
+void routing_free(struct clients *clients);
 /* Count a new session if it is in cluster mode. */
 void routing_attach(struct session *session);
 /* Stop counting a session that is being closed. */

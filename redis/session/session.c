@@ -17,7 +17,7 @@ struct sessions {
 
 /* ---- The table ---- */
 
-void sessions_init(struct clients *clients)
+struct sessions *sessions_new(void)
 {
     struct sessions *sessions = mem_alloc_zero(1, sizeof(*sessions));
 
@@ -27,10 +27,10 @@ void sessions_init(struct clients *clients)
     for (size_t i = 0; i < SESSION_QUEUES_COUNT; i++) {
         list_init(&sessions->queues[i]);
     }
-    clients->sessions = sessions;
+    return sessions;
 }
 
-void sessions_release(struct clients *clients)
+void sessions_free(struct clients *clients)
 {
     ASSERT(clients->sessions->count == 0);
     ASSERT(list_empty(&clients->sessions->closed));

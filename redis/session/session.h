@@ -149,10 +149,10 @@ struct session {
     struct session_keys keys;
 };
 
-/* Create clients->sessions, with no session. */
-void sessions_init(struct clients *clients);
+/* Return a new clients->sessions, with no session. */
+struct sessions *sessions_new(void);
 /* Free clients->sessions. Every session must have been freed. */
-void sessions_release(struct clients *clients);
+void sessions_free(struct clients *clients);
 /* Return the open session with this connection id, or NULL. */
 struct session *sessions_find(const struct clients *clients, uint64_t id);
 /* Return the list of open sessions, oldest first, linked by session->link. */

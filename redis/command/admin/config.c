@@ -26,7 +26,7 @@ struct config_state {
     uint64_t *start_values; /* By option number; only those with SET_UP_TO_START are set. */
 };
 
-void config_state_init(struct clients *clients)
+struct config_state *config_state_new(struct clients *clients)
 {
     struct config_state *config = mem_alloc_zero(1, sizeof(*config));
 
@@ -37,10 +37,10 @@ void config_state_init(struct clients *clients)
             config->start_values[i] = options_number(clients->options, i);
         }
     }
-    clients->config = config;
+    return config;
 }
 
-void config_state_release(struct clients *clients)
+void config_state_free(struct clients *clients)
 {
     mem_free(clients->config->start_values);
     mem_free(clients->config);

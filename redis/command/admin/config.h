@@ -7,10 +7,10 @@
 
 #include "redis/session/env.h"
 
-/* Create clients->config from the options at startup. */
-void config_state_init(struct clients *clients);
+/* Return a new clients->config from the options at startup. */
+struct config_state *config_state_new(struct clients *clients);
 /* Free clients->config. */
-void config_state_release(struct clients *clients);
+void config_state_free(struct clients *clients);
 /* CONFIG GET pattern ...: reply with the matching settings. Patterns longer than
  * GLOB_NAME_PATTERN_MAX in total are an error. */
 enum run run_config_get(struct invocation *in);

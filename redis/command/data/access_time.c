@@ -9,12 +9,12 @@ struct access_time {
     uint32_t tag, at_s;
 };
 
-void access_time_init(struct clients *clients)
+struct access_time *access_time_new(void)
 {
-    clients->access_times = mem_alloc_zero(ENTRIES_COUNT, sizeof(*clients->access_times));
+    return mem_alloc_zero(ENTRIES_COUNT, sizeof(struct access_time));
 }
 
-void access_time_release(struct clients *clients)
+void access_time_free(struct clients *clients)
 {
     mem_free(clients->access_times);
 }

@@ -9,10 +9,10 @@
 
 struct clients;
 
-/* Create clients->access_times. */
-void access_time_init(struct clients *clients);
+/* Return a new clients->access_times. */
+struct access_time *access_time_new(void);
 /* Free clients->access_times. */
-void access_time_release(struct clients *clients);
+void access_time_free(struct clients *clients);
 /* Record that a key was used now. `position` is the result of key_position. */
 void access_time_record(struct clients *clients, uint8_t database, uint64_t position);
 /* Return the seconds since the latest of a key's recorded use, `written_ms` (Unix ms) and the start

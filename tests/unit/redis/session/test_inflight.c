@@ -15,7 +15,7 @@ TEST(a_token_does_not_match_a_reused_entry)
     struct call call = {.clients = &clients};
     uint64_t first, second;
 
-    inflight_init(&clients);
+    clients.inflight = inflight_new(&clients);
     struct inflight_entry *entry = inflight_add(&call, 7, 0, &first);
     ck_assert_ptr_eq(inflight_find(&clients, first), entry);
     ck_assert_ptr_null(inflight_add(&call, 8, 0, &second));
@@ -24,7 +24,7 @@ TEST(a_token_does_not_match_a_reused_entry)
     ck_assert_ptr_eq(inflight_add(&call, 8, 0, &second), entry);
     ck_assert_ptr_null(inflight_find(&clients, first));
     ck_assert_ptr_null(inflight_find(&clients, second + 1));
-    inflight_release(&clients, count_abandoned);
+    inflight_free(&clients, count_abandoned);
     ck_assert_uint_eq(call.value_bytes, 1);
     ck_assert_uint_eq(call.pending, 0);
 }
@@ -37,7 +37,7 @@ TEST(an_entry_without_weight_does_not_count_as_running)
     struct call call = {.clients = &clients};
     uint64_t token;
 
-    inflight_init(&clients);
+    clients.inflight = inflight_new(&clients);
     struct inflight_entry *large = inflight_add(&call, 0, 16 * 1024, &token);
     struct inflight_entry *small = inflight_add(&call, 0, 1, &token);
     ck_assert_uint_eq(inflight_weight(&clients), 4);
@@ -48,7 +48,7 @@ TEST(an_entry_without_weight_does_not_count_as_running)
     ck_assert_uint_eq(inflight_running(&clients), 1);
     inflight_remove(&clients, large);
     ck_assert_uint_eq(inflight_weight(&clients), 0);
-    inflight_release(&clients, count_abandoned);
+    inflight_free(&clients, count_abandoned);
     ck_assert_uint_eq(call.value_bytes, 0);
 }
 END_TEST
