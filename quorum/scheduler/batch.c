@@ -296,7 +296,9 @@ static void on_conflict(struct txn_batch *batch)
     struct txn_batches *batches = batch->batches;
     struct env *env = batches->env;
     uint64_t backoff_ns = 0, attempt_ns = env->now.ns - batch->attempt_began_ns;
-    bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0;
+    /* A long pause has ended the time of the writes, and they must not get it back. */
+    bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0 &&
+                   !env_is_overdue(env, batch->attempt_began_ns);
 
     env->stats.txn_retries++;
     batch->conflicts++;

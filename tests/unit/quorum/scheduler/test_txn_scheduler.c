@@ -214,6 +214,25 @@ TEST(a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys)
     world_release();
 }
 
+/* The client may have given up during the pause, and have written the key through another node. */
+TEST(a_write_is_not_repeated_after_a_long_pause)
+{
+    const uint64_t paused_ns = 10000ULL * MS;
+
+    world_init(3);
+    const struct outcome_of_request *result = start_request(0, request_of("ix"));
+    run_ms(1);
+    ck_assert_uint_eq(world.commits_in_flight, 1);
+    cell_of(letter_key('x'))->version++;
+    set_time(world.now_ns + paused_ns);
+    env_on_resume(&world.nodes[0].env, paused_ns);
+    run_ms(1000);
+    ck_assert(result->done);
+    ck_assert_int_eq(result->outcome, OUTCOME_TIME_LIMIT);
+    ck_assert_uint_eq(stored('x'), 0);
+    world_release();
+}
+
 TEST(a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere)
 {
     world_init(3);
@@ -537,6 +556,7 @@ UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
           transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
           a_stream_keeps_its_order_while_its_route_changes,
           a_transaction_commits_beside_a_stream_of_plain_writes,
+          a_write_is_not_repeated_after_a_long_pause,
           a_job_that_cannot_move_commits_beside_a_hot_key_elsewhere,
           a_lost_forward_is_uncertain_only_if_it_may_write, a_stopping_node_declines_a_forward,
           a_token_applies_once_through_any_node_until_it_expires,
