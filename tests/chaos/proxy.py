@@ -16,8 +16,8 @@ Commands are JSON lines on standard input. The reply to each is a line `done N`.
 
 Delay and jitter preserve byte order. `chunk` limits the bytes forwarded per write. `duplicate` and
 `reorder` are probabilities per frame. They apply only to the message types that the protocol allows
-to arrive twice or late (IDEMPOTENT), which exclude forwarded operations. `half_close` closes one
-direction and discards further data in that direction.
+to arrive twice or late (IDEMPOTENT), which exclude forwarded operations, and only without TLS.
+`half_close` closes one direction and discards further data in that direction.
 """
 
 import asyncio
@@ -86,17 +86,16 @@ class Pair:
         queue = asyncio.Queue(QUEUE_MAX)
         sender = asyncio.get_running_loop().create_task(self.send(queue, side))
         frames = Frames()
-        held = []
+        is_framed = None  # Known from the first byte. TLS hides the frames.
         try:
             while True:
                 data = await reader.read(READ_SIZE)
                 if not data:
                     break
                 settings = self.link.settings
-                if settings["duplicate"] or settings["reorder"] or frames.buffer:
-                    held += frames.feed(data)
-                    data = b"".join(shuffled(held, settings, self.link.rng))
-                    held = []
+                is_framed = data[0] == 0 if is_framed is None else is_framed
+                if is_framed:
+                    data = b"".join(shuffled(frames.feed(data), settings, self.link.rng))
                 due = asyncio.get_running_loop().time() + self.link.delay()
                 if data:
                     await queue.put((due, data))

@@ -37,6 +37,8 @@ def own_cluster(binary, count, needs, options, checker, spares=0):
     """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`.
     """
     library = os.path.join(os.path.dirname(checker), "skew.so")
+    if "plaintext" in needs:
+        options = {**options, "secret-file": "", "allow-open": "yes"}
     return Cluster(binary, count, options, has_proxy="proxy" in needs,
                    skew_library=library if "clocks" in needs else None, spares=spares)
 

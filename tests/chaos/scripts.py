@@ -3,8 +3,8 @@ audit.
 
 The first line of a script's docstring is its description in --list. `needs` names the kinds of
 fault that the script injects: "cut" (packet filter rules), "proxy" (all peer connections pass
-through the proxy), "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes
-join and leave).
+through the proxy), "plaintext" (the nodes have no cluster secret, so the proxy can read frames),
+"clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes join and leave).
 """
 
 SCRIPTS = {}
@@ -320,7 +320,7 @@ def resets(chaos):
     chaos.calm()
 
 
-@script("duplicate-frames", needs=("proxy",))
+@script("duplicate-frames", needs=("proxy", "plaintext"))
 def duplicate_frames(chaos):
     """Duplicate and reorder replication messages."""
     chaos.calm()
