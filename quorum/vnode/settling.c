@@ -61,7 +61,8 @@ bool settling_refuses(const struct env *env, const struct message *write,
         int order = rank_compare(rank_of(version), rank_of(top));
         bool hides = version->kind <= VERSION_VALUE ||
                      (version->kind == VERSION_INTENT && !MUTANT(txn_gap_ignores_intent));
-        if (order > 0 && hides) {
+        bool are_siblings = (version->flags & top->flags & VERSION_CAUSAL) != 0;
+        if (order > 0 && hides && !are_siblings) {
             return true;
         }
         is_held = is_held || order == 0;
