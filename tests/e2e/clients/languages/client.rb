@@ -42,7 +42,7 @@ def load(client)
   while (start = now) < finish
     begin
       client.set("load:#{count % 100}", 'x')
-    rescue Redis::BaseError => e
+    rescue Redis::BaseError, SystemCallError => e # redis-rb does not wrap a reset during connect.
       errors << e.message
       last = start - finish + LOAD_S
     end
