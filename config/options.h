@@ -48,7 +48,7 @@ enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL };
 /* When an option can be set. */
 enum option_setting {
     SET_AT_RUN_TIME, /* CONFIG SET changes the option. */
-    SET_UP_TO_START, /* The same, but only up to its value at startup, which sizes a resource. */
+    SET_UP_TO_START, /* CONFIG SET may not exceed the startup value, which sizes a resource. */
     SET_AT_RESTART,
     SET_NEVER, /* The option applies when the cluster is created. */
 };

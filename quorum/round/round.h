@@ -124,7 +124,7 @@ struct round {
     enum round_kind kind;
     bool complete;
     struct tally need;
-    uint32_t sent;     /* The request is on its way, or has been answered. */
+    uint32_t sent;     /* The request was sent, and may have been answered. */
     uint32_t counted;  /* The response or acknowledgement counts. */
     uint32_t failed;   /* The replica has refused, or was lost before it responded. */
     uint32_t excluded; /* The failure is final. */

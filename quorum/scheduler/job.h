@@ -46,7 +46,7 @@ struct txn_job {
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
-    /* A job leaves the table at its deadline. Whoever holds the job then ends it. */
+    /* A job leaves the table at its deadline. The owner of the job then ends it. */
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local, has_script;
