@@ -139,6 +139,8 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 'w') {
         suspect_corruption(node, quorum_recover_watermark(quorum, number, value),
                            "the GC watermark of a partition");
+    } else if (kind == 'q') {
+        quorum_recover_due(quorum, number, value);
     } else if (kind == 'e') {
         require_record(node, quorum_recover_store_epoch(quorum, number, value),
                        "the store epoch of member", number);

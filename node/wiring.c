@@ -327,11 +327,12 @@ static void io_scan(void *context, uint64_t id, struct bytes from, struct bytes 
                   &(struct storage_range){STORAGE_DATA, 0, from, to, entries_max, bytes_max});
 }
 
-static void io_scan_hints(void *context, uint64_t id, struct bytes from, struct bytes to,
-                          uint32_t entries_max, uint32_t bytes_max)
+static void io_scan_family(void *context, uint64_t id, int family, struct bytes from,
+                           struct bytes to, uint32_t entries_max, uint32_t bytes_max)
 {
-    node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_HINT, 0, from, to, entries_max, bytes_max});
+    node_env_scan(
+        env_of(context), id,
+        &(struct storage_range){(enum storage_family)family, 0, from, to, entries_max, bytes_max});
 }
 
 static void io_log(void *context, int level, const char *text)
@@ -386,7 +387,7 @@ static struct quorum_io quorum_io_of(struct node *node)
         .read = io_read,
         .chunk = io_chunk,
         .scan = io_scan,
-        .scan_hints = io_scan_hints,
+        .scan_family = io_scan_family,
         .put = io_put,
         .put_chunk = io_put_chunk,
         .log = io_log,

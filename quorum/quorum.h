@@ -48,7 +48,7 @@ void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
 /* Handle the result of io.read. The record is borrowed. */
 void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     struct bytes record);
-/* Handle the result of io.scan or io.scan_hints. The entries are borrowed. */
+/* Handle the result of io.scan or io.scan_family. The entries are borrowed. */
 void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     const struct quorum_scanned *entries, size_t count, bool more);
 /* Return true if anything was written since the last quorum_close_batch. */

@@ -63,6 +63,11 @@ enum err quorum_recover_watermark(struct quorum *quorum, uint16_t partition, str
     return gc_watermark_recover(&quorum->vnode.vnodes, partition, value);
 }
 
+void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value)
+{
+    due_index_recover(&quorum->vnode.due, queue, value);
+}
+
 enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct bytes value)
 {
     ASSERT(!quorum->env.serving);
@@ -73,6 +78,7 @@ void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
 {
     ASSERT(!quorum->vnode.commit.batch_open);
     group_commit_recover_sequence(&quorum->vnode.commit, last);
+    due_index_end_recovery(&quorum->vnode.due);
 }
 
 void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)
@@ -84,6 +90,7 @@ void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)
 void quorum_recover_unsynced(struct quorum *quorum)
 {
     ASSERT(!quorum->env.serving);
+    due_index_recover_unsynced(&quorum->vnode.due);
     startup_check_on_power_failure(&quorum->scrub);
 }
 

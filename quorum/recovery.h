@@ -38,6 +38,8 @@ MUST_CHECK enum err quorum_recover_blob(struct quorum *quorum, struct bytes name
                                         struct bytes value);
 /* Continue the batch sequence numbers after `last`, the last commit that was recovered. */
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last);
+/* Restore the cursor of a queue of the due index. */
+void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value);
 /* Restore the value that quorum_checksum had at the last commit. */
 void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum);
 /* Record that the machine may have failed before the last commits were synced. Some of them may be

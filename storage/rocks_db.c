@@ -51,6 +51,7 @@ static const struct rocks_family {
     [STORAGE_HINT] = {"hint", "", 4, 1, 0},
     [STORAGE_META] = {"meta", "", 8, 1, 0},
     [STORAGE_BLOB] = {"blob", "", 2, 1, 0},
+    [STORAGE_DUE] = {"due", "", 8, 1, 0},
 };
 
 static void message_add(struct buf *message, const char *directory, const char *what,

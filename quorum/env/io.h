@@ -16,6 +16,7 @@ enum {
     QUORUM_FAMILY_HINT = 2,
     QUORUM_FAMILY_META = 3,
     QUORUM_FAMILY_BLOB = 4,
+    QUORUM_FAMILY_DUE = 5,
 };
 
 /* The order of the timers of a node that are due together (base/timers.h). The connections come
@@ -55,9 +56,9 @@ struct quorum_io {
     /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max);
-    /* Scan the hint family in the key range [from, to); quorum_on_scan delivers the result. */
-    void (*scan_hints)(void *context, uint64_t id, struct bytes from, struct bytes to,
-                       uint32_t entries_max, uint32_t bytes_max);
+    /* Scan another family in the key range [from, to); quorum_on_scan delivers the result. */
+    void (*scan_family)(void *context, uint64_t id, int family, struct bytes from, struct bytes to,
+                        uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
     /* Write one chunk of a large value, with its checksum. */

@@ -36,12 +36,13 @@ void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range ra
              range.bytes_max);
 }
 
-void range_scan_hints(struct env *env, struct scan_waiter waiter, struct scan_range range)
+void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
+                       struct scan_range range)
 {
     const struct quorum_io *io = &env->options.io;
 
-    io->scan_hints(io->context, add_waiter(env, waiter), range.from, range.to, range.entries_max,
-                   range.bytes_max);
+    io->scan_family(io->context, add_waiter(env, waiter), family, range.from, range.to,
+                    range.entries_max, range.bytes_max);
 }
 
 void range_scan_on_result(struct env *env, uint64_t id, enum err err,

@@ -28,8 +28,9 @@ void range_scans_init(struct env *env);
 void range_scans_release(struct env *env);
 /* Read a range of the data family. The bounds are borrowed for the call. */
 void range_scan(struct env *env, struct scan_waiter waiter, struct scan_range range);
-/* Read a range of the hint family. The bounds are borrowed for the call. */
-void range_scan_hints(struct env *env, struct scan_waiter waiter, struct scan_range range);
+/* Read a range of another family. The bounds are borrowed for the call. */
+void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
+                       struct scan_range range);
 /* Pass the result of disk scan `id` to its waiter. An unknown id is ignored. */
 void range_scan_on_result(struct env *env, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t count, bool more);

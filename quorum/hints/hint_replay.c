@@ -309,10 +309,10 @@ static void window_read(struct hints *hints, uint16_t index)
     target->scan_id = ++hints->scan_next;
     hint_key(index, target->cursor, from);
     hint_key(index, UINT64_MAX, to);
-    range_scan_hints(env, (struct scan_waiter){hint_on_scan, hints, target->scan_id},
-                     (struct scan_range){(struct bytes){from, sizeof(from)},
-                                         (struct bytes){to, sizeof(to)}, HINT_WINDOW,
-                                         (uint32_t)MIN(bytes, (uint64_t)WINDOW_BYTES)});
+    range_scan_family(
+        env, QUORUM_FAMILY_HINT, (struct scan_waiter){hint_on_scan, hints, target->scan_id},
+        (struct scan_range){(struct bytes){from, sizeof(from)}, (struct bytes){to, sizeof(to)},
+                            HINT_WINDOW, (uint32_t)MIN(bytes, (uint64_t)WINDOW_BYTES)});
 }
 
 /* Abandon the overdue windows, and read the next ones. */

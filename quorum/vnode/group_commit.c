@@ -218,7 +218,7 @@ void group_commit_put(struct group_commit *commit, int family, struct bytes key,
     const struct quorum_io *io = &commit->env->options.io;
 
     ASSERT(family >= QUORUM_FAMILY_DATA);
-    ASSERT(family <= QUORUM_FAMILY_BLOB);
+    ASSERT(family <= QUORUM_FAMILY_DUE);
     commit->batch_open = true;
     io->put(io->context, family, key, value);
 }

@@ -7,6 +7,7 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
 {
     layer->env = env;
     group_commit_init(&layer->commit, env);
+    due_index_init(&layer->due, &layer->commit);
     vnodes_init(&layer->vnodes, &layer->commit);
     readiness_init(&layer->readiness, &layer->vnodes);
     sweep_schedule_init(&layer->schedule, &layer->vnodes);
@@ -29,5 +30,6 @@ void vnode_layer_release(struct vnode_layer *layer)
     sweep_schedule_release(&layer->schedule);
     readiness_release(&layer->readiness);
     vnodes_release(&layer->vnodes);
+    due_index_release(&layer->due);
     group_commit_release(&layer->commit);
 }

@@ -4,6 +4,7 @@
  * modules that they use. */
 #pragma once
 
+#include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/intent_index.h"
@@ -21,6 +22,7 @@ struct env;
 struct vnode_layer {
     struct env *env;
     struct group_commit commit;
+    struct due_index due;
     struct vnodes vnodes;
     struct readiness readiness;
     struct sweep_schedule schedule;

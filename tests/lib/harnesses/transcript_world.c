@@ -122,12 +122,18 @@ static void copy_meta(void *context, struct bytes key, struct bytes value)
     storage_put(context, STORAGE_META, key, value);
 }
 
+static void copy_due(void *context, struct bytes key, struct bytes value)
+{
+    storage_put(context, STORAGE_DUE, key, value);
+}
+
 static void copy_all(const struct storage *from, struct storage *to)
 {
     memory_for_each(from, STORAGE_DATA, copy_data, to);
     memory_for_each(from, STORAGE_LOG, copy_log, to);
     memory_for_each(from, STORAGE_HINT, copy_hint, to);
     memory_for_each(from, STORAGE_META, copy_meta, to);
+    memory_for_each(from, STORAGE_DUE, copy_due, to);
     enum err err = storage_commit(to);
     ASSERT(err == OK);
     err = storage_sync(to);

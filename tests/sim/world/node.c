@@ -904,8 +904,8 @@ static void copy_one(void *context, struct bytes key, struct bytes value)
 
 void disk_copy(struct sim *sim, unsigned from, unsigned to)
 {
-    static const enum storage_family FAMILIES[] = {STORAGE_DATA, STORAGE_LOG, STORAGE_HINT,
-                                                   STORAGE_META, STORAGE_BLOB};
+    static const enum storage_family FAMILIES[] = {STORAGE_DATA, STORAGE_LOG,  STORAGE_HINT,
+                                                   STORAGE_META, STORAGE_BLOB, STORAGE_DUE};
     struct sim_disk *disk = sim->nodes[to].disk;
     struct storage *storage = sim->nodes[to].storage;
 

@@ -68,7 +68,7 @@ static struct quorum *start(const struct place *place)
         .actor = 1ULL << 44,
         .hlc = 1,
         .place = place,
-        .io = {.send = on_send, .put = on_put, .scan = on_scan, .scan_hints = on_scan},
+        .io = {.send = on_send, .put = on_put, .scan = on_scan},
     };
 
     return quorum_new(&config, &options);

@@ -113,7 +113,7 @@ static struct quorum *start(struct place *place, struct arena *arena, struct now
         .actor = 1ULL << 44,
         .hlc = 1,
         .place = place,
-        .io = {.put = on_put, .read = on_read, .scan = on_scan, .scan_hints = on_scan},
+        .io = {.put = on_put, .read = on_read, .scan = on_scan},
     };
     struct quorum *quorum = quorum_new(&config, &options);
     *now = (struct now){1000000000, 1750000000000};
