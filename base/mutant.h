@@ -221,6 +221,11 @@
     X(silent_loss_as_delete, 6, "a missing version needs a replacement to count as deleted")       \
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
+    X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \
+    X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
+    X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
+    X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
+    X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \
     X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \
     X(siblings_not_queried, 6, "a causal write on an empty key checks for lost siblings")          \
     X(empty_record_drops_siblings, 6, "a sender's empty record removes no siblings")               \

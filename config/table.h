@@ -66,6 +66,9 @@ OPTION("consistency", enum consistency, consistency, CHOICE("linearizable", "quo
 OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_AT_RUN_TIME,
     "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
     "(hinted handoff).")
+OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
+    "Let replicas confirm an uncached value from a digest in memory, so that only one node reads "
+    "its disk. With no, a read also detects at once a disk that returns a replaced value.")
 OPTION("sync", enum sync_mode, sync, CHOICE("always", "interval", "os"), "always", SET_AT_RESTART,
     "When plain writes are synced to disk: before they are acknowledged (always), every "
     "sync-interval-ms (interval), or when the operating system decides (os). Transactions are "

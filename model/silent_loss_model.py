@@ -17,16 +17,26 @@ been compared with another at equal version vectors, and rebuilt if necessary:
   - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
     no dot from it for an unexplained empty key, or for siblings or counters, which may be incomplete.
 
+A replica may answer a GET from the digest of the key's slot, without reading its record. The digest is a sum that each
+write updates, so it still includes what the disk has lost. The coordinator offers its digest only for a single plain
+value that it has just read from its disk. Such a read does not notice a loss at the other replica, but is correct.
+
+A disk can also return an earlier state of the record. In the runs with that fault, a GET by digest at that replica may
+return the earlier value, and is left out of the history. No other operation may be affected, including the next GET
+that finds the record cached.
+
 Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
 version vectors differ. Messages are late or lost. One record is lost: at any time if the check detects it, otherwise
 once all replicas have it. The history must be linearizable, and the intact replicas must converge.
 
 Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
-denial), later_proves (refuted without comparing vectors), state_believed; with the integrity check: unnoticed,
-lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
+denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
+digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the integrity
+check: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
 
 Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
+import collections
 import os
 import random
 import sys
@@ -61,6 +71,10 @@ class Response:
         self.store, self.clock, self.residual = dict(r.store.get(KEY, {})), set(r.clock), set(r.residual.get(KEY, ()))
         alone = len(self.store) == 1 and not any(counts(v) or is_span(v) for v in self.store.values())
         self.unsure = r.lost and not alone and "lost_counts" not in MUTANTS
+
+    def confirm(self, store):
+        """Turn this into an answer from the digest, which reports the coordinator's versions and no version vector."""
+        self.store, self.clock, self.residual, self.unsure = store, set(), set(), False
 
     def denies(self, d):
         return d not in self.store and (d in self.clock or d in self.residual)
@@ -111,6 +125,19 @@ def live(r):
     return {d: v for d, v in r.store.get(KEY, {}).items() if v[0] is not None}
 
 
+def digest(r):
+    """Return the slot digest, as a multiset: what the disk holds, corrected by what it has lost or brought back."""
+    total = collections.Counter(live(r).keys())
+    total.update(r.drift)
+    return {d: n for d, n in total.items() if n}
+
+
+def offers_digest(kind, store, from_disk):
+    plain = [v for v in store.values() if v[0] is not None and not counts(v) and not is_span(v)]
+    fits = len(store) == len(plain) == 1 or ("digest_for_counters" if store else "digest_for_absent") in MUTANTS
+    return fits and (kind == "get" or "digest_for_writes" in MUTANTS) and (from_disk or "digest_when_cached" in MUTANTS)
+
+
 class Sim:
     def __init__(self, seed, noticed=None):
         self.rnd = random.Random(seed)
@@ -119,6 +146,10 @@ class Sim:
         self.reps = {n: Replica(n, self.rnd.randint(0, 20)) for n in self.names}
         for r in self.reps.values():
             r.lost = False                                   # the integrity check found a loss
+            r.drift = collections.Counter()                  # the digest minus the contents of the disk
+        self.caching = random.Random(seed + 0.5)
+        self.reverts = not self.noticed and self.caching.random() < 0.3
+        self.earlier = []                                    # plain values that all replicas have held
         self.net, self.hist, self.t, self.lost_at = [], [], 0, None
         self.loss = self.rnd.choice([0, 0.1, 0.3, 0.3] if self.noticed else [0, 0, 0.1, 0.3])
 
@@ -140,6 +171,16 @@ class Sim:
     def ask(self, o, c, tried):
         """Run the query phase: wait for R responses, excluding doubtful replicas."""
         answers, state = {}, dict(over=False, out=set())
+        own, from_disk = dict(self.reps[c].store.get(KEY, {})), self.caching.random() < 0.5
+        offered = not self.reps[c].lost and offers_digest(o["kind"], own, from_disk) and digest(self.reps[c])
+        reverted = any(self.reps[c].drift[d] < 0 for d in own)
+
+        def respond(n):
+            r, a = self.reps[n], Response(self.reps[n])
+            if offered and not r.lost and (digest(r) == offered or "digest_not_compared" in MUTANTS):
+                a.confirm(own)
+                o["excused"] = reverted and from_disk and o["kind"] == "get"
+            return a
 
         def look():
             if state["over"] or len(set(answers) - state["out"]) + 1 < R:
@@ -167,7 +208,7 @@ class Sim:
         for n in self.names:
             if n != c:
                 def deliver(n=n):
-                    a = Response(self.reps[n])
+                    a = respond(n)
                     self.send(lambda: on_response(n, a))
                 self.send(deliver)
         look()
@@ -266,11 +307,21 @@ class Sim:
         r = self.reps[self.rnd.choice(self.names)]
         held = r.store.get(KEY, {})
         everywhere = all(q.store.get(KEY, {}) == held for q in self.reps.values())
+        if self.reverts:
+            if not everywhere or not offers_digest("get", held, True) or any(counts(v) for v in held.values()):
+                return
+            self.earlier.append(dict(held))
+            if self.earlier[0] == held:
+                return
         if held and (everywhere != self.noticed or self.noticed and self.rnd.random() < 0.1):
             self.lost_at = r.node
             r.lost = self.noticed and "unnoticed" not in MUTANTS
+            r.drift.update(live(r).keys())
             r.store.pop(KEY)
             r.residual.pop(KEY, None)
+            if self.reverts:
+                r.store[KEY] = self.earlier[0]
+                r.drift.subtract(live(r).keys())
 
     def compare(self):
         """Compare replicas with equal version vectors, and rebuild the one that differs."""
@@ -278,6 +329,7 @@ class Sim:
         for r in self.reps.values():
             if r.lost and all(q.clock == r.clock and q.store.get(KEY, {}) == others[0].store.get(KEY, {}) for q in others):
                 r.store[KEY], r.lost = dict(others[0].store.get(KEY, {})), False
+                r.drift.clear()
                 r.tidy(KEY)
             elif r.lost:                                     # one matching replica proves that nothing is missing
                 r.lost = not any((q.clock == r.clock or "content_alone" in MUTANTS) and live(q) == live(r) for q in others)
@@ -290,14 +342,14 @@ class Sim:
                 self.send(lambda n=n: self.reps[n].apply(delta), OTHER)
 
     def run(self):
-        todo = self.rnd.randint(3, 9)
+        todo = self.rnd.randint(3, 9) + 6 * self.reverts
         writes = self.rnd.randint(0, 12)                     # writes to the other key
         kinds = ["set", "get", "get", "get"] + self.rnd.choice([["del"], ["incr"], ["del", "incr", "touch"], ["touch", "del"]])
-        self.loss = 0 if "incr" in kinds else self.loss
+        self.loss = 0 if "incr" in kinds or self.reverts else self.loss
         while todo or self.net:
             x = self.rnd.random()
             # Increments concurrent with SET or DEL are not linearizable, so such runs issue one operation at a time.
-            waits = "incr" in kinds and any(o["ret"] is None for o in self.hist)
+            waits = ("incr" in kinds or self.reverts) and any(o["ret"] is None for o in self.hist)
             if self.lost_at is None and all(key == OTHER for key, _ in self.net) and self.rnd.random() < 0.3:
                 self.lose_record()
             elif todo and (x < 0.15 and not waits or not self.net):
@@ -323,6 +375,7 @@ class Sim:
                 for b in intact:
                     if a is not b:
                         self.exchange(a, b)
+        self.hist = [o for o in self.hist if not o.get("excused")]
         shown = [show(r.store.get(KEY, {})) for r in intact]
         if any(x != shown[0] for x in shown):
             return "not converged: %r" % [r.store.get(KEY) for r in intact]
@@ -370,9 +423,10 @@ def first_failure(runs, base, noticed=None):
 # Mutant -> whether the integrity check detects the loss.
 DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
           "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
-          "content_alone": True}
+          "content_alone": True, "digest_not_compared": False, "digest_for_absent": False, "digest_for_counters": False,
+          "digest_for_writes": False, "digest_when_cached": False}
 # The first seed to try, for mutants that are rarely caught.
-FIRST_SEEDS = {"asked_once": 270, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
+FIRST_SEEDS = {"asked_once": 1340, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
        "content_alone": 9930}
 
 if __name__ == "__main__":

@@ -157,7 +157,7 @@ static bool admission_after_load(struct coordinator *coordinator, struct request
 
 static void begin(struct coordinator *coordinator, struct request *request);
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
-                      const struct object *object, uint64_t sequence);
+                      struct local_record *local);
 static void on_disk_read(void *context, const struct load_waiter *waiter, struct bytes key,
                          enum err err);
 
@@ -192,14 +192,15 @@ void coordinator_load(struct coordinator *coordinator, struct request *request,
                       enum request_state state)
 {
     struct object object;
-    uint64_t sequence = 0;
+    struct local_record local = {.object = &object};
     const struct load_waiter waiter = {
         .on_load = on_disk_read, .context = coordinator, .id = request->round.pending.id};
 
     ASSERT(state == REQUEST_LOADING || state == REQUEST_DECIDING);
     request_move(coordinator, request, state);
-    if (store_load(coordinator->store, request->op.key, waiter, &object, &sequence) == LOAD_READY) {
-        on_loaded(coordinator, request->round.pending.id, OK, &object, sequence);
+    if (store_load(coordinator->store, request->op.key, waiter, &object, &local.sequence) ==
+        LOAD_READY) {
+        on_loaded(coordinator, request->round.pending.id, OK, &local);
     }
 }
 
@@ -209,21 +210,20 @@ static void on_disk_read(void *context, const struct load_waiter *waiter, struct
 {
     struct coordinator *coordinator = context;
     struct object object;
-    uint64_t sequence = 0;
+    struct local_record local = {.object = &object, .from_disk = true};
 
     if (err != OK ||
-        store_load(coordinator->store, key, *waiter, &object, &sequence) == LOAD_READY) {
-        on_loaded(coordinator, waiter->id, err, &object, sequence);
+        store_load(coordinator->store, key, *waiter, &object, &local.sequence) == LOAD_READY) {
+        on_loaded(coordinator, waiter->id, err, &local);
     }
 }
 
 /* A request loads the record twice: before the query phase, and again after it, because other
  * writes may have changed the record meanwhile. */
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
-                      const struct object *object, uint64_t sequence)
+                      struct local_record *local)
 {
     struct request *request = request_find(coordinator, id);
-    struct local_record local = {.object = object, .sequence = sequence};
 
     if (request == NULL ||
         (request->state != REQUEST_LOADING && request->state != REQUEST_DECIDING)) {
@@ -232,15 +232,15 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     if (request->state == REQUEST_LOADING) {
         request->wall_ms = coordinator->env->now.wall_ms;
     }
-    if (!admission_after_load(coordinator, request, err, &local)) {
+    if (!admission_after_load(coordinator, request, err, local)) {
         return;
     }
     if (request_is_single_phase(request)) {
-        decide_single_phase(coordinator, request, &local);
+        decide_single_phase(coordinator, request, local);
     } else if (request->state == REQUEST_LOADING) {
-        query_start(coordinator, request, &local);
+        query_start(coordinator, request, local);
     } else {
-        decide_request(coordinator, request, &local);
+        decide_request(coordinator, request, local);
     }
 }
 

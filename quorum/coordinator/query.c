@@ -129,6 +129,8 @@ void query_start(struct coordinator *coordinator, struct request *request,
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),
         .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
+        .may_use_digest = request->op.kind == OP_GET && !request->op.no_digest &&
+                          (local->from_disk || MUTANT(digest_repeated)),
     };
 
     ASSERT(request->state == REQUEST_LOADING);

@@ -37,6 +37,7 @@ enum request_state {
 struct local_record {
     const struct object *object;
     uint64_t sequence; /* The batch that must be durable before the record may be shown. */
+    bool from_disk;    /* The request has just waited for a disk read of the record. */
 };
 
 /* The replicated write or the read repair. */

@@ -290,7 +290,8 @@ static void on_head_got(void *context, uint64_t token, const void *answer)
  */
 static void get_head(struct page_reclaim *reclaim)
 {
-    const struct op op = {.kind = OP_GET, .timeout_ms = TIMEOUT_MS, .key = reclaim->head_key};
+    const struct op op = {
+        .kind = OP_GET, .no_digest = true, .timeout_ms = TIMEOUT_MS, .key = reclaim->head_key};
 
     coordinator_start(reclaim->all->coordinator, &op, (struct callback){on_head_got, reclaim, 0});
 }

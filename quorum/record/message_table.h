@@ -151,7 +151,8 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(14, bool, is_float)
     FIELD_NUMBER(15, bool, large)
     FIELD_NUMBER(16, bool, restores)
-    FIELD_LIST(17, seen_dot, context))
+    FIELD_LIST(17, seen_dot, context)
+    FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */)
 
 /* What a request has waited for, in microseconds. */
 FIELDS_OF(waits, true,
@@ -253,7 +254,10 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
     FIELD_LIST(1, dot, dots)             /* The versions that the coordinator holds. */
     FIELD_NUMBER(2, uint64_t, wall_ms)   /* The sender's wall clock, in Unix ms. */
     FIELD_NUMBER(3, bool, want_payloads) /* Include the values of the other versions. */
-    FIELD_NUMBER(4, bool, want_vector)    /* Include the dot set even if nothing differs. */)
+    FIELD_NUMBER(4, bool, want_vector)   /* Include the dot set even if nothing differs. */
+    /* The digest of the key's slot at the coordinator; 0: none. A replica with the same digest may
+     * report no difference without reading its record. */
+    FIELD_NUMBER(5, uint64_t, digest))
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,

@@ -50,6 +50,7 @@ struct op {
     bool is_float;     /* OP_INCREMENT: the command is INCRBYFLOAT. */
     bool large;        /* `value` is an encoded struct blob_ref. */
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
+    bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */

@@ -11,6 +11,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/ack.h"
+#include "quorum/replica/digest_read.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -138,6 +139,24 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     env->stats.replica_reads_matching +=
         response.read_response.statuses.size == 0 && response.read_response.versions_count == 0;
     send_when_durable(replica->commit, from, &response, sequence);
+}
+
+/* Report no difference, because the slot digests are equal. */
+static void on_read_by_digest(struct replica *replica, uint16_t from, const struct message *read)
+{
+    struct env *env = replica->env;
+    struct message response = {
+        .type = MESSAGE_READ_RESPONSE,
+        .partition = read->partition,
+        .request = read->request,
+        .read_number = read->read_number,
+        .read_response.wall_ms = wall_clock_reported_ms(env),
+    };
+
+    env->stats.replica_reads++;
+    env->stats.replica_reads_matching++;
+    env->stats.replica_reads_by_digest++;
+    send_message(env, from, &response);
 }
 
 /* Apply a write that has absorbed earlier hints (hint_store.h), by merging it like another
@@ -325,6 +344,10 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         !MUTANT(catch_up_serves_reads)) {
         env->stats.replica_rejected_syncing++;
         send_refusal(env, from, message, REFUSE_CATCHING_UP);
+        return;
+    }
+    if (message->type == MESSAGE_READ && digest_read_confirms(replica->store, message)) {
+        on_read_by_digest(replica, from, message);
         return;
     }
     enum load_result result = store_load(replica->store, message->key, waiter, &object, &sequence);

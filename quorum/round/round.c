@@ -10,6 +10,7 @@
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 #include "quorum/replica/actor_fence.h"
+#include "quorum/replica/digest_read.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/round/sloppy.h"
@@ -309,6 +310,7 @@ static void send_read(struct round *round, unsigned replica)
         .read.want_payloads = round->query.want_payloads,
         .read.wall_ms = wall_clock_reported_ms(env),
         .read.want_vector = round->query.want_vector,
+        .read.digest = round->digest,
     };
     latency_sent(&env->members[member].latencies[latency_kind_of(message.read_number)],
                  message.request, env->now.ns);
@@ -603,6 +605,7 @@ static void prepare_reads(struct round *round, const struct object *local,
 
     round->dots = dots;
     round->dots_count = round->known_count = 0;
+    round->digest = 0;
     for (uint32_t i = 0; i < local->versions_count; i++) {
         dots[round->dots_count++] = local->versions[i].dot;
     }
@@ -621,6 +624,9 @@ bool round_query(struct round *round, const struct object *local, const struct r
 
     begin(round, ROUND_QUERY, query->need);
     prepare_reads(round, local, NULL, 0);
+    if (query->may_use_digest) {
+        round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
+    }
     round->query = *query;
     round->counted = round_self_bit(round);
     if (query->preferred.sets[0] != 0 && can_reach(round, query->preferred)) {
@@ -1045,6 +1051,7 @@ bool round_ask_unreported(struct round *round, const struct merged *merged)
     round->dots =
         arena_copy(round->options.arena, merged->held, merged->held_count * sizeof(struct dot));
     round->dots_count = merged->held_count;
+    round->digest = 0;
     round->counted &= ~merged->requery;
     round->failed &= ~merged->requery;
     mark_failed(round, merged->requery & ~ready);

@@ -91,6 +91,7 @@ struct round_query {
     bool all;               /* All ready replicas are asked and awaited, however few they are. */
     bool want_payloads;     /* Responses carry values, and not only dots and timestamps. */
     bool want_vector;       /* Responses carry the replica's dot set. */
+    bool may_use_digest;    /* Replicas may skip their disk read (replica/digest_read.h). */
 };
 
 struct round_write {
@@ -138,6 +139,7 @@ struct round {
     uint16_t read_number;   /* The number of the last read request. */
     const struct dot *dots; /* The dots that read requests carry. */
     uint32_t dots_count;
+    uint64_t digest; /* The slot digest at the time when this node held `dots`; 0: none. */
     struct response *responses;  /* By replica. They stay valid until the next query. */
     unsigned responses_count;    /* 0 before the first query. */
     const struct version *known; /* Every version that a response to this query has carried. */

@@ -238,6 +238,12 @@ bool health_may_lack_siblings(const struct health *health, uint16_t partition)
            health->partitions[partition].loss != LOSS_NONE;
 }
 
+bool health_is_sound(const struct health *health, uint16_t partition)
+{
+    return !health->file_corrupt && !health->partitions[partition].corrupt &&
+           !health_may_lack_siblings(health, partition);
+}
+
 /* A single plain value or tombstone has replaced all earlier versions, so it lacks nothing. */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object)
 {

@@ -83,6 +83,8 @@ void health_on_emptied(struct health *health, uint16_t partition);
 bool health_is_unverified(const struct health *health, uint16_t partition);
 /* Return true if a record of the partition may lack a sibling that was silently lost. */
 bool health_may_lack_siblings(const struct health *health, uint16_t partition);
+/* Return true if no corruption or loss is known or suspected in the partition. */
+bool health_is_sound(const struct health *health, uint16_t partition);
 /* Return true if `object`, a local record, may lack versions that were silently lost. */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object);
 /* Clear the unverified mark, because the partition matches other replicas or is being rebuilt. */

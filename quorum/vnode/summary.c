@@ -143,6 +143,15 @@ uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot)
     return summary->unreliable[slot] ? DIGEST_UNKNOWN : sum == 0 ? DIGEST_EMPTY : sum | 1;
 }
 
+uint64_t summary_durable_digest(const struct summary *summary, uint32_t slot)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    bool is_known = summary_is_complete(summary) && !summary->unreliable[slot];
+    bool is_durable = summary->written[slot] <= summary->commit->durable || MUTANT(digest_unsynced);
+
+    return is_known && is_durable ? summary->sums[slot].all : 0;
+}
+
 bool summary_slot_has_residual(const struct summary *summary, uint32_t slot)
 {
     ASSERT(slot < SLOTS_COUNT);

@@ -335,6 +335,26 @@ static void lose_chunks(struct storage *storage)
     }
 }
 
+/* Replace the stored record of `user_key` by that of the node's copy. */
+static bool revert_record(struct world *world, unsigned node, struct bytes user_key)
+{
+    const struct world_node *it = &world->nodes[node];
+    struct storage *storage = world->cluster.hosts[node].directory.storage;
+    struct bytes key = key_encode(&world->step, 0, user_key);
+    struct buf record;
+
+    buf_init(&record, SIZE_MAX);
+    bool found = it->copy != NULL &&
+                 storage_get(it->copy, STORAGE_DATA, key, STORAGE_TIER_ALL, &record) == OK;
+    if (found) {
+        print_line(world, "the record of %s on the disk of %s is an earlier one",
+                   format_key(world, key), it->name);
+        storage_put(storage, STORAGE_DATA, key, buf_bytes(&record));
+    }
+    buf_release(&record);
+    return found && storage_commit(storage) == OK && storage_sync(storage) == OK;
+}
+
 /* Run a command that changes a node's data directory. */
 static bool do_directory(struct world *world, const struct line *line, unsigned node)
 {
@@ -391,6 +411,9 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
                        it->name, DAMAGES[i].words);
             return memory_corrupt(host->directory.storage, STORAGE_DATA, key, DAMAGES[i].damage, 0);
         }
+    }
+    if (line_is(line, "revert", 3)) {
+        return revert_record(world, node, line->words[2]);
     }
     if (line_is(line, "clone", 2) && world->nodes_count < WORLD_NODES_MAX) {
         start_clone(world, node);

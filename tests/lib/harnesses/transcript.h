@@ -45,6 +45,7 @@
  *     lose n2 chunks            delete the chunks of all large values
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k
+ *     revert n2 k               silently replace the record of k by that of the last `copy n2`
  *     tear n2 k                 make the storage block that holds k unreadable
  *     sync n2 50                set the duration of a sync (default 2)
  *     scan n2 50 | read n2 50   set the duration of a range scan or of a record read
