@@ -14,6 +14,7 @@ enum {
     COMPACT_BOTTOMMOST = 2,    /* rocksdb::BottommostLevelCompaction::kForce. */
     BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
+    FILL_PERIOD = 32, /* See read_from_disk. */
 };
 
 struct rocks_counters {
@@ -25,7 +26,8 @@ struct rocks_counters {
 struct rocks {
     struct storage storage;
     struct rocks_db db;
-    rocksdb_readoptions_t *read_all, *read_memory;
+    rocksdb_readoptions_t *read_all, *read_filling, *read_memory;
+    atomic_uint disk_reads;
     rocksdb_writeoptions_t *write;
     rocksdb_writebatch_t *batch; /* The open batch. Only the event loop uses it. */
     const rocksdb_snapshot_t *snapshots[STORAGE_SNAPSHOTS_MAX]; /* By number - 1; NULL: none. */
@@ -44,6 +46,18 @@ static void count(atomic_uint_least64_t *counter, uint64_t by)
     atomic_fetch_add_explicit(counter, by, memory_order_relaxed);
 }
 
+/* Return the options for a read that may use the disk. The block cache is meant for indexes and
+ * filters: keys are hashed, so the neighbours of a record are unrelated, and the node's record
+ * cache makes better use of the memory. But a read that caches no data block caches no index
+ * partition either, so one read in FILL_PERIOD fills the cache, which brings evicted partitions
+ * back. */
+static const rocksdb_readoptions_t *read_from_disk(struct rocks *rocks)
+{
+    unsigned number = atomic_fetch_add_explicit(&rocks->disk_reads, 1, memory_order_relaxed);
+
+    return number % FILL_PERIOD == FILL_PERIOD - 1 ? rocks->read_filling : rocks->read_all;
+}
+
 static enum err get(struct storage *storage, enum storage_family family, struct bytes key,
                     enum storage_tier tier, struct buf *value)
 {
@@ -53,7 +67,7 @@ static enum err get(struct storage *storage, enum storage_family family, struct 
     count(&rocks->counters.gets, 1);
     /* A pinned read copies a cached value only once, into the caller's buffer. */
     rocksdb_pinnableslice_t *slice = rocksdb_get_pinned_cf(
-        rocks->db.handle, tier == STORAGE_TIER_MEMORY ? rocks->read_memory : rocks->read_all,
+        rocks->db.handle, tier == STORAGE_TIER_MEMORY ? rocks->read_memory : read_from_disk(rocks),
         rocks->db.families[family], (const char *)key.data, key.size, &status);
     if (status != NULL) {
         ASSERT(slice == NULL);
@@ -92,8 +106,9 @@ static void get_many(struct storage *storage, enum storage_family family,
         keys[i] = (const char *)reads[i].key.data;
         key_sizes[i] = reads[i].key.size;
     }
-    rocksdb_batched_multi_get_cf(rocks->db.handle, rocks->read_all, rocks->db.families[family],
-                                 reads_count, keys, key_sizes, slices, statuses, false);
+    rocksdb_batched_multi_get_cf(rocks->db.handle, read_from_disk(rocks),
+                                 rocks->db.families[family], reads_count, keys, key_sizes, slices,
+                                 statuses, false);
     for (size_t i = 0; i < reads_count; i++) {
         if (statuses[i] != NULL) {
             reads[i].err = rocks_failure_on_read(&rocks->failures, "get", statuses[i]);
@@ -381,6 +396,7 @@ static void rocks_close(struct storage *storage)
     rocksdb_writebatch_destroy(rocks->batch);
     rocks_db_close(&rocks->db);
     rocksdb_readoptions_destroy(rocks->read_all);
+    rocksdb_readoptions_destroy(rocks->read_filling);
     rocksdb_readoptions_destroy(rocks->read_memory);
     rocksdb_writeoptions_destroy(rocks->write);
     mem_free(rocks);
@@ -413,11 +429,10 @@ enum err rocks_open(const struct rocks_options *options, struct storage **out, s
     rocks->storage.functions = &rocks_functions;
     rocks->db = db;
     rocks->read_all = rocksdb_readoptions_create();
+    rocks->read_filling = rocksdb_readoptions_create();
     rocks->read_memory = rocksdb_readoptions_create();
     rocksdb_readoptions_set_verify_checksums(rocks->read_all, 1);
     rocksdb_readoptions_set_verify_checksums(rocks->read_memory, 1);
-    /* The block cache holds only index and filter blocks. Keys are hashed, so the neighbours of a
-     * record are unrelated, and the node's record cache makes better use of the memory. */
     rocksdb_readoptions_set_fill_cache(rocks->read_all, 0);
     rocksdb_readoptions_set_read_tier(rocks->read_memory, BLOCK_CACHE_TIER);
     rocks->write = rocksdb_writeoptions_create();

@@ -37,6 +37,7 @@ struct rocks_options {
     const char *directory;     /* Reserved for the store. The parent must exist. */
     size_t cache_bytes;        /* Block cache, at least 1 MB. */
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
+    unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */

@@ -19,8 +19,11 @@ enum {
     INFO_LOG_WARN = 2,          /* rocksdb::InfoLogLevel. */
     TABLE_FORMAT = 5,
     BLOOM_BITS_PER_KEY = 10,
+    LAST_LEVEL = 6,
+    INDEX_RESTART_INTERVAL = 8, /* Index entries between two full keys. 1 doubles the index. */
     FILES_OPEN_MAX = 512,
-    WAL_BUFFERS_MAX = 8, /* Bounds the size of the WAL and its replay time. */
+    READAHEAD_DIVISOR = 32, /* A compaction reads this part of a write buffer ahead in each file. */
+    WAL_BUFFERS_MAX = 8,    /* Bounds the size of the WAL and its replay time. */
     CACHE_SIZE_MIN = MEGABYTE,
     MANIFEST_PREALLOCATION = 64 * 1024,
     WRITE_BUFFER_MIN = 64 * 1024,
@@ -209,13 +212,17 @@ static enum err open_failed(const char *directory, const char *status, struct bu
     return ERR_IO;
 }
 
-static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_buffer_bytes)
+static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *from,
+                             size_t write_buffer_bytes)
 {
-    rocksdb_options_set_create_if_missing(db, create);
-    rocksdb_options_set_create_missing_column_families(db, create);
+    rocksdb_options_set_create_if_missing(db, from->create);
+    rocksdb_options_set_create_missing_column_families(db, from->create);
     rocksdb_options_set_wal_recovery_mode(db, RECOVERY_POINT_IN_TIME);
     rocksdb_options_set_max_total_wal_size(db, WAL_BUFFERS_MAX * write_buffer_bytes);
-    rocksdb_options_set_max_background_jobs(db, 2);
+    /* RocksDB runs more than one compaction only while it is falling behind. */
+    rocksdb_options_set_max_background_compactions(db, (int)MAX(from->compactions_max, 1U));
+    rocksdb_options_set_max_background_flushes(db, 1);
+    rocksdb_options_compaction_readahead_size(db, write_buffer_bytes / READAHEAD_DIVISOR);
     rocksdb_options_set_bytes_per_sync(db, MEGABYTE);
     rocksdb_options_set_is_fd_close_on_exec(db, 1);
     /* Only one thread writes, and the insert hint requires this setting. */
@@ -232,9 +239,7 @@ static void set_process_wide(rocksdb_options_t *db, bool create, size_t write_bu
     rocksdb_options_set_stats_persist_period_sec(db, 0);
 }
 
-/* Create the block cache with shards large enough for index and filter blocks, which are 0.5 MB
- * each. RocksDB's default of 64 shards makes those blocks evict each other in a 32 MB cache (42 us
- * of CPU per get instead of 5). */
+/* Create the block cache. Few threads use it, so it has few shards, which fill evenly. */
 static rocksdb_cache_t *make_cache(size_t size)
 {
     int bits = 0;
@@ -249,16 +254,26 @@ static rocksdb_cache_t *make_cache(size_t size)
     return cache;
 }
 
-/* Bloom filters cover whole keys only. No read seeks by prefix, and a prefix extractor would double
- * the size of the filters. */
+/* Indexes and filters are partitioned into blocks of 4 KB, which compete for the block cache. Only
+ * their top level is pinned, so a lookup that misses the cache reads 4 KB, not megabytes. The last
+ * level has nine tenths of the keys, and uses Ribbon filters, which are 30 percent smaller than
+ * Bloom filters and slower to build.
+ *
+ * Filters cover whole keys only. No read seeks by prefix, and a prefix extractor would double their
+ * size. */
 static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache)
 {
     rocksdb_block_based_table_options_t *table = rocksdb_block_based_options_create();
     rocksdb_block_based_options_set_block_cache(table, cache);
     rocksdb_block_based_options_set_cache_index_and_filter_blocks(table, 1);
     rocksdb_block_based_options_set_pin_l0_filter_and_index_blocks_in_cache(table, 1);
+    rocksdb_block_based_options_set_index_type(
+        table, rocksdb_block_based_table_index_type_two_level_index_search);
+    rocksdb_block_based_options_set_partition_filters(table, 1);
+    rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
+    rocksdb_block_based_options_set_index_block_restart_interval(table, INDEX_RESTART_INTERVAL);
     rocksdb_block_based_options_set_filter_policy(
-        table, rocksdb_filterpolicy_create_bloom_full(BLOOM_BITS_PER_KEY));
+        table, rocksdb_filterpolicy_create_ribbon_hybrid(BLOOM_BITS_PER_KEY, LAST_LEVEL));
     rocksdb_block_based_options_set_whole_key_filtering(table, 1);
     rocksdb_block_based_options_set_format_version(table, TABLE_FORMAT);
     rocksdb_block_based_options_set_checksum(table, CHECKSUM_XXH3);
@@ -292,7 +307,10 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     }
     /* Memtables grow in blocks of this size. The default is 1 MB. */
     rocksdb_options_set_arena_block_size(options, MAX(buffer_size / 64, (size_t)ARENA_BLOCK_MIN));
+    /* Files double in size from the third level in use, so that a terabyte has thousands of files,
+     * not tens of thousands. A compaction still reads about 25 write buffers at most. */
     rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
+    rocksdb_options_set_target_file_size_multiplier(options, 2);
     /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
      * CPU. The top levels are rewritten soon, so they are not compressed. */
     rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
@@ -315,7 +333,7 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
 
     rocksdb_options_t *global = rocksdb_options_create();
     rocksdb_block_based_table_options_t *table = table_options(db->cache);
-    set_process_wide(global, from->create, write_buffer_bytes);
+    set_process_wide(global, from, write_buffer_bytes);
     rocksdb_options_set_max_open_files(global, from->files_open_max > 0 ? (int)from->files_open_max
                                                                         : FILES_OPEN_MAX);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {

@@ -74,6 +74,17 @@ static uint64_t compaction_space(const struct options *options)
     return MIN(store_bytes(path, most), most) + options->disk_reserve_bytes / 4;
 }
 
+/* Return how many compactions may run at once: one for every two cores, if disk-reserve has space
+ * for their output. */
+static unsigned compactions_max(const struct options *options)
+{
+    enum { COMPACTIONS_MAX = 4 };
+    uint64_t fitting =
+        options->disk_reserve_bytes / (COMPACTION_BUFFERS * options->write_buffer_bytes);
+
+    return (unsigned)MIN(MIN(fitting, uv_available_parallelism() / 2), COMPACTIONS_MAX);
+}
+
 /* Delete the corrupt stores that were moved aside earlier. Keep any that is more than twice as
  * large as the current store: the node has not caught up since, so it may hold the only copy.
  * Return 0 or an errno value. */
@@ -195,6 +206,7 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         .directory = path,
         .cache_bytes = options->cache_bytes / 2,
         .files_open_max = options->table_files_max,
+        .compactions_max = compactions_max(options),
         .write_buffer_bytes = options->write_buffer_bytes,
         .create = true,
         .low_space = datadir->is_low_on_space,

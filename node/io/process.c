@@ -19,6 +19,10 @@ enum {
     TABLES_MIN = 32,
     TABLES_MAX = 512,
     TABLES_DIVISOR = 8,
+    /* Descriptors that no connection needs go to further table files, one for this much of
+     * cache-bytes. An open file pins up to 32 KB in the block cache. */
+    CACHE_BYTES_PER_TABLE = 128 * 1024,
+    TABLES_MORE_MAX = 65536,
 };
 
 void process_boot_id(uint8_t out[16])
@@ -84,11 +88,13 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);
     rlim_t needed =
         MAX(reserved + TABLES_MAX + options->max_clients, (rlim_t)TABLES_MAX * TABLES_DIVISOR);
+    rlim_t tables_more = MIN(options->cache_bytes / CACHE_BYTES_PER_TABLE, (rlim_t)TABLES_MORE_MAX);
+    rlim_t without_more = needed + http_each * HTTP_CONNECTIONS_MAX;
     struct rlimit limit;
 
     getrlimit(RLIMIT_NOFILE, &limit);
-    if (limit.rlim_cur < needed + http_each * HTTP_CONNECTIONS_MAX) {
-        limit.rlim_cur = MIN(needed + http_each * HTTP_CONNECTIONS_MAX, limit.rlim_max);
+    if (limit.rlim_cur < without_more + tables_more) {
+        limit.rlim_cur = MIN(without_more + tables_more, limit.rlim_max);
         (void)setrlimit(RLIMIT_NOFILE, &limit);
         getrlimit(RLIMIT_NOFILE, &limit);
     }
@@ -101,7 +107,8 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
                  (unsigned long long)reserved * TABLES_DIVISOR / (TABLES_DIVISOR - 1) + 2);
         return 0;
     }
-    options->table_files_max = (uint32_t)tables;
+    rlim_t spare = limit.rlim_cur - MIN(without_more, limit.rlim_cur);
+    options->table_files_max = (uint32_t)(tables + MIN(spare, tables_more));
     rlim_t clients_max = limit.rlim_cur - reserved - tables;
     if (clients_max < options->max_clients) {
         log_line(log, LOG_WARNING,
