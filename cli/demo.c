@@ -122,7 +122,8 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     for (unsigned i = 0; i < demo->config.passed_count; i++) {
         fprintf(file, "%s = %s\n", demo->config.passed[i][0], demo->config.passed[i][1]);
     }
-    if (demo->config.options->cache_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
+    if (demo->config.options->cache_bytes == OPTIONS_AUTO &&
+        demo->config.options->memory_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
         fprintf(file, "cache-bytes = %llumb\n",
                 (unsigned long long)memory_budget_cache_bytes(demo->config.nodes_count) >> 20);
     }

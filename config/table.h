@@ -166,11 +166,19 @@ OPTION("max-value-bytes", uint64_t, max_value_bytes, RANGE(SIZE, KB, 512 * MB), 
 OPTION("max-request-bytes", uint64_t, max_request_bytes, RANGE(SIZE, KB, GB), "128mb",
     SET_AT_RUN_TIME,
     "Maximum size of a command with all its arguments.")
+OPTION("memory-bytes", uint64_t, memory_bytes, RANGE(SIZE, 16 * MB, 16384 * GB), "auto",
+    SET_AT_RESTART,
+    "Memory that this node may use. The defaults of its caches and buffers follow from it. auto "
+    "is the memory of the machine or container.")
 OPTION("cache-bytes", uint64_t, cache_bytes, RANGE(SIZE, MB, 1024 * GB), "auto", SET_AT_RESTART,
-    "Memory for the record cache and RocksDB's indexes. auto uses an eighth of the usable memory.")
+    "Memory for the record cache and RocksDB's indexes. auto uses an eighth of memory-bytes.")
 OPTION("write-buffer-bytes", uint64_t, write_buffer_bytes, RANGE(SIZE, 64 * KB, GB), "32mb",
     SET_AT_RESTART,
     "Size of a RocksDB memtable.")
+OPTION("deleted-data-max-age-s", uint32_t, deleted_data_max_age_s, RANGE(NUMBER, 4, 315360000),
+    "604800", SET_AT_RESTART,
+    "Time within which compaction removes deleted and overwritten data from the disk. A node may "
+    "rewrite all its data once in this time.")
 OPTION("disk-reserve", uint64_t, disk_reserve_bytes, RANGE(SIZE, 0, 1024 * GB), "2gb",
     SET_AT_RUN_TIME,
     "Disk space to keep free. Below it, the node forwards writes to other replicas. 0 disables "

@@ -9,12 +9,16 @@
 enum {
     MEGABYTE = 1024 * 1024,
     PATH_SIZE = 4200, /* For the path of a cgroup. */
-    /* Fractions of the usable memory. The store uses up to seven write buffers. */
+    /* Fractions of memory-bytes. docs/operating/sizing.md adds them up. */
     CACHE_DIVISOR = 8,
     WRITE_BUFFER_DIVISOR = 64,
-    CLIENTS_DIVISOR = 2,
+    CLIENTS_DIVISOR_MIN = 2,
+    CLIENTS_DIVISOR_MAX = 3,
     OUTPUT_DIVISOR = 8, /* The output of one connection. */
-    PEER_QUEUE_DIVISOR = 16,
+    PEER_QUEUE_DIVISOR = 32,
+    WRITE_BUFFERS = 9, /* Seven for memtables, and two for compactions and open table files. */
+    PEER_QUEUES = 2,   /* The other replicas of a key. */
+    FIXED_BYTES = 134 * MEGABYTE, /* The program, the partitions' state and HTTP bodies. */
     REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
 };
 
@@ -96,19 +100,38 @@ static uint64_t rlimit_bytes(void)
     return MIN(space.rlim_cur, data.rlim_cur);
 }
 
-static uint64_t usable_bytes(void)
+uint64_t memory_budget_usable_bytes(void)
 {
     uint64_t least = MIN(machine_bytes(), groups_limit());
 
     return MAX(MIN(least, rlimit_bytes()), (uint64_t)16 * MEGABYTE);
 }
 
+static uint64_t cache_bytes_of(uint64_t memory)
+{
+    uint64_t megabytes = memory / CACHE_DIVISOR / MEGABYTE;
+
+    return MIN(MAX(megabytes, (uint64_t)1), (uint64_t)MEGABYTE /* 1024gb */) * MEGABYTE;
+}
+
 uint64_t memory_budget_cache_bytes(unsigned nodes_count)
 {
     ASSERT(nodes_count > 0);
-    uint64_t megabytes = usable_bytes() / CACHE_DIVISOR / nodes_count / MEGABYTE;
+    return cache_bytes_of(memory_budget_usable_bytes() / nodes_count);
+}
 
-    return MIN(MAX(megabytes, (uint64_t)1), (uint64_t)MEGABYTE /* 1024gb */) * MEGABYTE;
+/* Return what the other uses of memory leave for clients. The caches count one and a half times:
+ * the record cache may exceed its limit by an eighth, and its hash table and the allocator's size
+ * classes add up to a third for small records. */
+static uint64_t clients_bytes(const struct options *options)
+{
+    uint64_t memory = options->memory_bytes;
+    uint64_t others =
+        FIXED_BYTES + options->cache_bytes * 3 / 2 + WRITE_BUFFERS * options->write_buffer_bytes +
+        PEER_QUEUES * options->peer_queue_max_bytes + options->client_output_max_bytes;
+    uint64_t left = memory - MIN(others, memory);
+
+    return MIN(MAX(left, memory / CLIENTS_DIVISOR_MAX), memory / CLIENTS_DIVISOR_MIN);
 }
 
 static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
@@ -119,22 +142,25 @@ static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
 void memory_budget_init(struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
-    uint64_t memory = usable_bytes();
 
     options_init(initial);
+    if (options->memory_bytes == OPTIONS_AUTO) {
+        options->memory_bytes = memory_budget_usable_bytes();
+    }
+    uint64_t memory = options->memory_bytes;
     if (options->cache_bytes == OPTIONS_AUTO) {
-        options->cache_bytes = memory_budget_cache_bytes(1);
+        options->cache_bytes = cache_bytes_of(memory);
     }
     options->write_buffer_bytes =
         lowered(options->write_buffer_bytes, initial->write_buffer_bytes,
                 MIN(memory / WRITE_BUFFER_DIVISOR, ballast_write_buffer_max(options)));
-    options->clients_max_bytes =
-        lowered(options->clients_max_bytes, initial->clients_max_bytes, memory / CLIENTS_DIVISOR);
     options->client_output_max_bytes =
         lowered(options->client_output_max_bytes, initial->client_output_max_bytes,
                 memory / OUTPUT_DIVISOR);
     options->peer_queue_max_bytes = lowered(
         options->peer_queue_max_bytes, initial->peer_queue_max_bytes, memory / PEER_QUEUE_DIVISOR);
+    options->clients_max_bytes =
+        lowered(options->clients_max_bytes, initial->clients_max_bytes, clients_bytes(options));
     options->admitted_requests_max = (uint32_t)lowered(
         options->admitted_requests_max, initial->admitted_requests_max, memory / REQUEST_BYTES);
     mem_free(initial);
@@ -145,7 +171,7 @@ void memory_budget_log(const struct options *options, struct log *log)
     log_line(log, LOG_INFO,
              "usable memory is %llu MB: cache-bytes %llu MB, write-buffer-bytes %llu KB, "
              "maxmemory-clients %llu MB, admitted-requests-max %u",
-             (unsigned long long)usable_bytes() / MEGABYTE,
+             (unsigned long long)options->memory_bytes / MEGABYTE,
              (unsigned long long)options->cache_bytes / MEGABYTE,
              (unsigned long long)options->write_buffer_bytes / 1024,
              (unsigned long long)options->clients_max_bytes / MEGABYTE,

@@ -29,4 +29,21 @@ TEST(the_default_cache_follows_rlimits_and_a_given_size_stays)
 #endif
 }
 
-UNIT_MAIN(the_default_cache_follows_rlimits_and_a_given_size_stays)
+TEST(the_defaults_follow_from_memory_bytes_and_their_sum_fits)
+{
+    static struct options options;
+
+    for (uint64_t memory = 1024 * MB; memory <= 65536 * MB; memory *= 2) {
+        options_init(&options);
+        options.memory_bytes = memory;
+        memory_budget_init(&options);
+        ck_assert_uint_eq(options.cache_bytes, memory / 8);
+        ck_assert_uint_le(options.clients_max_bytes + options.client_output_max_bytes +
+                              options.cache_bytes * 3 / 2 + 9 * options.write_buffer_bytes +
+                              2 * options.peer_queue_max_bytes + 134 * MB,
+                          memory);
+    }
+}
+
+UNIT_MAIN(the_defaults_follow_from_memory_bytes_and_their_sum_fits,
+          the_default_cache_follows_rlimits_and_a_given_size_stays)
