@@ -6,6 +6,7 @@
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -67,8 +68,8 @@ static bool parse(struct request *request, int count, char **arguments)
 
 struct progress {
     struct redis_client *redis;
-    long long left, began; /* The current count, and the count when the estimate started. */
-    time_t began_at, printed_at;
+    long long left;
+    time_t printed_at;
     bool paused, waits;
 };
 
@@ -92,38 +93,42 @@ static bool print_status_lines(struct redis_client *redis, const char *prefix, c
     return found;
 }
 
+/* Return the cluster's estimate of the remaining seconds, or -1 if it has none. */
+static long remaining_s(struct redis_client *redis)
+{
+    static const char ABOUT[] = "copies left, about ";
+    redisReply *reply = redis_client_command(redis, "RF.STATUS");
+    const char *about = reply == NULL || reply->str == NULL ? NULL : strstr(reply->str, ABOUT);
+    long seconds = about == NULL ? -1 : strtol(about + strlen(ABOUT), NULL, 10);
+
+    freeReplyObject(reply);
+    return seconds;
+}
+
 static void print_progress(const struct request *request, struct progress *progress, long long left)
 {
     time_t now = time(NULL);
+    bool is_same = left == progress->left && !progress->paused, is_first = progress->left < 0;
 
-    if (left == progress->left && !progress->paused) {
-        if (now - progress->printed_at >= STALL_S) {
-            progress->printed_at = now;
-            printf("%lld %s; no progress for %d s\n", left, request->subcommand->left, STALL_S);
-            if (!print_status_lines(progress->redis, "blocked:", "stuck:")) {
-                printf("`ringfort status` may show why\n");
-            }
-            fflush(stdout);
-        }
+    if (!progress->paused && now - progress->printed_at < (is_same ? STALL_S : 1)) {
         return;
     }
-    if (now == progress->printed_at && !progress->paused) {
-        return; /* Print at most one line per second. */
-    }
     progress->printed_at = now;
-    bool is_first = progress->left < 0;
-    if (is_first || left > progress->began || progress->paused) {
-        progress->began = left;
-        progress->began_at = now;
-    }
     progress->left = left;
     progress->paused = false;
+    /* A large partition takes long, so an unchanged count alone does not mean a stall. */
+    long seconds = remaining_s(progress->redis);
     printf("%lld %s", left, request->subcommand->left);
-    if (left < progress->began && now > progress->began_at) {
-        printf(", about %lld s",
-               (long long)(now - progress->began_at) * left / (progress->began - left) + 1);
+    if (seconds >= 0) {
+        printf(", about %ld s\n", seconds);
+    } else if (is_same) {
+        printf("; no progress for %d s\n", STALL_S);
+        if (!print_status_lines(progress->redis, "blocked:", "stuck:")) {
+            printf("`ringfort status` may show why\n");
+        }
+    } else {
+        printf("\n");
     }
-    printf("\n");
     if (is_first) {
         (void)print_status_lines(progress->redis, "blocked:", "space:");
     }

@@ -7,6 +7,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/snitch.h"
+#include "quorum/env/throttle.h"
 #include "quorum/modules.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/missed_writes.h"

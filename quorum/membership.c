@@ -176,6 +176,11 @@ void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_spa
     }
 }
 
+void quorum_expect_partitions(struct quorum *quorum, uint32_t count)
+{
+    estimate_expect(&quorum->transfers, count);
+}
+
 uint32_t quorum_transfers_eta_s(const struct quorum *quorum)
 {
     return estimate_seconds(&quorum->transfers);

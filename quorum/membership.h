@@ -60,8 +60,11 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
                       bool fresh);
 /* Record the free disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space);
-/* Return the seconds until this node's current incoming transfers have ended: 0 if there is none,
- * or ETA_UNKNOWN. */
+/* Record that `count` partitions will move to this node, besides those whose joint epoch it has
+ * applied. The number decreases by itself as they begin. */
+void quorum_expect_partitions(struct quorum *quorum, uint32_t count);
+/* Return the seconds until this node's current and expected incoming transfers have ended: 0 if
+ * there is none, or ETA_UNKNOWN. */
 uint32_t quorum_transfers_eta_s(const struct quorum *quorum);
 /* Record whether a member is shutting down gracefully. No request is forwarded to such a member. */
 void quorum_set_stopping(struct quorum *quorum, uint16_t member, bool stopping);

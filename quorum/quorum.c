@@ -275,6 +275,11 @@ void quorum_on_options_changed(struct quorum *quorum, struct now now, const stru
     env_leave(&quorum->env);
 }
 
+void quorum_observe_latency(struct quorum *quorum, uint64_t took_us)
+{
+    throttle_on_latency(&quorum->env, took_us);
+}
+
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
 {
     write_stall_set(&quorum->env, write_stall);

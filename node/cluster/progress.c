@@ -1,11 +1,13 @@
 #include "node/cluster/progress.h"
 
+#include "base/eta.h"
 #include "quorum/membership.h"
 
 #include <string.h>
 
 enum {
-    RECHECK_MS = 500, /* The interval at which moves that wait for disk space are considered. */
+    RECHECK_MS = 500,   /* The interval at which moves that wait for disk space are considered. */
+    RECOUNT_MS = 10000, /* Counting the partitions that will move here computes a placement. */
 };
 
 static const uint64_t SECOND_NS = 1000000000;
@@ -41,7 +43,9 @@ void progress_on_configuration(struct progress_tracker *progress,
             }
         }
     }
-    eta_update(&progress->eta, progress->env->now.ns, latest->paused ? 0 : latest->copies);
+    if (previous == NULL || latest->copies > previous->copies || latest->copies == 0) {
+        progress->recount_ns = 0;
+    }
 }
 
 /* -- When a configuration becomes effective. */
@@ -158,6 +162,28 @@ const struct control_report *progress_own_reports(const struct progress_tracker 
     return (const void *)progress->own_reports.data;
 }
 
+/* Tell the quorum layer how many partitions will move here after those that it knows of. */
+static void count_expected(struct progress_tracker *progress)
+{
+    const struct configuration *latest = &progress->topology->latest;
+    struct node_env *env = progress->env;
+    uint16_t self = progress->members->self;
+    uint32_t incoming[CONFIGURATION_MEMBERS_MAX];
+
+    incoming[self] = 0;
+    if (latest->copies > 0) {
+        change_incoming(latest, incoming);
+    }
+    for (uint32_t p = 0; p < latest->partitions_count && incoming[self] > 0; p++) {
+        const struct configured_partition *partition = &latest->partitions[p];
+        incoming[self] -= partition->old.count > 0 && configured_set_has(&partition->new, self) &&
+                          !configured_set_has(&partition->old, self) &&
+                          quorum_replica_sets(env->quorum, (uint16_t)p)->epoch == partition->epoch;
+    }
+    quorum_expect_partitions(env->quorum, incoming[self]);
+    progress->recount_ns = node_env_after_ns(env, RECOUNT_MS);
+}
+
 void progress_on_tick(struct progress_tracker *progress)
 {
     struct node_env *env = progress->env;
@@ -176,7 +202,11 @@ void progress_on_tick(struct progress_tracker *progress)
     uint32_t count;
     const struct control_report *own = progress_own_reports(progress, &count);
     progress_on_reports(progress, progress->members->self, own, count);
-    progress_on_eta(progress, progress->members->self, quorum_transfers_eta_s(env->quorum));
+    uint32_t eta_s = quorum_transfers_eta_s(env->quorum);
+    progress_on_eta(progress, progress->members->self, eta_s);
+    if (eta_s != 0 && env->now.ns >= progress->recount_ns) {
+        count_expected(progress);
+    }
     if (progress->topology->latest.copies > 0 &&
         node_env_since_ms(env, progress->rechecked_ns) >= RECHECK_MS) {
         progress->rechecked_ns = env->now.ns;
@@ -188,38 +218,28 @@ void progress_on_tick(struct progress_tracker *progress)
 
 void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s)
 {
-    uint64_t end_ns = eta_s < ETA_UNKNOWN ? progress->env->now.ns + eta_s * SECOND_NS : 0;
-
     ASSERT(member < progress->members->count);
-    if (member == progress->slowest || end_ns > progress->slowest_end_ns) {
-        progress->slowest = member;
-        progress->slowest_end_ns = end_ns;
-    }
+    progress->ends_ns[member] = eta_s == 0            ? 0
+                                : eta_s < ETA_UNKNOWN ? progress->env->now.ns + eta_s * SECOND_NS
+                                                      : UINT64_MAX;
 }
 
-/* The rate at which copies complete accounts for the partitions that have not begun to move. The
- * members' own estimates account for the sizes of those that have. */
 uint32_t progress_eta_s(const struct progress_tracker *progress)
 {
     const struct configuration *latest = &progress->topology->latest;
-    uint64_t now_ns = progress->env->now.ns;
-    uint32_t moving = change_moving(latest);
+    uint64_t now_ns = progress->env->now.ns, end_ns = 0;
 
-    if (latest->copies == 0 && moving == 0) {
+    if (latest->copies == 0 && change_moving(latest) == 0) {
         return 0;
     }
-    if (latest->paused) {
+    for (uint16_t i = 0; i < progress->members->count; i++) {
+        bool is_current = i == progress->members->self || link_is_up(progress->links, i);
+        end_ns = MAX(end_ns, is_current ? progress->ends_ns[i] : 0);
+    }
+    if (latest->paused || end_ns == 0 || end_ns == UINT64_MAX) {
         return ETA_UNKNOWN;
     }
-    uint64_t left_ns = progress->slowest_end_ns - MIN(now_ns, progress->slowest_end_ns);
-    uint32_t by_size_s = (uint32_t)((left_ns + SECOND_NS - 1) / SECOND_NS);
-    /* The cleanup after the last copy has no rate. */
-    uint32_t by_count_s =
-        progress->eta.left > 0 ? eta_seconds(&progress->eta, now_ns) : ETA_UNKNOWN;
-    if (by_count_s != ETA_UNKNOWN) {
-        return MAX(by_count_s, by_size_s);
-    }
-    return by_size_s > 0 && latest->copies <= moving ? by_size_s : ETA_UNKNOWN;
+    return (uint32_t)((MAX(end_ns, now_ns + 1) - now_ns + SECOND_NS - 1) / SECOND_NS);
 }
 
 uint32_t progress_count_stuck(const struct progress_tracker *progress)

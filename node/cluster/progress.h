@@ -7,7 +7,6 @@
  *     partition u16 | partition epoch u64 | 1: the sender has caught up, 2: it has handed off */
 #pragma once
 
-#include "base/eta.h"
 #include "node/cluster/removed.h"
 #include "ring/change.h"
 
@@ -21,10 +20,10 @@ struct progress_tracker {
     uint64_t stored[CONFIGURATION_MEMBERS_MAX]; /* Each peer's stored configuration number. */
     struct change_report *reports;              /* The members' reports, per partition. */
     struct buf own_reports;                     /* An array of struct control_report. */
-    struct eta eta;
-    uint16_t slowest;        /* The member whose incoming transfers are expected to end last. */
-    uint64_t slowest_end_ns; /* The time of that end. */
-    uint64_t rechecked_ns;   /* When the moves that have not begun were last considered. */
+    /* When each member's incoming transfers should end. 0: it has none; UINT64_MAX: unknown. */
+    uint64_t ends_ns[CONFIGURATION_MEMBERS_MAX];
+    uint64_t recount_ns;   /* When the partitions that will move here are next counted. */
+    uint64_t rechecked_ns; /* When the moves that have not begun were last considered. */
 };
 
 /* Initialize the tracker. The caller has set the first five fields and zeroed the rest. */

@@ -57,12 +57,14 @@ void env_init(struct env *env, const struct options *config, const struct quorum
     }
     pending_init(env);
     hedge_init(&env->hedges);
+    throttle_init(env);
     range_scans_init(env);
 }
 
 void env_release(struct env *env)
 {
     range_scans_release(env);
+    throttle_release(env);
     pending_release(env);
     timers_free(env->background);
     timers_free(env->timers);

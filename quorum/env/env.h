@@ -13,6 +13,7 @@
 #include "quorum/env/members.h"
 #include "quorum/env/options.h"
 #include "quorum/env/pending.h"
+#include "quorum/env/throttle.h"
 #include "quorum/record/replicas.h"
 
 struct message;
@@ -65,6 +66,7 @@ struct env {
     size_t requests_in_flight;  /* The number that this node coordinates. */
     uint64_t last_request_ns;   /* When a client or another coordinator last sent a request. */
     struct hedge_budget hedges; /* snitch.h */
+    struct throttle throttle;
 
     uint64_t id_last; /* The request id that was issued last. */
     struct pending_table pending;

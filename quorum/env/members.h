@@ -25,7 +25,8 @@ struct member {
     struct latency probes;    /* snitch.h */
     struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;
-    uint64_t ping_us; /* The round trip of the last heartbeat; 0: none yet. */
+    uint64_t ping_us;          /* The round trip of the last heartbeat; 0: none yet. */
+    uint64_t working_until_ns; /* Until then it counts as doing background work: throttle.h. */
     enum disk_space disk_space;
 };
 

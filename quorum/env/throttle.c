@@ -1,55 +1,276 @@
-/* quorum/env/throttle.c - divides a node's time between partition transfers and client requests. */
+/* quorum/env/throttle.c - limits the rate of background work by the latency of clients. */
 #include "quorum/env/throttle.h"
 
-#include "base/base.h"
+#include "base/histogram.h"
+#include "quorum/env/env.h"
+#include "quorum/env/send.h"
+#include "quorum/record/message.h"
 
-static const uint64_t MS_NS = 1000000;
+static const uint64_t MS = 1000000;
+static const int64_t UNIT = 1000000; /* One unit of work, as a debt. */
 
-/* Return true if the throttle has been idle for so long that new work starts from scratch. */
-static bool has_lapsed(const struct throttle *throttle, uint64_t now_ns)
+enum {
+    SLOW_TIMES = 2,       /* Latency above this multiple of the baseline is slow, ... */
+    SLOW_SLACK_US = 200,  /* ... unless the difference is less than this. */
+    PERIOD_MS = 1000,     /* The baseline is updated at most this often, ... */
+    PERIOD_SAMPLES = 100, /* ... and from at least this many requests. */
+    HISTOGRAM_STEPS = 4,
+    ANNOUNCE_MS = 1000,
+    WORKING_MS = 3000,    /* A step or an announcement counts as work for this long. */
+    NO_CLIENTS_MS = 1000, /* The limit ends this long after the last request, ... */
+    NO_SLOW_MS = 10000,   /* ... and this long after the last slow window. */
+    STEPS_PER_SECOND = 50,
+    STEP_UNITS_MIN = 64,  /* Each step has a fixed cost, such as a seek and a sync. */
+    STEP_UNITS_MAX = 500, /* This many keys occupy the event loop for about a millisecond. */
+    CREDIT_MS = 5,        /* A stream may make up for a timer that is this late. */
+};
+
+/* Return true if `at_ns`, which is 0 for never, lies within the last `ms` milliseconds. */
+static bool is_recent(const struct env *env, uint64_t at_ns, uint64_t ms)
 {
-    return throttle->at_ns == 0 && now_ns - throttle->ended_ns > THROTTLE_KEEP_MS * MS_NS;
+    return at_ns != 0 && env->now.ns - at_ns < ms * MS;
 }
 
-void throttle_tick(struct throttle *throttle, uint64_t now_ns, size_t requests, bool alone)
+/* Count a member, which may be this node, as working. Windows are judged from now on. */
+static void note_work(struct env *env, uint16_t member)
 {
-    uint32_t now = (uint32_t)MIN(requests, (size_t)UINT16_MAX);
+    struct throttle *throttle = &env->throttle;
 
-    if (has_lapsed(throttle, now_ns)) {
-        *throttle =
-            (struct throttle){.rest_ms = THROTTLE_FIRST_MS, .requests = now * THROTTLE_SMOOTH};
+    if (timer_at_ns(&throttle->timer) == UINT64_MAX) {
+        throttle->window = (struct latency_sum){0};
+        throttle->window_late = 0;
+        timer_set(env->background, &throttle->timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
     }
-    if (throttle->at_ns != 0 && now_ns - MIN(now_ns, throttle->at_ns) > THROTTLE_LATE_MS * MS_NS) {
-        throttle->rest_ms = 2 * throttle->rest_ms + 1;
-        throttle->in_time = 0;
-    } else if (++throttle->in_time == THROTTLE_EASE_TICKS) {
-        throttle->rest_ms -= MIN(throttle->rest_ms / 16 + 1, throttle->rest_ms);
-        throttle->in_time = 0;
+    throttle->working_until_ns = env->now.ns + WORKING_MS * MS;
+    env->members[member].working_until_ns = throttle->working_until_ns;
+}
+
+/* -- The rate of this node's work. */
+
+/* Return the units per second that work may take now; 0: any number. */
+static uint64_t current_rate(const struct env *env)
+{
+    const struct throttle *throttle = &env->throttle;
+
+    if (!is_recent(env, env->last_request_ns, NO_CLIENTS_MS) &&
+        !is_recent(env, throttle->slowed_ns, NO_SLOW_MS)) {
+        return 0;
     }
-    throttle->requests += now - throttle->requests / THROTTLE_SMOOTH;
-    uint32_t min_ms = throttle->requests / THROTTLE_SMOOTH * THROTTLE_REQUEST_MS;
-    throttle->rest_ms = MAX(throttle->rest_ms, min_ms);
-    throttle->rest_ms = MIN(throttle->rest_ms, (uint32_t)THROTTLE_MAX_MS);
-    throttle->alone = alone;
-    throttle->at_ns = now_ns + THROTTLE_TICK_MS * MS_NS;
-    ASSERT(throttle->in_time < THROTTLE_EASE_TICKS);
+    return MAX(throttle->rate, (uint64_t)env->config->background_min_rate);
 }
 
-void throttle_end(struct throttle *throttle, uint64_t now_ns)
+/* Several members may report the same delay, so the rate halves only once per window. */
+static void decrease(struct env *env)
 {
-    if (throttle->at_ns != 0) {
-        throttle->at_ns = 0;
-        throttle->ended_ns = now_ns;
+    struct throttle *throttle = &env->throttle;
+
+    throttle->slowed_ns = env->now.ns;
+    if (!throttle->has_decreased) {
+        throttle->has_decreased = true;
+        throttle->rate /= 2;
+        env->stats.background_slowdowns++;
     }
 }
 
-uint64_t throttle_pause_ns(const struct throttle *throttle, size_t work)
+/* A rate that the work does not use has not been shown to be harmless, so it does not grow. */
+static void end_work_window(struct env *env)
 {
-    ASSERT(throttle->rest_ms <= THROTTLE_MAX_MS);
-    return throttle->alone ? 0 : throttle->rest_ms * MS_NS * work / THROTTLE_WORK_UNIT;
+    struct throttle *throttle = &env->throttle;
+
+    if (!is_recent(env, throttle->worked_ns, WORKING_MS)) {
+        throttle->rate = 0; /* New work begins at the minimum. */
+    } else if (env->write_stall != WRITE_STALL_NONE && current_rate(env) != 0) {
+        throttle->rate /= 2; /* The store is about to refuse the writes of clients. */
+    } else if (throttle->has_waited && !throttle->has_decreased) {
+        throttle->rate = current_rate(env) + THROTTLE_INCREASE;
+    }
+    throttle->has_waited = throttle->has_decreased = false;
 }
 
-void throttle_begin(const struct throttle *throttle, struct throttle_work *kind, uint64_t now_ns)
+static void announce_work(struct env *env)
 {
-    kind->until_ns = now_ns + throttle_pause_ns(throttle, kind->work);
+    env->throttle.announced_ns = env->now.ns;
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        if (i != env->options.self && member_is_live(env, i)) {
+            send_message(env, i, &(struct message){.type = MESSAGE_THROTTLE});
+        }
+    }
+}
+
+/* Work that waits counts too: a large step may have to wait for many seconds. */
+static void note_own_work(struct env *env)
+{
+    env->throttle.worked_ns = env->now.ns;
+    note_work(env, env->options.self);
+    if (!is_recent(env, env->throttle.announced_ns, ANNOUNCE_MS)) {
+        announce_work(env);
+    }
+}
+
+bool throttle_permits(struct env *env, struct throttle_stream *stream, uint64_t *retry_ns)
+{
+    int64_t rate = (int64_t)current_rate(env);
+    /* The limit keeps the product from overflowing. A stream that waits asks more often. */
+    int64_t elapsed_us = (int64_t)MIN((env->now.ns - stream->paid_ns) / 1000, 100 * MS);
+
+    stream->paid_ns = env->now.ns;
+    stream->debt = rate == 0 ? 0 : MAX(stream->debt - elapsed_us * rate, -rate * CREDIT_MS * 1000);
+    if (stream->debt <= 0) {
+        return true;
+    }
+    uint64_t wait_us = (uint64_t)(stream->debt / rate) + 1;
+    *retry_ns = env->now.ns + MIN(wait_us * 1000, THROTTLE_WINDOW_MS * MS);
+    env->throttle.has_waited = true;
+    note_own_work(env);
+    return false;
+}
+
+void throttle_begin(struct env *env, struct throttle_stream *stream)
+{
+    stream->debt += (int64_t)stream->units * UNIT;
+    note_own_work(env);
+}
+
+void throttle_end(struct throttle_stream *stream, uint64_t units)
+{
+    units = MIN(units, (uint64_t)UINT32_MAX); /* The size may come from a peer. */
+    stream->debt += ((int64_t)units - (int64_t)stream->units) * UNIT;
+    stream->units = units;
+}
+
+uint32_t throttle_step_units(const struct env *env, uint32_t units_max)
+{
+    uint64_t rate = current_rate(env);
+    uint64_t units = MAX(rate / STEPS_PER_SECOND, (uint64_t)STEP_UNITS_MIN);
+
+    return rate == 0 ? units_max : (uint32_t)MIN(units, MIN(units_max, (uint32_t)STEP_UNITS_MAX));
+}
+
+uint64_t throttle_rate(const struct env *env)
+{
+    return is_recent(env, env->throttle.worked_ns, WORKING_MS) ? current_rate(env) : 0;
+}
+
+void throttle_on_message(struct env *env, uint16_t from, const struct message *message)
+{
+    if (!message->throttle.is_slow) {
+        note_work(env, from);
+    } else if (is_recent(env, env->throttle.worked_ns, WORKING_MS)) {
+        decrease(env);
+    }
+}
+
+/* -- The latency of this node's clients. */
+
+static uint64_t slow_above_us(uint64_t baseline_us)
+{
+    return MAX(SLOW_TIMES * baseline_us, baseline_us + SLOW_SLACK_US);
+}
+
+/* Return a baseline moved toward the latency of the last period. It may rise by one part in
+ * `rise_divisor`, or not at all if that is 0. */
+static uint64_t follow(uint64_t baseline_us, uint64_t measured_us, uint64_t rise_divisor)
+{
+    measured_us = MAX(measured_us, (uint64_t)1);
+    if (baseline_us == 0) {
+        return measured_us;
+    }
+    if (measured_us < baseline_us) {
+        return MIN(baseline_us - (baseline_us - measured_us) / 8, measured_us * 3 / 2);
+    }
+    return rise_divisor == 0 ? baseline_us
+                             : MIN(baseline_us + baseline_us / rise_divisor + 1, measured_us);
+}
+
+static void end_period(struct env *env)
+{
+    struct throttle *throttle = &env->throttle;
+    bool is_at_minimum = 2 * throttle->period_slow_windows >= throttle->period_windows;
+    uint64_t rise_divisor = throttle->period_windows == 0 ? 4 : is_at_minimum ? 32 : 0;
+
+    throttle->mean_us =
+        follow(throttle->mean_us, throttle->period.total_us / throttle->period.count, rise_divisor);
+    throttle->p99_us =
+        follow(throttle->p99_us, histogram_percentile(throttle->histogram, 99), rise_divisor);
+    histogram_clear(throttle->histogram);
+    throttle->period = (struct latency_sum){0};
+    throttle->period_windows = throttle->period_slow_windows = 0;
+}
+
+void throttle_on_latency(struct env *env, uint64_t took_us)
+{
+    struct throttle *throttle = &env->throttle;
+
+    if (throttle->period.count == 0) {
+        throttle->period_end_ns = env->now.ns + PERIOD_MS * MS;
+    }
+    throttle->window.count++;
+    throttle->window.total_us += took_us;
+    throttle->window_late += took_us > slow_above_us(throttle->p99_us);
+    throttle->period.count++;
+    throttle->period.total_us += took_us;
+    histogram_add(throttle->histogram, took_us);
+    if (env->now.ns >= throttle->period_end_ns && throttle->period.count >= PERIOD_SAMPLES) {
+        end_period(env);
+    }
+}
+
+static bool window_is_slow(const struct throttle *throttle)
+{
+    uint64_t count = throttle->window.count;
+
+    if (throttle->mean_us == 0) {
+        /* The work pauses for the first baseline, if that takes no longer than one period. */
+        return count * PERIOD_MS >= (uint64_t)PERIOD_SAMPLES * THROTTLE_WINDOW_MS;
+    }
+    /* A single late request is to be expected in any window. */
+    return throttle->window.total_us > count * slow_above_us(throttle->mean_us) ||
+           throttle->window_late > 1 + count / 100;
+}
+
+static void report_slow(struct env *env)
+{
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        if (env->now.ns >= env->members[i].working_until_ns) {
+            continue;
+        }
+        if (i == env->options.self) {
+            decrease(env);
+        } else if (member_is_live(env, i)) {
+            send_message(env, i,
+                         &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = true});
+        }
+    }
+}
+
+static void end_window(void *context, struct timer *timer)
+{
+    struct env *env = context;
+    struct throttle *throttle = &env->throttle;
+    bool is_slow = window_is_slow(throttle);
+
+    throttle->period_windows += throttle->window.count > 0;
+    throttle->period_slow_windows += is_slow;
+    throttle->window = (struct latency_sum){0};
+    throttle->window_late = 0;
+    if (is_slow) {
+        report_slow(env);
+    }
+    end_work_window(env);
+    if (env->now.ns < throttle->working_until_ns) {
+        timer_set(env->background, timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
+    }
+}
+
+void throttle_init(struct env *env)
+{
+    env->throttle = (struct throttle){
+        .timer = {.fire = end_window, .context = env, .rank = TIMER_RANK_THROTTLE},
+        .histogram = histogram_new(HISTOGRAM_STEPS),
+    };
+}
+
+void throttle_release(struct env *env)
+{
+    mem_free(env->throttle.histogram);
 }

@@ -1,53 +1,89 @@
-/* quorum/env/throttle.h - divides a node's time between partition transfers and client requests.
+/* quorum/env/throttle.h - limits the rate of background work by the latency of clients.
  *
- * A transfer mostly costs CPU time, and the spare capacity is unknown. An overloaded event loop
- * runs its timers late, so a timer ticks while there is work. A late tick doubles the pause between
- * units of work, and punctual ticks shorten it slowly, as in TCP congestion control (Jacobson,
- * 1988). Clients queue up before the loop is late, so the load sets a minimum pause.
+ * Work on one node can delay the clients of any node, so the throttle has two halves:
  *
- * The pause has an upper limit, which guarantees transfers THROTTLE_WORK_UNIT keys or kilobytes per
- * THROTTLE_MAX_MS under any load. A node without clients does not pause. Pure. */
+ *     a node with background work  -- "working", every second -->  all members
+ *     halves its rate              <--  "slow", per window   ---   a member with slow clients
+ *
+ * Every node keeps a baseline: the mean and the 99th percentile of its clients' latency without
+ * background work. A window is slow if either is more than twice its baseline. The rate then
+ * halves, down to background-min-rate. After any other window in which work had to wait, it grows
+ * by a constant (Chiu and Jain, 1989). A node that serves no requests, and delays none, has no
+ * limit.
+ *
+ * Work can last for days, and the load changes meanwhile. So the baseline always follows a lower
+ * latency. During work it follows a higher one only slowly, and only while most windows are slow:
+ * the rate is then at its minimum, so the work is not the cause.
+ *
+ * A unit of work is one key or one kilobyte. Each stream of work gets the whole rate, so that none
+ * can starve another. Pure. */
 #pragma once
 
-#include <stdbool.h>
-#include <stddef.h>
-#include <stdint.h>
+#include "base/timers.h"
+
+struct env;
+struct histogram;
+struct message;
 
 enum {
-    THROTTLE_TICK_MS = 10,
-    THROTTLE_LATE_MS = 3,      /* Less is within the resolution of the loop's timers. */
-    THROTTLE_FIRST_MS = 25,    /* The first pause. */
-    THROTTLE_MAX_MS = 100,     /* The longest pause. */
-    THROTTLE_EASE_TICKS = 10,  /* Punctual ticks until the pause shrinks. */
-    THROTTLE_REQUEST_MS = 4,   /* The minimum pause per request of the load. */
-    THROTTLE_SMOOTH = 16,      /* Ticks over which the load is averaged. */
-    THROTTLE_KEEP_MS = 1000,   /* Work that resumes within this time keeps its pause. */
-    THROTTLE_WORK_UNIT = 4000, /* The keys plus kilobytes that earn one full pause. */
+    THROTTLE_WINDOW_MS = 100,
+    THROTTLE_INCREASE = 1000, /* Units per second that one window adds to the rate. */
 };
 
-/* One stream of work, which runs one unit at a time. */
-struct throttle_work {
-    size_t work;       /* The size of the last unit, in keys plus kilobytes. */
-    uint64_t until_ns; /* The next unit must not start earlier. */
+/* One kind of work, such as sending chunks. All zero: nothing has been done yet. */
+struct throttle_stream {
+    int64_t debt;     /* Work that the rate has yet to pay for, in millionths of a unit. */
+    uint64_t paid_ns; /* When `debt` was last reduced. */
+    uint64_t units;   /* The size of the last step. */
 };
 
-/* All zero: idle. */
+/* The requests that have ended in some interval. */
+struct latency_sum {
+    uint64_t count, total_us;
+};
+
+/* Only throttle.c uses the fields. */
 struct throttle {
-    uint64_t at_ns;    /* When the next tick is due; 0: idle. */
-    uint64_t ended_ns; /* When the throttle became idle. */
-    uint32_t rest_ms;  /* The current pause. */
-    uint32_t in_time;  /* Punctual ticks since the pause last changed. */
-    uint32_t requests; /* The average load, times THROTTLE_SMOOTH. */
-    bool alone;        /* The node has no clients. */
+    struct timer timer; /* Ends each window, while any member has background work. */
+
+    /* This node's background work. */
+    uint64_t rate;         /* Units per second. background-min-rate applies if it is more. */
+    uint64_t worked_ns;    /* When the last step began; 0: never. */
+    uint64_t announced_ns; /* When the members were last told about the work. */
+    uint64_t slowed_ns;    /* When a window was last slow on any member; 0: never. */
+    bool has_waited;       /* The rate has delayed a step in this window. */
+    bool has_decreased;    /* The rate was halved in this window. */
+
+    /* This node's clients. */
+    uint64_t working_until_ns; /* Until then some member counts as working. */
+    uint64_t mean_us, p99_us;  /* The baseline; 0: unknown. */
+    struct latency_sum window;
+    uint64_t window_late;        /* The requests of the window that were far above `p99_us`. */
+    struct latency_sum period;   /* The samples for the next update of the baseline. */
+    struct histogram *histogram; /* Of `period`. */
+    uint64_t period_end_ns;
+    uint32_t period_windows, period_slow_windows;
 };
 
-/* Adjust the pause when a tick fires or work begins. `requests` is the load: the requests that are
- * in flight or were served since the last tick. `alone` means that the node has no clients. */
-void throttle_tick(struct throttle *throttle, uint64_t now_ns, size_t requests, bool alone);
-/* Record that there is no more work. */
-void throttle_end(struct throttle *throttle, uint64_t now_ns);
-/* Return the pause that `work` (keys plus kilobytes) requires. */
-uint64_t throttle_pause_ns(const struct throttle *throttle, size_t work);
-/* Start a unit of work: set `kind->until_ns`, assuming that the unit is as large as the last
- * one. */
-void throttle_begin(const struct throttle *throttle, struct throttle_work *kind, uint64_t now_ns);
+/* Initialize env->throttle, without a baseline or a limit. */
+void throttle_init(struct env *env);
+/* Free its memory. */
+void throttle_release(struct env *env);
+
+/* Record that a client's request has ended after `took_us` microseconds. */
+void throttle_on_latency(struct env *env, uint64_t took_us);
+/* Handle a MESSAGE_THROTTLE. */
+void throttle_on_message(struct env *env, uint16_t from, const struct message *message);
+
+/* Return true if `stream` may begin a step now. Otherwise set `retry_ns` to the time at which to
+ * ask again, which is at most one window away. */
+bool throttle_permits(struct env *env, struct throttle_stream *stream, uint64_t *retry_ns);
+/* Record that a step begins. It is charged as if it were as large as the last one. */
+void throttle_begin(struct env *env, struct throttle_stream *stream);
+/* Correct that charge, now that the step is known to have `units`. A failed step need not end. */
+void throttle_end(struct throttle_stream *stream, uint64_t units);
+/* Return the units that one step should have, at most `units_max`. Steps shrink with the rate,
+ * because a client that arrives during a step waits for all of it. */
+uint32_t throttle_step_units(const struct env *env, uint32_t units_max);
+/* Return the current limit in units per second, or 0 if there is no limit or no work. */
+uint64_t throttle_rate(const struct env *env);

@@ -388,7 +388,9 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     FIELD_NUMBER(5, bool, drained)
     FIELD_NUMBER(6, bool, rebuilding)      /* The sender has discarded its dot set. */
     /* The sender wants the copy even if the receiver has lost data too. */
-    FIELD_NUMBER(7, bool, recovering))
+    FIELD_NUMBER(7, bool, recovering)
+    /* The chunk should have at most this many keys, and about as many kilobytes. 0: any size. */
+    FIELD_NUMBER(8, uint32_t, units_max))
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
@@ -529,6 +531,13 @@ MESSAGE(48, NOTIFY, notify, KEY, EPOCH_ANY,
 MESSAGE(49, PROBE, probe, NO_KEY, EPOCH_NONE,
         snitch_on_probe, &quorum->env, true,
     FIELD_NUMBER(1, bool, is_response))
+
+/* The sender is doing background work, and wants to know if the receiver's clients are slow. It
+ * repeats the message every second. */
+MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
+        throttle_on_message, &quorum->env, true,
+    /* Instead, the sender's clients are slow, and the receiver should halve its rate of work. */
+    FIELD_NUMBER(1, bool, is_slow))
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -9,74 +9,127 @@
 static const uint64_t SECOND_NS = 1000000000;
 
 enum {
-    WINDOW_S = 5,        /* The rate is sampled at this interval. A longer stall voids it. */
+    /* The rate is sampled at an interval of this share of the remaining time, within these limits.
+     * A longer stall voids it. */
+    WINDOW_DIVISOR = 16,
+    WINDOW_MIN_S = 5,
+    WINDOW_MAX_S = 60,
     PROGRESS_LOG_S = 10, /* The interval between progress messages. */
     UPDATES_PER_SECOND = 10,
 };
 
+static uint64_t window_ns(const struct transfer_report *report)
+{
+    uint32_t seconds = report->eta_s == ETA_UNKNOWN ? 0 : report->eta_s / WINDOW_DIVISOR;
+
+    return MIN(MAX(seconds, (uint32_t)WINDOW_MIN_S), (uint32_t)WINDOW_MAX_S) * SECOND_NS;
+}
+
 static bool is_stalled(const struct transfer_report *report, uint64_t now_ns)
 {
-    return report->progress_ns == 0 || now_ns - report->progress_ns > WINDOW_S * SECOND_NS;
+    return now_ns - report->measures.progress_ns > window_ns(report);
+}
+
+void estimate_expect(struct transfers *transfers, uint32_t count)
+{
+    transfers->report.expected_count = count;
+}
+
+void estimate_on_join(struct transfers *transfers)
+{
+    transfers->report.expected_count -= transfers->report.expected_count > 0;
 }
 
 void estimate_on_progress(struct transfers *transfers, uint64_t cost)
 {
     struct transfer_report *report = &transfers->report;
+    struct transfer_measures *measures = &report->measures;
     uint64_t now_ns = transfers->env->now.ns;
 
-    if (is_stalled(report, now_ns)) {
-        report->older = report->newer = (struct rate_sample){now_ns, report->cost};
-    } else if (now_ns - report->newer.at_ns >= WINDOW_S * SECOND_NS) {
-        report->older = report->newer;
-        report->newer = (struct rate_sample){now_ns, report->cost};
+    if (measures->progress_ns == 0) {
+        report->logged_ns = now_ns;
+        report->bytes_before = transfers->env->stats.transfer_bytes_received;
+        report->keys_before = transfers->env->stats.sync_keys;
     }
-    ASSERT(report->older.at_ns <= report->newer.at_ns);
-    report->cost += cost;
-    report->progress_ns = now_ns;
+    if (measures->progress_ns == 0 || is_stalled(report, now_ns)) {
+        measures->older = measures->newer = (struct rate_sample){now_ns, measures->cost};
+    } else if (now_ns - measures->newer.at_ns >= window_ns(report)) {
+        measures->older = measures->newer;
+        measures->newer = (struct rate_sample){now_ns, measures->cost};
+    }
+    ASSERT(measures->older.at_ns <= measures->newer.at_ns);
+    measures->cost += cost;
+    measures->progress_ns = now_ns;
 }
 
-/* Return the cost that the transfers have left. A transfer that has not compared yet counts as an
- * average one. Set `count` to the number of transfers. */
+void estimate_on_comparison(struct transfers *transfers, struct transfer *transfer, uint64_t cost)
+{
+    struct transfer_measures *measures = &transfers->report.measures;
+
+    estimate_on_progress(transfers, 0);
+    if (transfer->slot_end != 0 || transfer->progress.reason == TRANSFER_DRAINING) {
+        return;
+    }
+    if (transfer->merged_count == 0) {
+        transfer->first_cost = cost;
+        measures->first_cost += cost;
+        measures->first_count++;
+    } else {
+        measures->later_cost += cost;
+        measures->later_base += transfer->merged_count == 1 ? transfer->first_cost : 0;
+    }
+}
+
+/* Return the cost that remains, or a negative number if it is unknown. Set `count` to the number of
+ * partitions that remain. */
 static double cost_left(const struct transfers *transfers, uint32_t *count)
 {
-    uint32_t compared = 0;
+    const struct transfer_measures *measures = &transfers->report.measures;
+    double later = (double)measures->later_cost / (double)MAX(measures->later_base, (uint64_t)1);
+    uint32_t uncompared = transfers->report.expected_count;
     double cost = 0;
 
-    *count = 0;
+    later = MIN(later, (double)QUORUM_REPLICAS_MAX);
+    *count = uncompared;
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         const struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->progress.reason != TRANSFER_DROPPING) {
-            (*count)++;
-            /* Later sources mostly hold what the first one has sent. */
-            compared += transfer->slot_end != 0 || transfer->merged_count > 0;
+        if (transfer == NULL || transfer->progress.reason == TRANSFER_DROPPING) {
+            continue;
+        }
+        (*count)++;
+        bool is_first = transfer->merged_count == 0;
+        if (transfer->slot_end != 0) {
             cost += (double)transfer->cost_left;
+            cost += is_first ? later * (double)transfer->first_cost : 0;
+        } else if (is_first && transfer->progress.reason != TRANSFER_DRAINING) {
+            uncompared++;
         }
     }
-    ASSERT(compared <= *count);
-    return compared > 0 ? cost * *count / compared : 0;
+    if (uncompared == 0) {
+        return cost;
+    }
+    return measures->first_count == 0 ? -1
+                                      : cost + (1 + later) * (double)measures->first_cost *
+                                                   uncompared / measures->first_count;
 }
 
-static uint32_t seconds_left(const struct transfers *transfers)
+static uint32_t seconds_for(const struct transfers *transfers, double cost)
 {
-    const struct transfer_report *report = &transfers->report;
-    uint64_t now_ns = transfers->env->now.ns, done = report->cost - report->older.cost;
-    uint32_t count;
-    double left = cost_left(transfers, &count);
+    const struct transfer_measures *measures = &transfers->report.measures;
+    uint64_t now_ns = transfers->env->now.ns, done = measures->cost - measures->older.cost;
 
-    if (count == 0) {
-        return 0;
-    }
-    if (is_stalled(report, now_ns) || (done == 0 && left > 0)) {
+    if (cost < 0 || is_stalled(&transfers->report, now_ns) || (done == 0 && cost > 0)) {
         return ETA_UNKNOWN;
     }
-    double elapsed_s = (double)(now_ns - report->older.at_ns) / (double)SECOND_NS;
-    double seconds = done > 0 ? elapsed_s * left / (double)done : 0;
+    double elapsed_s = (double)(now_ns - measures->older.at_ns) / (double)SECOND_NS;
+    double seconds = done > 0 ? elapsed_s * cost / (double)done : 0;
     return seconds < ETA_UNKNOWN - 1 ? (uint32_t)seconds + 1 : ETA_UNKNOWN;
 }
 
 uint32_t estimate_seconds(const struct transfers *transfers)
 {
-    if (transfers->catching_up_count + transfers->moving_count == 0) {
+    if (transfers->catching_up_count + transfers->moving_count + transfers->report.expected_count ==
+        0) {
         return 0;
     }
     /* A catch-up may have begun since the last update. */
@@ -104,30 +157,23 @@ static void log_start(struct transfers *transfers)
     }
 }
 
-static void log_progress(struct transfers *transfers)
+static void log_progress(struct transfers *transfers, uint32_t left)
 {
     struct env *env = transfers->env;
     struct transfer_report *report = &transfers->report;
     uint64_t now_ns = env->now.ns;
-    uint32_t left = transfers->catching_up_count;
-
-    if (left > 0 && report->began_ns == 0) {
-        report->began_ns = report->logged_ns = now_ns;
-        report->bytes_before = env->stats.transfer_bytes_received;
-        report->keys_before = env->stats.sync_keys;
-        log_start(transfers);
-        return;
-    }
-    if (report->began_ns == 0) {
-        return;
-    }
     unsigned long long keys = env->stats.sync_keys - report->keys_before;
     unsigned long long bytes = env->stats.transfer_bytes_received - report->bytes_before;
-    if (left == 0) {
+
+    if (transfers->catching_up_count > 0 && report->began_ns == 0) {
+        report->began_ns = report->logged_ns = now_ns;
+        log_start(transfers);
+    } else if (transfers->catching_up_count == 0 && report->began_ns != 0) {
         env_log(env, 1, "partition transfer finished: %llu keys, %llu bytes in %llu s", keys, bytes,
                 (unsigned long long)((now_ns - report->began_ns) / SECOND_NS));
         report->began_ns = 0;
-    } else if (now_ns - report->logged_ns > PROGRESS_LOG_S * SECOND_NS) {
+    } else if (left > 0 && !(transfers->paused && report->began_ns == 0) &&
+               now_ns - report->logged_ns > PROGRESS_LOG_S * SECOND_NS) {
         uint32_t eta_s = estimate_seconds(transfers);
         report->logged_ns = now_ns;
         env_log(env, 1,
@@ -138,14 +184,29 @@ static void log_progress(struct transfers *transfers)
     }
 }
 
+bool estimate_is_active(const struct transfers *transfers)
+{
+    return transfers->report.measures.progress_ns != 0;
+}
+
 void estimate_update(struct transfers *transfers)
 {
     struct transfer_report *report = &transfers->report;
     uint64_t now_ns = transfers->env->now.ns;
+    bool has_turned = (transfers->catching_up_count > 0) != (report->began_ns != 0);
+    uint32_t left;
 
-    if (now_ns - report->updated_ns >= SECOND_NS / UPDATES_PER_SECOND) {
-        report->updated_ns = now_ns;
-        report->eta_s = seconds_left(transfers);
+    if (now_ns - report->updated_ns < SECOND_NS / UPDATES_PER_SECOND && !has_turned) {
+        return;
     }
-    log_progress(transfers);
+    double cost = cost_left(transfers, &left);
+    if (left > 0 && !estimate_is_active(transfers)) {
+        estimate_on_progress(transfers, 0);
+    }
+    report->updated_ns = now_ns;
+    report->eta_s = left > 0 ? seconds_for(transfers, cost) : 0;
+    log_progress(transfers, left);
+    if (left == 0) {
+        report->measures = (struct transfer_measures){0};
+    }
 }

@@ -5,8 +5,8 @@
  * model/partition_model.py). So the dot set is copied while no batch is open, and the scan starts
  * afterwards. An older dot set is safe: a version outside it is merged as one of unknown ancestry.
  *
- * A token bucket enforces transfer-bytes-per-second, and the throttle (env/throttle.h) pauses
- * between chunks while the node has clients. A request for digests (digest.h) needs no scan and
+ * A token bucket enforces transfer-bytes-per-second, and the throttle (env/throttle.h) paces the
+ * chunks while the node has clients. A request for digests (digest.h) needs no scan and
  * waits for neither. */
 #include "quorum/transfer/send.h"
 
@@ -39,6 +39,7 @@ struct send_job {
     uint64_t request;
     struct buf from;      /* The chunk begins after this key; empty: at the first key. */
     uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
+    uint32_t units_max;   /* The size that the requester's throttle allows. */
     struct dotset held;   /* The requester needs no values of these dots. */
     struct dotset vector; /* The chunk's dot set. It is never newer than what the scan sees. */
     bool clock_ready;
@@ -184,11 +185,10 @@ static void job_release(struct send_job *job)
     dotset_release(&job->held);
 }
 
-/* Set the timer for the jobs that wait, and for the throttle. */
+/* Set the timer for the jobs that wait. */
 static void wake(struct transfers *transfers)
 {
-    timer_set_by(transfers->env->background, &transfers->timer,
-                 MIN(transfer_send_at_ns(transfers), transfers->throttle.at_ns));
+    timer_set_by(transfers->env->background, &transfers->timer, transfer_send_at_ns(transfers));
 }
 
 /* Discard a job's scan, so that the chunk is read again later. */
@@ -292,11 +292,13 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
             mem_resize(transfers->sender.jobs,
                        transfers->sender.jobs_capacity * sizeof(transfers->sender.jobs[0]));
     }
+    uint32_t units_max = request->chunk_request.units_max;
     struct send_job *job = &transfers->sender.jobs[transfers->sender.jobs_count++];
     *job = (struct send_job){.member = from,
                              .partition = partition,
                              .request = request->request,
                              .slot_end = request->chunk_request.slot_end,
+                             .units_max = units_max != 0 ? units_max : UINT32_MAX,
                              .rebuilding = request->chunk_request.rebuilding,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
@@ -337,8 +339,8 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended) {
-            return transfers->sender.work.until_ns > transfers->sender.filled_ns
-                       ? transfers->sender.work.until_ns
+            return transfers->sender.retry_ns > transfers->sender.filled_ns
+                       ? transfers->sender.retry_ns
                        : transfers->sender.filled_ns + (uint64_t)FILL_MS * 1000000;
         }
     }
@@ -577,7 +579,7 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     }
     set_chunk_end(transfers, job, !more && end == count, &chunk.chunk);
     transfers->sender.tokens -= (int64_t)bytes;
-    transfers->sender.work.work = chunk.chunk.keys_count + bytes / 1024;
+    throttle_end(&transfers->sender.stream, chunk.chunk.keys_count + bytes / 1024);
     transfers->env->stats.transfer_batches_sent++;
     transfers->env->stats.transfer_bytes_sent += bytes;
     /* The scan may have seen writes that are not durable yet. */
@@ -631,9 +633,9 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     ASSERT(job->slot_end > 0);
     job->scan_id = env_next_id(transfers->env);
     job->sequence = transfers->commit->sequence;
-    /* Read one extra key, which shows whether the last slot ends. */
-    range.entries_max = transfer_keys_max(transfers) + 1;
-    range.bytes_max = (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES);
+    transfer_limit_range(transfers, &range, job->units_max,
+                         (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
+    range.entries_max++; /* One more key shows whether the last slot ends. */
     range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);
 }
 
@@ -664,16 +666,19 @@ static void start_scans(struct transfers *transfers)
     }
     for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
-        if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0 ||
-            transfers->env->now.ns < transfers->sender.work.until_ns) {
+        if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0) {
             continue;
+        }
+        if (!throttle_permits(transfers->env, &transfers->sender.stream,
+                              &transfers->sender.retry_ns)) {
+            return;
         }
         if (!transfers->commit->batch_open) {
             dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
             job->clock_ready = true;
         }
         if (job->clock_ready) {
-            throttle_begin(&transfers->throttle, &transfers->sender.work, transfers->env->now.ns);
+            throttle_begin(transfers->env, &transfers->sender.stream);
             job_scan(transfers, job);
             scans++;
         }

@@ -23,7 +23,8 @@ struct transfer_sender {
     struct slot_checksum sent[SENT_CHECKSUMS]; /* Indexed by a hash of member and partition. */
     int64_t tokens;                            /* The bytes that may be sent now. */
     uint64_t filled_ns;                        /* When tokens were last added. */
-    struct throttle_work work;
+    struct throttle_stream stream;
+    uint64_t retry_ns;  /* The throttle permits no scan before this time. */
     uint64_t warned_ns; /* When a partition was last logged as impossible to send. */
 };
 

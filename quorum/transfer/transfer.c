@@ -49,7 +49,6 @@ enum {
     RECORD_MERGES_ALL = 0x20,
     RECORD_INTERVALS_MAX = 65536,
     SLOT_CURSOR_SIZE = KEY_PREFIX_SIZE + 1,
-    KEYS_BUSY_MAX = 500, /* Client requests wait for about 1 ms while so many keys are encoded. */
 };
 
 static struct bytes record_name(struct arena *arena, uint16_t partition)
@@ -187,11 +186,13 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
     return range;
 }
 
-uint32_t transfer_keys_max(const struct transfers *transfers)
+void transfer_limit_range(const struct transfers *transfers, struct scan_range *range,
+                          uint32_t units_max, uint32_t bytes_max)
 {
-    uint32_t keys = transfers->env->config->transfer_chunk_keys;
+    uint32_t units = throttle_step_units(transfers->env, units_max);
 
-    return transfers->throttle.alone ? keys : MIN(keys, (uint32_t)KEYS_BUSY_MAX);
+    range->entries_max = MIN(units, transfers->env->config->transfer_chunk_keys);
+    range->bytes_max = (uint32_t)MIN((uint64_t)units * 1024, (uint64_t)bytes_max);
 }
 
 /* Return the transfer whose latest local scan has this id, or NULL. */
@@ -562,13 +563,15 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
         return;
     }
     uint16_t partition = transfer->partition;
+    uint64_t bytes = 0;
 
     transfer->scanning = false;
-    transfers->receives.work = count;
     transfers_step_by(transfers, 0);
     for (size_t i = 0; i < count && err == OK; i++) {
         transfer->retry = !drop_key(transfers, &entries[i]) || transfer->retry;
+        bytes += entries[i].value.size;
     }
+    throttle_end(&transfers->deletes, count + bytes / 1024);
     buf_clear(&transfer->progress.cursor);
     if (err == OK && more && count > 0) {
         buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
@@ -607,8 +610,7 @@ static void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
     partition_slots(transfers->env, transfer->partition, &first, &end);
     struct scan_range range =
         transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
-    range.entries_max = transfer_keys_max(transfers);
-    range.bytes_max = DROP_BYTES_MAX;
+    transfer_limit_range(transfers, &range, UINT32_MAX, DROP_BYTES_MAX);
     range_scan(transfers->env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->scan.id},
                range);
 }
@@ -693,6 +695,7 @@ void handoff_next(struct transfers *transfers, uint16_t partition)
         }
     } else if (handoff_must_join(transfers->vnodes, partition)) {
         transfer_begin(transfers, partition, TRANSFER_JOINING);
+        estimate_on_join(transfers);
     } else if (handoff_must_drain(transfers->vnodes, partition)) {
         transfer_begin(transfers, partition, TRANSFER_DRAINING);
     }
@@ -1082,13 +1085,13 @@ void data_loss_accept(struct transfers *transfers)
  * were in flight. */
 
 enum {
-    COPIES_MAX = 16,            /* The partitions whose keys are copied or deleted concurrently. */
+    COPIES_MAX = 16,            /* The partitions whose keys are copied concurrently. */
+    CLEANUPS_MAX = 2,           /* More scans would occupy the threads that read for clients. */
     COMPARISONS_MAX = 32,       /* The requests for digests that may be in flight. */
     STEP_MS = 50,               /* The polling interval while any transfer exists. */
     REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
     UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
     REFUSED_MS = 2000,          /* How long a source that has refused is skipped. */
-    NO_CLIENTS_MS = 1000,       /* After this long without a request, the node counts as idle. */
     OWN_KEYS_FACTOR = 4, /* The local scan reads up to this many times the keys of a chunk. */
     OWN_BYTES_MAX = 4 * 1024 * 1024,
 };
@@ -1726,10 +1729,10 @@ static void transfer_skip_equal(struct transfers *transfers, struct transfer *tr
 
     ASSERT(transfer->merge.chunk == NULL);
     ASSERT(difference.first >= next);
+    estimate_on_comparison(transfers, transfer, difference.cost);
     transfer->slot_end = difference.end;
     transfer->cost_left = difference.cost;
     transfers_step_by(transfers, 0);
-    estimate_on_progress(transfers, 0);
     if (difference.first == difference.end) {
         advance(transfers, transfer, response, (struct bytes){NULL, 0});
     } else if (difference.first > next) {
@@ -1855,7 +1858,7 @@ static void transfer_apply_continue(struct transfers *transfers, struct transfer
     struct chunk_merge *merge = &transfer->merge;
     uint32_t keys = transfers->env->config->transfer_chunk_keys;
     uint32_t step_keys = MIN(keys / CHUNK_STEPS + 1, (uint32_t)STEP_KEYS_MAX);
-    uint32_t end = merge->at + (transfers->throttle.alone ? keys : step_keys);
+    uint32_t end = merge->at + (throttle_rate(transfers->env) == 0 ? keys : step_keys);
 
     ASSERT(merge->chunk != NULL);
     merge->yielded = false;
@@ -1919,7 +1922,7 @@ static void transfer_apply(struct transfers *transfers, struct transfer *transfe
 
 /* The transfers that are waiting for a peer or the disk, or are merging. */
 struct in_flight {
-    unsigned copies, comparisons;
+    unsigned copies, comparisons, cleanups;
 };
 
 static const struct pending_kind CHUNK_REQUEST;
@@ -2003,7 +2006,8 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
         .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, partition),
     };
     if (!request->for_digests) {
-        throttle_begin(&transfers->throttle, &transfers->receives, env->now.ns);
+        throttle_begin(env, &transfers->receives);
+        message.chunk_request.units_max = throttle_step_units(env, UINT32_MAX);
         env->stats.transfer_batches_retried += transfer->retry;
         transfer->retry = true;
         message.chunk_request.slot_end = transfer->slot_end;
@@ -2014,12 +2018,14 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
 }
 
 /* Return true if the throttle permits more work now. Otherwise set the timer. */
-static bool throttle_permits(struct transfers *transfers)
+static bool may_work(struct transfers *transfers, struct throttle_stream *stream)
 {
-    if (transfers->env->now.ns >= transfers->receives.until_ns) {
+    uint64_t retry_ns;
+
+    if (throttle_permits(transfers->env, stream, &retry_ns)) {
         return true;
     }
-    transfers_step_by(transfers, transfers->receives.until_ns);
+    transfers_step_by(transfers, retry_ns);
     return false;
 }
 
@@ -2043,7 +2049,8 @@ static void prefetch(struct transfers *transfers, struct transfer *transfer)
     if (!merge->prefetched && !merge->chunk->complete &&
         wants_keys(transfers, transfer, merge->chunk->last) &&
         bytes_equal(merge->until, merge->chunk->last) && may_request(transfers, transfer) &&
-        member_is_live(transfers->env, transfer->sender) && throttle_permits(transfers)) {
+        member_is_live(transfers->env, transfer->sender) &&
+        may_work(transfers, &transfers->receives)) {
         merge->prefetched = true;
         send_request(transfers, transfer, merge->chunk->last);
     }
@@ -2099,6 +2106,7 @@ static void start_scan(struct transfers *transfers, struct transfer *transfer)
 {
     ASSERT(transfer->scan_deferred);
     if (transfers->commit->batch_open) {
+        transfers->waits_for_batch = true;
         return;
     }
     transfer->scan_deferred = false;
@@ -2237,7 +2245,8 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
     }
     struct bytes cursor = buf_bytes(&transfer->progress.cursor);
     bool copies = wants_keys(transfers, transfer, cursor);
-    if (copies ? throttle_permits(transfers) : in_flight->comparisons < COMPARISONS_MAX) {
+    if (copies ? may_work(transfers, &transfers->receives)
+               : in_flight->comparisons < COMPARISONS_MAX) {
         send_request(transfers, transfer, cursor);
         in_flight->copies += copies;
         in_flight->comparisons += !copies;
@@ -2261,11 +2270,11 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
         /* A power failure could still restore the discarded dot set. */
         transfers->waits_for_sync = true;
     } else if (transfer->progress.reason == TRANSFER_DROPPING) {
-        if (in_flight->copies < COPIES_MAX && cleanup_is_due(transfers, transfer) &&
-            throttle_permits(transfers)) {
-            throttle_begin(&transfers->throttle, &transfers->receives, transfers->env->now.ns);
+        if (in_flight->cleanups < CLEANUPS_MAX && cleanup_is_due(transfers, transfer) &&
+            may_work(transfers, &transfers->deletes)) {
+            throttle_begin(transfers->env, &transfers->deletes);
             schedule_scan(transfers, transfer);
-            in_flight->copies++;
+            in_flight->cleanups++;
         }
     } else if (transfer->progress.sending_writes) {
         rebuild_push_step(transfers, transfer);
@@ -2296,6 +2305,10 @@ static void step_all(struct transfers *transfers)
         if (transfer->scan_deferred) {
             start_scan(transfers, transfer);
         }
+        if (transfer->progress.reason == TRANSFER_DROPPING) {
+            in_flight.cleanups += transfer->scanning;
+            continue;
+        }
         bool requested = transfer->request.awaited || transfer->request.response != NULL;
         bool compares = requested && transfer->request.for_digests;
         in_flight.comparisons += compares;
@@ -2309,49 +2322,22 @@ static void step_all(struct transfers *transfers)
     }
 }
 
-/* Return true if this node is sending or receiving any partition. */
-static bool transfers_are_active(const struct transfers *transfers)
-{
-    return transfers->sender.jobs_count + transfers->catching_up_count + transfers->moving_count >
-           0;
-}
-
 static uint64_t work_at_ns(const struct transfers *transfers)
 {
     uint64_t at_ns = transfer_send_at_ns(transfers);
 
     if (transfers->catching_up_count + transfers->moving_count > 0 ||
-        transfers->report.began_ns != 0) {
+        estimate_is_active(transfers)) {
         at_ns = MIN(at_ns, transfers->at_ns);
     }
     return at_ns;
 }
 
-static void tick_throttle(struct transfers *transfers)
-{
-    const struct env *env = transfers->env;
-    /* A replica's requests are never in flight for long, so they are counted instead. */
-    uint64_t served = env->stats.replica_reads + env->stats.replica_writes_applied;
-    uint64_t recent = transfers->throttle.at_ns != 0 ? served - transfers->served : 0;
-
-    transfers->served = served;
-    throttle_tick(&transfers->throttle, env->now.ns, env->requests_in_flight + recent,
-                  env->now.ns - env->last_request_ns >= (uint64_t)NO_CLIENTS_MS * 1000000);
-}
-
-/* Update the throttle, serve chunk requests, and advance a few transfers. */
+/* Serve chunk requests, and advance a few transfers. */
 static void run_due(struct transfers *transfers)
 {
     struct env *env = transfers->env;
 
-    if (!transfers_are_active(transfers)) {
-        throttle_end(&transfers->throttle, env->now.ns);
-    } else if (transfers->throttle.at_ns <= env->now.ns) {
-        tick_throttle(transfers);
-    }
-    if (work_at_ns(transfers) > env->now.ns) {
-        return; /* Only the throttle's tick was due. */
-    }
     transfer_send_step(transfers);
     if (transfers->at_ns > env->now.ns) {
         return;
@@ -2368,10 +2354,7 @@ static void on_timer(void *context, struct timer *timer)
     struct transfers *transfers = context;
 
     run_due(transfers);
-    /* One last tick ends the throttle. */
-    bool ticks = transfers_are_active(transfers) || transfers->throttle.at_ns != 0;
-    timer_set(transfers->env->background, timer,
-              MIN(work_at_ns(transfers), ticks ? transfers->throttle.at_ns : UINT64_MAX));
+    timer_set(transfers->env->background, timer, work_at_ns(transfers));
 }
 
 void transfer_on_member(struct transfers *transfers, uint16_t member, bool live, bool fresh)
@@ -2440,6 +2423,19 @@ static bool chunk_is_valid(const struct transfers *transfers, const struct trans
             transfer_cursor_is_valid(transfers, transfer->partition, chunk->last));
 }
 
+/* Return the work of merging a chunk, which includes fetching its large values. */
+static uint64_t chunk_cost(const struct message_chunk *chunk)
+{
+    uint64_t cost = 0;
+
+    for (uint32_t i = 0; i < chunk->keys_count; i++) {
+        for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
+            cost += version_cost(&chunk->keys[i].versions[j]);
+        }
+    }
+    return cost;
+}
+
 /* Copy a chunk, and merge it when its turn comes. An invalid chunk is ignored. */
 static void on_chunk(struct transfers *transfers, struct transfer *transfer,
                      const struct message *chunk)
@@ -2459,7 +2455,8 @@ static void on_chunk(struct transfers *transfers, struct transfer *transfer,
     env->stats.transfer_bytes_by_reason[transfer->progress.reason] += bytes;
     if (!request->for_digests) {
         env->stats.transfer_batches_received++;
-        transfers->receives.work = chunk->chunk.keys_count + bytes / 1024;
+        throttle_end(&transfers->receives, chunk_cost(&chunk->chunk) / VERSION_COST);
+        transfers_step_by(transfers, 0); /* The chunk may have been smaller than its charge. */
     }
     if (transfer->merge.chunk == NULL) {
         take_response(transfers, transfer);
@@ -2487,14 +2484,9 @@ void transfer_on_batch_closed(struct transfers *transfers)
 {
     ASSERT(!transfers->commit->batch_open);
     transfer_send_on_batch_closed(transfers);
-    if (transfers->catching_up_count + transfers->moving_count == 0) {
-        return;
-    }
-    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
-        struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->scan_deferred) {
-            transfers_step_by(transfers, 0);
-        }
+    if (transfers->waits_for_batch) {
+        transfers->waits_for_batch = false;
+        transfers_step_by(transfers, 0);
     }
 }
 

@@ -3,7 +3,7 @@
  * A transfer copies a whole partition from another replica: to catch up when anti-entropy cannot,
  * to rebuild after data loss or corruption, or for a handoff. model/partition_model.py is the
  * specification. This module owns every struct transfer, and struct transfers except for `sender`
- * (send.h) and `report` (estimate.h). The sender shares the throttle and the timer. */
+ * (send.h) and `report` (estimate.h). The sender shares the timer. */
 #pragma once
 
 #include "base/arena.h"
@@ -99,8 +99,9 @@ struct transfer {
     uint32_t refused;        /* Bit i: source i has refused recently. */
 
     /* The result of the last comparison with the sender (digest.h). */
-    uint32_t slot_end;  /* The keys before this slot must be copied; 0: there was no comparison. */
-    uint64_t cost_left; /* Of the differing slots. */
+    uint32_t slot_end;   /* The keys before this slot must be copied; 0: there was no comparison. */
+    uint64_t cost_left;  /* Of the differing slots. */
+    uint64_t first_cost; /* `cost_left` after the first comparison. estimate.c sets it. */
 
     struct chunk_merge merge;
     struct pending_request scan; /* The latest local scan, and the loads that follow it. */
@@ -133,16 +134,14 @@ struct transfers {
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
     uint64_t at_ns;                 /* When the transfers take their next step. */
     bool waits_for_sync;            /* They also take it as soon as another batch is durable. */
+    bool waits_for_batch;           /* And as soon as the open batch closes. */
     bool paused;                    /* No transfer for a change of replicas begins a new chunk. */
     struct transfer_report report;
 
     struct transfer_sender sender;
 
-    /* Both directions share one throttle, but neither waits for the other. */
-    struct throttle throttle;
-    struct throttle_work receives;
-    struct timer timer; /* For the throttle, the sender and `at_ns`. */
-    uint64_t served;    /* The requests served as a replica, as of the last tick. */
+    struct throttle_stream receives, deletes;
+    struct timer timer; /* For the sender and `at_ns`. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -179,8 +178,10 @@ bool transfer_cursor_is_valid(const struct transfers *transfers, uint16_t partit
  * bounds are in the step's arena. */
 struct scan_range transfer_range(struct transfers *transfers, uint16_t partition,
                                  struct bytes cursor, uint32_t slot_end);
-/* Return the most keys to read in one scan, which is less while the node has clients. */
-uint32_t transfer_keys_max(const struct transfers *transfers);
+/* Limit a scan to one chunk, to one step of the throttle, to `units_max` keys or kilobytes, and to
+ * `bytes_max` bytes. */
+void transfer_limit_range(const struct transfers *transfers, struct scan_range *range,
+                          uint32_t units_max, uint32_t bytes_max);
 /* Return false if the local copy of a partition is known or suspected to lack records. */
 bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition);
 

@@ -13,6 +13,8 @@ struct watch {
     uint64_t hash;
     struct bytes key;
     struct rank first, highest;
+    uint16_t partition;
+    uint64_t generation; /* That of the partition when the watch began. */
     bool invalid;
 };
 
@@ -36,7 +38,10 @@ uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct r
     struct watch *watch = mem_alloc(sizeof(*watch) + key.size);
 
     ASSERT(key.size > 0);
+    uint16_t partition = partition_of_key(watches->env, key);
     *watch = (struct watch){
+        .partition = partition,
+        .generation = watches->generations[partition],
         .hash = hash_seeded(key, watches->env->options.hash_seed),
         .key = {memcpy(watch + 1, key.data, key.size), key.size},
         .first = rank,
@@ -48,11 +53,17 @@ uint64_t txn_watch_begin(struct txn_watches *watches, struct bytes key, struct r
     return watch->pending.id;
 }
 
+static bool is_valid(const struct txn_watches *watches, const struct watch *watch)
+{
+    return watch != NULL && !watch->invalid &&
+           watch->generation == watches->generations[watch->partition];
+}
+
 bool txn_watch_highest(const struct txn_watches *watches, uint64_t id, struct rank *highest)
 {
     const struct watch *watch = find(watches, id);
 
-    if (watch == NULL || watch->invalid) {
+    if (!is_valid(watches, watch)) {
         return false;
     }
     ASSERT(rank_compare(watch->highest, watch->first) >= 0);
@@ -64,7 +75,7 @@ bool txn_watch_is_unchanged(const struct txn_watches *watches, uint64_t id, stru
 {
     const struct watch *watch = find(watches, id);
 
-    return watch != NULL && !watch->invalid && bytes_equal(watch->key, key) &&
+    return is_valid(watches, watch) && bytes_equal(watch->key, key) &&
            rank_compare(watch->highest, watch->first) == 0;
 }
 
@@ -94,12 +105,7 @@ static void invalidate_partition(void *context, uint16_t partition)
     struct txn_watches *watches = context;
 
     ASSERT(partition < watches->env->options.partitions_count);
-    MAP_FOR (i, &watches->by_key) {
-        for (struct watch *watch = watches->by_key.slots[i].value; watch != NULL;
-             watch = watch->next) {
-            watch->invalid |= partition_of_key(watches->env, watch->key) == partition;
-        }
-    }
+    watches->generations[partition]++;
 }
 
 static struct watch *chain_of(const struct txn_watches *watches, struct bytes key)
@@ -137,6 +143,7 @@ void txn_watches_init(struct txn_watches *watches, struct vnodes *vnodes)
 {
     *watches = (struct txn_watches){.env = vnodes->env};
     map_init(&watches->by_key);
+    watches->generations = mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(uint64_t));
     /* A vnode serves nothing while it is rebuilt, so its watches need to fail only afterwards. */
     vnodes_observe(vnodes, (struct vnode_observer){.context = watches,
                                                    .on_change = on_change,
@@ -153,4 +160,5 @@ void txn_watches_release(struct txn_watches *watches)
         txn_watch_end(watches, pending->id);
     }
     map_release(&watches->by_key);
+    mem_free(watches->generations);
 }

@@ -18,6 +18,7 @@ struct txn_watches {
     struct env *env;
     struct map by_key;
     size_t count;
+    uint64_t *generations; /* By partition. An increase invalidates all of its watches. */
 };
 
 /* Initialize an empty set of watches, which observes `vnodes` from now on. */

@@ -1,5 +1,6 @@
 #include "redis/command/dispatch.h"
 
+#include "quorum/quorum.h"
 #include "redis/acl/acl.h"
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
@@ -956,6 +957,18 @@ void dispatch_resume(struct call *call)
     }
 }
 
+/* Report the latency of a command that accesses data, and does not wait for other clients. */
+static void report_latency(const struct call *call, uint64_t took_us)
+{
+    const unsigned data = COMMAND_READ | COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_NO_SLOWLOG;
+    struct quorum *quorum = clients_quorum(call->clients);
+
+    if (quorum != NULL && (call->command->traits & data) != 0 &&
+        call->command->path != PATH_BLOCKING) {
+        quorum_observe_latency(quorum, took_us);
+    }
+}
+
 void dispatch_on_done(struct call *call)
 {
     struct clients *clients = call->clients;
@@ -970,6 +983,7 @@ void dispatch_on_done(struct call *call)
     /* EXEC is one request, whatever it contains. */
     if (call->session == NULL || !transaction_is_running(call->session->transaction)) {
         command_stats_add_request(clients, call->command, &duration);
+        report_latency(call, duration.total_us);
     }
     slowlog_add(call, &duration);
 }

@@ -414,6 +414,9 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_NOTIFY:
         format_txn(world, out, message);
         return;
+    case MESSAGE_THROTTLE: /* The announcements of work are not printed. */
+        buf_printf(out, "%s", message->throttle.is_slow ? "my clients are slow" : "");
+        return;
     case MESSAGE_PROBE:
         buf_printf(out, "%s", message->probe.is_response ? "response to the probe" : "probe");
         return;

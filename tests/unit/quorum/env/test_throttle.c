@@ -1,90 +1,226 @@
-/* tests/unit/quorum/env/test_throttle.c - background work pauses longer when its timer is late. */
+/* tests/unit/quorum/env/test_throttle.c - background work yields to the latency of clients.
+ *
+ * The model has one request per millisecond, whose latency depends on the recent rate of work. */
 #include "quorum/env/throttle.h"
 
-#include "tests/lib/unit.h"
+#include "quorum/env/backpressure.h"
+
+#include "tests/lib/default_options.h"
+#include "tests/unit/quorum/vnode/fixture.h"
+
+enum { MIN_RATE = 5000, STEP_UNITS_MAX = 2000 };
 
 static const uint64_t MS = 1000000;
 
-/* Run a number of ticks, each with the given delay. */
-static void tick(struct throttle *throttle, unsigned times, uint64_t late_ms)
+struct model {
+    struct fixture fixture;
+    struct options config;
+    struct throttle_stream stream;
+    bool works;
+    uint64_t latency_us;    /* Without work; 0: there are no clients. */
+    uint64_t spare_rate;    /* Work above this rate makes requests ten times slower ... */
+    unsigned harmed_one_in; /* ... for one request in this many. */
+    uint64_t requests, harmed;
+};
+
+static void model_init(struct model *model)
 {
-    for (unsigned i = 0; i < times; i++) {
-        throttle_tick(throttle, throttle->at_ns + late_ms * MS, 0, false);
+    *model = (struct model){.latency_us = 1000, .spare_rate = UINT64_MAX, .harmed_one_in = 1};
+    fixture_init(&model->fixture, (struct dispatcher){0});
+    model->config = *default_options();
+    model->config.background_min_rate = MIN_RATE;
+    model->fixture.env.config = &model->config;
+    env_serve(&model->fixture.env);
+}
+
+static void model_release(struct model *model)
+{
+    timers_stop(model->fixture.env.background);
+    fixture_release(&model->fixture);
+}
+
+static void serve_request(struct model *model)
+{
+    struct env *env = &model->fixture.env;
+    bool is_harmed =
+        ++model->requests % model->harmed_one_in == 0 && throttle_rate(env) > model->spare_rate;
+
+    model->harmed += is_harmed;
+    env_note_request(env);
+    throttle_on_latency(env, model->latency_us * (is_harmed ? 10 : 1));
+}
+
+/* Let time pass, and return the units of work per second. */
+static uint64_t run(struct model *model, unsigned ms)
+{
+    struct env *env = &model->fixture.env;
+    uint64_t done = 0, retry_ns;
+
+    model->requests = model->harmed = 0;
+    for (unsigned i = 0; i < ms; i++) {
+        env_set_now(env, (struct now){env->now.ns + MS, env->now.wall_ms + 1});
+        timers_run(env->timers, env->now);
+        if (model->latency_us > 0) {
+            serve_request(model);
+        }
+        if (model->works && throttle_permits(env, &model->stream, &retry_ns)) {
+            uint32_t units = throttle_step_units(env, STEP_UNITS_MAX);
+            throttle_begin(env, &model->stream);
+            throttle_end(&model->stream, units);
+            done += units;
+        }
+    }
+    return done * 1000 / ms;
+}
+
+/* Measure the baseline, and begin to work. */
+static void model_start(struct model *model)
+{
+    model_init(model);
+    (void)run(model, 3000);
+    model->works = true;
+}
+
+static void expect_minimum(uint64_t rate)
+{
+    ck_assert_uint_ge(rate, MIN_RATE * 95 / 100);
+    ck_assert_uint_le(rate, MIN_RATE * 105 / 100);
+}
+
+static void receive(struct model *model, bool is_slow)
+{
+    throttle_on_message(&model->fixture.env, PEER,
+                        &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = is_slow});
+}
+
+TEST(work_without_clients_has_no_limit)
+{
+    struct model model;
+
+    model_start(&model);
+    model.latency_us = 0;
+    (void)run(&model, 1000);
+    ck_assert_uint_eq(run(&model, 1000), STEP_UNITS_MAX * 1000);
+    ck_assert_uint_eq(throttle_rate(&model.fixture.env), 0);
+    model_release(&model);
+}
+
+TEST(work_takes_most_of_the_spare_capacity_and_harms_few_requests)
+{
+    const unsigned harmed_one_in[] = {1, 20}; /* The second leaves the mean below its limit. */
+
+    for (size_t i = 0; i < ARRAY_COUNT(harmed_one_in); i++) {
+        struct model model;
+        model_start(&model);
+        model.spare_rate = 100000;
+        model.harmed_one_in = harmed_one_in[i];
+        (void)run(&model, 10000);
+        uint64_t rate = run(&model, 60000);
+        ck_assert_uint_gt(rate, 70000);
+        ck_assert_uint_lt(rate, 100000);
+        ck_assert_uint_lt(model.harmed, model.requests / 40);
+        model_release(&model);
     }
 }
 
-TEST(punctual_ticks_reduce_the_pause_to_zero)
+TEST(no_latency_takes_the_guaranteed_share_away)
 {
-    struct throttle throttle = {0};
+    struct model model;
 
-    throttle_tick(&throttle, 2000 * MS, 0, false);
-    ck_assert_uint_eq(throttle.rest_ms, THROTTLE_FIRST_MS);
-    tick(&throttle, 300, THROTTLE_LATE_MS);
-    ck_assert_uint_eq(throttle.rest_ms, 0);
+    model_start(&model);
+    ck_assert_uint_gt(run(&model, 10000), 10 * MIN_RATE);
+    model.latency_us = 100000;
+    (void)run(&model, 1000);
+    expect_minimum(run(&model, 10000));
+    model_release(&model);
 }
 
-TEST(work_that_resumes_soon_keeps_its_pause)
+TEST(the_baseline_follows_a_load_that_changes_during_the_work)
 {
-    struct throttle throttle = {0};
+    struct model model;
 
-    throttle_tick(&throttle, 2000 * MS, 0, false);
-    tick(&throttle, 6, THROTTLE_LATE_MS + 1);
-    uint64_t now_ns = throttle.at_ns;
-    throttle_end(&throttle, now_ns);
-    now_ns += THROTTLE_KEEP_MS * MS;
-    struct throttle later = throttle;
-    throttle_tick(&throttle, now_ns, 0, false);
-    ck_assert_uint_eq(throttle.rest_ms, THROTTLE_MAX_MS);
-    throttle_tick(&later, now_ns + 1, 0, false);
-    ck_assert_uint_eq(later.rest_ms, THROTTLE_FIRST_MS);
+    model_start(&model);
+    model.latency_us = 5000; /* The work is not the cause. */
+    expect_minimum(run(&model, 10000));
+    (void)run(&model, 40000);
+    ck_assert_uint_gt(run(&model, 1000), 10 * MIN_RATE);
+    model.latency_us = 100; /* Even ten times this is below the earlier baseline. */
+    (void)run(&model, 10000);
+    model.spare_rate = 20000;
+    (void)run(&model, 1000);
+    ck_assert_uint_lt(run(&model, 10000), 20000);
+    model_release(&model);
 }
 
-TEST(the_pause_grows_quickly_and_shrinks_slowly)
+TEST(a_rate_that_is_not_used_does_not_grow)
 {
-    struct throttle throttle = {0};
+    struct model model;
 
-    throttle_tick(&throttle, MS, 0, false);
-    tick(&throttle, 7, THROTTLE_LATE_MS + 1);
-    ck_assert_uint_eq(throttle.rest_ms, THROTTLE_MAX_MS);
-    struct throttle_work kind = {.work = THROTTLE_WORK_UNIT / 10};
-    throttle_begin(&throttle, &kind, MS);
-    ck_assert_uint_eq(kind.until_ns, MS + THROTTLE_MAX_MS * MS / 10);
-    tick(&throttle, 100, 0);
-    ck_assert_uint_gt(throttle.rest_ms, THROTTLE_MAX_MS / 3);
-    tick(&throttle, 1000, 0);
-    ck_assert_uint_eq(throttle.rest_ms, 0);
-    tick(&throttle, 1, THROTTLE_LATE_MS + 1);
-    ck_assert_uint_eq(throttle.rest_ms, 1);
-}
-
-TEST(no_load_takes_the_guaranteed_share_away)
-{
-    struct throttle throttle = {0};
-
-    for (unsigned i = 0; i < 100; i++) {
-        throttle_tick(&throttle, throttle.at_ns + 500 * MS, 100000, false);
+    model_start(&model);
+    model.works = false;
+    for (unsigned i = 0; i < 50; i++) {
+        throttle_begin(&model.fixture.env, &model.stream);
+        (void)run(&model, 100);
     }
-    ck_assert_uint_eq(throttle_pause_ns(&throttle, 40000), 1000 * MS);
-    throttle_tick(&throttle, throttle.at_ns + 500 * MS, 0, true /* alone */);
-    ck_assert_uint_eq(throttle_pause_ns(&throttle, 40000), 0);
+    ck_assert_uint_eq(throttle_rate(&model.fixture.env), MIN_RATE);
+    model_release(&model);
 }
 
-TEST(many_requests_in_flight_keep_the_pause_long)
+TEST(a_node_without_clients_yields_to_those_of_a_member)
 {
-    struct throttle throttle = {0};
+    struct model model;
 
-    for (unsigned i = 0; i < 1000; i++) {
-        throttle_tick(&throttle, 2000 * MS + i * THROTTLE_TICK_MS * MS, i % 2 == 0 ? 0 : 20, false);
-    }
-    ck_assert_uint_ge(throttle.rest_ms, 9 * THROTTLE_REQUEST_MS);
-    ck_assert_uint_le(throttle.rest_ms, 11 * THROTTLE_REQUEST_MS);
-    tick(&throttle, 1000, 0);
-    ck_assert_uint_eq(throttle.rest_ms, 0);
-    throttle_tick(&throttle, throttle.at_ns, 100000, false);
-    throttle_tick(&throttle, throttle.at_ns, 100000, false);
-    ck_assert_uint_eq(throttle.rest_ms, THROTTLE_MAX_MS);
+    model_init(&model);
+    model.latency_us = 0;
+    model.works = true;
+    (void)run(&model, 2500);
+    ck_assert_uint_eq(model.fixture.sent_count, 3); /* One announcement per second. */
+    receive(&model, true /* is_slow */);
+    (void)run(&model, 5000);
+    uint64_t rate = throttle_rate(&model.fixture.env);
+    ck_assert_uint_gt(rate, 4 * MIN_RATE);
+    receive(&model, true /* is_slow */);
+    receive(&model, true /* is_slow */);
+    ck_assert_uint_eq(throttle_rate(&model.fixture.env), rate / 2);
+    model_release(&model);
 }
 
-UNIT_MAIN(punctual_ticks_reduce_the_pause_to_zero, work_that_resumes_soon_keeps_its_pause,
-          no_load_takes_the_guaranteed_share_away, many_requests_in_flight_keep_the_pause_long,
-          the_pause_grows_quickly_and_shrinks_slowly)
+TEST(slow_clients_are_reported_only_to_members_that_work)
+{
+    struct model model;
+
+    model_init(&model);
+    (void)run(&model, 3000);
+    receive(&model, false /* is_slow */);
+    (void)run(&model, 500);
+    ck_assert_uint_eq(model.fixture.sent_count, 0);
+    model.latency_us *= 3;
+    (void)run(&model, 500);
+    ck_assert_uint_eq(model.fixture.sent_count, 500 / THROTTLE_WINDOW_MS);
+    ck_assert(model.fixture.sent->throttle.is_slow);
+    (void)run(&model, 3000);
+    model.fixture.sent_count = 0;
+    model.latency_us *= 3;
+    (void)run(&model, 500);
+    ck_assert_uint_eq(model.fixture.sent_count, 0);
+    model_release(&model);
+}
+
+TEST(a_write_stall_lowers_the_rate)
+{
+    struct model model;
+
+    model_start(&model);
+    (void)run(&model, 5000);
+    write_stall_set(&model.fixture.env, WRITE_STALL_DELAYED);
+    (void)run(&model, 1000);
+    expect_minimum(run(&model, 5000));
+    model_release(&model);
+}
+
+UNIT_MAIN(work_without_clients_has_no_limit,
+          work_takes_most_of_the_spare_capacity_and_harms_few_requests,
+          no_latency_takes_the_guaranteed_share_away,
+          the_baseline_follows_a_load_that_changes_during_the_work,
+          a_rate_that_is_not_used_does_not_grow, a_node_without_clients_yields_to_those_of_a_member,
+          slow_clients_are_reported_only_to_members_that_work, a_write_stall_lowers_the_rate)

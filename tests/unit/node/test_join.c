@@ -1,0 +1,168 @@
+/* tests/unit/node/test_join.c - the speed and the estimated time of a whole join, in virtual time.
+ */
+#include "node/wiring.h"
+#include "quorum/stats.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { BATCH = 50, SECONDS_MAX = 300 };
+
+/* Start all hosts but the last one. Each will be a replica of every partition. */
+static void start(struct cluster *cluster, unsigned hosts_count, uint32_t partitions_count)
+{
+    cluster_init(cluster, hosts_count);
+    cluster_set_members(cluster, hosts_count - 1);
+    cluster->options->partitions = partitions_count;
+    cluster->now_ns = cluster->stats_ns = SECOND;
+    cluster->options->n = hosts_count;
+    cluster->options->r = cluster->options->w = 2;
+    cluster->options->consistency = CONSISTENCY_QUORUM;
+    for (unsigned i = 0; i + 1 < hosts_count; i++) {
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 2 * SECOND);
+}
+
+static void fill(struct cluster *cluster, const char *prefix, unsigned count, int value_size)
+{
+    uint64_t id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    for (unsigned i = 0; i < count; i++) {
+        buf_printf(&line, "SET %s%u %0*u\r\n", prefix, i, value_size, i);
+        if (i % BATCH == BATCH - 1) {
+            cluster_send(cluster, 0, id, buf_bytes(&line));
+            cluster_run(cluster, 20 * MS);
+            buf_clear(&line);
+        }
+    }
+    buf_release(&line);
+    ck_assert_int_eq(cluster_call(cluster, 0, 0, "DBSIZE").integer, count);
+}
+
+static void join_last(struct cluster *cluster)
+{
+    struct host *host = &cluster->hosts[cluster->hosts_count - 1];
+    struct resp_value reply = {0};
+
+    for (unsigned i = 0; i < 100 && reply.type != RESP_BULK; i++) {
+        cluster_run(cluster, 10 * MS);
+        reply = cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1", host->name, host->address);
+    }
+    ck_assert_int_eq(reply.type, RESP_BULK);
+    buf_put_bytes(&host->admission, reply.text);
+    host->is_initial = false;
+    cluster_start(cluster, cluster->hosts_count - 1);
+}
+
+static bool is_moving(const struct cluster *cluster)
+{
+    const struct configuration *latest = &cluster->hosts[0].core->topology.latest;
+
+    return latest->copies + change_moving(latest) > 0;
+}
+
+static struct quorum_stats stats_of(const struct cluster *cluster, unsigned index)
+{
+    struct quorum_stats stats;
+
+    quorum_stats(cluster->hosts[index].core->env.quorum, &stats);
+    return stats;
+}
+
+static void set_rate(struct cluster *cluster, const char *rate)
+{
+    struct resp_value reply =
+        cluster_call(cluster, 0, 0, "CONFIG SET transfer-bytes-per-second %s", rate);
+
+    ck_assert(resp_is_simple(&reply, "OK"));
+}
+
+/* Follow a join whose rate halves after `change_s`, or never if that is 0. From `first_s` on, the
+ * estimate that the old member gives must match the real end. */
+static void check_estimates(uint32_t partitions_count, unsigned change_s, unsigned first_s)
+{
+    struct cluster cluster;
+    uint32_t estimates[SECONDS_MAX];
+    unsigned end_s = 0;
+
+    start(&cluster, 2, partitions_count);
+    fill(&cluster, "key", 6000, 1000);
+    set_rate(&cluster, "128kb");
+    join_last(&cluster);
+    for (; end_s < 3 || is_moving(&cluster); end_s++) {
+        ck_assert_uint_lt(end_s, SECONDS_MAX);
+        estimates[end_s] = progress_eta_s(&cluster.hosts[0].core->progress);
+        if (end_s == change_s && change_s != 0) {
+            set_rate(&cluster, "64kb");
+        }
+        cluster_run(&cluster, SECOND);
+    }
+    ck_assert_uint_gt(end_s, first_s + 30);
+    for (unsigned at_s = first_s; at_s + 2 < end_s; at_s++) {
+        uint32_t left_s = end_s - at_s, error_s = 3 + left_s / 10;
+        ck_assert_msg(estimates[at_s] + error_s >= left_s && estimates[at_s] <= left_s + error_s,
+                      "after %u s, the estimate is %u s, but %u s remain", at_s, estimates[at_s],
+                      left_s);
+    }
+    cluster_release(&cluster);
+}
+
+/* Half of the partitions move at a time, and none is complete for the first 20 seconds. */
+TEST(the_estimate_includes_large_partitions_that_have_not_begun)
+{
+    check_estimates(4, 0, 8);
+}
+
+TEST(the_estimate_follows_a_changing_rate)
+{
+    check_estimates(64, 15, 15 + 11);
+}
+
+/* Write to the first host, one key after the other. */
+static void write_for(struct cluster *cluster, unsigned seconds)
+{
+    uint64_t end_ns = cluster->now_ns + seconds * SECOND;
+
+    for (unsigned i = 0; cluster->now_ns < end_ns; i++) {
+        struct resp_value reply = cluster_call(cluster, 0, 0, "SET {tag}%u new", i * 7 % 3000);
+        ck_assert(resp_is_simple(&reply, "OK"));
+    }
+}
+
+/* The join takes longer than any timeout, and its only slot changes all the time. */
+TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
+{
+    enum { KEYS = 3000, MIN_RATE = 100, SLOW_S = 15, JOINER = 2 };
+    struct cluster cluster;
+
+    start(&cluster, 3, 1);
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET background-min-rate %d", MIN_RATE);
+    cluster.options->background_min_rate = MIN_RATE;
+    fill(&cluster, "{tag}", KEYS, 10);
+    write_for(&cluster, 3);
+    uint64_t sync_ns = cluster.hosts[0].sync_ns;
+    cluster.hosts[0].sync_ns = 10 * sync_ns;
+    join_last(&cluster);
+    write_for(&cluster, SLOW_S);
+    struct quorum_stats stats = stats_of(&cluster, JOINER);
+    ck_assert_uint_gt(stats.background_slowdowns, 0);
+    ck_assert_uint_ge(stats.sync_keys, MIN_RATE * (SLOW_S - 3));
+    ck_assert_uint_le(stats.sync_keys, MIN_RATE * (SLOW_S + 3));
+
+    cluster.hosts[0].sync_ns = sync_ns;
+    write_for(&cluster, 3);
+    stats = stats_of(&cluster, JOINER);
+    ck_assert(!is_moving(&cluster));
+    ck_assert_uint_eq(stats.transfer_batches_retried, 0);
+    ck_assert_uint_ge(stats.sync_keys, KEYS);
+    ck_assert_uint_le(stats.sync_keys, 2 * KEYS + KEYS / 10); /* Once per source at most. */
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(the_estimate_includes_large_partitions_that_have_not_begun,
+          the_estimate_follows_a_changing_rate,
+          a_join_yields_to_the_clients_of_another_node_and_still_ends)
