@@ -122,6 +122,7 @@
     X(gc_before_covered, 5, "tombstone GC waits until the local vector covers all reports")        \
     X(gc_unsynced_report, 1, "a replica reports only durable version vectors")                     \
     X(log_delete_early, 1, "log truncation waits until every replica has the entries")             \
+    X(archive_deleted_early, 1, "the log archive is kept for a replica that has not reported")     \
     X(reports_ignored, 1, "a new report from a replica triggers log truncation")                   \
     X(checkpoint_missing, 1, "log truncation first checkpoints the version vector")                \
     X(checkpoint_unsynced, 1, "a checkpoint contains only durable dots")                           \

@@ -72,7 +72,7 @@ struct options_database {
 #define OPTIONS_AUTO UINT64_MAX
 
 /* config/table.h has the fields of the options. A listener that is off is "", and -1 is
- * UINT32_MAX. The shell replaces OPTIONS_AUTO by a size. */
+ * UINT32_MAX. The shell replaces OPTIONS_AUTO in cache-bytes by a size. */
 struct options {
 #define OPTION(name, type, field, ...) __typeof__(type) field;
 #define GROUP_OPTION(group, ...) OPTION(__VA_ARGS__)
@@ -88,6 +88,8 @@ struct options {
     struct options_database databases[OPTIONS_DATABASES_COUNT]; /* The db.N.* options. */
 
     /* What the parser and the shell derive from the options. */
+    uint64_t disk_bytes;       /* The size of the file system of data-dir; 0: unknown. */
+    uint64_t log_tail_bytes;   /* Tests set the memory of the dot logs; 0: from log-max-bytes. */
     unsigned members_count;    /* 0 for a single-node store. */
     bool has_tls_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
     uint8_t secret[OPTIONS_SECRET_MAX], accept_secret[OPTIONS_SECRET_MAX];

@@ -240,10 +240,9 @@ OPTION("peer-queue-max-bytes", uint64_t, peer_queue_max_bytes, RANGE(SIZE, MB, 1
     SET_AT_RESTART,
     "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
     "repaired by anti-entropy.")
-OPTION("log-partition-max-bytes", uint64_t, log_partition_max_bytes, RANGE(SIZE, 4 * KB, GB),
-    "256kb", SET_AT_RUN_TIME,
-    "Maximum size of a partition's log of recent writes, which anti-entropy reads. Above it, the "
-    "oldest entries are dropped.")
+OPTION("log-max-bytes", uint64_t, log_max_bytes, RANGE(SIZE, 0, 1024 * GB), "auto", SET_AT_RUN_TIME,
+    "Disk space for the log of the writes that other nodes have missed. Above it, some partitions "
+    "need a transfer. auto uses 5 percent of the file system.")
 OPTION("transfer-chunk-keys", uint32_t, transfer_chunk_keys, RANGE(NUMBER, 1, 100000), "2000",
     SET_AT_RUN_TIME,
     "Maximum number of keys in one message of a partition transfer.")

@@ -125,7 +125,7 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     const struct options *options = &node->env.options;
     struct quorum *quorum = node->env.quorum;
 
-    if (kind == 'c' && number >= options->partitions) {
+    if ((kind == 'a' || kind == 'c') && number >= options->partitions) {
         node_env_fatal(&node->env,
                        "the data directory %s was created with more than %u partitions: use the "
                        "original value, or a new data-dir",
@@ -133,6 +133,9 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 'c') {
         suspect_corruption(node, quorum_recover_checkpoint(quorum, number, value),
                            "the version vector of a partition");
+    } else if (kind == 'a') {
+        suspect_corruption(node, quorum_recover_log_archive(quorum, number, value),
+                           "the log archive of a partition");
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
@@ -362,6 +365,8 @@ static void request_page(struct node *node, struct bytes from)
                                                   : state == NODE_LOADING_LOG ? STORAGE_LOG
                                                                               : STORAGE_HINT,
                                         .from = from,
+                                        .to = state == NODE_LOADING_LOG ? quorum_log_tail_end()
+                                                                        : (struct bytes){NULL, 0},
                                         .entries_max = 10000,
                                         .bytes_max = 64 * 1024 * 1024};
 

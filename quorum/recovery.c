@@ -19,6 +19,19 @@ enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, st
     return vnode_recover_checkpoint(&quorum->vnode.vnodes, partition, value);
 }
 
+enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    return log_archive_recover(&quorum->vnode.vnodes, partition, value);
+}
+
+struct bytes quorum_log_tail_end(void)
+{
+    static const uint8_t KEY[] = {LOG_ARCHIVE_PREFIX};
+
+    return (struct bytes){KEY, sizeof(KEY)};
+}
+
 enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value)
 {
     ASSERT(!quorum->env.serving);

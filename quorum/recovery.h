@@ -15,6 +15,12 @@ struct quorum;
  * log. */
 MUST_CHECK enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition,
                                               struct bytes value);
+/* Restore the description of a partition's log archive from its record in the meta family. */
+MUST_CHECK enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition,
+                                               struct bytes value);
+/* Return the static key before which the segments of the log family end. A start reads no further.
+ */
+struct bytes quorum_log_tail_end(void);
 /* Replay one segment of the dot log. */
 MUST_CHECK enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value);
 /* Restore one entry of the hint family. A corrupt hint is logged and dropped; anti-entropy replaces

@@ -43,7 +43,6 @@ static void add_partitions(const struct quorum *quorum, struct quorum_stats *sta
             MAX(stats->version_vector_entries_max, (uint64_t)vnode->vector.count);
         stats->log_entries += vnode->log.count;
         stats->log_bytes += vnode->log.entries.size;
-        stats->log_truncated += vnode->log.truncated;
         if (is_replica) {
             stats->scrub_oldest_unverified_ms = MAX(
                 stats->scrub_oldest_unverified_ms, disk_scan_age_ms(&quorum->disk_scan, partition));

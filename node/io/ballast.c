@@ -74,6 +74,7 @@ void ballast_fit_reserve(struct options *options)
     struct options *initial = mem_alloc(sizeof(*initial));
     uint64_t total = total_bytes(options);
 
+    options->disk_bytes = total;
     options_init(initial);
     if (total > 0 && options->disk_reserve_bytes == initial->disk_reserve_bytes) {
         options->disk_reserve_bytes = MIN(initial->disk_reserve_bytes, total / RESERVE_DIVISOR);

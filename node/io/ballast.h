@@ -15,7 +15,8 @@
 
 #include "node/io/log.h"
 
-/* If disk-reserve has its default value, lower it to at most a quarter of the file system. */
+/* Record the size of the file system. If disk-reserve has its default value, lower it to at most a
+ * quarter of that size. */
 void ballast_fit_reserve(struct options *options);
 /* Return the largest write-buffer-bytes that leaves enough space for compactions, or UINT64_MAX if
  * the size of the file system is unknown. */

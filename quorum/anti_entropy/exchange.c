@@ -14,7 +14,6 @@
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/gc/log_gc.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/gc/tombstone_gc.h"
 #include "quorum/transfer/transfer.h"
@@ -348,11 +347,13 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
 
     ASSERT(round->step > 0);
     (void)replicas_of(env, index, &replicas_count);
+    round->blocks_left -= log_archive_collect(anti_entropy->vnodes, index, round->blocks_left);
     if (self < 0) {
         return;
     }
     if (round->log_left > 0) {
-        round->log_left -= MIN(round->log_left, log_gc(anti_entropy->vnodes, index));
+        size_t walked = log_gc(&anti_entropy->log_gc, anti_entropy->vnodes, index);
+        round->log_left -= MIN(round->log_left, walked);
         round->next = round->log_left == 0 ? index + 1U : round->next;
     }
     if (env->replica_sets[index].leaving_count > 0 &&
@@ -381,10 +382,12 @@ static void round_begin(struct anti_entropy *anti_entropy)
     anti_entropy->next_round_ns =
         env->now.ns + (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
     vnodes_begin_round(anti_entropy->vnodes);
+    log_gc_begin_round(&anti_entropy->log_gc, anti_entropy->vnodes);
     *round = (struct anti_entropy_round){
         .start = start,
         .next = start + 61, /* A prime stride rotates through the partitions. */
-        .log_left = ROUND_LOG_BYTES_MAX,
+        .log_left = anti_entropy->log_gc.is_urgent ? SIZE_MAX : ROUND_LOG_BYTES_MAX,
+        .blocks_left = ROUND_BLOCKS_MAX,
         .tombstones_left = ROUND_TOMBSTONES_MAX,
         .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
                     anti_entropy->commit->sequence != round->sequence,

@@ -8,7 +8,7 @@
  *
  *   exchange.h      reports the dot sets, and drives the rounds
  *   pull.h          fetches the missed writes; falls back to a partition transfer (transfer/)
- *   log_gc.h        truncates the dot log once all replicas have a write
+ *   log_gc.h        truncates the dot log once all replicas have a write, or archives it
  *   tombstone_gc.h  removes tombstones once all replicas have them
  *   orphan.h        finds stored versions whose dots are in no dot set
  *
@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/timers.h"
+#include "quorum/gc/log_gc.h"
 #include "quorum/vnode/vnode.h"
 
 struct group_commit;
@@ -39,6 +40,7 @@ struct anti_entropy_round {
     uint32_t start;           /* The partition at which this round starts. */
     uint32_t next;            /* The partition at which the next round starts. */
     size_t log_left;          /* The remaining budget of log bytes. */
+    uint32_t blocks_left;     /* The remaining budget of archive blocks to delete. */
     uint32_t tombstones_left; /* The remaining budget of tombstone keys. */
     bool is_split;            /* The round yields between its steps. */
     uint64_t sequence;        /* The open batch when the round began. */
@@ -48,8 +50,9 @@ struct anti_entropy_round {
 /* The garbage collection budgets of one round. */
 enum {
     ROUND_SEGMENTS_MAX = 128 * 1024,       /* Dot log segments. */
+    ROUND_BLOCKS_MAX = 8192,               /* Blocks of the log archive. */
     ROUND_TOMBSTONES_MAX = 8192,           /* Keys that may hold a tombstone. */
-    ROUND_LOG_BYTES_MAX = 4 * 1024 * 1024, /* Bytes of dot log entries. */
+    ROUND_LOG_BYTES_MAX = 4 * 1024 * 1024, /* Bytes of dot log entries, unless memory is short. */
 };
 
 /* What one vnode lacks of the other replicas' writes. Masks have bit i set for replica i. */
@@ -75,6 +78,7 @@ struct anti_entropy {
     struct orphan_scan *orphan_scan;
 
     struct anti_entropy_round round; /* The round in progress. */
+    struct log_gc log_gc;
     uint64_t next_round_ns;
     struct timer timer;
     uint32_t replicas_changed; /* The round in which some partition last got new replicas. */

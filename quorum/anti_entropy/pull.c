@@ -31,6 +31,9 @@ enum {
     PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
     BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
     PULL_TIMEOUT_MS = 3000,
+    GAPS_MAX = 256, /* Dots are taken ahead of the log while the dot set has fewer intervals. */
+    LOGGED_BUCKETS = 1024,
+    PRELOAD_BYTES_MAX = 1024 * 1024,
 };
 
 /* -- Requests. */
@@ -193,6 +196,46 @@ static void pull_end(struct anti_entropy *anti_entropy, struct pull_state *pull)
 
 /* -- Responses. */
 
+/* The logged dots of a response, chained by the hash of their keys. A link is an index + 1. */
+struct logged_index {
+    uint32_t first[LOGGED_BUCKETS];
+    uint32_t *next;
+};
+
+static uint32_t bucket_of(const struct env *env, struct bytes key)
+{
+    return (uint32_t)(hash_seeded(key, env->options.hash_seed) % LOGGED_BUCKETS);
+}
+
+static const struct logged_index *index_logged(struct env *env, const struct message *response)
+{
+    struct logged_index *index = arena_alloc_zero(&env->step, sizeof(*index));
+
+    index->next = ARENA_ARRAY(&env->step, uint32_t, response->pull_response.logged_count);
+    for (uint32_t i = response->pull_response.logged_count; i > 0; i--) {
+        uint32_t *first = &index->first[bucket_of(env, response->pull_response.logged[i - 1].key)];
+        index->next[i - 1] = *first;
+        *first = i;
+    }
+    return index;
+}
+
+/* Return true if the response omits a value that the vnode has not applied, because the vnode has
+ * lost writes since the request. */
+static bool omits_unknown_value(const struct vnode *partition, const struct message *response)
+{
+    for (uint32_t i = 0; i < response->pull_response.keys_count; i++) {
+        const struct message_key *key = &response->pull_response.keys[i];
+        for (uint32_t j = 0; j < key->versions_count; j++) {
+            if (key->versions[j].payload_absent &&
+                !dotset_has(&partition->vector, key->versions[j].dot)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Add the dot of a write whose effect has been merged. */
 static void add_dot(struct anti_entropy *anti_entropy, uint16_t index, struct dot dot,
                     struct bytes key)
@@ -286,13 +329,12 @@ static bool is_unexplained(const struct message_key *key, const struct object *o
  * if some dots were left for another replica to supply. `last_source` means that no other replica
  * is left to ask. */
 static bool merge_key(struct anti_entropy *anti_entropy, const struct message *response,
-                      const uint64_t *hashes, const struct message_key *key,
+                      const struct logged_index *index, const struct message_key *key,
                       const struct object *before, bool last_source)
 {
     struct env *env = anti_entropy->env;
     struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
     struct object object = object_clone(before, &env->step);
-    uint64_t hash = hash_xxh3(key->key);
     /* If the sender may have lost siblings, add none of its dots. With those dots in the dot set,
      * no other replica would send the key. */
     bool omitted = !last_source && omits_siblings(key, before);
@@ -308,7 +350,10 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
     vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
-    for (uint32_t i = 0; i < key->versions_count; i++) {
+    /* A version may be far ahead of the log entries in an incomplete response. Its dot saves the
+     * sender from repeating the value, but leaves a gap. The dot's own entry will add it too. */
+    bool takes_versions = response->pull_response.complete || partition->vector.count < GAPS_MAX;
+    for (uint32_t i = 0; i < key->versions_count && takes_versions; i++) {
         /* A version whose write the sender has not applied is of unknown ancestry. */
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
         if (!lacks && !implied &&
@@ -316,9 +361,9 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
             add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
         }
     }
-    for (uint32_t i = 0; i < response->pull_response.logged_count; i++) {
-        const struct message_logged *logged = &response->pull_response.logged[i];
-        if (hashes[i] != hash || !bytes_equal(logged->key, key->key)) {
+    for (uint32_t i = index->first[bucket_of(env, key->key)]; i != 0; i = index->next[i - 1]) {
+        const struct message_logged *logged = &response->pull_response.logged[i - 1];
+        if (!bytes_equal(logged->key, key->key)) {
             continue;
         }
         if (lacks || (!last_source && is_unexplained(key, before, logged->dot))) {
@@ -408,13 +453,11 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
     int replica = replica_index(env, response->partition, from);
     if (response->pull_response.vector == NULL || replica < 0 ||
         vnode_is_untrusted(anti_entropy->vnodes, response->partition) ||
-        replica_index(env, response->partition, env->options.self) < 0) {
+        replica_index(env, response->partition, env->options.self) < 0 ||
+        omits_unknown_value(partition, response)) {
         return;
     }
-    uint64_t *hashes = ARENA_ARRAY(&env->step, uint64_t, response->pull_response.logged_count);
-    for (uint32_t i = 0; i < response->pull_response.logged_count; i++) {
-        hashes[i] = hash_xxh3(response->pull_response.logged[i].key);
-    }
+    const struct logged_index *index = index_logged(env, response);
     bool last_source = is_last_source(anti_entropy, response->partition, replica);
     uint64_t version = partition->vector_version;
     for (uint32_t i = 0; i < response->pull_response.keys_count; i++) {
@@ -423,16 +466,18 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         const struct load_waiter waiter = {
             .on_load = on_load, .context = anti_entropy, .from = from, .message = &rest};
         struct object object;
+        uint64_t sequence;
         rest.pull_response.keys = &response->pull_response.keys[i];
         rest.pull_response.keys_count = response->pull_response.keys_count - i;
         if (partition_of_key(env, response->pull_response.keys[i].key) != response->partition) {
             return; /* No correct member sends this. */
         }
-        if (store_load_first(anti_entropy->store, rest.pull_response.keys,
-                             rest.pull_response.keys_count, waiter, &object) == LOAD_WAITING) {
+        if (!store_peek(anti_entropy->store, rest.pull_response.keys->key, &object, &sequence)) {
+            preload_keys(anti_entropy->store, rest.pull_response.keys,
+                         rest.pull_response.keys_count, PRELOAD_BYTES_MAX, &waiter);
             return;
         }
-        if (!merge_key(anti_entropy, response, hashes, &response->pull_response.keys[i], &object,
+        if (!merge_key(anti_entropy, response, index, &response->pull_response.keys[i], &object,
                        last_source) &&
             has_new_dots(partition, response)) {
             pull->unverified |= 1U << replica;

@@ -157,13 +157,24 @@
         "Records that failed their checksum.") \
     SAMPLED(records_quarantined, quorum->vnode.quarantine.records.count, GAUGE, NONE, NULL, \
         "Records that are currently unreadable.") \
-    STORED(log_entries, GAUGE, RINGFORT, NULL, "Entries in the dot log.") \
+    STORED(log_entries, GAUGE, RINGFORT, NULL, "Entries of the dot log in memory.") \
     STORED(log_bytes, GAUGE, RINGFORT, "ringfort_dot_log_bytes", \
-        "Size of the log from which anti-entropy finds missed writes.") \
+        "Size in memory of the log from which anti-entropy finds missed writes.") \
+    SAMPLED(log_archive_entries, quorum->vnode.vnodes.archive.entries, GAUGE, RINGFORT, NULL, \
+        "Entries of the dot log that are kept on disk for replicas that lack them.") \
+    SAMPLED(log_archive_bytes, quorum->vnode.vnodes.archive.bytes, GAUGE, RINGFORT, \
+        "ringfort_dot_log_archive_bytes", "Size of the dot log on disk.") \
+    SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&quorum->vnode.vnodes), GAUGE, RINGFORT, \
+        "ringfort_dot_log_archive_limit_bytes", \
+        "Limit of the dot log on disk: log-max-bytes, or 0 while the disk is nearly full.") \
+    STORED(log_archive_written, COUNTER, RINGFORT, NULL, \
+        "Entries of the dot log that were moved from memory to disk.") \
+    STORED(log_archive_bytes_read, COUNTER, RINGFORT, NULL, \
+        "Bytes of the dot log that were read from disk for anti-entropy.") \
     SAMPLED(log_segments, quorum->vnode.vnodes.segments.count, GAUGE, RINGFORT, NULL, \
         "Segments of the dot log.") \
     STORED(log_truncated, COUNTER, RINGFORT, "ringfort_dot_log_truncated_entries_total", \
-        "Log entries dropped at log-partition-max-bytes. A replica that missed them needs a " \
+        "Log entries dropped at log-max-bytes. A replica that missed them needs a " \
         "partition transfer.") \
     STORED(log_bytes_walked, COUNTER, NONE, NULL, \
         "Bytes of the dot log that its collector has examined.") \

@@ -72,16 +72,6 @@ static bool have_payloads(const struct version *versions, uint32_t count)
     return true;
 }
 
-static bool keys_have_payloads(const struct message_key *keys, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        if (!have_payloads(keys[i].versions, keys[i].versions_count)) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* The new version may omit its payload if it is a TTL update, because the receiver may hold the
  * value. The versions that accompany it always have theirs. */
 static bool write_has_payloads(const struct message_write *write)

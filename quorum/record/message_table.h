@@ -316,9 +316,10 @@ MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
     FIELD_POINTER(1, message_vector, vector, .min = 1))
 
 /* Anti-entropy: the current state of the keys whose writes the receiver lacks. The response has at
- * most 512 keys or 256 KB, but at least one key. */
+ * most 512 keys or 256 KB, but at least one key, and at most 8,192 further dots. It omits the
+ * values whose dots the request had. */
 MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
-        pull_on_response, &quorum->anti_entropy, keys_have_payloads(it->keys, it->keys_count),
+        pull_on_response, &quorum->anti_entropy, true,
     FIELD_POINTER(1, message_vector, vector, .min = 1)
     FIELD_LIST(2, message_logged, logged) /* Further dots of these keys, from the log. */
     FIELD_LIST(3, message_key, keys)

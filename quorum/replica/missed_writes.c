@@ -15,16 +15,28 @@
 enum {
     RESPONSE_KEYS_MAX = 512,
     RESPONSE_BYTES_MAX = 256 * 1024,
+    RESPONSE_DOTS_MAX = 8192,
     KEY_TABLE = 2 * RESPONSE_KEYS_MAX,
 };
 
 _Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "the table is indexed with a mask");
 
-/* The keys of one response, with a hash index. */
+/* A log entry whose dot the receiver lacks. */
+struct missed_dot {
+    struct dot dot;
+    uint32_t key_index;
+};
+
+/* The oldest log entries that the receiver lacks, and their keys with a hash index. Because no
+ * entry is passed over, the receiver's dot set grows without gaps. */
 struct key_set {
     struct message_key *keys;
     uint32_t count;
     uint16_t table[KEY_TABLE]; /* Index + 1; 0: free. */
+    struct missed_dot *dots;
+    uint32_t dots_count;
+    size_t dots_bytes;   /* The size of the key of each of `dots`. */
+    uint32_t unreadable; /* The entries that were left out because of their records. */
 };
 
 /* Return the table position of `key`, or the free position where it belongs. */
@@ -39,36 +51,71 @@ static uint32_t key_place(const struct store *store, const struct key_set *set, 
     return at;
 }
 
-/* Select the first logged keys whose dots `theirs` lacks. Return the number of such log entries. */
-static uint64_t choose_keys(struct store *store, const struct vnode *partition,
-                            const struct dotset *theirs, struct key_set *set, bool *complete)
+/* Add a log entry unless `theirs` has its dot. Return false if the set is full. */
+static bool choose_entry(struct store *store, struct key_set *set, const struct dotset *theirs,
+                         const struct dotlog_entry *entry)
 {
-    struct dotlog_entry entry;
-    uint64_t lacking = 0;
-    size_t at = 0;
-
-    *complete = true;
-    while (dotlog_next(&partition->log, &at, &entry)) {
-        if (dotset_has(theirs, entry.dot)) {
-            continue;
-        }
-        lacking++;
-        if (store_is_unreadable(store, entry.key)) {
-            continue; /* Another replica may be able to send this key. */
-        }
-        uint32_t place = key_place(store, set, entry.key);
-        if (set->table[place] != 0) {
-            continue;
-        }
-        if (set->count == RESPONSE_KEYS_MAX) {
-            *complete = false;
-            continue;
-        }
-        set->keys[set->count++] = (struct message_key){.key = entry.key};
+    if (dotset_has(theirs, entry->dot)) {
+        return true;
+    }
+    if (store_is_unreadable(store, entry->key)) {
+        set->unreadable++; /* Another replica may be able to send this key. */
+        return true;
+    }
+    uint32_t place = key_place(store, set, entry->key);
+    if (set->dots_count == RESPONSE_DOTS_MAX || set->dots_bytes >= RESPONSE_BYTES_MAX ||
+        (set->table[place] == 0 && set->count == RESPONSE_KEYS_MAX)) {
+        return false;
+    }
+    if (set->table[place] == 0) {
+        set->keys[set->count++] = (struct message_key){.key = entry->key};
         set->table[place] = (uint16_t)set->count;
     }
-    ASSERT(set->count <= lacking);
-    return lacking;
+    set->dots[set->dots_count++] = (struct missed_dot){entry->dot, set->table[place] - 1U};
+    set->dots_bytes += entry->key.size;
+    return true;
+}
+
+/* Fill the empty set from the log archive. The result is ARCHIVE_READY if it has got a key. */
+static enum archive_result choose_archived(struct store *store, uint16_t from,
+                                           const struct message *pull, struct key_set *set)
+{
+    const struct dotset *applied = &store->vnodes->partitions[pull->partition].vector;
+    enum archive_result result;
+    struct dotlog_entry entry;
+    struct bytes entries;
+
+    while ((result = log_archive_read(store->vnodes, from, pull, &entries)) == ARCHIVE_READY) {
+        struct reader in = reader_of(entries);
+        bool fits = true;
+        /* The vnode may have been reset since an entry was written. */
+        while (fits && log_archive_next(&in, &entry)) {
+            fits = !dotset_has(applied, entry.dot) ||
+                   choose_entry(store, set, &pull->pull.vector->vector, &entry);
+        }
+        if (set->count > 0) {
+            break;
+        }
+        log_archive_advance(store->vnodes, from, pull->partition);
+    }
+    return result;
+}
+
+/* Fill the empty set from the tail of the log. Return true if it has taken all that `theirs` lacks.
+ */
+static bool choose_recent(struct store *store, const struct vnode *partition,
+                          const struct dotset *theirs, struct key_set *set)
+{
+    struct dotlog_entry entry;
+    size_t at = 0;
+
+    set->unreadable = 0;
+    while (dotlog_next(&partition->log, &at, &entry)) {
+        if (!choose_entry(store, set, theirs, &entry)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -83,46 +130,55 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     }
 }
 
-/* Fill in the state of the keys, and reduce `count` to those that are cached and fit. Return false
- * if the first key must be read from the disk. */
-static bool fill_keys(struct store *store, uint16_t from, const struct message *pull,
-                      struct message_key *keys, uint32_t *count, bool *complete)
+/* Omit the values that the receiver has applied, so that a key that was overwritten many times is
+ * sent in full only once. Return the size of the remaining versions. */
+static size_t omit_known_values(struct object *object, const struct dotset *theirs)
+{
+    size_t bytes = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_LARGE) == 0 &&
+            dotset_has(theirs, version->dot)) {
+            version->payload = (struct bytes){NULL, 0};
+            version->payload_absent = true;
+        }
+        bytes += 64 + version->payload.size;
+    }
+    return bytes;
+}
+
+/* Fill in the state of the first keys, as far as they are cached and fit. All states must be from
+ * the same step as the dot set in the response. Return their number, or 0 if the request waits for
+ * the disk. */
+static uint32_t fill_keys(struct store *store, uint16_t from, const struct message *pull,
+                          const struct key_set *set)
 {
     const struct load_waiter waiter = {
         .on_load = on_load, .context = store, .from = from, .message = pull};
     size_t bytes = 0;
 
-    for (uint32_t i = 0; i < *count; i++) {
+    for (uint32_t i = 0; i < set->count; i++) {
+        struct message_key *key = &set->keys[i];
         struct object object;
         uint64_t sequence;
-        if (i > 0 && !store_peek(store, keys[i].key, &object, &sequence)) {
-            /* Prefetch the rest for the next request and respond now. Waiting for each key in turn
-             * could evict the first ones. */
-            store_prefetch_keys(store, keys + i, *count - i);
-            *count = i;
-            *complete = false;
-            return true;
+        if (!store_peek(store, key->key, &object, &sequence)) {
+            if (i == 0) {
+                preload_keys(store, set->keys, set->count, RESPONSE_BYTES_MAX, &waiter);
+            }
+            return i;
         }
-        if (i == 0 && store_load_first(store, keys, *count, waiter, &object) == LOAD_WAITING) {
-            return false;
-        }
-        for (uint32_t j = 0; j < object.versions_count; j++) {
-            bytes += 64 + object.versions[j].payload.size;
-        }
+        bytes += omit_known_values(&object, &pull->pull.vector->vector);
         if (i > 0 && bytes > RESPONSE_BYTES_MAX) {
-            *count = i;
-            *complete = false;
-            return true;
+            return i;
         }
-        keys[i].versions = object.versions;
-        keys[i].versions_count = object.versions_count;
-        keys[i].residual = object.residual;
-        keys[i].residual_count = object.residual_count;
+        *key = (struct message_key){key->key, object.versions, object.versions_count,
+                                    object.residual, object.residual_count};
     }
-    return true;
+    return set->count;
 }
 
-/* Return true if `dot` is the dot of a listed version, and so needs no log entry. */
+/* Return true if `dot` is the dot of a listed version. */
 static bool key_holds(const struct message_key *key, struct dot dot)
 {
     for (uint32_t i = 0; i < key->versions_count; i++) {
@@ -133,18 +189,37 @@ static bool key_holds(const struct message_key *key, struct dot dot)
     return false;
 }
 
+/* List the chosen dots of the response's keys. From a complete response the receiver takes the dots
+ * of all versions, so these need no entry. */
+static void list_dots(struct env *env, const struct key_set *set,
+                      struct message_pull_response *response)
+{
+    struct message_logged *logged = ARENA_ARRAY(&env->step, struct message_logged, set->dots_count);
+
+    for (uint32_t i = 0; i < set->dots_count; i++) {
+        const struct missed_dot *missed = &set->dots[i];
+        const struct message_key *key = &set->keys[missed->key_index];
+        if (missed->key_index < response->keys_count &&
+            !(response->complete && key_holds(key, missed->dot))) {
+            logged[response->logged_count++] = (struct message_logged){missed->dot, key->key};
+        }
+    }
+    response->logged = logged;
+}
+
 void missed_writes_on_request(struct store *store, uint16_t from, const struct message *pull)
 {
     struct env *env = store->env;
     struct vnode *partition = &store->vnodes->partitions[pull->partition];
     struct key_set *set = arena_alloc_zero(&env->step, sizeof(*set));
     struct message_vector vector = {.partition = pull->partition, .vector = partition->vector};
-    struct message response = {
+    struct message message = {
         .type = MESSAGE_PULL_RESPONSE,
         .partition = pull->partition,
         .pull_response.vector = &vector,
         .pull_response.may_lack = health_may_lack_siblings(store->health, pull->partition),
     };
+    struct message_pull_response *response = &message.pull_response;
 
     ASSERT(pull->type == MESSAGE_PULL);
     if (pull->pull.vector == NULL || vnode_is_untrusted(store->vnodes, pull->partition) ||
@@ -154,35 +229,24 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     }
     const struct dotset *theirs = &pull->pull.vector->vector;
     set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
-    uint64_t lacking = choose_keys(store, partition, theirs, set, &response.pull_response.complete);
-    if (lacking > 0 && set->count == 0) {
+    set->dots = ARENA_ARRAY(&env->step, struct missed_dot, RESPONSE_DOTS_MAX);
+    enum archive_result archived = choose_archived(store, from, pull, set);
+    bool chose_all = archived == ARCHIVE_END && choose_recent(store, partition, theirs, set);
+    if (archived == ARCHIVE_WAITING || (set->count == 0 && set->unreadable > 0)) {
         return; /* An empty response would make the peer repeat the request at once. */
     }
-    response.pull_response.keys = set->keys;
-    response.pull_response.keys_count = set->count;
-    response.pull_response.log_truncated =
-        lacking < dotset_missing_count(&partition->vector, theirs);
-    /* A truncated log is still useful: the receiver adds only the listed dots. */
-    if (!fill_keys(store, from, pull, set->keys, &response.pull_response.keys_count,
-                   &response.pull_response.complete)) {
+    response->keys = set->keys;
+    response->keys_count = fill_keys(store, from, pull, set);
+    if (response->keys_count == 0 && set->count > 0) {
         return;
     }
-    struct message_logged *logged =
-        ARENA_ARRAY(&env->step, struct message_logged, partition->log.count);
-    struct dotlog_entry entry;
-    size_t at = 0;
-    while (dotlog_next(&partition->log, &at, &entry)) {
-        uint16_t index = set->table[key_place(store, set, entry.key)];
-        if (index != 0 && index <= response.pull_response.keys_count &&
-            !dotset_has(theirs, entry.dot) && !key_holds(&set->keys[index - 1], entry.dot)) {
-            logged[response.pull_response.logged_count++] =
-                (struct message_logged){entry.dot, entry.key};
-        }
-    }
-    ASSERT(response.pull_response.logged_count <= lacking);
-    response.pull_response.logged = logged;
+    response->complete = chose_all && response->keys_count == set->count;
+    /* A truncated log is still useful: the receiver adds only the listed dots. */
+    response->log_truncated = chose_all && (uint64_t)set->dots_count + set->unreadable <
+                                               dotset_missing_count(&partition->vector, theirs);
+    list_dots(env, set, response);
     env->stats.anti_entropy_responses_sent++;
-    env->stats.anti_entropy_keys_sent += response.pull_response.keys_count;
-    env->stats.anti_entropy_bytes_sent += message_keys_bytes(&response);
-    send_when_durable(store->commit, from, &response, group_commit_newest(store->commit));
+    env->stats.anti_entropy_keys_sent += response->keys_count;
+    env->stats.anti_entropy_bytes_sent += message_keys_bytes(&message);
+    send_when_durable(store->commit, from, &message, group_commit_newest(store->commit));
 }

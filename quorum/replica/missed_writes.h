@@ -7,7 +7,7 @@
 struct message;
 struct store;
 
-/* Answer a MESSAGE_PULL with the current state of the logged keys whose dots `from` lacks, each key
- * once. The response is bounded, and is sent when the state is durable. No response is sent if
- * either node is not a replica, the vnode is untrusted, or no such key is readable. */
+/* Answer a MESSAGE_PULL with the current state of the oldest logged keys whose dots `from` lacks,
+ * each key once. The response is bounded, and is sent when the state is durable. No response is
+ * sent if either node is not a replica, the vnode is untrusted, or no such key is readable. */
 void missed_writes_on_request(struct store *store, uint16_t from, const struct message *pull);

@@ -214,9 +214,16 @@ uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t b
         dropped++;
     }
     buf_consume(&log->entries, at);
+    if (at > log->entries.size) { /* The limit on all tails must bound their capacity too. */
+        struct buf rest;
+        buf_init(&rest, SIZE_MAX);
+        buf_put_bytes(&rest, buf_bytes(&log->entries));
+        buf_release(&log->entries);
+        log->entries = rest;
+    }
+    log->kept = log->entries.size;
     ASSERT(dropped <= log->count);
     log->count -= dropped;
-    log->truncated += dropped;
     log->walked += at;
     log->scanned -= MIN(log->scanned, at);
     log->synced -= MIN(log->synced, at);
@@ -235,7 +242,7 @@ void dotlog_clear(struct dotlog *log, struct segments *segments)
     dotlog_rescan(log);
     log->walked += at;
     log->count = 0;
-    log->synced = 0;
+    log->synced = log->kept = 0;
 }
 
 size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
@@ -252,7 +259,7 @@ size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
 
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
                         const struct dotset *const *vectors, unsigned vectors_count,
-                        size_t bytes_max, uint32_t changed)
+                        uint32_t changed)
 {
     bool again = (log->keepers & changed) != 0 || vectors_count == 0;
 
@@ -261,12 +268,11 @@ uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
     if (again) {
         dotlog_rescan(log);
     }
-    /* Covered entries go first, so that they do not push out entries that a replica needs. */
     uint32_t dropped = 0;
     if (log->scanned < log->entries.size) {
         dropped = dotlog_drop_covered(log, segments, vectors, vectors_count, log->scanned);
     }
-    dropped += dotlog_truncate(log, segments, bytes_max);
+    log->kept = log->entries.size;
     if (log->entries.size == 0) {
         buf_clear_shrink(&log->entries, 4096);
     }

@@ -1,8 +1,9 @@
 /* quorum/vnode/dotlog.h - the dot log: the key of every write that another replica may still lack.
  *
- * Anti-entropy uses the log to find the keys that a replica has missed. In memory, each vnode has a
- * queue of entries. On disk, all entries of one batch share a segment in the log family, which
- * costs one memtable insert per batch instead of one per write:
+ * Anti-entropy uses the log to find the keys that a replica has missed. Each vnode keeps the recent
+ * entries, the tail, in memory; older ones are in log_archive.h. On disk, all tail entries of one
+ * batch share a segment in the log family, which costs one memtable insert per batch instead of one
+ * per write:
  *
  *     key:   sequence u64
  *     value: (partition u16 | actor u64 | counter varint | key length varint | key)...
@@ -27,8 +28,8 @@ struct dotlog_entry {
 struct dotlog {
     struct buf entries; /* Encoded entries, oldest first. */
     uint32_t count;
-    uint64_t truncated; /* Entries dropped for the size limit since the start. */
-    uint64_t walked;    /* Bytes that collections have scanned since the start. */
+    size_t kept;     /* The size of `entries` when some were last dropped or found to be needed. */
+    uint64_t walked; /* Bytes that collections have scanned since the start. */
     /* At the last collection, every entry in the first `scanned` bytes was missing from one of the
      * reports in the bit mask `keepers`. Report number `keeper` is checked first. */
     size_t scanned;
@@ -59,13 +60,13 @@ void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot
                    struct bytes key);
 /* Read the entry at offset `*at`, which starts at 0, and advance. Return false at the end. */
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry);
-/* Drop the synced entries that all `vectors` contain, then truncate the log to `bytes_max`. Bit i
- * of `changed` means that clocks[i] may have grown since the last call. Entries are scanned again
+/* Drop the synced entries that all `vectors` contain. Bit i
+ * of `changed` means that vectors[i] may have grown since the last call. Entries are scanned again
  * only if a dot set that lacked them has changed, so the long log of an absent replica costs
  * nothing. Return the number of dropped entries. */
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
                         const struct dotset *const *vectors, unsigned vectors_count,
-                        size_t bytes_max, uint32_t changed);
+                        uint32_t changed);
 /* Drop all entries. */
 void dotlog_clear(struct dotlog *log, struct segments *segments);
 /* Return the offset of the first entry whose segment is `unsynced` or later. */

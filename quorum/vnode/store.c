@@ -19,14 +19,6 @@
 
 #include <string.h>
 
-/* Limits on the disk reads in flight up to which prefetches start, so that requests do not queue
- * behind them. */
-enum {
-    PREFETCH_MAX = 64,
-    PREFETCH_BUSY_MAX = 8, /* The limit while the node is busy. */
-    BUSY_REQUESTS = 64,    /* The node is busy with this many requests in flight. */
-};
-
 /* One disk read in flight, with its waiters. */
 struct load {
     uint64_t id;
@@ -53,6 +45,7 @@ void store_release(struct store *store)
     }
     map_release(&store->loads_by_id);
     map_release(&store->loads_by_key);
+    preloads_release(&store->preloads);
     cache_release(&store->cache);
     buf_release(&store->scratch);
 }
@@ -72,6 +65,7 @@ void store_init(struct store *store, struct health *health)
     buf_init(&store->scratch, SIZE_MAX);
     map_init(&store->loads_by_id);
     map_init(&store->loads_by_key);
+    preloads_init(&store->preloads);
 }
 
 static struct load *load_find(struct store *store, struct bytes key, uint64_t hash)
@@ -90,12 +84,9 @@ bool store_is_loading(struct store *store, struct bytes key)
     return load_find(store, key, hash_seeded(key, store->env->options.hash_seed)) != NULL;
 }
 
-/* Append a copy of `template`, unless it is NULL. */
+/* Append a copy of `template`. */
 static void load_add_waiter(struct load *load, const struct load_waiter *template)
 {
-    if (template == NULL) {
-        return;
-    }
     struct load_waiter *waiter = mem_alloc(sizeof(*waiter));
 
     *waiter = *template;
@@ -249,17 +240,13 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
     return LOAD_WAITING;
 }
 
-/* Start reading `key` unless it is cached or too many reads are in flight. */
-static void prefetch_key(struct store *store, struct bytes key)
+bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter)
 {
-    size_t limit =
-        store->env->requests_in_flight >= BUSY_REQUESTS ? PREFETCH_BUSY_MAX : PREFETCH_MAX;
-    /* A cache full of non-durable entries would evict the record before its use. */
-    bool full = store->cache.bytes > store->cache.bytes_max;
-
-    if (store->loads_count < limit && !full && cache_find(&store->cache, key) == NULL) {
-        load_start(store, key, NULL);
+    if (cache_find(&store->cache, key) != NULL) {
+        return false;
     }
+    load_start(store, key, waiter);
+    return true;
 }
 
 /* Update the summary while range tombstones exist. The summary describes the stored form of a
@@ -388,26 +375,6 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         waiter = next;
     }
     mem_free(load);
-}
-
-void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count)
-{
-    for (uint32_t i = 0; i < count; i++) {
-        prefetch_key(store, keys[i].key);
-    }
-}
-
-enum load_result store_load_first(struct store *store, const struct message_key *keys,
-                                  uint32_t count, struct load_waiter waiter, struct object *object)
-{
-    uint64_t sequence;
-
-    ASSERT(count > 0);
-    if (store_peek(store, keys->key, object, &sequence)) {
-        return LOAD_READY;
-    }
-    store_prefetch_keys(store, keys + 1, count - 1);
-    return store_load(store, keys->key, waiter, object, &sequence);
 }
 
 struct object store_stored_object(struct store *store, struct bytes key,

@@ -15,12 +15,12 @@
 #include "base/map.h"
 #include "quorum/record/object.h"
 #include "quorum/vnode/cache.h"
+#include "quorum/vnode/preload.h"
 
 struct group_commit;
 struct env;
 struct health;
 struct message;
-struct message_key;
 struct object;
 struct orphan_set;
 struct quarantine;
@@ -62,6 +62,7 @@ struct store {
     struct map loads_by_id, loads_by_key;
     uint64_t load_next;
     size_t loads_count;
+    struct preloads preloads;
     uint64_t uncached_sequence; /* The last batch with a write that bypassed the cache. */
 };
 
@@ -80,12 +81,8 @@ void store_observe_timestamps(struct store *store, const struct object *object);
  * durable before the object is revealed. */
 enum load_result store_load(struct store *store, struct bytes key, struct load_waiter waiter,
                             struct object *object, uint64_t *sequence);
-/* Start reading the keys that are not cached, as far as the limits on disk reads allow. */
-void store_prefetch_keys(struct store *store, const struct message_key *keys, uint32_t count);
-/* Load the first of `count` keys like store_load. On a miss, prefetch the other keys first, so that
- * they are probably cached when the waiter runs. */
-enum load_result store_load_first(struct store *store, const struct message_key *keys,
-                                  uint32_t count, struct load_waiter waiter, struct object *object);
+/* Start a disk read of `key` and register `waiter`. Return false instead if the key is cached. */
+bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter);
 /* Load a cached record like store_load. Return false on a miss, without reading the disk. */
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
 /* Return true if a range tombstone has changed the cached record, so that it should be

@@ -260,22 +260,30 @@ static uint32_t take_changed_reports(struct vnode *vnode, unsigned replicas_coun
 }
 
 uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
-                           unsigned self, size_t bytes_max)
+                           unsigned self)
 {
     const struct dotset *reports[VNODE_REPLICAS_MAX];
     unsigned count = 0;
-    uint32_t dropped;
+    uint32_t dropped = 0;
 
     if (vnode->log.count == 0) {
         return 0;
     }
     if (other_reports(vnode, replicas_count, self, reports, &count)) {
         uint32_t changed = take_changed_reports(vnode, replicas_count, self);
-        dropped = dotlog_collect(&vnode->log, segments, reports, count, bytes_max, changed);
+        dropped = dotlog_collect(&vnode->log, segments, reports, count, changed);
     } else {
-        dropped = dotlog_truncate(&vnode->log, segments, bytes_max);
+        vnode->log.kept = vnode->log.entries.size;
     }
     ASSERT((vnode->log.count == 0) == (vnode->log.entries.size == 0));
+    vnode->checkpoint_due = vnode->checkpoint_due || dropped > 0;
+    return dropped;
+}
+
+uint32_t vnode_truncate_log(struct vnode *vnode, struct segments *segments, size_t bytes_max)
+{
+    uint32_t dropped = dotlog_truncate(&vnode->log, segments, bytes_max);
+
     vnode->checkpoint_due = vnode->checkpoint_due || dropped > 0;
     return dropped;
 }

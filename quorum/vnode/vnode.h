@@ -109,10 +109,11 @@ void vnode_discard_report(struct vnode *vnode, unsigned replica);
 /* Return true if `dot` is applied here and every other replica has reported it as durable. */
 bool vnode_is_replicated(const struct vnode *vnode, struct dot dot, unsigned replicas_count,
                          unsigned self);
-/* Drop the log entries that all other replicas have reported, and the oldest ones beyond
- * `bytes_max`. Only the size limit applies while a report is missing. Return the number dropped. */
+/* Drop the entries of the log's tail that all other replicas have reported. Return their number. */
 uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
-                           unsigned self, size_t bytes_max);
+                           unsigned self);
+/* Drop the oldest synced entries of the tail beyond `bytes_max`. Return their number. */
+uint32_t vnode_truncate_log(struct vnode *vnode, struct segments *segments, size_t bytes_max);
 /* Return true if all other replicas have reported and the dot set covers all reports. No write that
  * a tombstone must outrank can then still be missing here. */
 bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_count,

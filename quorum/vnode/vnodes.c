@@ -26,6 +26,7 @@ void vnodes_init(struct vnodes *vnodes, struct group_commit *commit)
         vnode_init(&vnodes->partitions[i]);
     }
     segments_init(&vnodes->segments);
+    log_archive_init(vnodes);
 }
 
 void vnodes_release(struct vnodes *vnodes)
@@ -36,6 +37,7 @@ void vnodes_release(struct vnodes *vnodes)
     mem_free(vnodes->partitions);
     mem_free(vnodes->handoffs);
     segments_release(&vnodes->segments);
+    log_archive_release(vnodes);
 }
 
 enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, struct bytes value)

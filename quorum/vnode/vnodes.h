@@ -7,6 +7,7 @@
 #include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/log_archive.h"
 #include "quorum/vnode/vnode.h"
 
 struct env;
@@ -87,6 +88,7 @@ struct vnodes {
     struct vnode *partitions;        /* By partition. */
     struct handoff_state *handoffs;  /* By partition: handoff_state.h. */
     struct segments segments;        /* The dot log segments on the disk. */
+    struct log_archive archive;      /* The older entries of the dot logs. */
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */
     uint32_t round;                  /* The number of anti-entropy rounds since the start. */
     uint32_t range_tombstones_count; /* In all partitions. */

@@ -146,6 +146,10 @@ static void put_health(struct clients *clients, const struct cluster_view *view,
         put_eta(copies_eta_s(view, alerts), out);
     }
     put_catching_up(clients, out);
+    if (view->partitions_behind > 0 && figures->replicas.writes_missing > 0) {
+        buf_printf(out, "behind:this node has yet to fetch %llu writes that it missed\n",
+                   (ull)figures->replicas.writes_missing);
+    }
 }
 
 static void put_gossip(const struct verdict *verdict, struct buf *out)

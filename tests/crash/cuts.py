@@ -17,7 +17,7 @@ STORY_ROUNDS = 60
 CUTS = 8  # Power failures per scenario.
 DEPTH_MAX = 3
 # Small buffers cause many flushes and compactions in each scenario.
-SMALL = {"write-buffer-bytes": "64kb", "log-partition-max-bytes": "4kb", "cache-bytes": "1mb"}
+SMALL = {"write-buffer-bytes": "64kb", "log-max-bytes": "1mb", "cache-bytes": "1mb"}
 
 
 def pin_recovered_values(machine, truth, position, what):

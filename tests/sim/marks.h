@@ -93,6 +93,7 @@
     X(REPAIR, "read repair applied")                                                               \
     X(REQUERY, "replicas queried again about unreported dots")                                     \
     X(STATE_MERGED, "anti-entropy response merged")                                                \
+    X(LOG_ARCHIVE_READ, "pull answered from the log archive")                                      \
     X(LOG_TRUNCATED, "dot log truncated at its size limit")                                        \
     X(FLUSHED, "FLUSHDB succeeded")                                                                \
     X(TOMBSTONE_COLLECTED, "tombstone collected")                                                  \

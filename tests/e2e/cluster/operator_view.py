@@ -13,7 +13,7 @@ sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), ".."
 from cluster import (Cluster, arguments, check, check_equal, exit_of, main, read_text, remove_data, run, run_claims,
                      wait_until)
 
-KEYS = 600
+KEYS = 2000  # More than the dot logs keep in memory.
 
 
 def verb(node, name, *args):
@@ -128,7 +128,7 @@ def a_wiped_node_that_was_leaving_can_start_as_advised(cluster):
 
 
 def run_all():
-    with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-partition-max-bytes": 4096}) as cluster:
+    with Cluster(arguments().ringfort, 3, {"partitions": 16, "log-max-bytes": 0}) as cluster:
         cluster.wait_all_live()
         return run_claims([the_next_node_can_stop_once_a_restarted_node_is_ready,
                            a_resumed_node_is_not_ready_before_anti_entropy, a_lost_quorum_shows_everywhere,

@@ -18,7 +18,7 @@ SAMPLE = 13        # Every 13th key is compared across replicas.
 PARTITIONS = 16
 CHUNKS = 4         # The chunks that arrive between two kills.
 KILLS = 3          # Kills of the receiver, and equally many of a sender.
-OPTIONS = {"partitions": PARTITIONS, "log-partition-max-bytes": "4kb", "transfer-chunk-keys": 20,
+OPTIONS = {"partitions": PARTITIONS, "log-max-bytes": 0, "transfer-chunk-keys": 20,
            "transfer-bytes-per-second": "64kb", "cache-bytes": "1mb"}
 
 

@@ -29,7 +29,7 @@ CLOCK_S = 1.0      # Tolerance for expiry times.
 EVER = 1e18
 ROUND_S = 150      # Time limit for repairing one round's damage.
 COPIES_MAX = 3
-OPTIONS = {"log-partition-max-bytes": "4kb", "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
+OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
            "cache-bytes": "1mb", "large-value-bytes": "4kb"}
 LARGE = " and so on" * 10000  # Suffix that makes some values large.
 

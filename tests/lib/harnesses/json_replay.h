@@ -301,7 +301,7 @@ static inline void act_collect(struct replay *replay, struct replica *replica, c
         }
     }
     ASSERT(self < count);
-    (void)vnode_collect_log(&replica->partition, &replica->segments, count, self, SIZE_MAX);
+    (void)vnode_collect_log(&replica->partition, &replica->segments, count, self);
     if (!vnode_may_collect_tombstones(&replica->partition, count, self)) {
         return;
     }

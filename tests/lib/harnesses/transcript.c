@@ -57,9 +57,10 @@ static bool set_option(struct options *options, struct bytes word)
         options->hedge_ms = (uint32_t)strtoul(value, NULL, 10);
         return true;
     }
-    /* Allows values below the minimum of log-partition-max-bytes. */
-    if (strcmp(text, "log-bytes") == 0) {
-        options->log_partition_max_bytes = strtoull(value, NULL, 10);
+    /* Both limit the tails of the dot logs. With log-bytes, older entries are not archived. */
+    if (strcmp(text, "log-bytes") == 0 || strcmp(text, "log-tail-bytes") == 0) {
+        options->log_tail_bytes = strtoull(value, NULL, 10);
+        options->log_max_bytes = strcmp(text, "log-bytes") == 0 ? 0 : options->log_max_bytes;
         return true;
     }
     if (strcmp(text, "clock-exchange") == 0) {

@@ -158,7 +158,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
             .r = r,
             .w = w,
             .cache_bytes = 2 << 20,
-            .log_partition_max_bytes = 1 << 20,
+            .log_tail_bytes = 1 << 24,
             .transfer_chunk_keys = 64,
             .transfer_bytes_per_second = 1 << 24,
             .max_value_bytes = 1 << 20,

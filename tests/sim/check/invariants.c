@@ -241,7 +241,7 @@ static void trace_record(struct sim *sim, unsigned node, struct bytes key,
 void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *effect)
 {
     struct object object;
-    if (effect->family == STORAGE_LOG) {
+    if (effect->family == STORAGE_LOG && effect->key.data[0] != LOG_ARCHIVE_PREFIX) {
         note_logged(sim, node, effect->value);
     }
     if (effect->family == STORAGE_HINT) {
@@ -306,7 +306,11 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
-    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
+    bool was_short = false; /* A node gives up its log archive when its disk is nearly full. */
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        was_short = was_short || sim->nodes[i].disk_short_until_ns != 0;
+    }
+    bool logs_whole = !sim->swarm.log_small && !was_short && !sim->swarm.faults[FAULT_DATA_LOSS] &&
                       !sim->swarm.faults[FAULT_CORRUPTION] &&
                       !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
                       !members_replicas_change(sim);
@@ -342,6 +346,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.replica_reads, MARK_REQUERY},
         {stats.anti_entropy_responses_applied, MARK_STATE_MERGED},
         {stats.log_truncated, MARK_LOG_TRUNCATED},
+        {stats.log_archive_bytes_read, MARK_LOG_ARCHIVE_READ},
         {stats.tombstones_collected, MARK_TOMBSTONE_COLLECTED},
         {stats.page_gc_pages_deleted, MARK_PAGES_COLLECTED},
         {stats.versions_expired, MARK_VERSION_EXPIRED},

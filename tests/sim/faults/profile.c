@@ -31,7 +31,7 @@ static void wide_limits(struct swarm *swarm)
     swarm->request_timeout_ms = 1000;
     swarm->peer_queue_max_bytes = 16 << 20;
     swarm->log_small = false;
-    swarm->log_partition_max_bytes = 16 << 20;
+    swarm->log_bytes = 16 << 20;
 }
 
 /* Spread `ops` commands from six clients over four seconds. */
@@ -132,7 +132,7 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     wide_limits(swarm);
     busy(swarm, 900);
     swarm->log_small = true;
-    swarm->log_partition_max_bytes = 128;
+    swarm->log_bytes = 128;
     swarm->transfer_chunk_keys = 1 + (uint32_t)prng_below(prng, 2);
     swarm->write_percent = 70;
     swarm->delete_percent = 30;
@@ -330,7 +330,7 @@ static void profile_flushes(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->flush_percent = 1 + (unsigned)prng_below(prng, 3);
     swarm->think_ns = 20 * MS;
     swarm->log_small = prng_chance(prng, 3);
-    swarm->log_partition_max_bytes = swarm->log_small ? 256 : swarm->log_partition_max_bytes;
+    swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
     swarm->moves_gap_ns = (20 + prng_below(prng, 200)) * MS;
 }
 
@@ -482,7 +482,7 @@ static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_
     busy_partition(swarm, 15000);
     swarm->delete_percent = (unsigned)(prng_chance(prng, 2) ? 40 : 10);
     swarm->log_small = prng_chance(prng, 4);
-    swarm->log_partition_max_bytes = swarm->log_small ? 256 : swarm->log_partition_max_bytes;
+    swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
     swarm->down_max = 1;
     swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * MS;
     swarm->outage_ns = (50 + prng_below(prng, 300)) * MS;

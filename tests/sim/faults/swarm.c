@@ -145,7 +145,7 @@ static void draw_limits(struct swarm *swarm, struct prng *prng)
     swarm->client_pipeline_max = (uint32_t)PICK(prng, 2, 1000);
     swarm->peer_queue_max_bytes = PICK(prng, 2 << 10, 64 << 10, 16 << 20, 16 << 20);
     swarm->log_small = prng_chance(prng, 5);
-    swarm->log_partition_max_bytes = swarm->log_small ? PICK(prng, 128, 512, 1024) : 16 << 20;
+    swarm->log_bytes = swarm->log_small ? PICK(prng, 128, 512, 1024) : 16 << 20;
     swarm->transfer_chunk_keys = (uint32_t)PICK(prng, 1, 1, 2, 5, 100);
     swarm->cache_bytes = PICK(prng, 0, 4 << 10, 1 << 20);
     swarm->secret = prng_chance(prng, 4);
@@ -169,7 +169,7 @@ static void calm(struct swarm *swarm)
     /* A node that is still connecting misses the first writes and must find them in a dot log.
      * Otherwise it needs a partition transfer and cannot join quorums meanwhile. */
     swarm->log_small = false;
-    swarm->log_partition_max_bytes = 16 << 20;
+    swarm->log_bytes = 16 << 20;
 }
 
 static void add_faults(struct swarm *swarm, uint32_t kinds)

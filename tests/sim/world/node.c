@@ -65,6 +65,22 @@ static uint64_t node_virtual_ns(const struct sim_node *node, uint64_t mono_ns)
            (elapsed % rate * 1000000 + rate - 1) / rate;
 }
 
+/* In most runs, entries leave the tails of the dot logs at once, so that pulls read the archive. A
+ * small log has either no archive or one that overflows. */
+static void set_log_limits(const struct swarm *swarm, struct options *options)
+{
+    static const uint64_t TAIL_BYTES[] = {64, 512, 16 << 20};
+    uint64_t bytes = swarm->log_bytes * swarm->partitions;
+
+    if (swarm->log_small) {
+        options->log_max_bytes = swarm->seed % 2 == 0 ? 0 : bytes / 2;
+        options->log_tail_bytes = bytes - options->log_max_bytes;
+    } else {
+        options->log_max_bytes = bytes;
+        options->log_tail_bytes = TAIL_BYTES[swarm->seed % ARRAY_COUNT(TAIL_BYTES)];
+    }
+}
+
 /* -- Node options. */
 
 static void options_of(const struct sim *sim, const struct sim_node *node, struct options *options)
@@ -105,7 +121,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->siblings_max = swarm->siblings_max;
     options->client_pipeline_max = swarm->client_pipeline_max;
     options->peer_queue_max_bytes = swarm->peer_queue_max_bytes;
-    options->log_partition_max_bytes = swarm->log_partition_max_bytes;
+    set_log_limits(swarm, options);
     options->transfer_chunk_keys = swarm->transfer_chunk_keys;
     if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS]) {
         options->scrub_period_s = 1;

@@ -102,7 +102,7 @@ static const struct limits SIZES[] = {
     {"client-output-max-bytes", "256mb", 64 << 10, 16ULL << 30},
     {"client-pause-bytes", "1mb", 4 << 10, 1ULL << 30},
     {"peer-queue-max-bytes", "64mb", 1 << 20, 16ULL << 30},
-    {"log-partition-max-bytes", "256kb", 4 << 10, 1ULL << 30},
+    {"log-max-bytes", "auto", 0, 1ULL << 40},
     {"transfer-bytes-per-second", "200mb", 64 << 10, 64ULL << 30},
     {"scrub-bytes-per-second", "4mb", 4 << 10, 64ULL << 30},
     {"disk-reserve", "2gb", 0, 1ULL << 40},

@@ -115,7 +115,7 @@ TEST(a_version_that_is_stored_has_its_payload)
     ck_assert(!ACCEPTS(HINT, .hint = {(struct version[]){*VALUE, *VALUE}, 2}));
     ck_assert(ACCEPTS(REPAIR, .repair = {NULL, 0}));
     ck_assert(!ACCEPTS(REPAIR, .repair = {NO_PAYLOAD, 1}));
-    ck_assert(!accepts_keys(a_key(), NO_PAYLOAD));
+    ck_assert(accepts_keys(a_key(), NO_PAYLOAD)); /* The receiver checks that it has the dot. */
 }
 
 TEST(only_the_first_version_of_a_ttl_update_may_omit_its_payload)

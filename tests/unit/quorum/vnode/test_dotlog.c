@@ -120,12 +120,11 @@ TEST(an_entry_is_dropped_once_every_replica_has_its_dot)
                     drop(&plain, i - 1);
                 }
             }
-            uint32_t dropped = dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 3);
+            uint32_t dropped = dotlog_collect(&log, &segments, reports, 2, 3);
             ck_assert_uint_eq(dropped, (unsigned)__builtin_popcount(a & b));
             ck_assert(log_is(&log, &plain));
-            ck_assert_uint_eq(log.truncated, 0);
             /* There is no other replica. */
-            (void)dotlog_collect(&log, &segments, reports, 0, SIZE_MAX, 0);
+            (void)dotlog_collect(&log, &segments, reports, 0, 0);
             ck_assert_uint_eq(log.count, 0);
             dotset_release(&vectors[0]);
             dotset_release(&vectors[1]);
@@ -158,12 +157,12 @@ TEST(an_entry_that_is_not_synced_stays)
         ck_assert_uint_eq(entry.segment, synced < 10 ? unsynced : 0);
         segments.unsynced = unsynced;
         ck_assert_uint_eq(dotlog_truncate(&log, &segments, plain_size(&plain) - 1), synced > 0);
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, 0, 0), synced - (synced > 0));
+        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, 0), synced - (synced > 0));
         ck_assert_uint_eq(log.count, 10 - synced);
         at = dotlog_unsynced(&log, unsynced);
         ck_assert_uint_eq(at, 0);
         segments.unsynced = UINT64_MAX;
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, SIZE_MAX, 0), 10 - synced);
+        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, 0), 10 - synced);
         append(&log, &plain, &segments, (struct entry){{1, 11}, 11, 11});
         dotlog_clear(&log, &segments);
         ck_assert_uint_eq(log.count, 0);
@@ -175,9 +174,6 @@ TEST(an_entry_that_is_not_synced_stays)
 
 TEST(past_the_byte_limit_the_oldest_entries_go_and_are_counted)
 {
-    static const struct dotset nothing;
-    const struct dotset *reports[1] = {&nothing};
-
     for (size_t limit = 0; limit < 400; limit++) {
         struct dotlog log;
         struct segments segments;
@@ -192,50 +188,10 @@ TEST(past_the_byte_limit_the_oldest_entries_go_and_are_counted)
             drop(&plain, 0);
             gone++;
         }
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 1, limit, 1), gone);
-        ck_assert_uint_eq(log.truncated, gone);
+        ck_assert_uint_eq(dotlog_truncate(&log, &segments, limit), gone);
         ck_assert(log_is(&log, &plain));
         dotlog_release(&log);
         segments_release(&segments);
-    }
-}
-
-TEST(covered_entries_are_dropped_before_truncation)
-{
-    /* Bit i of `covered`: all replicas have entry i. Every size limit is tried. */
-    for (unsigned covered = 0; covered < 64; covered++) {
-        for (size_t limit = 0; limit <= 6 * 32; limit++) {
-            struct dotlog log;
-            struct segments segments;
-            struct dotset vector;
-            const struct dotset *reports[1] = {&vector};
-            struct plain_log plain = {.count = 0};
-            dotlog_init(&log);
-            segments_init(&segments);
-            dotset_init(&vector);
-            for (uint64_t i = 0; i < 6; i++) {
-                append(&log, &plain, &segments, (struct entry){{1, 2 * i + 1}, 1, 4});
-                if (covered >> i & 1) {
-                    (void)dotset_add(&vector, (struct dot){1, 2 * i + 1});
-                }
-            }
-            for (uint32_t i = 6; i > 0; i--) {
-                if (covered >> (i - 1) & 1) {
-                    drop(&plain, i - 1);
-                }
-            }
-            uint32_t truncated = 0;
-            for (; plain_size(&plain) > limit; truncated++) {
-                drop(&plain, 0);
-            }
-            ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 1, limit, 1),
-                              truncated + (unsigned)__builtin_popcount(covered));
-            ck_assert_uint_eq(log.truncated, truncated);
-            ck_assert(log_is(&log, &plain));
-            dotset_release(&vector);
-            dotlog_release(&log);
-            segments_release(&segments);
-        }
     }
 }
 
@@ -256,23 +212,23 @@ TEST(only_entries_that_may_have_become_droppable_are_scanned)
     for (uint64_t i = 1; i <= 100; i++) {
         append(&log, &plain, &segments, (struct entry){{1, i}, i, 4});
         uint64_t before = log.walked;
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 1), 0);
+        ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 1), 0);
         /* Entries that are kept for replica 1 are not scanned again. */
         ck_assert_uint_le(log.walked - before, 2 * size);
         (void)dotset_add(&vectors[0], (struct dot){1, i});
     }
     uint64_t walked = log.walked;
-    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 0), 0);
-    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 100 * size, 1), 0);
+    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 0), 0);
+    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 1), 0);
     ck_assert_uint_eq(log.walked, walked);
     /* Truncation scans only the entries that it drops. */
-    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 90 * size, 0), 10);
+    ck_assert_uint_eq(dotlog_truncate(&log, &segments, 90 * size), 10);
     ck_assert_uint_eq(log.walked, walked + 10 * size);
     /* Replica 1 returns with every second dot. */
     for (uint64_t i = 2; i <= 100; i += 2) {
         (void)dotset_add(&vectors[1], (struct dot){1, i});
     }
-    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, SIZE_MAX, 2), 45);
+    ck_assert_uint_eq(dotlog_collect(&log, &segments, reports, 2, 2), 45);
     ck_assert_uint_eq(log.walked, walked + 100 * size);
     ck_assert_uint_eq(log.count, 45);
     ck_assert_uint_eq(segments.dead, 55);
@@ -301,7 +257,7 @@ TEST(dead_segments_behind_many_live_ones_are_found_without_walking_those_each_ti
     for (uint64_t i = LIVE + 1; i <= 2 * LIVE; i++) {
         dotlog_append(&other, &segments, (struct dot){2, i}, i, (struct bytes){letters, 3});
         (void)dotset_add(&vector, (struct dot){2, i});
-        ck_assert_uint_eq(dotlog_collect(&other, &segments, reports, 1, SIZE_MAX, 1), 1);
+        ck_assert_uint_eq(dotlog_collect(&other, &segments, reports, 1, 1), 1);
         size_t left = 1000;
         for (uint64_t dead = segments_take_dead(&segments, i + 1, &left); dead != 0;) {
             ck_assert_uint_gt(dead, LIVE);
@@ -366,7 +322,7 @@ static void world_collect(struct world *world, struct prng *prng)
             drop(plain, i - 1);
         }
     }
-    (void)dotlog_collect(&world->logs[l], &world->segments, reports, 1, SIZE_MAX, 1);
+    (void)dotlog_collect(&world->logs[l], &world->segments, reports, 1, 1);
     ck_assert(log_is(&world->logs[l], plain));
     dotset_release(&vector);
 }
@@ -429,7 +385,7 @@ TEST(a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)
         }
         for (unsigned l = 0; l < LOGS; l++) {
             static const struct dotset *const none[1];
-            (void)dotlog_collect(&world->logs[l], &world->segments, none, 0, SIZE_MAX, 0);
+            (void)dotlog_collect(&world->logs[l], &world->segments, none, 0, 0);
             world->plain[l].count = 0;
         }
         world_take(world, SEGMENTS_MAX, SIZE_MAX / 2);
@@ -447,7 +403,6 @@ TEST(a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)
 UNIT_MAIN(entries_are_returned_in_order, an_entry_is_dropped_once_every_replica_has_its_dot,
           an_entry_that_is_not_synced_stays,
           past_the_byte_limit_the_oldest_entries_go_and_are_counted,
-          covered_entries_are_dropped_before_truncation,
           only_entries_that_may_have_become_droppable_are_scanned,
           dead_segments_behind_many_live_ones_are_found_without_walking_those_each_time,
           a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)

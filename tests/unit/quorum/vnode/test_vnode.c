@@ -402,17 +402,15 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
     }
     size_t size = partition.log.entries.size;
     vnode_set_report(&partition, 0, &partition.vector, 0);
-    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 0);
-    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size), 0);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1), 0);
+    ck_assert_uint_eq(vnode_truncate_log(&partition, &segments, size), 0);
     ck_assert(!partition.checkpoint_due);
-    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, size - 1), 1);
-    ck_assert_uint_eq(partition.log.truncated, 1);
+    ck_assert_uint_eq(vnode_truncate_log(&partition, &segments, size - 1), 1);
     /* A checkpoint must precede the deletion of the segment. */
     ck_assert(partition.checkpoint_due);
     vnode_set_report(&partition, 2, &partition.vector, 0);
-    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, SIZE_MAX), 9);
-    ck_assert_uint_eq(partition.log.truncated, 1);
-    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1, 0), 0);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1), 9);
+    ck_assert_uint_eq(vnode_collect_log(&partition, &segments, 3, 1), 0);
     vnode_release(&partition);
     segments_release(&segments);
 }
