@@ -47,6 +47,8 @@
     X(lost_load_waiter, 1, "every operation that waits for a disk read is resumed")                \
     X(hedge_unbounded, 1, "hedged requests are limited by a budget")                               \
     X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
+    X(bulk_acks_outranked, 2, "a replica acknowledges a batch only if it outranks all versions")   \
+    X(bulk_overwrites_live_write, 1, "a batch reads its keys again if one of them has changed")    \
     /* Forwarding. */                                                                              \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \

@@ -193,7 +193,8 @@ static void on_expiry(void *context, unsigned database, struct bytes key, int64_
 
 static bool load_snapshot(struct import *import, struct snapshot *snapshot)
 {
-    const struct snapshot_observer observer = {on_expiry, &import->expiries};
+    const struct snapshot_options options = {import->temporary_directory,
+                                             import->follows ? on_expiry : NULL, &import->expiries};
     uint64_t began_ms = progress_now_ms();
     const char *problem = snapshot_verify(snapshot, import->loader);
     struct snapshot_counts counts = {0};
@@ -203,7 +204,7 @@ static bool load_snapshot(struct import *import, struct snapshot *snapshot)
                     import->is_server ? "the snapshot of " : "", import->name, problem);
         return false;
     }
-    if (!snapshot_load(snapshot, import->loader, import->follows ? &observer : NULL, &counts)) {
+    if (!snapshot_load(snapshot, import->loader, &options, &counts)) {
         return false;
     }
     double seconds = (double)(progress_now_ms() - began_ms + 1) / 1000;

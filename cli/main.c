@@ -174,7 +174,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "FILE, or from the environment variables RINGFORT_SOURCE_USER and RINGFORT_SOURCE_PASSWORD. "
      "TLS to the server takes --source-cacert FILE, --source-cert FILE, --source-key FILE, "
      "--source-sni NAME and --source-insecure. --temp-dir DIR (default TMPDIR or /tmp) needs space "
-     "for its snapshot.\n"
+     "for its snapshot, and for sorting the keys of any source.\n"
      "Anything that cannot be imported is listed by key, and the exit status is then 3."},
     {"recover", recover_main,
      "recover [-h HOST] [-p PORT] | --data-dir DIR [--plan | --i-accept-data-loss]",

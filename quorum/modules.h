@@ -14,6 +14,7 @@
 #include "quorum/hints/hint_store.h"
 #include "quorum/notify/notifier.h"
 #include "quorum/notify/subscriber.h"
+#include "quorum/replica/bulk_write.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/replica.h"
 #include "quorum/scan/dbsize.h"
@@ -35,6 +36,7 @@ struct quorum {
     struct blobs blobs;
     struct fence fence;
     struct replica replica;
+    struct bulk_writes bulk_writes;
     struct hints hints;
     struct rounds rounds;
     struct coordinator coordinator;

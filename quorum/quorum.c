@@ -28,10 +28,11 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     blobs_init(&quorum->blobs, &quorum->vnode);
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
+    bulk_writes_init(&quorum->bulk_writes, &quorum->vnode, &quorum->fence);
     hints_init(&quorum->hints, &quorum->vnode);
     hint_replay_init(&quorum->hints);
     rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
-    coordinator_init(&quorum->coordinator, &quorum->rounds);
+    coordinator_init(&quorum->coordinator, &quorum->rounds, &quorum->bulk_writes);
     txn_protocol_init(&quorum->txn, &quorum->rounds);
     txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->blobs,
                        &quorum->coordinator, &quorum->txn);
@@ -71,6 +72,7 @@ void quorum_free(struct quorum *quorum)
     coordinator_release(&quorum->coordinator);
     hint_replay_release(&quorum->hints);
     hints_release(&quorum->hints);
+    bulk_writes_release(&quorum->bulk_writes);
     fence_release(&quorum->fence);
     blobs_release(&quorum->blobs);
     subscriber_release(&quorum->subscriber);

@@ -126,7 +126,7 @@ static bool restore_data(struct restore *restore)
         loader_stop(restore->loader, "cannot read %s: %s", path, strerror(errno));
         return false;
     }
-    bool is_done = snapshot_load(file, restore->loader, NULL, &counts);
+    bool is_done = snapshot_load(file, restore->loader, &(struct snapshot_options){0}, &counts);
     snapshot_free(file);
     if (is_done) {
         progress_end(loader_progress(restore->loader), "loading", counts.keys);

@@ -5,6 +5,7 @@
 #include "cli/bulk/abandoned.h"
 #include "cli/bulk/nodes.h"
 #include "config/options.h"
+#include "quorum/record/bulk.h"
 #include "redis/resp/spec.h"
 #include "ring/slot.h"
 
@@ -18,6 +19,9 @@
 enum {
     WINDOW_PER_NODE = 1024, /* The default of client-pipeline-max. */
     WINDOW_SIZE_MAX = 16 << 20,
+    BULK_BATCH_SIZE = 128 << 10,
+    BULK_WINDOW_PER_NODE = 1 << 20, /* In bytes. */
+    BULK_ATTEMPTS_MAX = 3,          /* After so many, -UNCERTAIN declines a batch. */
     TICK_MS = 50,
     PAUSE_MS = 100, /* Before a retry, for each attempt so far. */
     PAUSE_MAX_MS = 1000,
@@ -35,13 +39,14 @@ struct request {
     struct list item; /* In a link's `requests`, or in the loader's `waiting`. */
     unsigned database;
     unsigned node;       /* The preferred node, modulo their number. */
-    bool is_set;         /* The command is SET. */
+    bool is_set;         /* The command is SET or RF.BULKWRITE. */
     bool keeps_reply;    /* The last reply goes to the caller. */
     bool has_token;      /* The cluster applies it at most once. */
     bool must_repeat;    /* A reply of this attempt was a temporary error. */
     bool is_divisible;   /* The caller can do the same work with smaller requests. */
     bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
-    struct buf *refused; /* Of loader_try. */
+    struct buf *refused; /* Of loader_try, or the declined entries of a batch. */
+    size_t batch_size;   /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
     uint32_t commands_count, replies_left, attempts;
     uint64_t failed_ms; /* The monotonic time of the first failure. */
     uint64_t due_ms;    /* The monotonic time of the next attempt. */
@@ -67,6 +72,13 @@ struct loader {
     size_t requests_count, requests_size; /* All requests that exist. */
     struct abandoned abandoned;
     struct buf scratch;
+    struct {
+        struct buf entries; /* The batch that is being filled. */
+        uint32_t count;
+        size_t partition;
+        unsigned node; /* The node of the last batch. */
+        struct buf declined;
+    } bulk;
     redisReply *reply;  /* The result of the current call. */
     unsigned call_node; /* The node that has answered the last call. */
     uint64_t token_prefix[2], tokens_count;
@@ -323,13 +335,41 @@ static bool is_too_slow(const struct request *request, const char *error)
            has_code(error, "TRYAGAIN") && strstr(error, "txn-max-time-ms") != NULL;
 }
 
+static struct bytes request_batch(const struct request *request)
+{
+    return (struct bytes){request->text + request->size - 2 - request->batch_size,
+                          request->batch_size};
+}
+
+/* Decline the entries of a batch that `reply`, which is no error, lists in ascending order. */
+static void on_batch_written(struct request *request, const redisReply *reply)
+{
+    struct reader in = reader_of(request_batch(request));
+    struct bulk_entry entry;
+
+    for (size_t i = 0, at = 0; at < reply->elements && bulk_entry_get(&in, &entry); i++) {
+        if (reply->element[at]->integer == (long long)i) {
+            bulk_entry_put(request->refused, &entry);
+            at++;
+        }
+    }
+}
+
+/* Return whether a batch keeps failing for a reason that may not affect ordinary writes. */
+static bool keeps_failing(const struct request *request, const char *error)
+{
+    return request->batch_size > 0 && request->attempts + 1 >= BULK_ATTEMPTS_MAX &&
+           has_code(error, "UNCERTAIN");
+}
+
 static void on_error(struct loader *loader, struct link *link, struct request *request,
                      const char *error)
 {
     if (has_code(error, "LOADING")) {
         request->must_repeat = true;
         nodes_fail(&loader->nodes, link->node, error);
-    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY") && !is_too_slow(request, error)) {
+    } else if (has_code(error, "TRYAGAIN UNCERTAIN BUSY") && !is_too_slow(request, error) &&
+               !keeps_failing(request, error)) {
         request->must_repeat = true;
         snprintf(loader->nodes.error, sizeof(loader->nodes.error), "%s", error);
         if (has_code(error, "UNCERTAIN")) {
@@ -342,7 +382,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
     } else if (request->must_repeat && has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
     } else if (request->refused != NULL) {
-        buf_put_bytes(request->refused, request_key(request));
+        buf_put_bytes(request->refused,
+                      request->batch_size > 0 ? request_batch(request) : request_key(request));
     } else if (!request->keeps_reply) {
         loader_report_key(loader, request->database, request_key(request), error);
     }
@@ -354,6 +395,8 @@ static void on_reply(struct loader *loader, struct link *link, redisReply *reply
 
     if (reply->type == REDIS_REPLY_ERROR) {
         on_error(loader, link, request, reply->str);
+    } else if (request->batch_size > 0) {
+        on_batch_written(request, reply);
     }
     if (--request->replies_left == 0 && request->must_repeat) {
         repeat_later(loader, request);
@@ -486,8 +529,61 @@ bool loader_send(struct loader *loader, unsigned database, const struct bytes *a
     return loader_try(loader, database, argv, argc, argv[1], NULL /* refused */);
 }
 
+/* Send the batch that is being filled. Batches are in the order of their slots, so the nodes take
+ * turns instead of owning slots. */
+static void send_bulk(struct loader *loader)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("RF.BULKWRITE"), buf_bytes(&loader->bulk.entries)};
+    size_t nodes = loader->nodes.count;
+
+    while (!loader->is_stopped && (loader->requests_size >= BULK_WINDOW_PER_NODE * nodes ||
+                                   loader->requests_count >= WINDOW_PER_NODE * nodes)) {
+        step(loader);
+    }
+    redis_client_encode(&loader->scratch, ARRAY_COUNT(argv), argv);
+    struct request *request = request_new(loader, 0, (struct bytes){0}, 1);
+    request->refused = &loader->bulk.declined;
+    request->batch_size = argv[1].size;
+    request->is_set = true;
+    request->node = ++loader->bulk.node;
+    dispatch(loader, request);
+    buf_clear(&loader->bulk.entries);
+    loader->bulk.count = 0;
+}
+
+void loader_add_bulk(struct loader *loader, uint16_t slot, struct bytes entry)
+{
+    size_t partition = slot / loader->nodes.partition_slots;
+    size_t size_max = MIN((size_t)BULK_BATCH_SIZE, loader->nodes.argument_size_max);
+
+    if (loader->bulk.count > 0 &&
+        (partition != loader->bulk.partition || loader->bulk.count == BULK_ENTRIES_MAX ||
+         loader->bulk.entries.size + entry.size > size_max)) {
+        send_bulk(loader);
+    }
+    buf_put_bytes(&loader->bulk.entries, entry);
+    loader->bulk.count++;
+    loader->bulk.partition = partition;
+}
+
+void loader_end_bulk(struct loader *loader)
+{
+    if (loader->bulk.count > 0) {
+        send_bulk(loader);
+    }
+}
+
+struct buf loader_take_declined(struct loader *loader)
+{
+    struct buf declined = loader->bulk.declined;
+
+    buf_init(&loader->bulk.declined, SIZE_MAX);
+    return declined;
+}
+
 bool loader_flush(struct loader *loader)
 {
+    loader_end_bulk(loader);
     while (!loader->is_stopped && loader->requests_count > 0) {
         step(loader);
     }
@@ -586,6 +682,8 @@ struct loader *loader_new(const struct loader_options *options)
     list_init(&loader->waiting);
     abandoned_init(&loader->abandoned);
     buf_init(&loader->scratch, SIZE_MAX);
+    buf_init(&loader->bulk.entries, SIZE_MAX);
+    buf_init(&loader->bulk.declined, SIZE_MAX);
     progress_begin(&loader->progress);
     if (getrandom(loader->token_prefix, sizeof(loader->token_prefix), 0) < 0) {
         loader_stop(loader, "the system provides no random numbers");
@@ -624,5 +722,7 @@ void loader_free(struct loader *loader)
     }
     abandoned_release(&loader->abandoned);
     buf_release(&loader->scratch);
+    buf_release(&loader->bulk.entries);
+    buf_release(&loader->bulk.declined);
     mem_free(loader);
 }

@@ -54,6 +54,14 @@ bool loader_send(struct loader *loader, unsigned database, const struct bytes *a
  * time, report nothing and append a copy of `note` to `refused`, which must outlive the command. */
 bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
                 struct bytes note, struct buf *refused);
+/* Queue a copy of an entry for RF.BULKWRITE (quorum/record/bulk.h), whose key is in `slot`. The
+ * entries must come in the order of their stored keys, until loader_end_bulk or loader_flush. */
+void loader_add_bulk(struct loader *loader, uint16_t slot, struct bytes entry);
+/* Send the queued entries, so that the next one may have any key. */
+void loader_end_bulk(struct loader *loader);
+/* Return the entries that the cluster has declined since the last call. The caller writes them with
+ * ordinary commands, and releases the buffer. */
+struct buf loader_take_declined(struct loader *loader);
 /* Wait for the replies to all queued commands. Return false if the loader has stopped. */
 MUST_CHECK bool loader_flush(struct loader *loader);
 /* Declare that keys will be written again. From now on, the loader stops if a silent node resumes

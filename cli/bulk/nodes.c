@@ -6,6 +6,7 @@
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/data.h"
+#include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -67,17 +68,18 @@ static void add_members(struct nodes *nodes, const char *json)
     }
 }
 
-static size_t read_value_size_max(struct redis_client *client)
+/* Return a numeric option of the node, or `otherwise` if the user may not read it. */
+static uint64_t read_option(struct redis_client *client, const char *name, uint64_t otherwise)
 {
-    redisReply *reply = redis_client_command(client, "CONFIG GET max-value-bytes");
-    uint64_t size = VALUE_SIZE_MAX;
+    redisReply *reply = redis_client_command(client, "CONFIG GET %s", name);
+    uint64_t value = otherwise;
 
     if (reply != NULL && reply->elements == 2 && reply->element[1]->type == REDIS_REPLY_STRING &&
-        !parse_digits(reply->element[1]->str, reply->element[1]->len, &size)) {
-        size = VALUE_SIZE_MAX;
+        !parse_digits(reply->element[1]->str, reply->element[1]->len, &value)) {
+        value = otherwise;
     }
     freeReplyObject(reply);
-    return size;
+    return value;
 }
 
 /* Return whether the node has raised the limits of the connection. */
@@ -109,7 +111,9 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     } else if (strncmp(reply->str, "NOPERM", 6) != 0 && !redis_client_is_retryable(reply)) {
         nodes_fail(nodes, 0, reply->str);
     }
-    nodes->value_size_max = read_value_size_max(client);
+    nodes->value_size_max = read_option(client, "max-value-bytes", VALUE_SIZE_MAX);
+    uint64_t partitions = read_option(client, "partitions", SLOTS_COUNT);
+    nodes->partition_slots = SLOTS_COUNT / MIN(MAX(partitions, 1U), (uint64_t)SLOTS_COUNT);
     nodes->argument_size_max =
         MAX(nodes->value_size_max + RDB_OVERHEAD_MAX,
             raise_limits(client) ? (size_t)DATA_RECORD_LIMIT_MIN : (size_t)KEY_USER_MAX);

@@ -23,6 +23,7 @@ struct nodes {
     char member_id[NODES_ID_SIZE]; /* The first node's id; empty if RF.STATUS is not permitted. */
     size_t value_size_max;         /* The cluster's max-value-bytes. */
     size_t argument_size_max;      /* The longest argument that the nodes accept. */
+    size_t partition_slots;        /* The slots of one partition; 1 if that is unknown. */
     char error[NODES_ERROR_SIZE];  /* The cause of the last failure. */
 };
 

@@ -3,9 +3,12 @@
 
 #include "cli/bulk/large_collection.h"
 #include "cli/bulk/loader.h"
+#include "cli/bulk/sorter.h"
 #include "config/options.h"
+#include "quorum/record/bulk.h"
 #include "quorum/record/key.h"
 #include "redis/rdb/payload.h"
+#include "redis/types/tree/tree.h"
 
 #include <errno.h>
 #include <fcntl.h>
@@ -19,6 +22,9 @@ enum {
     RESTORE_SIZE_MAX = 512 << 10, /* A larger collection is written in parts. */
     RESTORE_ELEMENTS_MAX = 8192,
     TICK_RECORDS = 256,
+    RUN_SIZE = 16 << 20,
+    ORDERED_RUN_SIZE = 1 << 20, /* For a file in the order of slots, which is sent as it is read. */
+    SLOT_SHIFT = 40,            /* A key is sorted by its prefix: slot, database and hash. */
 };
 
 struct snapshot {
@@ -30,7 +36,17 @@ struct snapshot {
     uint64_t passes_done; /* Verification reads the file twice. */
     size_t body_offset;   /* Of the large collection that is being loaded. */
     struct buf payload;
-    struct buf refused; /* For each refused RESTORE: its struct rdb_record, and then the key. */
+    /* For each refused RESTORE: its struct rdb_record, the key, and the body unless it is mapped.
+     */
+    struct buf refused;
+    struct sorter *sorter;
+    struct arena arena;
+    /* The progress counts a key, and its part of the file, when the key is sent. */
+    uint64_t keys_count; /* The keys that were read in this phase, or are in the sorter. */
+    size_t offset;       /* The position of the reader. */
+    double held_size;    /* The bytes of the file whose keys are in the sorter. */
+    size_t phase_offset; /* What had been sent when the current phase began. */
+    bool has_sorted;     /* The first phase, which fills the temporary file, has ended. */
 };
 
 struct snapshot *snapshot_open_descriptor(int file)
@@ -53,6 +69,7 @@ struct snapshot *snapshot_open_descriptor(int file)
     snapshot->bytes = (struct bytes){data, size};
     buf_init(&snapshot->payload, SIZE_MAX);
     buf_init(&snapshot->refused, SIZE_MAX);
+    arena_init(&snapshot->arena, 1024);
     return snapshot;
 }
 
@@ -80,6 +97,7 @@ void snapshot_free(struct snapshot *snapshot)
     }
     buf_release(&snapshot->payload);
     buf_release(&snapshot->refused);
+    arena_release(&snapshot->arena);
     mem_free(snapshot);
 }
 
@@ -151,9 +169,17 @@ static void on_collection_progress(void *context, size_t offset)
                     snapshot->body_offset + offset, snapshot->bytes.size);
 }
 
+/* Return the offset of the record's body in the file, or SIZE_MAX if it is a copy. */
+static size_t body_offset_of(const struct snapshot *snapshot, const struct rdb_record *record)
+{
+    size_t offset = (uintptr_t)record->body.data - (uintptr_t)snapshot->bytes.data;
+
+    return offset < snapshot->bytes.size ? offset : SIZE_MAX;
+}
+
 static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *record)
 {
-    snapshot->body_offset = (size_t)(record->body.data - snapshot->bytes.data);
+    snapshot->body_offset = MIN(body_offset_of(snapshot, record), snapshot->offset);
     large_collection_load(snapshot->loader, record, on_collection_progress, snapshot);
 }
 
@@ -169,6 +195,9 @@ static void load_refused(struct snapshot *snapshot)
             struct rdb_record record;
             memcpy(&record, reader_bytes(&in, sizeof(record)).data, sizeof(record));
             record.key = reader_bytes(&in, record.key.size);
+            if (body_offset_of(snapshot, &record) == SIZE_MAX) {
+                record.body = reader_bytes(&in, record.body.size);
+            }
             load_in_parts(snapshot, &record);
         }
         buf_release(&notes);
@@ -183,6 +212,9 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
     buf_clear(out);
     buf_put(out, record, sizeof(*record));
     buf_put_bytes(out, record->key);
+    if (body_offset_of(snapshot, record) == SIZE_MAX) {
+        buf_put_bytes(out, record->body);
+    }
     size_t note_size = out->size;
     buf_put_u8(out, record->type_byte);
     buf_put_bytes(out, record->body);
@@ -197,7 +229,7 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
                      (struct bytes){out->data, note_size}, &snapshot->refused);
 }
 
-/* Write a key with the cheapest command for its value. */
+/* Write a key with the cheapest ordinary command for its value. */
 static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
 {
     struct loader *loader = snapshot->loader;
@@ -221,6 +253,102 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
     }
 }
 
+/* ---- Batches ---- */
+
+static void show_progress(struct snapshot *snapshot)
+{
+    struct progress *progress = loader_progress(snapshot->loader);
+    size_t sent = snapshot->offset - MIN((size_t)snapshot->held_size, snapshot->offset);
+
+    if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
+        progress_update(progress, "sorting", snapshot->keys_count, snapshot->offset,
+                        snapshot->bytes.size);
+    } else {
+        progress_update(progress, "loading", snapshot->keys_count - sorter_count(snapshot->sorter),
+                        sent - MIN(snapshot->phase_offset, sent),
+                        snapshot->bytes.size - snapshot->phase_offset);
+    }
+}
+
+/* Write the keys that a batch or a RESTORE has left out. Return false if there were none. */
+static bool load_declined(struct snapshot *snapshot)
+{
+    struct buf declined = loader_take_declined(snapshot->loader);
+    struct reader in = reader_of(buf_bytes(&declined));
+    bool has_any = declined.size + snapshot->refused.size > 0;
+
+    load_refused(snapshot);
+    for (struct bulk_entry entry; bulk_entry_get(&in, &entry) && loader_tick(snapshot->loader);) {
+        struct rdb_record record = {.kind = RDB_RECORD_KEY,
+                                    .database = entry.database,
+                                    .key = entry.name,
+                                    .expiry_ms = entry.expiry_ms,
+                                    .type_byte = entry.type,
+                                    .body = entry.value};
+        bool is_known = rdb_object_type(entry.type, &record.type);
+        ASSERT(is_known);
+        load_key(snapshot, &record);
+        load_refused(snapshot);
+    }
+    buf_release(&declined);
+    return has_any;
+}
+
+/* Send all keys of the sorter. */
+static void send_sorted(struct snapshot *snapshot)
+{
+    struct loader *loader = snapshot->loader;
+    double size_each = snapshot->held_size / (double)MAX(sorter_count(snapshot->sorter), 1U);
+    struct bytes entry;
+    uint64_t order;
+    enum err err;
+
+    if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
+        snapshot->has_sorted = true;
+        snapshot->phase_offset = snapshot->offset - (size_t)snapshot->held_size;
+        snapshot->keys_count = sorter_count(snapshot->sorter);
+        progress_begin(loader_progress(loader));
+    }
+    while (loader_tick(loader) &&
+           (err = sorter_take(snapshot->sorter, &order, &entry)) != ERR_NOT_FOUND) {
+        if (err != OK) {
+            loader_stop(loader, "cannot read the temporary file: %s", strerror(errno));
+            break;
+        }
+        loader_add_bulk(loader, (uint16_t)(order >> SLOT_SHIFT), entry);
+        (void)load_declined(snapshot);
+        snapshot->held_size = size_each * (double)sorter_count(snapshot->sorter);
+        show_progress(snapshot);
+    }
+    loader_end_bulk(loader);
+}
+
+/* Return whether a key will probably be one small record. The cluster has the last word. */
+static bool fits_batch(const struct rdb_record *record)
+{
+    return record->key.size + record->body.size <= SORTER_ITEM_SIZE_MAX - 32 &&
+           (record->type == VALUE_STRING ||
+            (record->decoded_size <= TREE_PAGE_SIZE && record->elements_count <= TREE_ENTRIES_MAX));
+}
+
+/* Add a key to the sorter. It has taken `size` bytes of the file. */
+static void sort_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+{
+    const struct bulk_entry entry = {(uint8_t)record->database, record->type_byte,
+                                     record->expiry_ms, record->key, record->body};
+
+    arena_reset(&snapshot->arena);
+    struct bytes key = key_encode(&snapshot->arena, entry.database, entry.name);
+    buf_clear(&snapshot->payload);
+    bulk_entry_put(&snapshot->payload, &entry);
+    snapshot->held_size += (double)size;
+    if (!sorter_add(snapshot->sorter, be64_at(key.data) >> 8, buf_bytes(&snapshot->payload))) {
+        send_sorted(snapshot);
+    }
+}
+
+/* ---- The file ---- */
+
 /* Return whether the library was loaded. */
 static bool load_library(struct loader *loader, struct bytes code)
 {
@@ -243,8 +371,9 @@ static bool load_library(struct loader *loader, struct bytes code)
     return is_loaded;
 }
 
-static void load_record(struct snapshot *snapshot, const struct rdb_record *record,
-                        const struct snapshot_observer *observer, struct snapshot_counts *counts)
+/* Return true for a key that the caller must write, and deal with any other record. */
+static bool check_record(struct snapshot *snapshot, const struct rdb_record *record,
+                         const struct snapshot_options *options, struct snapshot_counts *counts)
 {
     struct loader *loader = snapshot->loader;
 
@@ -257,44 +386,64 @@ static void load_record(struct snapshot *snapshot, const struct rdb_record *reco
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {
         loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
     } else {
-        if (record->expiry_ms != 0 && observer != NULL) {
-            observer->on_expiry(observer->context, (unsigned)record->database, record->key,
-                                record->expiry_ms);
+        if (record->expiry_ms != 0 && options->on_expiry != NULL) {
+            options->on_expiry(options->context, (unsigned)record->database, record->key,
+                               record->expiry_ms);
         }
         if (record->expiry_ms != 0 && record->expiry_ms <= progress_unix_ms()) {
             counts->expired++;
         } else {
             counts->keys++;
-            load_key(snapshot, record);
+            return true;
         }
+    }
+    return false;
+}
+
+/* Write a key that has taken `size` bytes of the file, now or after sorting. */
+static void add_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+{
+    snapshot->keys_count++;
+    if (fits_batch(record)) {
+        sort_key(snapshot, record, size);
+    } else {
+        load_key(snapshot, record);
     }
 }
 
 bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
-                   const struct snapshot_observer *observer, struct snapshot_counts *counts)
+                   const struct snapshot_options *options, struct snapshot_counts *counts)
 {
-    uint64_t keys_before = counts->keys;
+    const char *directory = options->temporary_directory;
     struct rdb_record record;
     struct rdb_file file;
 
     snapshot->loader = loader;
+    snapshot->sorter = sorter_new(
+        (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
     progress_begin(loader_progress(loader));
     rdb_file_init(&file, snapshot->bytes);
     file.on_progress = drop_pages;
     file.context = snapshot;
     while (loader_tick(loader) && rdb_file_next(&file, &record)) {
-        load_record(snapshot, &record, observer, counts);
-        load_refused(snapshot);
-        progress_update(loader_progress(loader), "loading", counts->keys - keys_before,
-                        rdb_file_offset(&file), snapshot->bytes.size);
+        size_t size = rdb_file_offset(&file) - snapshot->offset;
+        snapshot->offset += size;
+        if (check_record(snapshot, &record, options, counts)) {
+            add_key(snapshot, &record, size);
+        }
+        (void)load_declined(snapshot);
+        show_progress(snapshot);
     }
     if (file.error != NULL) {
         loader_stop(loader, "cannot read the RDB file: %s", file.error);
     }
     rdb_file_release(&file);
-    bool is_done = loader_flush(loader);
-    load_refused(snapshot);
-    is_done = is_done && loader_tick(loader);
+    send_sorted(snapshot);
+    sorter_free(snapshot->sorter);
+    bool is_done;
+    do {
+        is_done = loader_flush(loader);
+    } while (is_done && load_declined(snapshot));
     progress_clear(loader_progress(loader));
     return is_done;
 }

@@ -2,7 +2,10 @@
  *
  * The file is mapped into memory and its pages are dropped behind the reader, so the memory needed
  * does not depend on the size of the file or of a collection. The file must not be truncated while
- * it is open. Each key replaces the key of the same name, so a load can be repeated. */
+ * it is open. Each key replaces the key of the same name, so a load can be repeated.
+ *
+ * Small keys are sorted into the order in which nodes store them, and are written in batches with
+ * RF.BULKWRITE. All others, and those that the cluster declines, take ordinary commands. */
 #pragma once
 
 #include "base/bytes.h"
@@ -16,8 +19,10 @@ struct snapshot_counts {
     uint64_t libraries; /* Libraries of functions. */
 };
 
-struct snapshot_observer {
-    /* Take a key that has a TTL, even if it has expired. `expiry_ms` is in Unix ms. */
+struct snapshot_options {
+    /* The directory in which the keys are sorted; NULL if the file is in the order of slots. */
+    const char *temporary_directory;
+    /* If not NULL: take a key that has a TTL, even if it has expired. `expiry_ms` is Unix ms. */
     void (*on_expiry)(void *context, unsigned database, struct bytes key, int64_t expiry_ms);
     void *context;
 };
@@ -36,8 +41,8 @@ const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader);
 /* Return the database in which the source's replication stream continues after a verified file. */
 uint64_t snapshot_stream_database(const struct snapshot *snapshot);
 /* Write all keys and libraries, wait for the replies, and add to `counts`. Whatever is unsupported
- * or refused is reported through the loader. `observer` may be NULL. Return false if the loader has
+ * or refused is reported through the loader. Return false if the loader has
  * stopped, which a malformed file also causes. */
 MUST_CHECK bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
-                              const struct snapshot_observer *observer,
+                              const struct snapshot_options *options,
                               struct snapshot_counts *counts);

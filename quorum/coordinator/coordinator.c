@@ -11,6 +11,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
+#include "quorum/replica/bulk_write.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/store.h"
@@ -161,6 +162,44 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
 static void on_disk_read(void *context, const struct load_waiter *waiter, struct bytes key,
                          enum err err);
 
+/* -- Bulk writes (replica/bulk_write.h) go from their local records straight to the write phase.
+ * OUTCOME_CONFLICT tells the client to write the keys one by one. */
+
+static void bulk_on_read(void *context, uint64_t id, struct bulk_write *write)
+{
+    struct coordinator *coordinator = context;
+    struct request *request = request_find(coordinator, id);
+
+    if (request == NULL || request->state != REQUEST_LOADING ||
+        !admission_begin(coordinator, request) ||
+        !admission_after_load(coordinator, request, OK, NULL)) {
+        return;
+    }
+    request_move(coordinator, request, REQUEST_DECIDING);
+    struct message *message = write != NULL ? bulk_write_issue(write, &request->arena) : NULL;
+    if (message == NULL) {
+        request_finish(coordinator, request, OUTCOME_CONFLICT);
+        return;
+    }
+    message->key = request->op.key;
+    message->bulk_write.batch = request->op.value;
+    request->write.message = message;
+    request->result.timestamp = message->bulk_write.timestamp;
+    replicate_start(coordinator, request, coordinator->commit->sequence);
+}
+
+static void bulk_begin(struct coordinator *coordinator, struct request *request)
+{
+    const struct bulk_waiter waiter = {bulk_on_read, coordinator, request->round.pending.id};
+
+    if (bulk_writes_are_busy(coordinator->bulk_writes)) {
+        request_fail(coordinator, request, OUTCOME_BUSY, request->round.w.needed[0], 0);
+    } else if (!bulk_write_read(coordinator->bulk_writes, request->partition, request->op.value,
+                                waiter)) {
+        request_finish(coordinator, request, OUTCOME_CONFLICT);
+    }
+}
+
 /* -- The main path. */
 
 void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
@@ -183,7 +222,12 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
 static void begin(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state == REQUEST_LOADING);
-    if (admission_begin(coordinator, request)) {
+    if (!admission_begin(coordinator, request)) {
+        return;
+    }
+    if (request->op.kind == OP_BULK_WRITE) {
+        bulk_begin(coordinator, request);
+    } else {
         coordinator_load(coordinator, request, REQUEST_LOADING);
     }
 }
@@ -494,7 +538,8 @@ static const struct round_owner OWNER = {
 
 /* -- Life cycle. */
 
-void coordinator_init(struct coordinator *coordinator, struct rounds *rounds)
+void coordinator_init(struct coordinator *coordinator, struct rounds *rounds,
+                      struct bulk_writes *bulk_writes)
 {
     struct vnode_layer *layer = rounds->layer;
 
@@ -508,6 +553,7 @@ void coordinator_init(struct coordinator *coordinator, struct rounds *rounds)
         .store = &layer->store,
         .intents = &layer->intents,
         .blobs = rounds->blobs,
+        .bulk_writes = bulk_writes,
         .rounds = rounds,
         .owner = &OWNER,
     };

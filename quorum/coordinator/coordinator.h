@@ -20,6 +20,7 @@
 #include "quorum/coordinator/request.h"
 
 struct blobs;
+struct bulk_writes;
 struct group_commit;
 struct counter_compaction;
 struct env;
@@ -41,6 +42,7 @@ struct coordinator {
     struct store *store;
     struct intent_index *intents;
     struct blobs *blobs;
+    struct bulk_writes *bulk_writes;
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */
 
@@ -51,8 +53,9 @@ struct coordinator {
     uint32_t compactions_count;
 };
 
-/* Initialize the coordinator. `rounds` must outlive it. */
-void coordinator_init(struct coordinator *coordinator, struct rounds *rounds);
+/* Initialize the coordinator. The arguments must outlive it. */
+void coordinator_init(struct coordinator *coordinator, struct rounds *rounds,
+                      struct bulk_writes *bulk_writes);
 /* Free all memory. Requests in flight are dropped without a callback. */
 void coordinator_release(struct coordinator *coordinator);
 /* Start an operation, which is borrowed. The waiter is called exactly once, possibly before this

@@ -127,8 +127,8 @@ struct request *request_find(const struct coordinator *coordinator, uint64_t id)
 bool request_writes(const struct request *request);
 /* Return true for RF.SET and RF.DEL, which replace exactly the versions in their context. */
 bool request_is_causal(const struct request *request);
-/* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL or
- * flush. */
+/* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,
+ * flush or bulk write. */
 bool request_is_ordered(const struct request *request);
 /* Return true for a write that skips the query phase. Such a write is not linearizable. */
 bool request_is_single_phase(const struct request *request);

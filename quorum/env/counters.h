@@ -78,6 +78,8 @@
     STORED(replica_rejected_busy, COUNTER, RINGFORT, NULL, \
         "Peer requests rejected because of overload or a write stall.") \
     STORED(replica_writes_applied, COUNTER, RINGFORT, NULL, "Replicated writes applied.") \
+    STORED(bulk_keys_written, COUNTER, RINGFORT, NULL, \
+        "Keys that this node has stored from the batches of a restore or an import.") \
     STORED(replica_writes_duplicate, COUNTER, RINGFORT, NULL, \
         "Replicated writes that this node already had.") \
     STORED(replica_reads, COUNTER, RINGFORT, NULL, "Read requests from peers.") \

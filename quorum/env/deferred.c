@@ -45,6 +45,7 @@ static size_t size_of(const struct message *message)
     for (uint32_t i = 0; i < count; i++) {
         size += versions[i].payload.size;
     }
+    size += message->type == MESSAGE_BULK_WRITE ? message->bulk_write.batch.size : 0;
     return size + (message->type == MESSAGE_FORWARD ? message->forward.op.value.size : 0);
 }
 

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/schema.h"
+#include "quorum/record/bulk.h"
 #include "quorum/record/intent.h"
 #include "quorum/record/op.h"
 #include "quorum/record/rank.h"

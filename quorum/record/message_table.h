@@ -73,6 +73,11 @@ STRUCT(message_key, true,
     FIELD_LIST(2, version, versions)
     FIELD_LIST(3, dot, residual))
 
+/* A version that a bulk write replaces. */
+STRUCT(message_replaced, true,
+    FIELD_NUMBER(1, uint32_t, index) /* Of the entry in the batch. */
+    FIELD_STRUCT(2, dot, dot, .min = 1))
+
 /* One key in a SCAN page. */
 STRUCT(message_listed, true,
     FIELD_BYTES(1, user, .max = KEY_USER_MAX) /* The key as the client sent it. */
@@ -134,7 +139,7 @@ STRUCT(message_checksums, true,
 
 /* An operation on one key. */
 FIELDS_OF(op, accept_op(it),
-    FIELD_NUMBER(1, enum op_kind, kind, .max = OP_EXPLAIN)
+    FIELD_NUMBER(1, enum op_kind, kind, .max = OP_BULK_WRITE)
     FIELD_NUMBER(2, uint32_t, timeout_ms, .max = 3600 * 1000)
     FIELD_NUMBER(3, uint32_t, waited_ms) /* Counts only if it reaches the timeout. */
     FIELD_BYTES(4, value)
@@ -539,6 +544,18 @@ MESSAGE(50, THROTTLE, throttle, NO_KEY, EPOCH_NONE,
         throttle_on_message, &quorum->env, true,
     /* Instead, the sender's clients are slow, and the receiver should halve its rate of work. */
     FIELD_NUMBER(1, bool, is_slow))
+
+/* A replicated write of each key of a batch, of which the message's key is the first. The response
+ * is ACKS if no key then has another version, and otherwise REFUSE_LATE. */
+MESSAGE(51, BULK_WRITE, bulk_write, KEY, EPOCH_FENCED,
+        bulk_write_on_message, &quorum->bulk_writes,
+        it->first.counter <= DOT_COUNTER_MAX - BULK_ENTRIES_MAX,
+    /* In the order of the stored keys, for each: database u8, type u8, expiry varint, and the name
+     * and the value, each after its length as a varint. */
+    FIELD_BYTES(1, batch, .max = BULK_SIZE_MAX)
+    FIELD_STRUCT(2, dot, first, .min = 1) /* Of the first entry. The others count up from it. */
+    FIELD_NUMBER(3, uint64_t, timestamp, .is_timestamp = true) /* Likewise. */
+    FIELD_LIST(4, message_replaced, replaced, .max = BULK_REPLACED_MAX) /* By ascending index. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -18,6 +18,7 @@ enum op_kind {
     OP_INCREMENT,       /* The INCR family; `value` is the amount. */
     OP_DELETE_EXPIRED,  /* Deletes the counters of an expired value. */
     OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
+    OP_BULK_WRITE,      /* `value` is a batch (bulk.h), and `key` is its first key. */
     OP_RESOLVE_ORPHANS, /* See vnode/orphan_set.h. Never forwarded. */
 };
 

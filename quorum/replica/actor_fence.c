@@ -28,12 +28,16 @@ static bool brings_unknown(const struct fence *fence, const struct message *mess
     const struct vnode *partition = &fence->vnodes->partitions[message->partition];
     const struct dotset *vector = &partition->vector;
     bool brings = message->type == MESSAGE_WRITE || message->type == MESSAGE_REPAIR ||
-                  message->type == MESSAGE_HINT || message->type == MESSAGE_PULL_RESPONSE;
+                  message->type == MESSAGE_HINT || message->type == MESSAGE_PULL_RESPONSE ||
+                  message->type == MESSAGE_BULK_WRITE;
     bool unknown = false;
 
     ASSERT(fence->promised > 0);
     if (!brings || partition->transfer != NULL) {
         return false;
+    }
+    if (message->type == MESSAGE_BULK_WRITE) { /* Any of its dots may be unknown. */
+        return actor_generation(message->bulk_write.first.actor) < fence->promised;
     }
     uint32_t versions_count, keys_count;
     const struct version *versions = message_versions(message, &versions_count);

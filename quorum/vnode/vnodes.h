@@ -20,7 +20,7 @@ struct vnodes;
  *
  * Observers are called synchronously, in the order in which they were added. */
 
-enum { VNODE_OBSERVERS_MAX = 16 };
+enum { VNODE_OBSERVERS_MAX = 24 };
 
 /* Any callback may be NULL. All arguments are borrowed. */
 struct vnode_observer {

@@ -169,6 +169,7 @@ static void publish_result(struct call *call, const struct keyspace_event *event
     case OP_CAUSAL_GET:
     case OP_DELETE_EXPIRED:
     case OP_EXPLAIN:
+    case OP_BULK_WRITE:
     case OP_RESOLVE_ORPHANS:
         return;
     }

@@ -118,7 +118,8 @@ static void widen_read(const struct call *call, struct op *op, enum read_action 
  * accept_guarded_result, which the caller frees with mem_free, or NULL if no guarantees apply. */
 static struct guarded_op *guard_op(const struct call *call, struct op *op)
 {
-    if (call->session == NULL || call->session->guarantees == NULL || op->kind == OP_EXPLAIN) {
+    if (call->session == NULL || call->session->guarantees == NULL || op->kind == OP_EXPLAIN ||
+        op->kind == OP_BULK_WRITE) {
         return NULL;
     }
     struct guarded_op *guarded = mem_alloc_zero(1, sizeof(*guarded) + op->key.size);

@@ -15,7 +15,7 @@ sys.path.insert(0, os.path.join(E2E, "lib"))
 from cluster import Cluster, check, check_equal, cpu_seconds, main, run  # noqa: E402
 from load import Load  # noqa: E402
 
-KEYS_PER_SECOND_MIN = 50000
+KEYS_PER_SECOND_MIN = {"backup": 50000, "export": 50000, "restore": 100000}
 
 
 def measure(binary, cluster, subcommand, path, keys):
@@ -27,7 +27,7 @@ def measure(binary, cluster, subcommand, path, keys):
     run([binary, subcommand, "-p", str(cluster[0].port), path], 600)
     rate = keys / (time.monotonic() - began)
     print(f"{subcommand:8} {rate:9,.0f} keys/s {(cpu() - cpu_before) / keys * 1e6:6.1f} us of CPU per key", flush=True)
-    return rate >= KEYS_PER_SECOND_MIN
+    return rate >= KEYS_PER_SECOND_MIN[subcommand]
 
 
 def back_up_under_load(binary, cluster):
@@ -57,7 +57,7 @@ def benchmark():
         back_up_under_load(binary, source)
     run([sys.executable, "-B", os.path.join(E2E, "data", "backup.py"), binary, "--long"], 600)
     print("a bank survives a backup with a killed node, and restores into 1 and 5 nodes")
-    check(all(is_fast), f"the target is {KEYS_PER_SECOND_MIN} keys/s")
+    check(all(is_fast), f"the targets in keys/s are {KEYS_PER_SECOND_MIN}")
 
 
 if __name__ == "__main__":

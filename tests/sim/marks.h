@@ -81,6 +81,7 @@
     X(EXPIRED, "a value was read as expired")                                                      \
     X(TTL_UPDATED, "TTL updated")                                                                  \
     X(QUORUM_RAISED, "request with its own R and W")                                               \
+    X(BULK_WRITTEN, "a bulk write has stored a key")                                               \
     X(CONVERGED_UNREAD, "replicas converged before any read")                                      \
     X(PIPELINED, "several commands in flight on one connection")                                   \
     X(FORWARDED, "request forwarded to a replica")                                                 \

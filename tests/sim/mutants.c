@@ -253,6 +253,8 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_digest_omits_tombstones] = true,
     [MUTANT_drain_ignores_orphans] = true,
     [MUTANT_read_overtakes_transfer] = true,
+    [MUTANT_bulk_acks_outranked] = true,
+    [MUTANT_bulk_overwrites_live_write] = true,
     [MUTANT_transfer_overwrites_live_write] = true,
 };
 

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "quorum/membership.h"
+#include "quorum/record/bulk.h"
 #include "quorum/record/key.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
@@ -396,6 +397,35 @@ static void send_multi(struct sim *sim, struct sim_client *client, enum command_
     arena_release(&arena);
 }
 
+/* Send RF.BULKWRITE with `first` and some later plain keys, which need not be in a valid order. */
+static void send_bulk_write(struct sim *sim, struct sim_client *client, unsigned first)
+{
+    struct sim_workload *workload = &sim->workload;
+    struct command command = {.kind = COMMAND_BULK_WRITE};
+    struct buf batch;
+    buf_init(&batch, SIZE_MAX);
+    for (unsigned i = first; i < workload->keys_count && command.keys_count < 3; i++) {
+        const struct sim_key *key = &workload->keys[i];
+        if (key->class == KEY_PLAIN && (i == first || prng_chance(&sim->prng, 2))) {
+            uint64_t value = workload_new_value(sim, i);
+            bulk_entry_put(&batch, &(struct bulk_entry){.database = (uint8_t)key->database,
+                                                        .name = bytes_of(key->name),
+                                                        .value = buf_bytes(&workload->value)});
+            add_key(&command, i, begin_op(sim, client, i, LIN_SET, value, 0));
+        }
+    }
+    const struct bytes args[] = {BYTES_LITERAL("RF.BULKWRITE"), buf_bytes(&batch)};
+    client_send(sim, client, &command, args, ARRAY_COUNT(args));
+    buf_release(&batch);
+}
+
+/* Return whether the next write of a plain key is a bulk write. One run in four has them. */
+static bool chooses_bulk_write(struct sim *sim, const struct sim_client *client)
+{
+    return sim->swarm.seed % 4 == 3 && sim->swarm.ttl_percent == 0 &&
+           client->listener_mode == LISTENER_STANDALONE && prng_chance(&sim->prng, 2);
+}
+
 /* Send FLUSHDB, which is recorded as a delete of every key. */
 static void send_flush(struct sim *sim, struct sim_client *client)
 {
@@ -536,6 +566,8 @@ static void send_one(struct sim *sim, struct sim_client *client)
         send_conditional(sim, client, key, prng_chance(&sim->prng, 2));
     } else if (percent(&sim->prng, swarm->delete_percent)) {
         send_del(sim, client, key);
+    } else if (plain && chooses_bulk_write(sim, client)) {
+        send_bulk_write(sim, client, key);
     } else {
         send_set(sim, client, key);
     }

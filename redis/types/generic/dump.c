@@ -4,6 +4,8 @@
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/serialize.h"
 
+#include <setjmp.h>
+
 /* A RESTORE request whose options and checksum are valid. */
 struct restore {
     int64_t expiry_ms; /* Unix ms; 0: never. */
@@ -223,4 +225,50 @@ void apply_restore(struct data_call *call)
         data_notify(call, NOTIFY_GENERIC, "restore", &key);
     }
     reply_ok(call->reply);
+}
+
+/* ---- Collections of one record ---- */
+
+static void leave_build(void *state)
+{
+    longjmp(*(jmp_buf *)state, 1);
+}
+
+/* Restore a collection into the view. Return false if that fails, or would have to yield. */
+static bool try_build(struct data_call *call, uint8_t type_byte, struct rdb_input *body)
+{
+    enum value_type type;
+    jmp_buf start;
+
+    call->context->suspender = (struct data_suspender){leave_build, &start};
+    if (setjmp(start) != 0) {
+        return false;
+    }
+    return rdb_object_type(type_byte, &type) && type != VALUE_STRING &&
+           serialize_restore(call, collection_create(call, BYTES_LITERAL("head"), type), type_byte,
+                             body) == RDB_OK;
+}
+
+bool dump_build_head(struct data_context *context, struct prng *prng, uint8_t type_byte,
+                     struct bytes *value)
+{
+    struct txn_view *view =
+        txn_view_new(&(struct txn_view_options){.now_ms = context->now_ms, .prng = prng});
+    struct buf no_reply = {0};
+    struct data_call call = {.context = context, .reply = &(struct reply){.buf = &no_reply}};
+    struct rdb_input body = {
+        .reader = reader_of(*value),
+        .arena = context->scratch,
+        .size_max = MIN(context->host.options->max_value_bytes, (uint64_t)4 * TREE_PAGE_SIZE)};
+
+    context->view = view;
+    bool is_built = try_build(&call, type_byte, &body) && txn_view_count(view) == 1 &&
+                    txn_view_entry(view, 0)->live;
+    if (is_built) {
+        *value = arena_copy_bytes(context->arena, txn_view_entry(view, 0)->value.bytes);
+    }
+    context->view = NULL;
+    context->suspender = (struct data_suspender){0};
+    txn_view_free(view);
+    return is_built;
 }

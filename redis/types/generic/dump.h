@@ -18,3 +18,8 @@ void apply_dump(struct data_call *call);
 /* RESTORE key ttl payload [REPLACE] [ABSTTL] [IDLETIME s] [FREQ n]. Errors: an invalid option, an
  * existing key without REPLACE, a damaged or inconsistent payload, and an unknown type. */
 void apply_restore(struct data_call *call);
+/* Replace `*value`, the body of an RDB object, by the head that RESTORE would store, allocated from
+ * context->arena. `context` has no view. Return false if the object is invalid, is a string, or
+ * needs pages. */
+MUST_CHECK bool dump_build_head(struct data_context *context, struct prng *prng, uint8_t type_byte,
+                                struct bytes *value);

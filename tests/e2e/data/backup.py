@@ -240,6 +240,7 @@ def restore(binary, directory, nodes, check_restored):
             command[3] = str(proxy(cluster[0].port, {1: lose_reply}, b"RF.SET"))
         run(command, 180)
         check_restored(cluster[-1].port)
+        check(int(connection.info()["bulk_keys_written"]) > 0, "small keys were written in batches")
         check_fails(command, "not empty")
         if nodes == 1:  # In a larger cluster, the other replicas would be a quorum.
             a_barrier_delays_writes_until_its_lease_ends(cluster)

@@ -11,8 +11,8 @@ import sys
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "compat", "differential"))
 import rdb
-from cluster import (Cluster, Connection, Error, Reader, arguments, check, check_equal, encode, exit_of, main, read_text, run,
-                     run_claims, spawn, start_redis, stop, wait_until)
+from cluster import (Cluster, Connection, Error, Reader, arguments, check, check_equal, encode, exit_of, fields, main, read_text,
+                     run, run_claims, served, spawn, start_redis, stop, wait_until)
 
 FAR_MS = 4102444800000  # The year 2100.
 LIBRARY = "#!lua name=%s\nredis.register_function('%s', function() return 7 end)"
@@ -123,6 +123,15 @@ def fill(world):
                 ("SELECT", 5), ("SET", "number", 5), ("SELECT", 0), ("FUNCTION", "LOAD", LIBRARY % ("one", "one")))
 
 
+def verified(client):
+    return fields(served(client, "RF.VERIFY"))["state"] == b"identical"
+
+
+def bulk_keys(node):
+    with node.connect(60) as client:
+        return int(client.info()["bulk_keys_written"])
+
+
 def a_file_is_imported_only_if_it_is_intact(world):
     fill(world)
     world.write(("SAVE",))
@@ -133,6 +142,7 @@ def a_file_is_imported_only_if_it_is_intact(world):
     check_equal(contents(world.cluster[1].port), {}, "the cluster after two refused files")
     world.expect(0, ["Imported 19 keys and 1 function"], world.file(data))
     world.compare()
+    wait_until(lambda: bulk_keys(world.cluster[1]) >= 13, "the small keys of every type were written in batches")
     with world.cluster[2].connect(60) as client:
         wait_until(lambda: client.call("FCALL", "one", 0) == 7, "the function runs")
 
@@ -153,6 +163,41 @@ def unsupported_keys_are_reported_by_name(world):
     world.expect(3, ['key "module": the module type', 'key "ttls": TTLs on hash fields', 'key "packed": TTLs',
                      'database 16, key "far"', "skipped 1 expired"], world.file(rdb.UNSUPPORTED_FILE))
     check_equal(contents(world.cluster[1].port), {(0, b"kept"): ("string", -1, b"1")}, "the other keys")
+
+
+def a_node_that_is_killed_between_batches_catches_up(world):
+    """The first node holds its batches back, so the import cannot end before the kill."""
+    count, cluster = 3000, world.cluster
+    world.clear()
+    before = bulk_keys(cluster[2])
+    data = rdb.file(b"".join(b"\x00" + rdb.string(b"key:%d" % i, b"%d" % i) for i in [*range(count), 7]))
+    with cluster[0].connect(60) as client:
+        client.call("CLIENT", "PAUSE", 600000, "WRITE")
+        process = spawn(world.command(world.file(data)), world.log)
+        wait_until(lambda: bulk_keys(cluster[2]) > before, "the node has stored a batch")
+        cluster[2].kill()
+        client.call("CLIENT", "UNPAUSE")
+        check_equal(process.wait(120), 0, f"the exit status: {read_text(world.log)}")
+        cluster[2].start()
+        cluster[2].wait_serving()
+        wait_until(lambda: verified(client), "the replicas agree", 120)
+    with cluster[2].connect(60) as client:
+        check_equal(served(client, "DBSIZE"), count, "the number of keys")
+        check_equal(served(client, "RF.WITH", "R", 1, "MGET", *(f"key:{i}" for i in range(count))),
+                    [b"%d" % i for i in range(count)], "the values on the killed node")
+
+
+def a_batch_writes_only_the_keys_of_its_user(world):
+    world.clear()
+    data = rdb.file(b"\x00" + rdb.string(b"own:1", b"1") + b"\x00" + rdb.string(b"other", b"2"))
+    password = os.path.join(world.cluster.root, "password")
+    with open(password, "w") as file:
+        file.write("secret")
+    os.chmod(password, 0o600)
+    with world.cluster[0].connect(60) as client:
+        served(client, "ACL", "SETUSER", "tenant", "on", ">secret", "+@all", "~own:*")
+        world.expect(3, ['key "other": NOPERM'], "--user", "tenant", "--password-file", password, world.file(data))
+        check_equal(served(client, "KEYS", "*"), [b"own:1"], "the keys")
 
 
 def a_library_is_not_sent_to_a_second_node(world):
@@ -292,7 +337,8 @@ def body():
                                   "--enable-debug-command", "yes")
         try:
             run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
-                        unsupported_keys_are_reported_by_name, a_server_is_imported_with_a_password_from_disk,
+                        unsupported_keys_are_reported_by_name, a_node_that_is_killed_between_batches_catches_up,
+                        a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
                        + [late_writes_of_a_suspended_node_stop_the_import] * is_long,

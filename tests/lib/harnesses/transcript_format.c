@@ -182,6 +182,7 @@ static const char *format_op(enum op_kind kind)
         [OP_INCREMENT] = "increment",
         [OP_DELETE_EXPIRED] = "reap",
         [OP_EXPLAIN] = "explain",
+        [OP_BULK_WRITE] = "bulk-write",
         [OP_RESOLVE_ORPHANS] = "settle",
     };
 
@@ -432,6 +433,12 @@ static void format_message(struct world *world, struct buf *out, const struct me
             format_dots(world, out, message->write.replaced, message->write.replaced_count);
         }
         return;
+    case MESSAGE_BULK_WRITE:
+        buf_printf(out, "write a batch from %s, with the dots from",
+                   format_key(world, message->key));
+        format_dots(world, out, &message->bulk_write.first, 1);
+        buf_printf(out, ", replacing %u versions", message->bulk_write.replaced_count);
+        return;
     case MESSAGE_REPAIR:
         format_repair(world, out, message);
         return;
@@ -531,7 +538,8 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
         if (plain != NULL) {
             buf_printf(&text, "%s", plain);
         } else if (wire_get_message(&frame, &world->step, &message) == OK &&
-                   (!world->hide_replication || message.type >= MESSAGE_TXN_FORWARD) &&
+                   (!world->hide_replication ||
+                    (message.type >= MESSAGE_TXN_FORWARD && message.type != MESSAGE_BULK_WRITE)) &&
                    (!world->hide_probes || message.type != MESSAGE_PROBE) &&
                    (message.type != MESSAGE_REPORT ||
                     (world->show_clocks && message.report.vectors_count > 0))) {

@@ -3,6 +3,7 @@
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include "node/peer/wire.h"
+#include "quorum/record/bulk.h"
 #include "storage/memory.h"
 
 #include <stdio.h>
@@ -55,6 +56,23 @@ static void on_client_closed(struct world *world, unsigned index, uint64_t id)
     resp_client_clear(&client->parser);
 }
 
+/* Encode a command. The arguments of RF.BULKWRITE are keys and values, which become its batch. */
+static void encode_command(struct buf *out, const struct bytes *args, size_t count)
+{
+    struct buf batch;
+
+    if (!bytes_equal_nocase(args[0], "rf.bulkwrite")) {
+        resp_client_command(out, args, count);
+        return;
+    }
+    buf_init(&batch, SIZE_MAX);
+    for (size_t i = 1; i + 1 < count; i += 2) {
+        bulk_entry_put(&batch, &(struct bulk_entry){.name = args[i], .value = args[i + 1]});
+    }
+    resp_client_command(out, (struct bytes[]){args[0], buf_bytes(&batch)}, 2);
+    buf_release(&batch);
+}
+
 void world_command(struct world *world, unsigned index, enum listener_mode listener_mode,
                    const struct bytes *args, size_t count)
 {
@@ -73,7 +91,7 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
                    token ? "<context>" : (const char *)word.data);
     }
     /* Encode first, because printing resets the arena of `args`. */
-    resp_client_command(&bytes, args, count);
+    encode_command(&bytes, args, count);
     print_line(world, "%s <%.*s", client_name(world, index, listener_mode), (int)text.size,
                (char *)text.data);
     if (cluster->hosts[index].core == NULL) {

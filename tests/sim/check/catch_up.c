@@ -101,6 +101,7 @@ void catch_up_on_send(struct sim *sim, unsigned from, uint64_t id, struct bytes 
         switch (frame.type) {
         case MESSAGE_READ:
         case MESSAGE_WRITE:
+        case MESSAGE_BULK_WRITE:
         case MESSAGE_REPAIR:
             note(sim, from, to, &frame);
             break;

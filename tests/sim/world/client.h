@@ -38,6 +38,7 @@ enum command_kind {
     COMMAND_TTL,
     COMMAND_MGET,
     COMMAND_MSET,
+    COMMAND_BULK_WRITE,
     COMMAND_MDEL, /* DEL of several keys. */
     COMMAND_FLUSH,
     COMMAND_DBSIZE,

@@ -105,7 +105,9 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         fail_invalid_reply(sim, client, command, reply);
         return;
     }
-    check_clean(sim, client, reply);
+    if (command->kind != COMMAND_BULK_WRITE || refusal != REFUSAL_UNKNOWN) {
+        check_clean(sim, client, reply); /* A concurrent write may outrank a bulk write. */
+    }
     bool refused = refusal == REFUSAL_CERTAIN;
     sim->workload.refused += refused;
     sim->workload.unknown += !refused;
@@ -260,6 +262,28 @@ static bool mset_done(struct sim *sim, const struct command *command,
     return true;
 }
 
+/* Record RF.BULKWRITE, whose reply lists the keys that were not written. */
+static bool bulk_write_done(struct sim *sim, const struct command *command,
+                            const struct resp_value *reply)
+{
+    size_t at = 0;
+    if (reply->type != RESP_ARRAY) {
+        return false;
+    }
+    for (unsigned i = 0; i < command->keys_count; i++) {
+        struct sim_key *key = &sim->workload.keys[command->keys[i]];
+        if (at < reply->items_count && reply->items[at].integer == i) {
+            history_refused(&key->history, command->ops[i]);
+            ttl_op_refused(sim, key, command->ops[i]);
+            at++;
+        } else {
+            sim_mark(sim, MARK_BULK_WRITTEN);
+            op_done(sim, command, i, LIN_ANY);
+        }
+    }
+    return at == reply->items_count;
+}
+
 /* Record a multi-key DEL. Its count gives per-key results only if it is none or all. */
 static bool mdel_done(struct sim *sim, const struct command *command,
                       const struct resp_value *reply)
@@ -334,6 +358,8 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
         return mset_done(sim, command, reply);
     case COMMAND_MSET:
         return mset_done(sim, command, reply);
+    case COMMAND_BULK_WRITE:
+        return bulk_write_done(sim, command, reply);
     case COMMAND_MGET:
         return multi_done(sim, command, reply);
     case COMMAND_MDEL:

@@ -98,7 +98,7 @@ static void fixture_init_with(struct fixture *f, uint8_t r, uint8_t w)
     blobs_init(&f->blobs, &f->layer);
     fence_init(&f->fence, &f->layer);
     rounds_init(&f->rounds, &f->layer, &f->blobs, &f->fence);
-    coordinator_init(&f->coordinator, &f->rounds);
+    coordinator_init(&f->coordinator, &f->rounds, NULL /* bulk_writes */);
     for (uint16_t member = 1; member < MEMBERS; member++) {
         member_set_reach(&f->env, member, REACH_LIVE, true /* new connection */);
     }
