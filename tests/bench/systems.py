@@ -1,13 +1,17 @@
 """Starts and stops the systems that the benchmarks compare.
 
-Every system has `ports`, `version`, pids() and close(). All of them sync a write before they reply.
+Every system has `ports`, `version`, `directory`, pids() and close(). All of them sync a write before they reply.
 """
 
+import collections
+import contextlib
 import os
+import pathlib
 import re
 import shutil
 import sys
 import tempfile
+import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
@@ -16,12 +20,42 @@ from cluster import Cluster, Connection, reserve_ports, run, spawn, stop, wait_u
 
 QUIET_WINDOW_S = 0.1
 QUIET_FRACTION = 0.05  # The share of one core below which a process counts as idle.
+COLD_PERIOD_S = 0.02
 
 
 def cpu_seconds(system):
     """Return the user and system time of all processes of a system, to the nanosecond."""
     # This is the clock id that clock_getcpuclockid(3) returns on Linux.
     return sum(time.clock_gettime(~pid << 3 | 2) for pid in system.pids())
+
+
+def io_bytes(system):
+    """Return the fields of /proc/PID/io, summed over all processes of a system."""
+    total = collections.Counter()
+    for pid in system.pids():
+        for line in pathlib.Path(f"/proc/{pid}/io").read_text(encoding="ascii").splitlines():
+            name, value = line.split(":")
+            total[name] += int(value)
+    return total
+
+
+@contextlib.contextmanager
+def cold_files(system):
+    """Keep dropping a system's table files from the page cache, so that their reads reach the disk."""
+    def drop():
+        while not ended.wait(COLD_PERIOD_S):
+            for path in paths:
+                with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:  # Compaction deletes files.
+                    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+
+    paths, ended = list(pathlib.Path(system.directory).rglob("*.sst")), threading.Event()
+    thread = threading.Thread(target=drop)
+    thread.start()
+    try:
+        yield
+    finally:
+        ended.set()
+        thread.join()
 
 
 def wait_quiet(system, seconds_max=20):
@@ -49,6 +83,7 @@ class Ringfort:
     def __init__(self, binary, options=None, nodes=3, flags=()):
         self.flags = flags  # For connecting to the nodes.
         self.cluster = Cluster(binary, nodes, options)
+        self.directory = self.cluster.directory
         self.version = run([binary, "--version"]).split()[1]
         try:
             self.start()
@@ -62,11 +97,9 @@ class Ringfort:
         for node in self.cluster:
             run([self.cluster.binary, "status", "-p", str(node.port), "--wait", "120", *self.flags], seconds=150)
 
-    def restart(self, options):
-        """Restart all nodes with other options. The data is kept."""
-        self.cluster.stop()
-        self.cluster.options = options
-        self.start()
+    def records_read(self):
+        """Return the number of records that all nodes have looked up in RocksDB."""
+        return sum(int(re.search(rb"records_read:(\d+)", ask(port, "INFO", "ringfort"))[1]) for port in self.ports)
 
     def cache_bytes(self):
         return ask(self.ports[0], "CONFIG", "GET", "cache-bytes")[1].decode()
@@ -121,12 +154,13 @@ class Redis(Servers):
 
 
 class Kvrocks(Servers):
-    """A master and two asynchronous replicas. The master replies after syncing its own disk."""
+    """A master and its asynchronous replicas. The master replies after syncing its own disk."""
 
-    def __init__(self):
+    def __init__(self, nodes=3, cache_bytes=""):
         super().__init__("kvrocks")
-        for replica in (False, True, True):
-            self.start(["-c"], ["rocksdb.write_options.sync yes",
-                                *([f"slaveof 127.0.0.1 {self.ports[0]}"] if replica else [])])
-        wait_until(lambda: b"connected_slaves:2" in ask(self.ports[0], "INFO", "replication"),
+        cache = [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
+        for number in range(nodes):
+            self.start(["-c"], ["rocksdb.write_options.sync yes", *cache,
+                                *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else [])])
+        wait_until(lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
                    "the replicas of Kvrocks are connected")

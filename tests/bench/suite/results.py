@@ -1,7 +1,9 @@
 """Reads and writes the result file, which maps the name of each section to its latest run.
 
 A run has the conditions (date, commit, machine, rounds, seconds) and one row per case. A row has
-the figures of every round: cpu_us per request, rate, failed, and p50, p99 and p99.9 in milliseconds.
+the figures of every round: rate, failed, p50, p99 and p99.9 in milliseconds, and per request cpu_us,
+lookups (in Ringfort's RocksDB), file_bytes (returned by read calls) and disk_bytes (read from the disk).
+Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
 """
 
 import datetime

@@ -7,6 +7,7 @@ includes the flushes and compactions that the round has triggered.
 
 import base64
 import collections
+import contextlib
 import json
 import os
 import statistics
@@ -15,9 +16,9 @@ import sys
 import time
 
 from cluster import END_WITH_PARENT, Connection, check, check_equal
-from systems import Kvrocks, Redis, Ringfort, cpu_seconds, wait_quiet
+from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, wait_quiet
 
-from .sections import CONNECTIONS, RINGFORT
+from .sections import CONNECTIONS, KVROCKS, RINGFORT
 
 SETTLE_FACTOR = 10  # A system may take this many times the length of a round to become idle.
 LOAD_KEYS_PER_S = 50000  # The assumed rate, until a program has loaded that many keys.
@@ -77,6 +78,7 @@ class Runner:
         self.uses_left = collections.Counter(case.instance for case in cases)
         self.systems = {}  # By instance.
         self.loaded = collections.Counter()  # The number of keys, by instance and prefix.
+        self.loads = {}  # The figures of the last load, by instance and prefix.
         self.capacity = {}  # Closed-loop requests per second, by instance and workload.
 
     def __enter__(self):
@@ -99,18 +101,15 @@ class Runner:
                               text=True, check=False)
 
     def start(self, case):
-        """Start the system of a case, or restart it if the case needs other options."""
+        """Start the system of a case, unless it runs. Its first case sets the size of its cache."""
         instance = case.instance
         options = {"cache-bytes": case.cache_bytes} if case.cache_bytes else {}
         if instance.program != RINGFORT:
             if instance not in self.systems:
-                self.systems[instance] = Kvrocks() if instance.program == "kvrocks" else Redis(instance.program)
+                self.systems[instance] = (Kvrocks(instance.nodes, case.cache_bytes) if instance.program == KVROCKS
+                                          else Redis(instance.program))
         elif instance not in self.systems:
             self.systems[instance] = Ringfort(self.given.ringfort, options, instance.nodes)
-        elif self.systems[instance].cluster.options != options:
-            self.progress.report(f"restarting {RINGFORT} with {options}")
-            self.systems[instance].restart(options)
-            self.bench(case, "--quiet", "--duration", self.given.seconds)  # This run warms the cache.
 
     def load(self, case):
         """Create the keys of a case's data set that its system lacks."""
@@ -118,7 +117,7 @@ class Runner:
         system, first = self.systems[instance], self.loaded[instance, dataset.prefix]
         if first >= dataset.keys:
             return
-        count, begin = dataset.keys - first, time.monotonic()
+        count, begin, io_before = dataset.keys - first, time.monotonic(), io_bytes(system)
         self.progress.report(f"loading {count:,} keys with the prefix {dataset.prefix} into {instance.program}")
         if isinstance(system, Kvrocks):
             load_with_mset(system, dataset, first)
@@ -127,7 +126,11 @@ class Runner:
                                 *(["--command", dataset.command] if dataset.command else []),
                                 *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []))
             check_equal(loader.returncode, 0, "exit status of the preload")
-        wait_quiet(system, SETTLE_FACTOR * (time.monotonic() - begin))
+        taken_s = time.monotonic() - begin
+        wait_quiet(system, SETTLE_FACTOR * taken_s)
+        written = (io_bytes(system) - io_before)["write_bytes"]
+        self.loads[instance, dataset.prefix] = {"keys_per_s": round(count / taken_s),
+                                                "written": round(written / count / min(len(system.pids()), 3))}
         self.loaded[instance, dataset.prefix] = dataset.keys
         self.progress.add_keys(instance.program, count, time.monotonic() - begin)
 
@@ -135,13 +138,19 @@ class Runner:
         """Run one round of a case and return its figures."""
         system, seconds = self.systems[case.instance], self.given.seconds * case.length
         rate = ["--rate", max(1, round(case.load * self.capacity[case.instance, case.workload]))] if case.load else []
+        records_read = system.records_read if isinstance(system, Ringfort) else lambda: 0
+        records_before, io_before = records_read(), io_bytes(system)
         begin, cpu_before = time.monotonic(), cpu_seconds(system)
-        output = self.bench(case, "--json", "--quiet", "--duration", f"{seconds:.3f}", *case.arguments, *rate).stdout
+        with cold_files(system) if case.cold else contextlib.nullcontext():
+            output = self.bench(case, "--json", "--quiet", "--duration", f"{seconds:.3f}", *case.arguments, *rate).stdout
         check(output, "ringfort bench printed no results")
         wait_quiet(system, SETTLE_FACTOR * seconds)
         result = json.loads(output)
         check_equal(result["misses"], 0, f"keys that {case.instance.program} lacks")
-        figures = {"cpu_us": round((cpu_seconds(system) - cpu_before) * 1e6 / max(1, result["requests"]), 2),
+        requests, io = max(1, result["requests"]), io_bytes(system) - io_before
+        figures = {"cpu_us": round((cpu_seconds(system) - cpu_before) * 1e6 / requests, 2),
+                   "lookups": round((records_read() - records_before) / requests, 2),
+                   "file_bytes": round(io["rchar"] / requests), "disk_bytes": round(io["read_bytes"] / requests),
                    "rate": result["requests_per_second"], "failed": result["failed"],
                    **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")}}
         self.progress.add_round(seconds, time.monotonic() - begin)
@@ -164,6 +173,7 @@ class Runner:
             system = self.systems[case.instance]
             rows.append({"system": case.instance.program, "version": system.version, "workload": case.workload,
                          "x": case.x, "keys": case.dataset.keys, "rounds": rounds[case],
+                         "load": self.loads[case.instance, case.dataset.prefix],
                          **({"cache_bytes": system.cache_bytes()} if isinstance(system, Ringfort) else {})})
             if not case.load:
                 self.capacity[case.instance, case.workload] = statistics.median(

@@ -12,7 +12,8 @@ KEY_SIZE = 16  # "key:" and 12 digits.
 CONNECTIONS = 50
 LOADS = (0.1, 0.25, 0.5, 0.75, 0.9)  # Fractions of the closed-loop capacity.
 VALUE_SIZES = (100, 1000, 10000, 100000)
-RINGFORT, REDIS = "ringfort", "redis-server"
+RINGFORT, REDIS, KVROCKS = "ringfort", "redis-server", "kvrocks"
+CACHED, BEYOND, COLD = "cached", "beyond the cache", "beyond the page cache"  # The variable of the section cache.
 
 TRANSFER = "redis.call('DECR',KEYS[1]);return(redis.call('INCR',KEYS[2]))"
 # Each entry has a name, the prefix of its keys, and a template for `ringfort bench --command`.
@@ -57,6 +58,7 @@ class Case:
     arguments: tuple  # For `ringfort bench`.
     x: object = None  # The value of the section's variable, such as the number of keys.
     cache_bytes: str = ""  # Empty for the default.
+    cold: bool = False  # The system's files are dropped from the page cache throughout a round.
     load: float = 0  # For an open loop, the fraction of the rate that the same workload reached before.
     length: float = 1  # The duration of a round, as a multiple of --seconds.
 
@@ -73,17 +75,23 @@ def strings(instances, dataset, pipelines, **more):
 
 def default(given):
     """Default settings, beside every other system that is installed."""
-    peers = [Instance(program, "main") for program in ("valkey-server", "kvrocks")
+    peers = [Instance(program, "main") for program in ("valkey-server", KVROCKS)
              if shutil.which(program) and not given.no_peers]
     return [strings(pair("main") + peers, Dataset(given.keys), (16, 1))]
 
 
 def cache(given):
-    """A cache of 64 MB, and one that is a tenth of the size of the keys and values."""
-    tenth_mb = max(1, given.keys * (KEY_SIZE + VALUE_SIZE) // 10 // 2**20)
-    instances = [Instance(RINGFORT, "cache"), Instance(REDIS, "main")]
-    return [strings(instances, Dataset(given.keys), (16, 1), x=size, cache_bytes=size)
-            for size in dict.fromkeys(("64mb", f"{tenth_mb}mb"))]
+    """Data ten times the cache, beside cached data and one Kvrocks node. --keys sets the size."""
+    dataset, size = Dataset(given.keys), f"{max(1, given.keys * (KEY_SIZE + VALUE_SIZE) // 10 // 2**20)}mb"
+    small = [Instance(RINGFORT, "cache")]
+    if shutil.which(KVROCKS) and not given.no_peers:
+        small.append(Instance(KVROCKS, "cache", 1))
+    more = {"cache_bytes": size, "length": 0.5}
+    cached = strings([Instance(RINGFORT, "main")], dataset, (16, 1), x=CACHED, length=0.5)
+    beyond = strings(small, dataset, (16, 1), x=BEYOND, **more)
+    cold = [case for case in strings(small, dataset, (1,), x=COLD, cold=True, **more) if "GET" in case.workload]
+    # A cold round would leave the page cache empty for the others, so those rounds come last.
+    return [cached + beyond, cold]
 
 
 def latency(given):

@@ -1,20 +1,21 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from .sections import REDIS, RINGFORT
+from .sections import BEYOND, CACHED, COLD, KVROCKS, REDIS, RINGFORT
 
 # The largest acceptable CPU time of Ringfort, as a multiple of redis-server's in the same run.
 TARGETS = {
     "default": {"GET -P 16": 3.5, "GET -P 1": 2.2, "SET -P 16": 7, "SET -P 1": 4.5},
-    "cache": {"GET -P 16": 9, "GET -P 1": 3.5, "SET -P 16": 13, "SET -P 1": 6},
 }
-TARGET_CACHE = "64mb"
+# With data ten times the cache: multiples of Kvrocks's GET, of a cached SET, and of the bytes that Kvrocks writes.
+GET_RATIO_MAX, SET_RATIO_MAX, WRITTEN_RATIO_MAX = 1.5, 2, 1.3
+LOOKUPS_MAX = 1.1  # Per GET, over all replicas.
 TAIL_RATIO_MAX = 10  # p99.9 / p50 at half of capacity.
 
 LABELS = {
     RINGFORT: "**Ringfort**: three fsynced replicas, linearizable",
     REDIS: "redis-server {version}: one node, `appendfsync always`",
     "valkey-server": "Valkey {version}: one node, `appendfsync always`",
-    "kvrocks": "Kvrocks {version}: synced, two asynchronous replicas",
+    KVROCKS: "Kvrocks {version}: synced, two asynchronous replicas",
 }
 
 
@@ -74,11 +75,43 @@ def default(run):
         "Throughput, with the servers and the load generator on the same cores:", systems_table(run, rate)])
 
 
-def by_variable(run, title, label="{:,}"):
+def by_variable(run, title):
     """Return a table with one row per value of the section's variable."""
     workloads = run.distinct("workload")
-    return table([title, *workloads], [[label.format(x), *[cost(run, RINGFORT, workload, x) for workload in workloads]]
+    return table([title, *workloads], [[f"{x:,}", *[cost(run, RINGFORT, workload, x) for workload in workloads]]
                                        for x in run.distinct("x")])
+
+
+def cache(run):
+    def figures(row):
+        case = row["system"], row["workload"], row["x"]
+        cpu_us, lookups, *sizes = (run.median(*case, name) for name in ("cpu_us", "lookups", "file_bytes", "disk_bytes"))
+        return [*case, f"{number(cpu_us)} µs", f"{lookups:.2f}" if row["system"] == RINGFORT else "",
+                *[f"{size:,.0f}" for size in sizes]]
+
+    rows = sorted(run.rows, key=lambda row: (row["workload"], row["system"] != RINGFORT))
+    loads = {system: run.row(system, "GET -P 1", BEYOND)["load"] for system in run.distinct("system")}
+    return "\n\n".join([
+        f"{run.rows[0]['keys']:,} keys, and a cache of {run.row(RINGFORT, 'GET -P 1', BEYOND)['cache_bytes']} per node. "
+        "Per request:",
+        table(["System", "Request", "Data", "CPU time", "Lookups in RocksDB", "Bytes from files", "Bytes from the disk"],
+              [figures(row) for row in rows]),
+        table(["Loading", "Keys/s", "Bytes written per key and replica"],
+              [[system, f"{load['keys_per_s']:,}", f"{load['written']:,}"] for system, load in loads.items()])])
+
+
+def cache_verdicts(run):
+    found = [("Lookups per GET", run.median(RINGFORT, "GET -P 1", BEYOND, "lookups"), LOOKUPS_MAX)]
+    found += [(f"{workload}, multiple of a cached one",
+               run.median(RINGFORT, workload, BEYOND) / run.median(RINGFORT, workload, CACHED), SET_RATIO_MAX)
+              for workload in ("SET -P 1", "SET -P 16")]
+    if KVROCKS in run.distinct("system"):
+        found += [(f"{workload} {x}, multiple of Kvrocks",
+                   run.median(RINGFORT, workload, x) / run.median(KVROCKS, workload, x), GET_RATIO_MAX)
+                  for workload, x in (("GET -P 1", BEYOND), ("GET -P 16", BEYOND), ("GET -P 1", COLD))]
+        ours, theirs = (run.row(system, "GET -P 1", BEYOND)["load"]["written"] for system in (RINGFORT, KVROCKS))
+        found.append(("Bytes written, multiple of Kvrocks", ours / max(theirs, 1), WRITTEN_RATIO_MAX))
+    return found
 
 
 def latency(run):
@@ -97,7 +130,7 @@ def types(run):
 
 TABLES = {
     "default": default,
-    "cache": lambda run: f"{run.rows[0]['keys']:,} keys.\n\n" + by_variable(run, "`cache-bytes`", "{}"),
+    "cache": cache,
     "latency": latency,
     "types": types,
     "values": lambda run: by_variable(run, "Bytes per value"),
@@ -111,9 +144,10 @@ def verdicts(name, run):
     if name == "latency":
         p50, tail = (run.median(RINGFORT, "mix", 0.5, figure) for figure in ("p50", "p99.9"))
         return [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
-    x = TARGET_CACHE if name == "cache" else None
-    return [(workload + (f" with {x}" if x else "") + ", multiple of redis-server",
-             multiple(run, RINGFORT, workload, x), limit) for workload, limit in TARGETS.get(name, {}).items()]
+    if name == "cache":
+        return cache_verdicts(run)
+    return [(f"{workload}, multiple of redis-server", multiple(run, RINGFORT, workload), limit)
+            for workload, limit in TARGETS.get(name, {}).items()]
 
 
 def section(name, run):
