@@ -1,5 +1,7 @@
 #include "node/io/disk.h"
 
+#include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <unistd.h>
 
@@ -614,6 +616,15 @@ bool disk_is_idle(const struct disk *disk)
 }
 
 /* --- Startup and shutdown --------------------------------------------------------------------- */
+
+void disk_size_thread_pool(void)
+{
+    char threads[16];
+
+    (void)snprintf(threads, sizeof(threads), "%d", DISK_RUNNING_MAX);
+    int result = setenv("UV_THREADPOOL_SIZE", threads, 0 /* overwrite */);
+    MAYBE(result != 0);
+}
 
 void disk_attach(struct disk *disk, struct storage *storage,
                  struct commit_marker_file *commit_marker_file, struct commit_shm *shm)

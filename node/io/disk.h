@@ -72,6 +72,9 @@ struct disk {
     bool is_stopping;
 };
 
+/* Give libuv's pool one thread for each running task, unless UV_THREADPOOL_SIZE is set. Its default
+ * of four threads would keep only four reads in flight. Call this before any thread is started. */
+void disk_size_thread_pool(void);
 /* Take ownership of the open `storage` and start the sync thread. The other pointers are borrowed;
  * `shm` may be NULL. */
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
