@@ -606,6 +606,7 @@ int server_run(struct options *options, const struct redis_client_options *clien
     server->client = client;
     server->deadline_ns = UINT64_MAX;
     memory_budget_init(options);
+    disk_size_thread_pool();
     log_init(&server->log, options);
     unsigned http_max;
     unsigned open_max = process_fit_files(&server->log, options, &http_max);

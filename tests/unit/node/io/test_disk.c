@@ -33,6 +33,7 @@ static struct event events[EVENTS_MAX];
 static char values[EVENTS_MAX][16];
 static size_t events_count, events_wanted;
 static void (*at_first_iteration)(void);
+static uv_barrier_t readers; /* A read of "wait" blocks here. */
 
 static struct noting_store *noting(struct storage *storage)
 {
@@ -49,6 +50,12 @@ static enum err store_get(struct storage *storage, enum storage_family family, s
     }
     if (bytes_equal(key, BYTES_LITERAL("cold")) && tier == STORAGE_TIER_MEMORY) {
         return ERR_WOULD_BLOCK;
+    }
+    if (bytes_equal(key, BYTES_LITERAL("wait"))) {
+        if (tier == STORAGE_TIER_MEMORY) {
+            return ERR_WOULD_BLOCK;
+        }
+        (void)uv_barrier_wait(&readers);
     }
     if (bytes_equal(key, BYTES_LITERAL("none"))) {
         return ERR_NOT_FOUND;
@@ -426,6 +433,25 @@ TEST(the_number_of_running_reads_is_bounded)
     ck_assert_uint_eq(disk.tasks_count, 0);
 }
 
+static void reads_that_wait_for_each_other(void)
+{
+    disk.read_ns = 1000000;
+    for (uint64_t id = 0; id < DISK_RUNNING_MAX; id++) {
+        disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("wait"));
+    }
+    disk_start_reads(&disk);
+}
+
+/* With fewer threads, the test times out. */
+TEST(all_running_reads_wait_for_the_disk_together)
+{
+    disk_size_thread_pool();
+    ck_assert_int_eq(uv_barrier_init(&readers, DISK_RUNNING_MAX), 0);
+    run(reads_that_wait_for_each_other, DISK_RUNNING_MAX);
+    ck_assert_uint_eq(events_count, DISK_RUNNING_MAX);
+    uv_barrier_destroy(&readers);
+}
+
 static void scan(uint64_t id)
 {
     char from[] = "from";
@@ -544,7 +570,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           no_commit_overtakes_one_that_must_be_synced,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
-          the_number_of_running_reads_is_bounded,
+          the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_sees_the_batch_that_precedes_it,
           a_large_value_is_deleted_only_after_its_removal_is_synced,
