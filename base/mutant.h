@@ -69,7 +69,8 @@
     X(page_not_removed, 0, "a page that leaves its tree is deleted")                               \
     X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
-    X(page_gc_no_pass, 0, "a pass finds the pages that no event has led to")                       \
+    X(page_gc_no_retry, 0, "a reclaim that has failed or was interrupted is repeated")             \
+    X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
     X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \
     X(mset_partial_ok, 17, "MSET returns OK only if every key was written")                        \

@@ -262,9 +262,6 @@ OPTION("scrub-period-s", uint32_t, scrub_period_s, RANGE(NUMBER, 1, 31536000), "
 OPTION("backup-max-age-s", uint32_t, backup_max_age_s, RANGE(NUMBER, 0, 315360000), "172800",
     SET_AT_RUN_TIME,
     "A cluster whose latest backup is older than this has an alert. 0 disables the alert.")
-OPTION("page-gc-period-s", uint32_t, page_gc_period_s, RANGE(NUMBER, 1, 31536000), "600",
-    SET_AT_RUN_TIME,
-    "Pause between two searches for the leftover pages of deleted collections.")
 OPTION("hint-bytes-max", uint64_t, hint_bytes_max, RANGE(SIZE, KB, 1024 * GB), "256mb",
     SET_AT_RUN_TIME,
     "Maximum size of the hints that this node stores for other nodes. Further hints are refused.")

@@ -29,7 +29,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }
     anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
-    page_gc_on_member(&quorum->page_gc);
     transfer_on_member(&quorum->transfers, member, live, fresh);
     hint_on_member(&quorum->hints, member, live, fresh);
 }
@@ -170,10 +169,7 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition)
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space)
 {
     ASSERT(member < quorum->env.options.members_count);
-    if (quorum->env.members[member].disk_space != disk_space) {
-        member_set_disk_space(&quorum->env, member, disk_space);
-        page_gc_on_disk_space(&quorum->page_gc);
-    }
+    member_set_disk_space(&quorum->env, member, disk_space);
 }
 
 void quorum_expect_partitions(struct quorum *quorum, uint32_t count)

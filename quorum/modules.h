@@ -9,6 +9,7 @@
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
+#include "quorum/gc/flush_sweep.h"
 #include "quorum/gc/page_gc.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/hints/hint_store.h"
@@ -48,6 +49,7 @@ struct quorum {
     struct transfers transfers;
     struct page_gc page_gc;
     struct sweep sweep;
+    struct flush_sweep flush_sweep;
     struct orphan_scan orphan_scan;
     struct anti_entropy anti_entropy;
     struct disk_scan disk_scan;

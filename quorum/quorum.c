@@ -41,8 +41,8 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
-    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator,
-               &quorum->page_gc);
+    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator);
+    flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
     orphan_scan_init(&quorum->orphan_scan, &quorum->vnode, &quorum->coordinator);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
                       &quorum->orphan_scan);
@@ -61,6 +61,7 @@ void quorum_free(struct quorum *quorum)
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
     orphan_scan_release(&quorum->orphan_scan);
+    flush_sweep_release(&quorum->flush_sweep);
     sweep_release(&quorum->sweep);
     page_gc_release(&quorum->page_gc);
     transfers_release(&quorum->transfers);
@@ -134,6 +135,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
     }
     env_serve(&quorum->env);
     sweep_serve(&quorum->sweep);
+    page_gc_serve(&quorum->page_gc);
     hints_drop_corrupt(&quorum->hints);
     for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
         handoff_next(&quorum->transfers, (uint16_t)p);
@@ -273,7 +275,6 @@ void quorum_on_options_changed(struct quorum *quorum, struct now now, const stru
         anti_entropy_run_now(&quorum->anti_entropy);
     }
     hint_on_options_changed(&quorum->hints);
-    page_gc_on_options_changed(&quorum->page_gc);
     env_leave(&quorum->env);
 }
 

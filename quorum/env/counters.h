@@ -184,16 +184,21 @@
         "Tombstones deleted.") \
     STORED(versions_expired, COUNTER, RINGFORT, "ringfort_expired_versions_total", \
         "Versions deleted because their TTL had passed.") \
+    SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&quorum->vnode.schedule), GAUGE, RINGFORT, NULL, \
+        "How long the oldest expired key has been waiting for its deletion.") \
+    STORED(tombstones_deferred, COUNTER, RINGFORT, "ringfort_tombstones_deferred_total", \
+        "Tombstones that were queued on disk, because their queue in memory was full.") \
+    STORED(due_entries_read, COUNTER, RINGFORT, NULL, \
+        "Entries of the due index that background tasks have processed.") \
     SAMPLED(page_gc_pending, page_gc_pending(&quorum->page_gc), GAUGE, RINGFORT, \
         "ringfort_collections_pending_deletion", \
-        "Collections that the page collector has queued or is working on.") \
+        "Collections that the page collector is working on; at least 1 while any is waiting.") \
     STORED(page_gc_collections_checked, COUNTER, RINGFORT, NULL, \
         "Collections that the page collector has checked.") \
     STORED(page_gc_collections_ended, COUNTER, RINGFORT, NULL, \
         "Collections that the page collector has found deleted.") \
     STORED(page_gc_pages_deleted, COUNTER, RINGFORT, NULL, \
         "Pages that the page collector has deleted.") \
-    STORED(page_gc_passes, COUNTER, RINGFORT, NULL, "Completed searches for leftover pages.") \
     STORED(page_gc_failures, COUNTER, RINGFORT, NULL, \
         "Checks of a collection that were postponed after repeated errors.") \
     SAMPLED(large_values, quorum->blobs.all.count, GAUGE, RINGFORT, NULL, \

@@ -1,68 +1,39 @@
 /* quorum/gc/page_gc.h - the page collector: finds the collections that may have ended.
  *
  * DEL, SET, expiry and FLUSHALL replace only the head of a collection (quorum/record/page.h). A
- * change of a local record queues the collection's id, which is passed to page_reclaim.h a second
- * later. A replica can miss any write and receive the others in any order, so three rules are
- * needed:
+ * change of a local record adds the collection's id to the due index, in the same batch, and the id
+ * is passed to page_reclaim.h a second later. A replica can miss any write and receive the others
+ * in any order, so it checks a collection in three cases:
  *
- *  1. Every replica that drops a head checks its collection. The responsible replica goes first.
- *  2. The responsible replica checks a collection whose descriptor it adds or drops.
- *  3. The responsible replica checks a collection of which it adds a page but has no descriptor.
+ *  1. It drops a head of the collection.
+ *  2. It adds or drops the descriptor.
+ *  3. It adds a page but has no descriptor.
  *
- * The queue is bounded and is lost in a crash, so a pass also visits all local collections, with
- * one seek for each. A pass runs every `page-gc-period-s`, soon after anything that may have lost
- * an id, and soon after this node has become responsible for work that it had left to another. A
- * node without pages does no work. Pure. */
+ * The responsible replica goes first. The others follow, because it may fail for good or never see
+ * the change. A reclaim keeps an entry in the index until this node stores none of the garbage, so
+ * it is repeated after a failure or a crash. The scrub also reports every collection that it reads,
+ * in case the disk has lost an entry. Pure. */
 #pragma once
 
-#include "base/map.h"
 #include "quorum/gc/page_reclaim.h"
+#include "quorum/vnode/due_index.h"
 
 struct store;
 struct vnode_layer;
-
-/* Why a collection is queued. */
-enum page_gc_reason {
-    PAGE_GC_CHANGED,  /* Its head or its descriptor has changed. */
-    PAGE_GC_NEW_PAGE, /* A page has arrived without a descriptor. */
-    PAGE_GC_FAILED,   /* Its reclaim has failed. */
-};
-
-/* A collection that may have ended. */
-struct page_gc_candidate {
-    struct collection_id id;
-    uint64_t due_ns;
-    uint8_t reason; /* enum page_gc_reason. */
-    uint8_t rounds; /* How often the candidate returns to the end of the queue before its turn. */
-};
 
 /* The struct must not move after page_gc_init. */
 struct page_gc {
     struct env *env;
     struct vnodes *vnodes;
     struct store *store;
+    struct due_index *due;
     struct page_reclaims reclaims;
 
-    /* The queue of candidates: a ring buffer, in the order of `due_ns`. */
-    struct page_gc_candidate *queue;
-    uint32_t queue_first, queue_count, queue_capacity;
-    struct map queued;     /* The set of the candidates, by a hash of the id and the reason. */
-    uint32_t failed_count; /* The candidates with PAGE_GC_FAILED. */
-    struct timer queue_timer;
-
-    /* By partition: work was left to another replica, because this node was not responsible. */
-    bool *skipped;
-
-    /* By slot: the passes that must still find the slot empty before it is skipped. */
-    uint8_t *visits;
-    uint32_t slots_count; /* The slots whose entry is not 0. */
-
-    /* The pass. */
-    struct timer pass_timer;
-    uint64_t pass_due_ns; /* When the next pass starts; UINT64_MAX: none is planned. */
-    bool in_pass;
-    uint32_t slot;
-    struct buf from_key; /* Where the next seek in `slot` begins; empty: at its first page. */
+    struct due_reader reader;
+    struct timer timer; /* Starts the next read. */
+    uint64_t read_ns;   /* No read starts earlier. */
+    bool serving;
+    struct collection_id scrubbed; /* The collection that the scrub has reported last. */
 };
 
 /* Initialize the collector. All arguments must outlive it. */
@@ -70,13 +41,7 @@ void page_gc_init(struct page_gc *gc, struct vnode_layer *layer, struct coordina
                   struct txn_protocol *protocol);
 /* Free all memory. Work in progress is dropped. */
 void page_gc_release(struct page_gc *gc);
-/* Record that the first sweep after a start has found a page in `slot`. */
-void page_gc_on_page_found(struct page_gc *gc, uint16_t slot);
-/* Handle a change in the reachability of a member, which can make this node responsible. */
-void page_gc_on_member(struct page_gc *gc);
-/* Handle a change in the free disk space of a member, which can make this node responsible. */
-void page_gc_on_disk_space(struct page_gc *gc);
-/* Make the next pass start within page-gc-period-s, which may have been lowered. */
-void page_gc_on_options_changed(struct page_gc *gc);
-/* Return the number of collections that are queued or are being reclaimed. */
+/* Record that recovery has ended, and the collector may begin. */
+void page_gc_serve(struct page_gc *gc);
+/* Return the number of collections that are being reclaimed, and at least 1 if any is waiting. */
 uint32_t page_gc_pending(const struct page_gc *gc);

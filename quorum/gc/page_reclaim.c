@@ -53,7 +53,7 @@ static void schedule(struct page_reclaim *reclaim, void (*step)(struct page_recl
     timer_set(env->timers, &reclaim->timer, env->now.ns + delay_ns);
 }
 
-static void end(struct page_reclaim *reclaim, bool failed)
+static void end(struct page_reclaim *reclaim, bool is_complete)
 {
     struct page_reclaims *all = reclaim->all;
 
@@ -62,15 +62,15 @@ static void end(struct page_reclaim *reclaim, bool failed)
     arena_release(&reclaim->arena);
     reclaim->step = NULL;
     all->count--;
-    all->env->stats.page_gc_failures += failed;
-    all->hooks.on_end(all->hooks.context, &reclaim->id, failed);
+    all->hooks.on_end(all->hooks.context, reclaim, is_complete);
 }
 
 static void retry(struct page_reclaim *reclaim)
 {
     ASSERT(reclaim->failures <= FAILURES_MAX);
     if (reclaim->failures == FAILURES_MAX) {
-        end(reclaim, true /* failed */);
+        reclaim->all->env->stats.page_gc_failures++;
+        end(reclaim, false /* is_complete */);
     } else {
         schedule(reclaim, read_descriptor, RETRY_MS * MS << reclaim->failures++);
     }
@@ -82,7 +82,7 @@ static void on_timer(void *context, struct timer *timer)
 
     ASSERT(timer == &reclaim->timer);
     if (reclaim->all->env->drain_ns != UINT64_MAX) {
-        end(reclaim, false /* failed */); /* The next responsible replica finds the rest. */
+        end(reclaim, false /* is_complete */);
     } else {
         reclaim->step(reclaim);
     }
@@ -95,11 +95,18 @@ static uint64_t deadline_ns(const struct page_reclaim *reclaim)
 
 /* -- Rule 7: the pages. */
 
+static uint16_t partition_of_pages(const struct page_reclaim *reclaim)
+{
+    struct env *env = reclaim->all->env;
+
+    return partition_of_key(env, page_key(&env->step, &reclaim->id, PAGE_DESCRIPTOR));
+}
+
 static void next_batch(struct page_reclaim *reclaim)
 {
     reclaim->failures = 0;
     if (reclaim->batch_end == 0) {
-        end(reclaim, false /* failed */);
+        end(reclaim, true /* is_complete */);
         return;
     }
     ASSERT(reclaim->batch_end > reclaim->next_page);
@@ -190,10 +197,12 @@ static void on_scanned(void *context, uint64_t token, enum err err,
             reclaim->pages[reclaim->pages_count++] = number;
         }
     }
-    if (reclaim->pages_count > 0) {
+    if (reclaim->pages_count == 0) {
+        next_batch(reclaim);
+    } else if (page_reclaims_is_responsible(reclaim->all, partition_of_pages(reclaim))) {
         schedule(reclaim, delete_pages, throttle(reclaim->all, reclaim->pages_count));
     } else {
-        next_batch(reclaim);
+        end(reclaim, false /* is_complete */);
     }
 }
 
@@ -205,8 +214,8 @@ static void scan_pages(struct page_reclaim *reclaim)
                                      BATCH_BYTES};
 
     ASSERT(reclaim->next_page > PAGE_DESCRIPTOR);
-    if (!page_reclaims_is_responsible(reclaim->all, partition_of_key(env, range.from))) {
-        end(reclaim, false /* failed */);
+    if (env->replicas[partition_of_pages(reclaim)].self < 0) {
+        end(reclaim, true /* is_complete */);
         return;
     }
     arena_reset(&reclaim->arena);
@@ -279,7 +288,7 @@ static void on_head_got(void *context, uint64_t token, const void *answer)
     if (result->outcome != OUTCOME_DONE || !result->found) {
         retry(reclaim);
     } else if (may_be_head(reclaim, result->type, result->value)) {
-        end(reclaim, false /* failed */);
+        end(reclaim, true /* is_complete */);
     } else {
         schedule(reclaim, delete_descriptor, 0);
     }
@@ -315,7 +324,7 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
     } else if (!head->live) {
         schedule(reclaim, delete_descriptor_and_key, 0);
     } else if (head->has_siblings || may_be_head(reclaim, head->type, head->value)) {
-        end(reclaim, false /* failed */); /* A causal value can hide the head for a time. */
+        end(reclaim, true /* is_complete */); /* A causal value can hide the head for a time. */
     } else {
         schedule(reclaim, MUTANT(page_gc_head_not_confirmed) ? delete_descriptor : get_head, 0);
     }
@@ -349,7 +358,7 @@ static void on_descriptor_read(void *context, uint64_t token, const struct txn_r
         env_log(reclaim->all->env, 3,
                 "the descriptor of a collection in slot %u is malformed; its pages are kept",
                 key_slot(result->record.key));
-        end(reclaim, false /* failed */);
+        end(reclaim, true /* is_complete */);
     }
 }
 
@@ -368,7 +377,7 @@ static void on_local_descriptor_read(void *context, uint64_t token,
 
     (void)token;
     if (result->outcome == OUTCOME_DONE && result->record.live) {
-        end(reclaim, false /* failed */);
+        end(reclaim, true /* is_complete */);
     } else {
         schedule(reclaim, read_descriptor, 0);
     }
@@ -417,17 +426,18 @@ bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t part
     return false;
 }
 
-bool page_reclaims_has(const struct page_reclaims *all, const struct collection_id *id)
+struct page_reclaim *page_reclaims_find(struct page_reclaims *all, const struct collection_id *id)
 {
     for (unsigned i = 0; i < PAGE_RECLAIMS_MAX; i++) {
         if (all->entries[i].step != NULL && memcmp(&all->entries[i].id, id, sizeof(*id)) == 0) {
-            return true;
+            return &all->entries[i];
         }
     }
-    return false;
+    return NULL;
 }
 
-static struct page_reclaim *add_reclaim(struct page_reclaims *all, const struct collection_id *id)
+static struct page_reclaim *add_reclaim(struct page_reclaims *all, const struct collection_id *id,
+                                        void (*step)(struct page_reclaim *))
 {
     struct page_reclaim *reclaim = all->entries;
 
@@ -442,15 +452,17 @@ static struct page_reclaim *add_reclaim(struct page_reclaims *all, const struct 
     arena_init(&reclaim->arena, 960);
     all->count++;
     all->env->stats.page_gc_collections_checked++;
+    schedule(reclaim, step, 0);
     return reclaim;
 }
 
-void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id)
+struct page_reclaim *page_reclaim_start(struct page_reclaims *all, const struct collection_id *id)
 {
-    schedule(add_reclaim(all, id), read_descriptor, 0);
+    return add_reclaim(all, id, read_descriptor);
 }
 
-void page_reclaim_start_if_no_descriptor(struct page_reclaims *all, const struct collection_id *id)
+struct page_reclaim *page_reclaim_start_if_no_descriptor(struct page_reclaims *all,
+                                                         const struct collection_id *id)
 {
-    schedule(add_reclaim(all, id), read_local_descriptor, 0);
+    return add_reclaim(all, id, read_local_descriptor);
 }

@@ -26,6 +26,7 @@ struct page_reclaim {
     struct collection_id id;
     unsigned failures;  /* Since the last progress. */
     uint64_t next_page; /* The local pages with lower numbers are deleted. */
+    int64_t retry_ms;   /* For the caller: when it will repeat the reclaim. */
 
     /* The current attempt or batch. */
     struct arena arena;
@@ -36,10 +37,11 @@ struct page_reclaim {
     uint64_t batch_end; /* The next value of `next_page`; 0: no page follows the batch. */
 };
 
-/* `on_end` is called when a reclaim has ended. `failed` means that garbage may be left because a
- * step failed repeatedly. The hook must not start a reclaim. */
+/* `on_end` is called when a reclaim has ended. Unless `is_complete`, this node may still store
+ * garbage: a step failed repeatedly, or another replica is responsible. The hook must not start a
+ * reclaim. */
 struct page_reclaim_hooks {
-    void (*on_end)(void *context, const struct collection_id *id, bool failed);
+    void (*on_end)(void *context, const struct page_reclaim *reclaim, bool is_complete);
     void *context;
 };
 
@@ -64,11 +66,12 @@ void page_reclaims_release(struct page_reclaims *all);
 /* Return true if this node collects for `partition`: it is the first replica that is ready and has
  * disk space for deletes. Nodes can disagree for a moment, which only repeats or delays work. */
 bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t partition);
-/* Return true if a reclaim of collection `id` is in progress. */
-bool page_reclaims_has(const struct page_reclaims *all, const struct collection_id *id);
+/* Return the reclaim of collection `id` that is in progress, or NULL. */
+struct page_reclaim *page_reclaims_find(struct page_reclaims *all, const struct collection_id *id);
 /* Start to reclaim a collection, which may turn out to be live. Fewer than PAGE_RECLAIMS_MAX
  * reclaims must be in progress. A node that is not responsible for the partition of the pages
- * deletes only the descriptor. */
-void page_reclaim_start(struct page_reclaims *all, const struct collection_id *id);
+ * deletes only the descriptor. The result is valid until the reclaim ends, in a later step. */
+struct page_reclaim *page_reclaim_start(struct page_reclaims *all, const struct collection_id *id);
 /* As page_reclaim_start, but end after one local read if this node stores the descriptor. */
-void page_reclaim_start_if_no_descriptor(struct page_reclaims *all, const struct collection_id *id);
+struct page_reclaim *page_reclaim_start_if_no_descriptor(struct page_reclaims *all,
+                                                         const struct collection_id *id);

@@ -1,14 +1,14 @@
-/* quorum/gc/sweep.h - the sweep: the first pass after a start, active expiry and range
+/* quorum/gc/sweep.h - the sweep: the first pass after a start, active expiry and the backlog of
  * tombstones.
  *
- * The sweep scans the local records in the background. Its first pass visits every slot, to count
- * the keys and compute the checksums. Afterwards it visits a slot only when a value in it has
- * expired (allowing for clock drift) or a range tombstone must be applied to it. Such a visit skips
- * the pages of collections, which neither expire nor are flushed. */
+ * The first pass reads every record, to count the keys and compute the checksums. Afterwards the
+ * sweep loads only the records that the due index names (vnode/sweep_schedule.h), a batch at a
+ * time. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/timers.h"
+#include "quorum/vnode/due_index.h"
 
 struct blobs;
 struct group_commit;
@@ -17,14 +17,13 @@ struct env;
 struct health;
 struct intent_index;
 struct orphan_set;
-struct page_gc;
 struct store;
 struct summary;
 struct sweep_schedule;
 struct vnode_layer;
 struct vnodes;
 
-/* The progress of the sweep. vnode/sweep_schedule.h says which slots are due. */
+/* The progress of the sweep. vnode/sweep_schedule.h says which records are due. */
 struct sweep {
     struct env *env;
     struct group_commit *commit;
@@ -37,31 +36,34 @@ struct sweep {
     struct intent_index *intents;
     struct blobs *blobs;
     struct coordinator *coordinator;
-    struct page_gc *page_gc;
 
     struct timer timer; /* Starts the next scan. */
 
-    /* The scan in flight. */
-    uint64_t scan_id; /* 0: there is none. */
+    /* The first pass. */
+    uint64_t scan_id; /* The scan in flight; 0: there is none. */
     uint64_t scan_next;
-    uint32_t slot, slot_end;
-    bool counting;       /* The scan belongs to the first pass. */
-    uint32_t retries;    /* The keys that the scan has scheduled for another attempt. */
-    struct buf from_key; /* Where the scan, or its continuation, begins. */
+    struct buf from_key; /* Where the next scan begins. */
+    uint32_t indexing;   /* The intents and decisions that are still being loaded. */
 
-    uint32_t indexing; /* The intents and decisions that the first pass is still loading. */
-    uint32_t cursor;   /* The slot at which the search for due slots continues. */
-    uint32_t gap;      /* How many slots that are not due one scan may bridge. */
-    int64_t wall_ms;   /* The wall clock at the previous step. */
-    uint64_t idle_ns;  /* When the sweep last found nothing to do. */
+    /* The due index. */
+    struct due_reader reader;
+    uint32_t turn;      /* Which kind of queue is tried first for the next batch. */
+    uint16_t partition; /* The partition whose backlog was read last. */
+    uint32_t deletes;   /* The quorum deletes that the batch has asked for. */
+    uint64_t idle_ns;   /* When the sweep last found nothing to do. */
 };
 
 /* Initialize the sweep. All arguments must outlive it. */
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
-                struct coordinator *coordinator, struct page_gc *page_gc);
+                struct coordinator *coordinator);
 /* Free the sweep's memory. */
 void sweep_release(struct sweep *sweep);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded. */
 void sweep_key(struct sweep *sweep, struct bytes key);
+/* Do the same for a record that is in the cache, and apply the range tombstones to it. Return false
+ * if the record is not in the cache. */
+bool sweep_cached_key(struct sweep *sweep, struct bytes key);
+/* Return true if clients are active, so that background work should be done in small batches. */
+bool sweep_has_clients(const struct sweep *sweep);

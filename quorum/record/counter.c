@@ -72,25 +72,6 @@ bool object_has_hidden(const struct object *object, int64_t wall_ms)
     return false;
 }
 
-int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_ms)
-{
-    int64_t due_ms = INT64_MAX;
-
-    ASSERT(drift_ms >= 0);
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        if (version->expiry_ms == 0 || version->expiry_ms >= INT64_MAX - drift_ms) {
-            continue;
-        }
-        /* A counter that is past its expiry time is being deleted or has a new TTL. */
-        int64_t at_ms = version->expiry_ms + drift_ms;
-        if (version->kind <= VERSION_VALUE || at_ms > wall_ms) {
-            due_ms = MIN(due_ms, at_ms);
-        }
-    }
-    return due_ms;
-}
-
 const struct version *object_winner(const struct object *object, int64_t wall_ms)
 {
     const struct version *winner = NULL, *newest = NULL;

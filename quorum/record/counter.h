@@ -32,9 +32,6 @@ bool counter_ttl_has_expired(const struct object *object, const struct version *
                              int64_t wall_ms);
 /* Return true if the object holds a hidden counter or an expired counter TTL. */
 bool object_has_hidden(const struct object *object, int64_t wall_ms);
-/* Return when the next version will have expired on all nodes, whose clocks may be `drift_ms`
- * apart. Return INT64_MAX if no version will expire. */
-int64_t object_due(const struct object *object, int64_t wall_ms, int64_t drift_ms);
 /* Return the live value of highest rank, or else the highest visible counter, or else NULL. The
  * payload does not include the other counters: see object_visible_value. */
 const struct version *object_winner(const struct object *object, int64_t wall_ms);

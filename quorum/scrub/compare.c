@@ -57,21 +57,23 @@ static int64_t expiry_margin_ms(const struct scrub *scrub)
 }
 
 /* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that is not
- * counted yet, or is being swept, is not comparable. If a value in it expires around `latest_ms`,
- * or if it holds a decision, only its persistent values are. */
+ * counted yet, or has flushed records, is not comparable. If a value of this node may expire around
+ * `latest_ms`, or if the slot holds a decision, only its persistent values are. */
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
                              int64_t latest_ms, uint8_t *out)
 {
-    int64_t settled_ms = latest_ms + expiry_margin_ms(scrub);
-    uint32_t scanned = scrub->sweep->scan_id != 0 ? scrub->sweep->slot : end;
+    int64_t settled_ms =
+        latest_ms + expiry_margin_ms(scrub) - scrub->env->config->max_clock_drift_ms;
+    bool swept = sweep_schedule_is_swept(
+        scrub->schedule,
+        (uint16_t)slot_partition((uint16_t)first, scrub->env->options.partitions_count));
 
     ASSERT(first < end);
     ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
-        bool known = slot < scrub->summary->first_pass && scrub->schedule->swept[slot] == SWEPT &&
-                     (slot < scanned || slot >= scrub->sweep->slot_end);
+        bool known = slot < scrub->summary->first_pass && swept;
         /* Decisions are in the first slot of their partition. */
-        bool settled = scrub->schedule->due_ms[slot] > settled_ms &&
+        bool settled = sweep_schedule_next_expiry_ms(scrub->schedule) > settled_ms &&
                        (slot > first || !intent_index_has_decision(scrub->sweep->intents, slot));
         *out++ = !known ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
     }

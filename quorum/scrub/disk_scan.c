@@ -203,6 +203,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
     }
     content_add(&disk_scan->sum, summary_checksum(entry->key, &object), 1);
     key_counts_add(&disk_scan->counts, entry->key, &object);
+    vnodes_notify_scrubbed(disk_scan->vnodes, entry->key, &object);
 }
 
 static void partition_end(struct disk_scan *disk_scan)

@@ -36,7 +36,6 @@
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
-#include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
@@ -1936,7 +1935,6 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .env = layer->env,
         .commit = &layer->commit,
         .vnodes = &layer->vnodes,
-        .schedule = &layer->schedule,
         .summary = &layer->summary,
         .quarantine = &layer->quarantine,
         .orphans = &layer->orphans,
@@ -2222,8 +2220,7 @@ static void finish(struct transfers *transfers, struct transfer *transfer)
     handoff_on_transfer_done(transfers, transfer);
     catchup_end(transfers, partition);
     vnode_checkpoint(transfers->vnodes, partition);
-    /* Prune the residual dots that the dot set now covers. */
-    sweep_schedule_partition(transfers->schedule, partition);
+    vnode_recheck_tombstones(&transfers->vnodes->partitions[partition]);
 }
 
 /* End a transfer that has nothing in flight, or send its next request if the limits allow. */

@@ -35,7 +35,6 @@ struct replica_sets;
 struct store;
 struct store_epochs;
 struct summary;
-struct sweep_schedule;
 struct vnode_layer;
 struct vnodes;
 
@@ -116,7 +115,6 @@ struct transfers {
     struct env *env;
     struct group_commit *commit;
     struct vnodes *vnodes;
-    struct sweep_schedule *schedule;
     struct summary *summary;
     struct quarantine *quarantine;
     struct orphan_set *orphans;

@@ -264,6 +264,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
             last = entry;
             queue->active_ns = index->env->now.ns;
             reader->pending++;
+            index->env->stats.due_entries_read++;
             reader->on_entry(reader->context, &entry);
         } else {
             group_commit_put(index->commit, QUORUM_FAMILY_DUE, entries[i].key, NULL);

@@ -10,7 +10,7 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     due_index_init(&layer->due, &layer->commit);
     vnodes_init(&layer->vnodes, &layer->commit);
     readiness_init(&layer->readiness, &layer->vnodes);
-    sweep_schedule_init(&layer->schedule, &layer->vnodes);
+    sweep_schedule_init(&layer->schedule, &layer->vnodes, &layer->due);
     summary_init(&layer->summary, &layer->schedule);
     quarantine_init(&layer->quarantine, &layer->summary);
     orphan_set_init(&layer->orphans, &layer->vnodes);

@@ -290,8 +290,7 @@ void summary_on_change(struct summary *summary, struct bytes key, const struct o
     } else if (summary->schedule->next_ns == UINT64_MAX) {
         note_changed(summary, key, is);
     } /* Otherwise the first pass will read the new state. */
-    sweep_schedule_expiry(summary->schedule, key, after);
-    sweep_schedule_tombstone(summary->schedule, key, after, true);
+    sweep_schedule_on_change(summary->schedule, key, before, after);
 }
 
 void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database)
@@ -323,21 +322,11 @@ bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t
            sweep_schedule_is_swept(summary->schedule, partition);
 }
 
-void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end)
+void summary_on_swept(struct summary *summary, uint16_t partition)
 {
-    uint32_t slots = SLOTS_COUNT / summary->env->options.partitions_count;
-    while (slot < end) {
-        uint16_t index = (uint16_t)(slot / slots);
-        uint32_t part_end = MIN(end, (index + 1U) * slots);
-        ASSERT(part_end > slot);
-        bool any = sweep_schedule_finish(summary->schedule, slot, part_end);
-        slot = part_end;
-        if (any && sweep_schedule_is_swept(summary->schedule, index)) {
-            /* All records are rewritten, so the range tombstones can be collected. */
-            memset(summary->hidden[index], 0, sizeof(summary->hidden[index]));
-            vnode_recheck_tombstones(&summary->vnodes->partitions[index]);
-        }
-    }
+    ASSERT(sweep_schedule_is_swept(summary->schedule, partition));
+    memset(summary->hidden[partition], 0, sizeof(summary->hidden[partition]));
+    vnode_recheck_tombstones(&summary->vnodes->partitions[partition]);
 }
 
 /* Count the keys that changed during the scan, up to `covered`; empty means all of them. */

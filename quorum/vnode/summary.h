@@ -96,8 +96,9 @@ void summary_unhide(struct summary *summary, struct bytes key, const struct obje
                     const struct object *visible);
 /* Return true if the partition certainly has no key of the database. */
 bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database);
-/* Record that the sweep has read the slots [slot, end) completely. */
-void summary_on_swept(struct summary *summary, uint32_t slot, uint32_t end);
+/* Record that all flushed records of a partition are rewritten, so that its range tombstones can
+ * be collected. */
+void summary_on_swept(struct summary *summary, uint16_t partition);
 /* Return a record's contribution to the checksum of its slot. */
 struct content summary_checksum(struct bytes key, const struct object *object);
 /* Add `content` to `sum` if `sign` is 1, and subtract it if `sign` is -1. */

@@ -1,76 +1,162 @@
-/* quorum/vnode/sweep_schedule.c - which slots active expiry and tombstone GC must read, and when.
- */
+/* quorum/vnode/sweep_schedule.c - which records the sweep must visit, and when. */
 #include "quorum/vnode/sweep_schedule.h"
 
+#include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/key.h"
+#include "quorum/vnode/due_index.h"
+#include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
-
-#include <string.h>
 
 enum {
-    TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per vnode; the sweep finds the rest. */
-    RETRY_MS = 5000,
-    UNSWEPT_RETRY_MS = 250, /* Retries are aligned to this interval, so that they share a scan. */
+    TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per vnode; the rest goes to the backlog. */
+    RETRY_PERIOD_MS = 5000,
+    UNSWEPT_RETRY_MS = 500,
 };
 
-void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes)
+void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes,
+                         struct due_index *due)
 {
-    *schedule = (struct sweep_schedule){.env = vnodes->env, .vnodes = vnodes};
-    schedule->due_ms = mem_alloc(SLOTS_COUNT * sizeof(schedule->due_ms[0]));
-    schedule->swept = mem_alloc_zero(SLOTS_COUNT, 1);
-    schedule->pages_wanted = mem_alloc_zero(SLOTS_COUNT, sizeof(bool));
-    schedule->pages_due_ms = mem_alloc(SLOTS_COUNT * sizeof(schedule->pages_due_ms[0]));
-    for (uint32_t i = 0; i < SLOTS_COUNT; i++) {
-        schedule->due_ms[i] = schedule->pages_due_ms[i] = INT64_MAX;
+    uint32_t count = vnodes->env->options.partitions_count;
+
+    *schedule = (struct sweep_schedule){.env = vnodes->env, .vnodes = vnodes, .due = due};
+    schedule->partitions = mem_alloc_zero(count, sizeof(schedule->partitions[0]));
+    for (uint32_t i = 0; i < count; i++) {
+        dotset_init(&schedule->partitions[i].closed_after);
     }
-    schedule->earliest_ms = INT64_MAX;
 }
 
 void sweep_schedule_release(struct sweep_schedule *schedule)
 {
-    mem_free(schedule->due_ms);
-    mem_free(schedule->swept);
-    mem_free(schedule->pages_due_ms);
-    mem_free(schedule->pages_wanted);
+    for (uint32_t i = 0; i < schedule->env->options.partitions_count; i++) {
+        dotset_release(&schedule->partitions[i].closed_after);
+    }
+    mem_free(schedule->partitions);
 }
 
-void sweep_schedule_slot(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms)
+void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns)
 {
-    ASSERT(slot < SLOTS_COUNT);
-    if (due_ms != INT64_MAX) { /* Most keys never expire, so this avoids a cache miss. */
-        schedule->due_ms[slot] = MIN(schedule->due_ms[slot], due_ms);
-        schedule->earliest_ms = MIN(schedule->earliest_ms, due_ms);
-        ASSERT(schedule->earliest_ms <= schedule->due_ms[slot]);
+    schedule->next_ns = at_ns;
+}
+
+static struct sweep_partition *partition_of(const struct sweep_schedule *schedule, uint16_t index)
+{
+    ASSERT(index < schedule->env->options.partitions_count);
+    return &schedule->partitions[index];
+}
+
+/* -- Expiry. */
+
+int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule)
+{
+    return MAX(wall_clock_ms(schedule->env) - schedule->env->config->max_clock_drift_ms,
+               (int64_t)0);
+}
+
+int64_t sweep_schedule_next_expiry_ms(const struct sweep_schedule *schedule)
+{
+    return due_index_cursor(schedule->due, DUE_EXPIRY);
+}
+
+uint64_t sweep_schedule_lag_ms(const struct sweep_schedule *schedule)
+{
+    int64_t next_ms = sweep_schedule_next_expiry_ms(schedule);
+
+    /* A rewound cursor says nothing about the first entry. */
+    return next_ms == 0 ? 0 : (uint64_t)MAX(sweep_schedule_expired_ms(schedule) - next_ms, 0);
+}
+
+/* Return true if `version` has an expiry time that has not passed and can be reached. */
+static bool will_expire(const struct sweep_schedule *schedule, const struct version *version)
+{
+    return version->expiry_ms != 0 && version->expiry_ms <= DUE_TIME_MAX &&
+           version->expiry_ms > sweep_schedule_expired_ms(schedule);
+}
+
+/* Return true if one of the first `count` versions expires at `expiry_ms`. */
+static bool expires_at(const struct object *object, uint32_t count, int64_t expiry_ms)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        if (object->versions[i].expiry_ms == expiry_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
+                           const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (will_expire(schedule, version) && !expires_at(object, i, version->expiry_ms)) {
+            due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, version->expiry_ms, key});
+        }
     }
 }
 
-/* Make `slot` due with its pages. */
-static void schedule_pages(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms)
+/* Return true if a value has expired by `limit_ms`, or an expiry by then has hidden a counter. A
+ * counter that has received a new TTL keeps its old expiry time, and needs no visit. */
+static bool has_expired(const struct object *object, int64_t limit_ms)
 {
-    sweep_schedule_slot(schedule, slot, due_ms);
-    schedule->pages_due_ms[slot] = MIN(schedule->pages_due_ms[slot], due_ms);
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->expiry_ms != 0 && version->expiry_ms <= limit_ms &&
+            (version->kind == VERSION_VALUE || object_has_hidden(object, limit_ms))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool has_expiry(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (object->versions[i].expiry_ms != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An unchanged expiry is written again, because a power failure can lose the earlier batch and keep
+ * this one. An entry that is already due is left to the sweep. */
+static void change_expiries(struct sweep_schedule *schedule, struct bytes key,
+                            const struct object *before, const struct object *after)
+{
+    int64_t expired_ms = sweep_schedule_expired_ms(schedule);
+
+    for (uint32_t i = 0; i < before->versions_count; i++) {
+        int64_t expiry_ms = before->versions[i].expiry_ms;
+        if (will_expire(schedule, &before->versions[i]) && !expires_at(before, i, expiry_ms) &&
+            !expires_at(after, after->versions_count, expiry_ms)) {
+            due_index_remove(schedule->due, (struct due_entry){DUE_EXPIRY, expiry_ms, key});
+        }
+    }
+    if (!MUTANT(due_only_for_new_keys) || object_is_empty(before)) {
+        sweep_schedule_expiry(schedule, key, after);
+    }
+    /* An entry in the past would take the cursor back over the entries that were removed since. */
+    if (has_expired(after, expired_ms)) {
+        due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, expired_ms, key});
+    }
 }
 
 void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key)
 {
-    int64_t due_ms = wall_clock_ms(schedule->env) + RETRY_MS;
+    /* Each key has its own moment in the period, so repeated requests give one entry. */
+    int64_t last_ms = MAX(wall_clock_ms(schedule->env), (int64_t)0) + SWEEP_RETRY_MAX_MS;
+    uint64_t early_ms = ((uint64_t)last_ms + (uint32_t)hash_xxh3(key)) % RETRY_PERIOD_MS;
 
-    if (key_is_page(key)) {
-        schedule_pages(schedule, key_slot(key), due_ms);
-    } else {
-        sweep_schedule_slot(schedule, key_slot(key), due_ms);
-    }
+    due_index_add(schedule->due, (struct due_entry){DUE_RETRY, last_ms - (int64_t)early_ms, key});
 }
 
-bool sweep_schedule_wants_pages(const struct sweep_schedule *schedule, uint16_t slot)
-{
-    ASSERT(slot < SLOTS_COUNT);
-    return schedule->pages_wanted[slot];
-}
+/* -- Tombstones. */
 
 bool object_has_tombstone(const struct object *object)
 {
@@ -83,159 +169,154 @@ bool object_has_tombstone(const struct object *object)
     return false;
 }
 
-void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
-                           const struct object *object)
+void sweep_schedule_backlog(struct sweep_schedule *schedule, struct bytes key)
 {
-    sweep_schedule_slot(schedule, key_slot(key),
-                        object_due(object, wall_clock_ms(schedule->env),
-                                   schedule->env->config->max_clock_drift_ms));
+    uint16_t index = partition_of_key(schedule->env, key);
+    struct sweep_partition *partition = partition_of(schedule, index);
+
+    if (partition->generation == 0) { /* The sequence of batches continues across restarts. */
+        partition->generation = (int64_t)schedule->vnodes->commit->sequence;
+    }
+    due_index_add(schedule->due,
+                  (struct due_entry){DUE_TOMBSTONES + index, partition->generation, key});
+}
+
+static void queue_for_gc(struct sweep_schedule *schedule, struct bytes key, bool fresh)
+{
+    struct vnode *vnode = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
+
+    if (vnode->tombstones.size < TOMBSTONES_NOTED_MAX) {
+        vnode_note_tombstone(vnode, key, fresh);
+    } else {
+        schedule->env->stats.tombstones_deferred++;
+        sweep_schedule_backlog(schedule, key);
+    }
 }
 
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh)
 {
-    struct vnode *partition = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
-
-    if (!object_has_tombstone(object)) {
-        return;
-    }
-    if (partition->tombstones.size < TOMBSTONES_NOTED_MAX) {
-        vnode_note_tombstone(partition, key, fresh);
-    } else {
-        sweep_schedule_retry_key(schedule, key);
+    if (object_has_tombstone(object)) {
+        queue_for_gc(schedule, key, fresh);
     }
 }
 
-void sweep_schedule_on_clock_set_back(struct sweep_schedule *schedule)
+static void close_generation(struct sweep_schedule *schedule, uint16_t index, int64_t cursor)
 {
-    for (uint32_t i = 0; i < SLOTS_COUNT; i++) {
-        if (schedule->pages_due_ms[i] != INT64_MAX) {
-            schedule_pages(schedule, i, wall_clock_ms(schedule->env));
-        } else if (schedule->due_ms[i] != INT64_MAX) {
-            sweep_schedule_slot(schedule, i, wall_clock_ms(schedule->env));
+    struct sweep_partition *partition = partition_of(schedule, index);
+    int64_t sequence = (int64_t)schedule->vnodes->commit->sequence;
+
+    partition->closed = MAX(MAX(partition->generation, sequence), cursor);
+    partition->generation = MIN(partition->closed + 1, DUE_TIME_MAX);
+    partition->closed_round = schedule->vnodes->round;
+    dotset_copy(&partition->closed_after, &schedule->vnodes->partitions[index].vector);
+}
+
+bool sweep_schedule_backlog_is_due(struct sweep_schedule *schedule, uint16_t index, int64_t *until)
+{
+    const struct sweep_partition *partition = partition_of(schedule, index);
+    const struct vnode *vnode = &schedule->vnodes->partitions[index];
+    int64_t cursor = due_index_cursor(schedule->due, DUE_TOMBSTONES + index);
+
+    if (cursor == DUE_NEVER) {
+        return false;
+    }
+    /* After a rebuild, the saved vector may have dots that no replica will report. */
+    if (partition->closed == 0 || cursor > partition->closed ||
+        !dotset_covers(&vnode->vector, &partition->closed_after)) {
+        if (partition->closed_round == schedule->vnodes->round) {
+            return false;
         }
+        close_generation(schedule, index, cursor);
+    }
+    const struct replica_list *replicas = &schedule->env->replicas[index];
+    *until = partition->closed;
+    if (replicas->self < 0) { /* The entries of a deleted partition are stale. */
+        return handoff_is_released(schedule->vnodes, index) && vnode->transfer == NULL;
+    }
+    return !handoff_keeps_tombstones(schedule->vnodes, index) &&
+           vnode_may_collect_tombstones(vnode, replicas->count, (unsigned)replicas->self) &&
+           vnode_reports_cover(vnode, &partition->closed_after, replicas->count,
+                               (unsigned)replicas->self);
+}
+
+/* -- Changes. */
+
+void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
+                              const struct object *before, const struct object *after)
+{
+    if (has_expiry(before) || has_expiry(after)) {
+        change_expiries(schedule, key, before, after);
+    }
+    if (object_has_tombstone(after) || after->residual_count > 0) {
+        queue_for_gc(schedule, key, true /* fresh */);
     }
 }
 
-/* Return true if the slot is due. A wall clock that was set back does not postpone a slot with a
- * pending range tombstone. */
-static bool is_due(const struct sweep_schedule *schedule, uint32_t slot, int64_t wall_ms)
+void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
+                            const struct object *object)
 {
-    int64_t left_ms = schedule->due_ms[slot] - wall_ms;
+    int64_t expired_ms = sweep_schedule_expired_ms(schedule);
 
-    return left_ms <= 0 || (schedule->swept[slot] != SWEPT && left_ms > SWEEP_SETTLED_MS);
-}
-
-uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uint32_t gap)
-{
-    int64_t wall_ms = wall_clock_ms(schedule->env);
-    uint32_t end = slot;
-
-    ASSERT(slot < SLOTS_COUNT);
-    for (; slot < SLOTS_COUNT && slot <= end + gap; slot++) {
-        if (is_due(schedule, slot, wall_ms)) {
-            if (schedule->pages_due_ms[slot] <= wall_ms) {
-                schedule->pages_due_ms[slot] = INT64_MAX;
-                schedule->pages_wanted[slot] = true;
-            }
-            schedule->due_ms[slot] = schedule->pages_due_ms[slot];
-            end = slot + 1;
-        }
+    if (has_expired(object, MIN(expired_ms, sweep_schedule_next_expiry_ms(schedule) - 1))) {
+        due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, expired_ms, key});
     }
-    return end;
-}
-
-void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t slot)
-{
-    ASSERT(slot < SLOTS_COUNT);
-    schedule->swept[slot] = UNSWEPT;
-    sweep_schedule_slot(schedule, slot,
-                        (wall_clock_ms(schedule->env) / UNSWEPT_RETRY_MS + 2) * UNSWEPT_RETRY_MS);
-}
-
-void sweep_schedule_retry(struct sweep_schedule *schedule, uint32_t slot, uint32_t slot_end)
-{
-    int64_t due = wall_clock_ms(schedule->env) + RETRY_MS;
-
-    for (; slot < slot_end; slot++) {
-        sweep_schedule_slot(schedule, slot, due);
+    if (object_has_tombstone(object) || object->residual_count > 0) {
+        queue_for_gc(schedule, key, true /* fresh */);
     }
 }
 
-void sweep_schedule_partition(struct sweep_schedule *schedule, uint16_t partition)
-{
-    uint32_t slot, end;
+/* -- Range tombstones. */
 
-    partition_slots(schedule->env, partition, &slot, &end);
-    for (; slot < end; slot++) {
-        schedule_pages(schedule, slot, wall_clock_ms(schedule->env));
-    }
+static void set_swept(struct sweep_schedule *schedule, uint16_t index, enum swept swept)
+{
+    struct sweep_partition *partition = partition_of(schedule, index);
+
+    ASSERT(swept != SWEEPING || partition->swept == UNSWEPT);
+    ASSERT(swept != SWEPT || partition->swept == SWEEPING);
+    schedule->unswept_count += partition->swept == SWEPT;
+    schedule->unswept_count -= swept == SWEPT;
+    partition->swept = (uint8_t)swept;
 }
 
 bool sweep_schedule_is_swept(const struct sweep_schedule *schedule, uint16_t partition)
 {
-    uint32_t slot, end;
-
-    ASSERT(partition < schedule->env->options.partitions_count);
-    partition_slots(schedule->env, partition, &slot, &end);
-    /* All slots are swept if the first one is and each equals its predecessor. */
-    const uint8_t *swept = schedule->swept;
-    return swept[slot] == SWEPT && memcmp(swept + slot, swept + slot + 1, end - slot - 1) == 0;
-}
-
-void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns)
-{
-    schedule->next_ns = at_ns;
-}
-
-uint32_t sweep_schedule_find_due(struct sweep_schedule *schedule, uint32_t start)
-{
-    int64_t earliest_ms = INT64_MAX, wall_ms = wall_clock_ms(schedule->env);
-
-    for (uint32_t i = 0; i < SLOTS_COUNT; i++) {
-        uint32_t slot = (start + i) % SLOTS_COUNT;
-        if (is_due(schedule, slot, wall_ms)) {
-            return slot;
-        }
-        earliest_ms = MIN(earliest_ms, schedule->due_ms[slot]);
-    }
-    schedule->earliest_ms = earliest_ms;
-    return SLOTS_COUNT;
+    return partition_of(schedule, partition)->swept == SWEPT;
 }
 
 void sweep_schedule_on_range_tombstone(struct sweep_schedule *schedule, uint16_t partition)
 {
-    uint32_t slot, end;
-
-    ASSERT(partition < schedule->env->options.partitions_count);
-    partition_slots(schedule->env, partition, &slot, &end);
-    for (; slot < end; slot++) {
-        schedule->swept[slot] = UNSWEPT;
-        sweep_schedule_slot(schedule, slot, wall_clock_ms(schedule->env));
-    }
+    set_swept(schedule, partition, UNSWEPT);
+    partition_of(schedule, partition)->retry_ns = 0;
 }
 
-void sweep_schedule_begin(struct sweep_schedule *schedule, uint32_t slot, uint32_t end)
+void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t partition)
 {
-    ASSERT(slot <= end);
-    ASSERT(end <= SLOTS_COUNT);
-    for (; slot < end; slot++) {
-        schedule->swept[slot] = schedule->swept[slot] == SWEPT ? SWEPT : SWEEPING;
-    }
+    set_swept(schedule, partition, UNSWEPT);
+    partition_of(schedule, partition)->retry_ns =
+        schedule->env->now.ns + (uint64_t)UNSWEPT_RETRY_MS * 1000000;
 }
 
-bool sweep_schedule_finish(struct sweep_schedule *schedule, uint32_t slot, uint32_t end)
+bool sweep_schedule_flush_is_due(const struct sweep_schedule *schedule, uint16_t index)
 {
-    bool any = false;
+    const struct sweep_partition *partition = partition_of(schedule, index);
 
-    ASSERT(slot <= end);
-    ASSERT(end <= SLOTS_COUNT);
-    for (; slot < end; slot++) {
-        schedule->pages_wanted[slot] = false;
-        if (schedule->swept[slot] == SWEEPING) {
-            schedule->swept[slot] = SWEPT;
-            any = true;
-        }
+    /* A former replica does not change the records that it keeps. */
+    return partition->swept == UNSWEPT && partition->retry_ns <= schedule->env->now.ns &&
+           (schedule->env->replicas[index].self >= 0 ||
+            schedule->vnodes->partitions[index].range_tombstones_held == 0);
+}
+
+void sweep_schedule_begin(struct sweep_schedule *schedule, uint16_t partition)
+{
+    set_swept(schedule, partition, SWEEPING);
+}
+
+bool sweep_schedule_finish(struct sweep_schedule *schedule, uint16_t partition)
+{
+    if (partition_of(schedule, partition)->swept != SWEEPING) {
+        return false;
     }
-    return any;
+    set_swept(schedule, partition, SWEPT);
+    return true;
 }

@@ -1,76 +1,110 @@
-/* quorum/vnode/sweep_schedule.h - which slots active expiry and tombstone GC must read, and when.
+/* quorum/vnode/sweep_schedule.h - which records the sweep must visit, and when.
  *
- * Every write updates the schedule. gc/sweep.c does the reading. */
+ * Every write updates the schedule, in its own batch. gc/sweep.c and gc/flush_sweep.c do the
+ * reading.
+ *
+ *     The record has            It is found through
+ *     an expiry time            DUE_EXPIRY, with one entry for each time
+ *     a tombstone, or           the vnode's queue in memory, or if that is full, the partition's
+ *     residual dots             backlog in DUE_TOMBSTONES
+ *     work that has failed      DUE_RETRY
+ *     a flushed version         a scan of the flushed database in its partition
+ *
+ * A backlog is read in generations. Closing a generation saves the version vector, and its entries
+ * are read once all replicas have reported that vector. Nothing is read while a replica is down. */
 #pragma once
 
 #include "base/bytes.h"
+#include "quorum/record/dotset.h"
 
+struct due_index;
 struct env;
 struct object;
 struct vnodes;
 
-/* Whether all range tombstones have been applied to the stored records of a slot. */
+enum {
+    /* All replicas have turned an expired value into a tombstone after this long. */
+    SWEEP_SETTLED_MS = 1000,
+    /* No entry of DUE_RETRY is further ahead, unless the wall clock was set back. */
+    SWEEP_RETRY_MAX_MS = 6000,
+};
+
+/* Whether all range tombstones have been applied to the stored records of a partition. */
 enum swept { SWEPT, UNSWEPT, SWEEPING };
 
-/* All replicas have turned an expired value into a tombstone after this long. */
-enum { SWEEP_SETTLED_MS = 1000 };
+struct sweep_partition {
+    uint8_t swept;     /* enum swept. */
+    uint64_t retry_ns; /* The flush sweep does not begin earlier. */
 
-/* When each slot must be read next. */
+    int64_t generation;         /* The time of new entries of the backlog; 0: none yet. */
+    int64_t closed;             /* The newest closed generation; 0: none. */
+    uint32_t closed_round;      /* The anti-entropy round in which it was closed. */
+    struct dotset closed_after; /* The version vector at that moment. */
+};
+
 struct sweep_schedule {
     struct env *env;
     struct vnodes *vnodes;
+    struct due_index *due;
 
-    int64_t *due_ms;     /* By slot, in Unix ms; INT64_MAX: never. */
-    uint8_t *swept;      /* By slot: enum swept. */
-    int64_t earliest_ms; /* No slot is due earlier, so an idle node need not search. */
-    uint64_t next_ns;    /* When the sweep runs next; UINT64_MAX while its scan is in flight. */
-
-    /* The pages of a slot can be many, so they are read only on their own account. */
-    int64_t *pages_due_ms; /* By slot, and never before `due_ms`. */
-    bool *pages_wanted;    /* By slot: the pages were due, and no scan has finished since. */
+    struct sweep_partition *partitions;
+    uint32_t unswept_count; /* The partitions that are not SWEPT. */
+    uint64_t next_ns;       /* When the sweep runs next; UINT64_MAX while its scan is in flight. */
 };
 
-/* Initialize with no slot due. */
-void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes);
+/* Initialize with nothing due. `vnodes` and `due` must outlive the schedule. */
+void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes,
+                         struct due_index *due);
 /* Free the schedule. */
 void sweep_schedule_release(struct sweep_schedule *schedule);
-/* Make all slots of a partition due now. */
-void sweep_schedule_partition(struct sweep_schedule *schedule, uint16_t partition);
-/* Make the key's slot due when the next version of `object` expires. */
+/* Set when the sweep runs next. UINT64_MAX means that its scan is in flight. */
+void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns);
+
+/* -- Records. */
+
+/* Schedule the visits of a record that the open batch changes from `before`, its stored form, to
+ * `after`, and cancel the expiries that no longer apply. */
+void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
+                              const struct object *before, const struct object *after);
+/* Schedule the expiries of `object` that are still to come. */
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object);
-/* If the object holds a tombstone, queue the key for tombstone GC, or schedule its slot if the
+/* If the object holds a tombstone, queue the key for tombstone GC, or add it to the backlog if the
  * queue is full. `fresh` is as in vnode_note_tombstone. */
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh);
-/* Return true if all range tombstones of the partition have been applied to its stored keys. */
-bool sweep_schedule_is_swept(const struct sweep_schedule *schedule, uint16_t partition);
-/* Make `slot` due at `due_ms` (Unix ms) at the latest. */
-void sweep_schedule_slot(struct sweep_schedule *schedule, uint32_t slot, int64_t due_ms);
+/* Add a key to the backlog of its partition, in the open batch. */
+void sweep_schedule_backlog(struct sweep_schedule *schedule, struct bytes key);
+/* Schedule another visit to a key, within SWEEP_RETRY_MAX_MS. */
+void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key);
+/* Schedule a visit to a stored record that seems to have missed one. The scrub calls this for every
+ * record, so a lost entry only delays its visit. Other records cause no write. */
+void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
+                            const struct object *object);
 /* Return true if the object holds a tombstone or a range tombstone. */
 bool object_has_tombstone(const struct object *object);
-/* Make all scheduled slots due now, because the wall clock was set back. */
-void sweep_schedule_on_clock_set_back(struct sweep_schedule *schedule);
-/* Unschedule the run of due slots that begins at `slot`, bridging up to `gap` slots that are not
- * due. Return the end of the run. */
-uint32_t sweep_schedule_take(struct sweep_schedule *schedule, uint32_t slot, uint32_t gap);
-/* Schedule a slot soon, and keep its range tombstones until it has been read again. */
-void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t slot);
-/* Schedule the slots [slot, slot_end), which could not be processed, for a later attempt. */
-void sweep_schedule_retry(struct sweep_schedule *schedule, uint32_t slot, uint32_t slot_end);
-/* Schedule the slot of a key that could not be processed for a later attempt. */
-void sweep_schedule_retry_key(struct sweep_schedule *schedule, struct bytes key);
-/* Return true if a scan of `slot` must read the pages of collections. */
-bool sweep_schedule_wants_pages(const struct sweep_schedule *schedule, uint16_t slot);
-/* Set when the sweep runs next. UINT64_MAX means that its scan is in flight. */
-void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns);
-/* Return the first slot that is due, searching cyclically from `start`, or SLOTS_COUNT if none is.
- * In that case `earliest_ms` is exact afterwards. */
-uint32_t sweep_schedule_find_due(struct sweep_schedule *schedule, uint32_t start);
-/* Make all slots of a partition due now, because a range tombstone must be applied to them. */
+/* Return the time in Unix ms up to which versions have expired on all clocks. */
+int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule);
+/* Return a time in Unix ms before which no stored value expires, or DUE_NEVER. */
+int64_t sweep_schedule_next_expiry_ms(const struct sweep_schedule *schedule);
+/* Return for how many ms active expiry is behind, or 0. */
+uint64_t sweep_schedule_lag_ms(const struct sweep_schedule *schedule);
+/* Return true if the partition's backlog has entries that can be collected now, and set `*until` to
+ * their newest generation. The call may close a generation. */
+bool sweep_schedule_backlog_is_due(struct sweep_schedule *schedule, uint16_t partition,
+                                   int64_t *until);
+
+/* -- Range tombstones. */
+
+/* Return true if all range tombstones of the partition have been applied to its stored keys. */
+bool sweep_schedule_is_swept(const struct sweep_schedule *schedule, uint16_t partition);
+/* Make a partition due now, because a range tombstone must be applied to it. */
 void sweep_schedule_on_range_tombstone(struct sweep_schedule *schedule, uint16_t partition);
-/* Record that a scan of the slots [slot, end) begins. */
-void sweep_schedule_begin(struct sweep_schedule *schedule, uint32_t slot, uint32_t end);
-/* Record that the slots [slot, end) were read completely. Return true if that finished applying a
- * range tombstone to any of them. */
-bool sweep_schedule_finish(struct sweep_schedule *schedule, uint32_t slot, uint32_t end);
+/* Make a partition due after a pause, because its sweep has left a flushed record. */
+void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t partition);
+/* Return true if a flush sweep of the partition is due. */
+bool sweep_schedule_flush_is_due(const struct sweep_schedule *schedule, uint16_t partition);
+/* Record that the flush sweep of a partition begins. */
+void sweep_schedule_begin(struct sweep_schedule *schedule, uint16_t partition);
+/* Record that the flush sweep of a partition has ended. Return false if it has become due again. */
+bool sweep_schedule_finish(struct sweep_schedule *schedule, uint16_t partition);

@@ -316,6 +316,19 @@ bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_c
     return true;
 }
 
+bool vnode_reports_cover(const struct vnode *vnode, const struct dotset *dots,
+                         unsigned replicas_count, unsigned self)
+{
+    const struct dotset *reports[VNODE_REPLICAS_MAX];
+    unsigned count = 0;
+    bool covered = other_reports(vnode, replicas_count, self, reports, &count);
+
+    for (unsigned i = 0; i < count && covered; i++) {
+        covered = dotset_covers(reports[i], dots);
+    }
+    return covered;
+}
+
 /* Return true if `tombstone` hides counters. It must then stay until a quorum has deleted them. */
 static bool hides_counters(const struct object *object, const struct version *tombstone)
 {

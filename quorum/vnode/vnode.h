@@ -118,6 +118,9 @@ uint32_t vnode_truncate_log(struct vnode *vnode, struct segments *segments, size
  * a tombstone must outrank can then still be missing here. */
 bool vnode_may_collect_tombstones(const struct vnode *vnode, unsigned replicas_count,
                                   unsigned self);
+/* Return true if every other replica has reported all of `dots` as durable. */
+bool vnode_reports_cover(const struct vnode *vnode, const struct dotset *dots,
+                         unsigned replicas_count, unsigned self);
 /* Remove the tombstones of `object` that every replica has applied. vnode_may_collect_tombstones
  * must be true. Return true if any was removed. */
 bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,

@@ -288,6 +288,17 @@ void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const str
     }
 }
 
+void vnodes_notify_scrubbed(const struct vnodes *vnodes, struct bytes key,
+                            const struct object *object)
+{
+    for (unsigned i = 0; i < vnodes->observers_count; i++) {
+        const struct vnode_observer *observer = &vnodes->observers[i];
+        if (observer->on_scrubbed != NULL) {
+            observer->on_scrubbed(observer->context, key, object);
+        }
+    }
+}
+
 void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
                            const struct object *cached)
 {

@@ -30,6 +30,8 @@ struct vnode_observer {
                       const struct object *after);
     /* A record was read from the disk into the cache. */
     void (*on_load)(void *context, struct bytes key, const struct object *object);
+    /* The scrub has read an intact record. It may have changed since. */
+    void (*on_scrubbed)(void *context, struct bytes key, const struct object *object);
     /* A quarantined record is rewritten from the cache, or deleted if `cached` is NULL. */
     void (*on_discard)(void *context, struct bytes key, const struct object *cached);
     /* Tombstone GC has removed `version` from a record. */
@@ -63,6 +65,8 @@ void vnodes_observe(struct vnodes *vnodes, struct vnode_observer observer);
 void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
                           const struct object *before, const struct object *after);
 void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const struct object *object);
+void vnodes_notify_scrubbed(const struct vnodes *vnodes, struct bytes key,
+                            const struct object *object);
 void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,
                            const struct object *cached);
 void vnodes_notify_collected(const struct vnodes *vnodes, struct bytes key,

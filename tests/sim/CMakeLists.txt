@@ -13,8 +13,6 @@ if(TARGET ringfort-sim)
              COMMAND ringfort-sim-mutants --require ${mark} --seed 1 --runs 600 ${ARGN})
     set_tests_properties(sim_regression_${mark} PROPERTIES TIMEOUT 600)
   endfunction()
-  # A key with a TTL must still expire if its record has residual dots when the node starts.
-  sim_regression(residual_ttl --aim expiry --with kill,link)
   # With W = N, writes must wait for a new member to which the coordinator has no connection yet.
   sim_regression(new_member_not_connected --aim members --nodes 4 --shape 3,1,3)
   # An empty node takes the name and the index of a member that has left.

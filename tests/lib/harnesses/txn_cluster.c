@@ -16,6 +16,7 @@ struct txn_cluster_event {
     uint64_t id;
     struct bytes from, to;
     uint32_t entries_max; /* 0 for a read. */
+    int family;
 };
 
 struct now txn_cluster_now(const struct txn_cluster *cluster)
@@ -53,8 +54,8 @@ static void on_send(void *context, uint16_t member, const struct message *messag
     push(node->cluster, (struct txn_cluster_event){.envelope = envelope});
 }
 
-static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to,
-                    uint32_t entries_max, uint32_t bytes_max)
+static void on_scan_family(void *context, uint64_t id, int family, struct bytes from,
+                           struct bytes to, uint32_t entries_max, uint32_t bytes_max)
 {
     struct txn_cluster_node *node = context;
     struct arena *arena = &node->cluster->arena;
@@ -64,7 +65,14 @@ static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes 
                                                    id,
                                                    arena_copy_bytes(arena, from),
                                                    arena_copy_bytes(arena, to),
-                                                   entries_max});
+                                                   entries_max,
+                                                   family});
+}
+
+static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to,
+                    uint32_t entries_max, uint32_t bytes_max)
+{
+    on_scan_family(context, id, QUORUM_FAMILY_DATA, from, to, entries_max, bytes_max);
 }
 
 static void on_read(void *context, uint64_t id, int family, struct bytes key)
@@ -73,13 +81,26 @@ static void on_read(void *context, uint64_t id, int family, struct bytes key)
     on_scan(context, id, key, key, 0, 0);
 }
 
-static size_t lower_bound(const struct txn_cluster_node *node, struct bytes key)
+/* The sorted entries of one family. */
+struct table {
+    struct quorum_scanned *entries;
+    size_t *count;
+};
+
+static struct table table_of(struct txn_cluster_node *node, int family)
 {
-    size_t low = 0, high = node->records_count;
+    ASSERT(family == QUORUM_FAMILY_DATA || family == QUORUM_FAMILY_DUE);
+    return family == QUORUM_FAMILY_DATA ? (struct table){node->records, &node->records_count}
+                                        : (struct table){node->due, &node->due_count};
+}
+
+static size_t lower_bound(struct table table, struct bytes key)
+{
+    size_t low = 0, high = *table.count;
 
     while (low < high) {
         size_t middle = low + (high - low) / 2;
-        if (bytes_compare(node->records[middle].key, key) < 0) {
+        if (bytes_compare(table.entries[middle].key, key) < 0) {
             low = middle + 1;
         } else {
             high = middle;
@@ -92,18 +113,19 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
 {
     struct txn_cluster_node *node = context;
     struct arena *arena = &node->cluster->arena;
-    size_t at = lower_bound(node, key), size = sizeof(node->records[0]);
 
-    if (family != QUORUM_FAMILY_DATA) {
+    if (family != QUORUM_FAMILY_DATA && family != QUORUM_FAMILY_DUE) {
         return;
     }
-    if (at < node->records_count && bytes_equal(node->records[at].key, key)) {
-        memmove(&node->records[at], &node->records[at + 1], (--node->records_count - at) * size);
+    struct table table = table_of(node, family);
+    size_t at = lower_bound(table, key), size = sizeof(table.entries[0]);
+    if (at < *table.count && bytes_equal(table.entries[at].key, key)) {
+        memmove(&table.entries[at], &table.entries[at + 1], (--*table.count - at) * size);
     }
     if (value != NULL) {
-        ASSERT(node->records_count < RECORDS_MAX);
-        memmove(&node->records[at + 1], &node->records[at], (node->records_count++ - at) * size);
-        node->records[at] =
+        ASSERT(*table.count < RECORDS_MAX);
+        memmove(&table.entries[at + 1], &table.entries[at], ((*table.count)++ - at) * size);
+        table.entries[at] =
             (struct quorum_scanned){arena_copy_bytes(arena, key), arena_copy_bytes(arena, *value)};
     }
 }
@@ -164,7 +186,6 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
             .max_value_bytes = 1 << 20,
             .scrub_bytes_per_second = 1 << 20,
             .scrub_period_s = 86400,
-            .page_gc_period_s = 60,
             .max_clock_drift_ms = 100,
             .hedge_ms = 10,
             .requests_max = 1024,
@@ -183,6 +204,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
                    .send = on_send,
                    .read = on_read,
                    .scan = on_scan,
+                   .scan_family = on_scan_family,
                    .put = on_put,
                    .log = on_log,
                    .key_changed = on_key_changed,
@@ -190,6 +212,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
         };
         *node = (struct txn_cluster_node){.cluster = cluster, .index = i, .timers = options.timers};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
+        node->due = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
         node->quorum = quorum_new(&cluster->config, &options);
         quorum_serve(node->quorum, txn_cluster_now(cluster));
         for (uint16_t j = 0; j < count; j++) {
@@ -218,19 +241,19 @@ void txn_cluster_free(struct txn_cluster *cluster)
 static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_event *event)
 {
     struct now now = txn_cluster_now(node->cluster);
-    size_t first = lower_bound(node, event->from);
-    size_t end = event->to.size > 0 ? lower_bound(node, event->to) : node->records_count;
+    struct table table = table_of(node, event->family);
+    size_t first = lower_bound(table, event->from);
+    size_t end = event->to.size > 0 ? lower_bound(table, event->to) : *table.count;
 
     if (event->entries_max == 0) {
-        bool found =
-            first < node->records_count && bytes_equal(node->records[first].key, event->from);
+        bool found = first < *table.count && bytes_equal(table.entries[first].key, event->from);
         quorum_on_read(node->quorum, now, event->id, found ? OK : ERR_NOT_FOUND,
-                       found ? node->records[first].value : (struct bytes){NULL, 0});
+                       found ? table.entries[first].value : (struct bytes){NULL, 0});
         return;
     }
     size_t count = MIN(end - first, (size_t)event->entries_max);
     const struct quorum_scanned *entries =
-        arena_copy(&node->cluster->arena, &node->records[first], count * sizeof(*entries));
+        arena_copy(&node->cluster->arena, &table.entries[first], count * sizeof(*entries));
     quorum_on_scan(node->quorum, now, event->id, OK, entries, count, first + count < end);
 }
 

@@ -29,6 +29,8 @@ struct txn_cluster_node {
     bool paused;                    /* Its timers do not run. */
     struct quorum_scanned *records; /* The data family, sorted. */
     size_t records_count;
+    struct quorum_scanned *due; /* The due index, sorted. */
+    size_t due_count;
     unsigned changes_count; /* Calls of io.key_changed. */
 };
 

@@ -9,6 +9,7 @@
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
 #include "tests/sim/check/blobs.h"
+#include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/net_partition.h"
@@ -718,6 +719,7 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
     }
     return blobs_are_referenced(sim, detail, detail_size) &&
            pages_are_exact(sim, detail, detail_size) && logs_are_empty(sim, detail, detail_size) &&
+           expiries_are_indexed(sim, detail, detail_size) &&
            nothing_was_rebuilt(sim, detail, detail_size) &&
            clocks_are_short(sim, detail, detail_size) &&
            quorums_are_reported(sim, detail, detail_size);

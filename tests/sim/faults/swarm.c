@@ -276,14 +276,11 @@ static void draw_flush(struct swarm *swarm, enum profile profile)
     }
 }
 
-/* Add collections to one run in eight. The page collector must not need its periodic pass, so most
- * runs end before the first one. */
+/* Add collections to one run in eight. */
 static void draw_collections(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x5041474553ULL);
-    swarm->page_gc_period_s =
-        swarm->faults_any ? (uint32_t)PICK(&prng, 10, 3600, 3600, 3600) : 3600;
     if (profile == PROFILE_COLLECTIONS ||
         (profile == PROFILE_RANDOM && swarm->flush_percent == 0 && prng_chance(&prng, 8))) {
         swarm->collection_percent = profile == PROFILE_COLLECTIONS ? 90 : 30;

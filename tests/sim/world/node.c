@@ -126,7 +126,6 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS]) {
         options->scrub_period_s = 1;
     }
-    options->page_gc_period_s = swarm->page_gc_period_s;
     options->cache_bytes = swarm->cache_bytes;
     options->hint_bytes_max = swarm->hint_bytes_max;
     options->large_value_bytes = swarm->large_value_bytes;

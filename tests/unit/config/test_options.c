@@ -83,7 +83,6 @@ static const struct limits {
     {"deleted-data-max-age-s", "604800", 4, 315360000},
     {"backup-max-age-s", "172800", 0, 315360000},
     {"script-max-time-ms", "5000", 1, 3600000},
-    {"page-gc-period-s", "600", 1, 31536000},
     {"stream-node-max-entries", "100", 1, 1000000},
     {"txn-max-keys", "1000000", 1, 100000000},
     {"txn-max-time-ms", "10000", 10, 3600000},

@@ -80,9 +80,6 @@ TEST(a_shorter_period_applies_to_the_current_pause)
     expect_faster((struct scenario){"nodes 1 n=1 r=1 w=1\nwait 5000",
                                     "n1 config set scrub-period-s 4", "wait 600\nn1 info repair",
                                     "scrub_scanned_partitions:1"});
-    expect_faster((struct scenario){"nodes 1 n=1 r=1 w=1\nn1 hset h " VALUES "\nwait 10000",
-                                    "n1 config set page-gc-period-s 1",
-                                    "wait 1500\nn1 info ringfort", "page_gc_passes:1"});
     expect_faster((struct scenario){"nodes 2 n=2 r=1 w=2 anti-entropy-interval-ms=60000\n"
                                     "hide replication\nwait 5000\n"
                                     "n1 set k v\nwait 1000\nshow replication",

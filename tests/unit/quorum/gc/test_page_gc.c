@@ -18,8 +18,7 @@ enum mutant mutant_on;
 
 enum {
     PROMPT_MS = 3000,
-    LATE_MS = 10000,   /* Enough for recovery, anti-entropy and a pass that follows an event. */
-    PERIOD_MS = 60000, /* As txn_cluster_new sets it. */
+    LATE_MS = 15000, /* Enough for recovery, anti-entropy and the turns of all replicas. */
 };
 
 /* The replicas of the key "a", in order. The first one is responsible for it. */
@@ -239,7 +238,7 @@ TEST(pages_are_deleted_while_the_disks_are_too_full_for_writes)
     txn_cluster_free(cluster);
 }
 
-TEST(a_pass_costs_per_collection_and_finds_pages_without_a_descriptor)
+TEST(live_collections_are_read_only_by_the_scrub_which_finds_stray_pages)
 {
     struct txn_cluster *cluster = cluster_of(3);
     const struct collection_id stray = new_id(cluster, "a");
@@ -249,30 +248,36 @@ TEST(a_pass_costs_per_collection_and_finds_pages_without_a_descriptor)
     mutant_on = MUTANT_page_gc_no_queue;
     ck_assert(put_pages(cluster, second, &stray, 3)->ok);
     mutant_on = MUTANT_none;
-    txn_cluster_run(cluster, PERIOD_MS / 2);
-    uint64_t scanned = stats_of(cluster, first)->records_scanned;
-    txn_cluster_run(cluster, PERIOD_MS);
+    txn_cluster_run(cluster, LATE_MS);
+    const struct quorum_stats before = *stats_of(cluster, first);
+    txn_cluster_set_reach(cluster, third, REACH_DOWN);
+    txn_cluster_set_reach(cluster, third, REACH_LIVE);
+    txn_cluster_run(cluster, 60000);
+    ck_assert_uint_eq(stats_of(cluster, first)->records_scanned, before.records_scanned);
+    ck_assert_uint_eq(pages_on(cluster, third), 605);
 
+    cluster->config.scrub_period_s = 10;
+    txn_cluster_run(cluster, LATE_MS);
     ck_assert_uint_eq(pages_on(cluster, third), 602);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_passes, 1);
-    ck_assert_uint_eq(stats_of(cluster, first)->records_scanned - scanned, 3 + 3);
     txn_cluster_free(cluster);
 }
 
-TEST(the_passes_end_with_the_last_page)
+TEST(the_index_is_empty_after_the_last_page)
 {
     struct txn_cluster *cluster = cluster_of(3);
 
     create(cluster, "a", 3, 0);
     ck_assert(set(cluster, third, "a", NULL)->ok);
-    txn_cluster_run(cluster, 4 * PERIOD_MS);
+    txn_cluster_run(cluster, 2 * LATE_MS);
 
-    ck_assert_uint_eq(cluster->nodes[third].records_count, 0);
-    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_passes, 2);
+    for (uint16_t i = 0; i < 3; i++) {
+        ck_assert_uint_eq(cluster->nodes[i].records_count, 0);
+        ck_assert_uint_eq(cluster->nodes[i].due_count, 0);
+    }
     txn_cluster_free(cluster);
 }
 
-/* -- No order of events leaves garbage to the periodic pass. */
+/* -- No order of events leaves garbage to the scrub. */
 
 static bool is_about_a(const struct envelope *envelope)
 {
@@ -288,14 +293,6 @@ static bool is_about_descriptor(const struct envelope *envelope)
     uint64_t number;
 
     return page_key_parse(envelope->message->key, &id, &number) && number == PAGE_DESCRIPTOR;
-}
-
-static struct txn_cluster *cluster_without_periodic_pass(uint16_t count)
-{
-    struct txn_cluster *cluster = cluster_of(count);
-
-    cluster->config.page_gc_period_s = 86400;
-    return cluster;
 }
 
 static const struct replica_list *replicas_of_name(struct txn_cluster *cluster, const char *name)
@@ -337,7 +334,7 @@ static enum fate first_hears_nothing(const struct txn_cluster *cluster, const st
 
 TEST(pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected)
 {
-    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+    struct txn_cluster *cluster = cluster_of(3);
     const struct collection_id id = create(cluster, "a", 2, 0);
 
     txn_cluster_filter(cluster, first_hears_nothing);
@@ -365,7 +362,7 @@ static enum fate first_keeps_page_intents(const struct txn_cluster *cluster,
 
 TEST(pages_that_were_only_intents_during_the_reclaim_are_collected)
 {
-    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+    struct txn_cluster *cluster = cluster_of(3);
 
     txn_cluster_filter(cluster, first_keeps_page_intents);
     create(cluster, "a", 2, 0);
@@ -384,7 +381,7 @@ static enum fate first_misses_a(const struct txn_cluster *cluster, const struct 
 
 TEST(a_head_that_the_responsible_replica_never_stored_leads_to_its_pages)
 {
-    struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+    struct txn_cluster *cluster = cluster_of(3);
     char name[] = "b";
 
     while (replicas_of_name(cluster, name)->members[0] == first) {
@@ -423,7 +420,7 @@ static enum fate park_replies_to_first(const struct txn_cluster *cluster, const 
 
 TEST(a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages)
 {
-    struct txn_cluster *cluster = cluster_without_periodic_pass(6);
+    struct txn_cluster *cluster = cluster_of(6);
     char name[] = "b";
     const struct collection_id id = create_elsewhere(cluster, name);
 
@@ -445,7 +442,7 @@ static enum fate drop_descriptor(const struct txn_cluster *cluster, const struct
 
 TEST(a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head)
 {
-    struct txn_cluster *cluster = cluster_without_periodic_pass(6);
+    struct txn_cluster *cluster = cluster_of(6);
     char name[] = "b";
 
     create_elsewhere(cluster, name);
@@ -463,7 +460,7 @@ TEST(a_replica_that_becomes_responsible_collects_what_it_had_left_to_another)
     enum { FULL, EXCLUDED, BEHIND, WAYS };
 
     for (unsigned way = 0; way < WAYS; way++) {
-        struct txn_cluster *cluster = cluster_without_periodic_pass(3);
+        struct txn_cluster *cluster = cluster_of(3);
         struct quorum *quorum = cluster->nodes[second].quorum;
         uint16_t partition = partition_of_key(&quorum->env, txn_cluster_key(cluster, "a"));
         create(cluster, "a", 2, 0);
@@ -682,8 +679,8 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           a_collection_whose_head_was_never_stored_is_collected,
           another_replica_goes_on_when_the_collecting_one_dies,
           pages_are_deleted_while_the_disks_are_too_full_for_writes,
-          a_pass_costs_per_collection_and_finds_pages_without_a_descriptor,
-          the_passes_end_with_the_last_page,
+          live_collections_are_read_only_by_the_scrub_which_finds_stray_pages,
+          the_index_is_empty_after_the_last_page,
           pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected,
           pages_that_were_only_intents_during_the_reclaim_are_collected,
           a_head_that_the_responsible_replica_never_stored_leads_to_its_pages,

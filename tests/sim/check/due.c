@@ -1,0 +1,90 @@
+/* tests/sim/check/due.c - checks that the due index leads to every value that will expire. */
+#include "tests/sim/check/due.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#include "quorum/env/hlc.h"
+#include "quorum/modules.h"
+#include "quorum/record/key.h"
+#include "quorum/record/object.h"
+#include "tests/sim/sim.h"
+
+enum { ENTRY_HEADER_SIZE = 10 };
+
+struct table {
+    struct storage_entry *entries;
+    size_t count;
+};
+
+static struct table read_family(struct storage *storage, enum storage_family family,
+                                struct arena *arena)
+{
+    const struct storage_range range = {
+        .family = family, .entries_max = 1 << 20, .bytes_max = 256 << 20};
+    struct table table = {0};
+    bool more = false;
+    enum err err = storage_scan(storage, &range, arena, &table.entries, &table.count, &more);
+
+    ASSERT(err == OK && !more);
+    return table;
+}
+
+static bool is_indexed(const struct quorum *quorum, struct table due, struct bytes key,
+                       int64_t expiry_ms)
+{
+    bool is_overdue = expiry_ms <= wall_clock_ms(&quorum->env);
+
+    for (size_t i = 0; i < due.count; i++) {
+        struct bytes entry = due.entries[i].key;
+        uint16_t queue = be16_at(entry.data);
+        int64_t time = (int64_t)be64_at(entry.data + 2);
+        struct bytes named = {entry.data + ENTRY_HEADER_SIZE, entry.size - ENTRY_HEADER_SIZE};
+        if (bytes_equal(named, key) && time >= due_index_cursor(&quorum->vnode.due, queue) &&
+            (is_overdue || queue != DUE_EXPIRY || time > wall_clock_ms(&quorum->env))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char *detail,
+                       size_t detail_size)
+{
+    const struct quorum *quorum = node_quorum(sim->nodes[node].core);
+    struct table data = read_family(sim->nodes[node].storage, STORAGE_DATA, arena);
+    struct table due = read_family(sim->nodes[node].storage, STORAGE_DUE, arena);
+
+    for (size_t i = 0; i < data.count; i++) {
+        struct bytes key = data.entries[i].key;
+        struct object object;
+        if (object_decode(data.entries[i].value, key, arena, &object) != OK) {
+            continue;
+        }
+        for (uint32_t j = 0; j < object.versions_count; j++) {
+            const struct version *version = &object.versions[j];
+            if (version->kind == VERSION_VALUE && version->expiry_ms != 0 &&
+                version->expiry_ms <= DUE_TIME_MAX &&
+                !is_indexed(quorum, due, key, version->expiry_ms)) {
+                (void)snprintf(detail, detail_size,
+                               "n%u will not visit a value of slot %u that expires at %" PRId64,
+                               node + 1, key_slot(key), version->expiry_ms);
+                return false;
+            }
+        }
+    }
+    return true;
+}
+
+bool expiries_are_indexed(struct sim *sim, char *detail, size_t detail_size)
+{
+    struct arena arena;
+    bool indexed = true;
+
+    arena_init(&arena, 65536);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes && indexed; i++) {
+        indexed = member_has_left(sim, i) || check_node(sim, i, &arena, detail, detail_size);
+    }
+    arena_release(&arena);
+    return indexed;
+}

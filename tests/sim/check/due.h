@@ -1,0 +1,12 @@
+/* tests/sim/check/due.h - checks that the due index leads to every value that will expire. */
+#pragma once
+
+#include <stdbool.h>
+#include <stddef.h>
+
+struct sim;
+
+/* Return true if each node will visit each of its values with a TTL: the key has an entry that
+ * the cursor of its queue has not passed, and which is still to come unless the value is overdue.
+ * Otherwise describe a difference in `detail`. */
+bool expiries_are_indexed(struct sim *sim, char *detail, size_t detail_size);
