@@ -224,15 +224,16 @@ static void count_entry(struct sweep *sweep, const struct quorum_scanned *entry)
     store_observe_timestamps(sweep->store, &object);
     orphan_set_note(sweep->orphans, entry->key, &object, NULL);
     blob_on_found(sweep->blobs, entry->key, &object);
-    bool hidden = false;
+    bool hidden = false, stale = false;
     if (sweep->vnodes->range_tombstones_count > 0) {
         struct object seen = object_clone(&object, &env->step);
         range_tombstone_apply(sweep->vnodes, entry->key, &seen, false);
         hidden = summary_is_live(entry->key, &object) && !summary_is_live(entry->key, &seen);
+        stale = !object_same(&object, &seen);
     }
     /* The intent index needs these records. */
     bool is_transactional = intent_is_present(&object) || key_is_decision(entry->key);
-    if (object_has_tombstone(&object) || object.residual_count > 0 || is_transactional) {
+    if (stale || object_has_tombstone(&object) || object.residual_count > 0 || is_transactional) {
         load_key(sweep, entry->key, is_transactional);
     }
     if (summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {

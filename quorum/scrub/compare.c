@@ -64,6 +64,7 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
 {
     int64_t settled_ms =
         latest_ms + expiry_margin_ms(scrub) - scrub->env->config->max_clock_drift_ms;
+    bool expires = sweep_schedule_next_expiry_ms(scrub->schedule) <= settled_ms;
     bool swept = sweep_schedule_is_swept(
         scrub->schedule,
         (uint16_t)slot_partition((uint16_t)first, scrub->env->options.partitions_count));
@@ -72,8 +73,9 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
         bool known = slot < scrub->summary->first_pass && swept;
+        const struct content *sum = &scrub->summary->sums[slot];
         /* Decisions are in the first slot of their partition. */
-        bool settled = sweep_schedule_next_expiry_ms(scrub->schedule) > settled_ms &&
+        bool settled = (!expires || sum->all == sum->lasting) &&
                        (slot > first || !intent_index_has_decision(scrub->sweep->intents, slot));
         *out++ = !known ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
     }

@@ -70,7 +70,8 @@ void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object);
 /* If the object holds a tombstone, queue the key for tombstone GC, or add it to the backlog if the
- * queue is full. `fresh` is as in vnode_note_tombstone. */
+ * queue is full. Residual dots are queued only while there is ample room. `fresh` is as in
+ * vnode_note_tombstone. */
 void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *object, bool fresh);
 /* Add a key to the backlog of its partition, in the open batch. */

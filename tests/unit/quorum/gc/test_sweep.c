@@ -1,203 +1,282 @@
-/* tests/unit/quorum/gc/test_sweep.c - the size and order of the sweep's scans. Scans are small
- * while clients are active, grow while the sweep falls behind, and starve no slot. */
+/* tests/unit/quorum/gc/test_sweep.c - what expiry, tombstone GC and flushes read and write. All
+ * keys share one hash tag. */
 #include "quorum/env/placement.h"
 #include "quorum/gc/tombstone_gc.h"
 #include "quorum/modules.h"
 #include "quorum/quorum.h"
 #include "quorum/record/key.h"
-#include "quorum/record/object.h"
-#include "ring/place.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
 
+#include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
+#include "tests/unit/quorum/txn/steps.h"
 
-enum { PARTITIONS = 16, KEYS = 5, SLOT = 7000, DRIFT_MS = 500 };
+enum { HOUR_MS = 3600 * 1000, SETTLE_MS = 3000 };
 
-static struct timers *timers;
-
-static struct {
-    uint64_t id;
-    uint32_t count, slot;
-} scan;
-
-static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
+static struct txn_cluster *cluster_of(uint8_t count)
 {
-    (void)context, (void)family, (void)key, (void)value;
+    struct txn_cluster *cluster = txn_cluster_new(count, count, count / 2 + 1, count / 2 + 1);
+    struct now now = txn_cluster_now(cluster);
+
+    for (uint16_t i = 0; i < count; i++) {
+        quorum_observe_wall_clock(cluster->nodes[i].quorum, now, now.wall_ms);
+    }
+    return cluster;
 }
 
-static void on_scan(void *context, uint64_t id, struct bytes from, struct bytes to, uint32_t count,
-                    uint32_t bytes)
+static struct bytes key_of(struct txn_cluster *cluster, uint8_t database, unsigned number)
 {
-    (void)context, (void)to, (void)bytes;
-    scan.id = id;
-    scan.count = count;
-    scan.slot = be16_at(from.data);
+    char name[64];
+
+    (void)snprintf(name, sizeof(name), "{tag}a name that soon fills a queue %u", number);
+    return key_encode(&cluster->arena, database, bytes_of(name));
 }
 
-static void on_read(void *context, uint64_t id, int family, struct bytes key)
+static void run_op(struct txn_cluster *cluster, struct op op)
 {
-    (void)context, (void)id, (void)family, (void)key;
+    ck_assert(txn_cluster_start(cluster, A, op)->ok);
 }
 
-static void on_done(void *context, uint64_t token, const void *answer)
+/* Set the keys [first, end) of database 0. A `ttl_ms` of 0 means no TTL. */
+static void set_keys(struct txn_cluster *cluster, unsigned first, unsigned end, int64_t ttl_ms)
 {
-    const struct op_result *result = answer;
+    int64_t expiry_ms = ttl_ms == 0 ? 0 : txn_cluster_now(cluster).wall_ms + ttl_ms;
 
-    (void)context, (void)token;
-    ck_assert_int_eq(result->outcome, OUTCOME_BUSY);
-}
-
-/* Start a client request, and run the timer. Return the key limit of the resulting scan, or 0. */
-static uint32_t next_scan(struct quorum *quorum, struct now now, struct bytes key)
-{
-    const struct op op = {.kind = OP_GET, .key = key, .timeout_ms = 1000};
-
-    scan.count = 0;
-    quorum_query(quorum, now,
-                 &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = &op,
-                                         .waiter = {.on_result = on_done}});
-    timers_run(timers, now);
-    return scan.count;
-}
-
-/* Build one record in each of KEYS adjacent slots. */
-static void put_keys(struct arena *arena, int64_t expiry_ms, struct quorum_scanned keys[KEYS])
-{
-    char name[16];
-
-    for (unsigned i = 0, n = 0; i < KEYS; n++) {
-        struct version version = {.dot = {1ULL << 44, i + 1},
-                                  .timestamp = 1,
-                                  .kind = VERSION_VALUE,
-                                  .expiry_ms = expiry_ms};
-        struct object object = {.versions = &version, .versions_count = 1};
-        struct buf record;
-        (void)snprintf(name, sizeof(name), "%u", n);
-        keys[i].key = key_encode(arena, 0, bytes_of(name));
-        if (key_slot(keys[i].key) != SLOT + i) {
-            continue;
-        }
-        buf_init(&record, SIZE_MAX);
-        object_encode(&object, keys[i].key, &record);
-        keys[i].value = arena_copy_bytes(arena, buf_bytes(&record));
-        buf_release(&record);
-        i++;
+    for (unsigned i = first; i < end; i++) {
+        run_op(cluster,
+               (struct op){.kind = OP_SET, .key = key_of(cluster, 0, i), .expiry_ms = expiry_ms});
     }
 }
 
-/* Start a single node and finish its first pass. All its keys are due at `now`. */
-static struct quorum *start(struct place *place, struct arena *arena, struct now *now,
-                            struct quorum_scanned keys[KEYS])
+static void delete_keys(struct txn_cluster *cluster, unsigned first, unsigned end)
 {
-    static const struct ring_member members[1] = {{.name = "n1", .weight = 1}};
-
-    arena_init(arena, 4096);
-    place_init(place, members, 1, PARTITIONS, 1, NULL);
-    static const struct options config = {
-        .n = 1,
-        .r = 1,
-        .w = 1,
-        .cache_bytes = 2 * 1024 * 1024,
-        .max_value_bytes = 1024 * 1024,
-        .max_clock_drift_ms = DRIFT_MS,
-        .anti_entropy_interval_ms = 1000,
-        .scrub_period_s = 86400,
-    };
-    timers = timers_new((struct timers_options){0});
-    const struct quorum_options options = {
-        .timers = timers,
-        .members_count = 1,
-        .partitions_count = PARTITIONS,
-        .actor = 1ULL << 44,
-        .hlc = 1,
-        .place = place,
-        .io = {.put = on_put, .read = on_read, .scan = on_scan},
-    };
-    struct quorum *quorum = quorum_new(&config, &options);
-    *now = (struct now){1000000000, 1750000000000};
-    quorum_serve(quorum, *now);
-    (void)quorum_close_batch(quorum, *now);
-    put_keys(arena, now->wall_ms + 1000, keys);
-    /* The first pass uses large scans. */
-    ck_assert_uint_gt(next_scan(quorum, *now, keys[0].key), 256);
-    quorum_on_scan(quorum, *now, scan.id, OK, keys, KEYS, false);
-    now->ns += 1000000000;
-    ck_assert_uint_eq(next_scan(quorum, *now, keys[0].key), 0);
-    now->ns += 250000000;
-    now->wall_ms += 1000 + DRIFT_MS;
-    return quorum;
-}
-
-static void stop(struct quorum *quorum, struct place *place, struct arena *arena)
-{
-    quorum_free(quorum);
-    timers_free(timers);
-    place_release(place);
-    arena_release(arena);
-}
-
-/* The slots that a scan has not reached stay due. */
-TEST(scans_grow_while_the_sweep_falls_behind)
-{
-    static const uint32_t expected[KEYS] = {32, 64, 128, 256, 512};
-    struct quorum_scanned keys[KEYS], others[KEYS];
-    struct place place;
-    struct arena arena;
-    struct now now;
-    struct quorum *quorum = start(&place, &arena, &now, keys);
-
-    put_keys(&arena, 0, others); /* The keys were rewritten without a TTL. */
-    for (unsigned i = 0; i < KEYS; i++) {
-        ck_assert_uint_eq(next_scan(quorum, now, keys[0].key), expected[i]);
-        quorum_on_scan(quorum, now, scan.id, OK, &others[i], 1, true);
-        quorum_on_scan(quorum, now, scan.id, OK, NULL, 0, false); /* The rest of that slot. */
-        now.ns += 300000000;
+    for (unsigned i = first; i < end; i++) {
+        run_op(cluster, (struct op){.kind = OP_DEL, .key = key_of(cluster, 0, i)});
     }
-    ck_assert_uint_eq(next_scan(quorum, now, keys[0].key), 0);
-    stop(quorum, &place, &arena);
 }
 
-TEST(a_slot_that_is_due_again_waits_for_the_others)
+static const struct env *env_of(const struct txn_cluster *cluster)
 {
-    struct quorum_scanned keys[KEYS], others[KEYS];
-    struct place place;
-    struct arena arena;
-    struct now now;
-    struct quorum *quorum = start(&place, &arena, &now, keys);
+    return &cluster->nodes[A].quorum->env;
+}
 
-    for (unsigned i = 0; i < 2 * KEYS; i++) {
-        ck_assert_uint_gt(next_scan(quorum, now, keys[0].key), 0);
-        ck_assert_uint_eq(scan.slot, SLOT + i % KEYS);
-        put_keys(&arena, now.wall_ms + 1, others);
-        quorum_on_scan(quorum, now, scan.id, OK, &others[i % KEYS], 1, true);
-        quorum_on_scan(quorum, now, scan.id, OK, NULL, 0, false);
-        now.ns += 1000000000;
-        now.wall_ms += 1 + DRIFT_MS;
+/* Return how many records and index entries the first node has read. */
+static uint64_t reads_of(const struct txn_cluster *cluster)
+{
+    return env_of(cluster)->stats.records_scanned + env_of(cluster)->stats.records_read;
+}
+
+TEST(an_expired_key_costs_a_bounded_number_of_reads)
+{
+    enum { LASTING = 1000, EXPIRING = 20 };
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, LASTING / 2, 0);
+    set_keys(cluster, LASTING / 2, LASTING, HOUR_MS);
+    for (unsigned i = 0; i < EXPIRING; i++) {
+        set_keys(cluster, LASTING + i, LASTING + i + 1, 500 * (i + 1));
     }
-    stop(quorum, &place, &arena);
+    uint64_t reads = reads_of(cluster);
+    txn_cluster_run(cluster, 500 * EXPIRING + SETTLE_MS);
+
+    ck_assert_uint_eq(cluster->expired_count, EXPIRING);
+    ck_assert_uint_eq(cluster->nodes[A].records_count, LASTING);
+    ck_assert_uint_le(reads_of(cluster) - reads, 3 * EXPIRING);
+    txn_cluster_free(cluster);
+}
+
+TEST(the_index_has_one_entry_for_each_key_with_a_ttl)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, 40, 0);
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
+    for (unsigned refresh = 1; refresh <= 3; refresh++) {
+        set_keys(cluster, 0, 40, refresh * HOUR_MS);
+        ck_assert_uint_eq(cluster->nodes[A].due_count, 40);
+    }
+    set_keys(cluster, 0, 10, 0);
+    delete_keys(cluster, 10, 20);
+    run_op(cluster,
+           (struct op){.kind = OP_EXPIRE, .ttl_flags = TTL_PERSIST, .key = key_of(cluster, 0, 20)});
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 19);
+
+    uint64_t scans = env_of(cluster)->scan_last;
+    txn_cluster_run(cluster, 60000);
+    ck_assert_uint_eq(env_of(cluster)->scan_last, scans);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_key_expires_although_the_cursor_had_passed_its_time)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, 1, 100);
+    set_keys(cluster, 1, 2, HOUR_MS);
+    txn_cluster_run(cluster, 20000);
+    cluster->wall_offset_ms = -15000;
+    set_keys(cluster, 2, 3, 100);
+    txn_cluster_run(cluster, SETTLE_MS);
+
+    ck_assert_uint_eq(cluster->expired_count, 2);
+    txn_cluster_free(cluster);
+}
+
+/* Return the size of the next batch of expired keys, while a client is active. */
+static unsigned next_batch(struct txn_cluster *cluster)
+{
+    unsigned before = cluster->expired_count;
+
+    while (cluster->expired_count == before) {
+        ck_assert(get(cluster, A, "other")->ok);
+        txn_cluster_run(cluster, 1);
+    }
+    return cluster->expired_count - before;
+}
+
+TEST(batches_are_small_under_clients_and_grow_while_the_sweep_is_behind)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, 1000, 500);
+    ck_assert_uint_le(next_batch(cluster), 2 * 32);
+    cluster->nodes[A].paused = true;
+    txn_cluster_run(cluster, 1250);
+    ck_assert(get(cluster, A, "other")->ok);
+    cluster->nodes[A].paused = false;
+    ck_assert_uint_ge(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 500);
+    ck_assert_uint_ge(next_batch(cluster), 512);
+    txn_cluster_run(cluster, SETTLE_MS);
+
+    ck_assert_uint_eq(cluster->expired_count, 1000);
+    ck_assert_uint_eq(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 0);
+    txn_cluster_free(cluster);
+}
+
+TEST(the_scrub_restores_a_lost_entry)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    set_keys(cluster, 0, 1, 100);
+    cluster->nodes[A].due_count = 0;
+    txn_cluster_run(cluster, SETTLE_MS);
+    ck_assert_uint_eq(cluster->expired_count, 0);
+
+    cluster->config.scrub_period_s = 1;
+    txn_cluster_run(cluster, SETTLE_MS);
+    ck_assert_uint_eq(cluster->expired_count, 1);
+    txn_cluster_free(cluster);
+}
+
+static enum fate cut_off_c(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->from == C || e->to == C ? FATE_DROP : FATE_DELIVER;
+}
+
+static enum fate drop_writes(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->message->type == MESSAGE_WRITE || e->message->type == MESSAGE_READ ? FATE_DROP
+                                                                                 : FATE_DELIVER;
+}
+
+TEST(a_command_on_an_expired_key_is_repeated_until_it_succeeds)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+    const struct bytes key = key_of(cluster, 0, 0);
+
+    run_op(cluster, (struct op){.kind = OP_INCREMENT, .key = key, .value = bytes_of("1")});
+    run_op(cluster, (struct op){.kind = OP_EXPIRE,
+                                .key = key,
+                                .expiry_ms = txn_cluster_now(cluster).wall_ms + 100});
+    txn_cluster_filter(cluster, drop_writes);
+    txn_cluster_run(cluster, 30000);
+    for (uint16_t i = 0; i < 3; i++) {
+        ck_assert_uint_eq(cluster->nodes[i].records_count, 1);
+        ck_assert_uint_eq(cluster->nodes[i].due_count, 1);
+    }
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 15000);
+
+    for (uint16_t i = 0; i < 3; i++) {
+        ck_assert_uint_eq(cluster->nodes[i].records_count, 0);
+        ck_assert_uint_eq(cluster->nodes[i].due_count, 0);
+    }
+    txn_cluster_free(cluster);
+}
+
+TEST(a_backlog_of_tombstones_is_read_once_when_all_replicas_have_them)
+{
+    enum { KEYS = 2500 };
+    struct txn_cluster *cluster = cluster_of(3);
+
+    set_keys(cluster, 0, KEYS, 0);
+    txn_cluster_run(cluster, SETTLE_MS);
+    txn_cluster_filter(cluster, cut_off_c);
+    txn_cluster_set_reach(cluster, C, REACH_DOWN);
+    delete_keys(cluster, 0, KEYS);
+    txn_cluster_run(cluster, 10000);
+    size_t deferred = cluster->nodes[A].due_count;
+    ck_assert_uint_gt(deferred, KEYS / 4);
+    ck_assert_uint_eq(env_of(cluster)->stats.due_entries_read, 0);
+
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_set_reach(cluster, C, REACH_LIVE);
+    txn_cluster_run(cluster, 15000);
+    ck_assert_uint_eq(cluster->nodes[A].records_count, 0);
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
+    ck_assert_uint_eq(env_of(cluster)->stats.due_entries_read, deferred);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_flush_reads_its_own_database_once)
+{
+    enum { FLUSHED = 100, OTHERS = 1000, DATABASE = 5 };
+    struct txn_cluster *cluster = cluster_of(1);
+    uint16_t partition = partition_of_key(env_of(cluster), key_of(cluster, 0, 0));
+    uint16_t slot = (uint16_t)slot_partition_first(partition, TXN_CLUSTER_PARTITIONS);
+
+    for (unsigned i = 0; i < OTHERS + FLUSHED; i++) {
+        uint8_t database = i < FLUSHED ? DATABASE : i % 2 == 0 ? DATABASE - 1 : DATABASE + 1;
+        run_op(cluster, (struct op){.kind = OP_SET, .key = key_of(cluster, database, i)});
+    }
+    uint64_t reads = reads_of(cluster);
+    run_op(cluster,
+           (struct op){.kind = OP_DEL,
+                       .key = key_encode_range_tombstone(&cluster->arena, DATABASE, slot)});
+    txn_cluster_run(cluster, SETTLE_MS);
+
+    ck_assert_uint_eq(cluster->nodes[A].records_count, OTHERS);
+    ck_assert_uint_lt(reads_of(cluster) - reads, 2 * FLUSHED);
+    txn_cluster_free(cluster);
 }
 
 TEST(the_tombstone_queue_shrinks_once_it_is_empty)
 {
-    struct quorum_scanned keys[KEYS];
-    struct place place;
-    struct arena arena;
-    struct now now;
-    struct quorum *quorum = start(&place, &arena, &now, keys);
-    uint16_t index = partition_of_key(&quorum->env, keys[0].key);
+    struct txn_cluster *cluster = cluster_of(1);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    const struct bytes key = key_of(cluster, 0, 0);
+    uint16_t index = partition_of_key(&quorum->env, key);
     struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
 
     for (unsigned i = 0; i < 1000; i++) {
-        vnode_note_tombstone(partition, keys[0].key, true);
+        vnode_note_tombstone(partition, key, true);
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 999);
     ck_assert_uint_eq(partition->tombstones_count, 1);
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 1);
     ck_assert_uint_le(partition->tombstones.capacity, 256);
-    stop(quorum, &place, &arena);
+    txn_cluster_free(cluster);
 }
 
-UNIT_MAIN(scans_grow_while_the_sweep_falls_behind, a_slot_that_is_due_again_waits_for_the_others,
-          the_tombstone_queue_shrinks_once_it_is_empty)
+UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
+          the_index_has_one_entry_for_each_key_with_a_ttl,
+          a_key_expires_although_the_cursor_had_passed_its_time,
+          batches_are_small_under_clients_and_grow_while_the_sweep_is_behind,
+          the_scrub_restores_a_lost_entry,
+          a_command_on_an_expired_key_is_repeated_until_it_succeeds,
+          a_backlog_of_tombstones_is_read_once_when_all_replicas_have_them,
+          a_flush_reads_its_own_database_once, the_tombstone_queue_shrinks_once_it_is_empty)
