@@ -1,49 +1,37 @@
 #include "cli/demo.h"
 
 #include "cli/demo_config.h"
+#include "cli/supervisor.h"
 #include "config/parse.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
-#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <netinet/in.h>
-#include <poll.h>
 #include <signal.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/prctl.h>
-#include <sys/signalfd.h>
 #include <sys/socket.h>
 #include <sys/stat.h>
-#include <sys/wait.h>
 #include <unistd.h>
 
 enum {
     DEMO_START_MS = 15000,
     DEMO_STOP_MS = 10000,
-    DUPLICATE_SIGNAL_MS = 300, /* A signal within this time of the first one is a duplicate. */
     PROBE_KEYS = 64, /* Enough to reach many partitions, and so to detect missing peers. */
     PROBE_RETRY_MS = 25,
     TAIL_BYTES = 4096,
     TAIL_LINES = 10,
 };
 
-struct demo_node {
-    unsigned number; /* Counted from 1. */
-    pid_t pid;       /* 0 once the process has exited. */
-    int exit_status; /* From waitpid(). */
-};
-
 struct demo {
     struct demo_config config;
     char directory_full[OPTIONS_TEXT_MAX * 4]; /* Absolute path of config.directory. */
     char program[OPTIONS_TEXT_MAX * 4];        /* Absolute path of this executable. */
-    struct demo_node nodes[DEMO_NODES_MAX];
-    int signal_fd;
+    struct supervisor supervisor;
     char reason[160]; /* Why the last probe failed. */
 };
 
@@ -201,114 +189,24 @@ static bool prepare(struct demo *demo)
 
 /* --- Processes -------------------------------------------------------------------------------- */
 
-/* Execute the node. This runs in the child process. */
-NORETURN static void node_exec(const struct demo *demo, unsigned number, pid_t parent)
-{
-    char path[OPTIONS_TEXT_MAX * 4 + 64];
-    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, number);
-    int log = open(path, O_WRONLY | O_CREAT | O_APPEND, 0600);
-    int null = open("/dev/null", O_RDONLY);
-    if (log < 0 || null < 0) {
-        _exit(1);
-    }
-    dup2(null, STDIN_FILENO);
-    dup2(log, STDOUT_FILENO);
-    dup2(log, STDERR_FILENO);
-    /* Use a separate process group, so that Ctrl-C reaches only the demo, which stops the nodes. */
-    setpgid(0, 0);
-    prctl(PR_SET_PDEATHSIG, SIGTERM);
-    if (getppid() != parent) {
-        _exit(1);
-    }
-    sigset_t none;
-    sigemptyset(&none);
-    sigprocmask(SIG_SETMASK, &none, NULL);
-    close_range(3, ~0U, 0);
-    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
-    execl(demo->program, "ringfort", "server", "-c", path, (char *)NULL);
-    _exit(1);
-}
-
 static bool nodes_start(struct demo *demo)
 {
-    pid_t parent = getpid();
+    char path[OPTIONS_TEXT_MAX * 4 + 64], log_path[OPTIONS_TEXT_MAX * 4 + 64];
+    const struct supervisor_command command = {
+        .program = demo->program,
+        .arguments = (const char *const[]){"ringfort", "server", "-c", path, NULL},
+        .log_path = log_path,
+        .orphan_signal = SIGTERM,
+    };
+
     for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        struct demo_node *node = &demo->nodes[i];
-        node->number = i + 1;
-        fflush(NULL);
-        pid_t pid = fork();
-        if (pid == 0) {
-            node_exec(demo, node->number, parent);
-        }
-        if (pid < 0) {
-            fprintf(stderr, "ringfort demo: cannot start n%u: %s\n", node->number, strerror(errno));
+        snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, i + 1);
+        snprintf(log_path, sizeof(log_path), "%s/n%u/log", demo->directory_full, i + 1);
+        if (!supervisor_start(&demo->supervisor, i, &command)) {
             return false;
         }
-        node->pid = pid;
     }
     return true;
-}
-
-/* Collect one child that has exited and return its node, or NULL if there is none. */
-static struct demo_node *reap_node(struct demo *demo)
-{
-    int status;
-    pid_t pid = waitpid(-1, &status, WNOHANG);
-    for (unsigned i = 0; pid > 0 && i < demo->config.nodes_count; i++) {
-        if (demo->nodes[i].pid == pid) {
-            demo->nodes[i].pid = 0;
-            demo->nodes[i].exit_status = status;
-            return &demo->nodes[i];
-        }
-    }
-    return NULL;
-}
-
-static unsigned running_count(const struct demo *demo)
-{
-    unsigned count = 0;
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        count += demo->nodes[i].pid != 0 ? 1 : 0;
-    }
-    return count;
-}
-
-static void signal_all(const struct demo *demo, int number)
-{
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        if (demo->nodes[i].pid != 0) {
-            kill(demo->nodes[i].pid, number);
-        }
-    }
-}
-
-/* Send SIGTERM to all nodes, and SIGKILL after DEMO_STOP_MS or a second Ctrl-C. An immediate second
- * signal is ignored, because timeout(1) signals both the process and its group. */
-static void nodes_stop(struct demo *demo)
-{
-    uint64_t begun_ms = process_now_ms(), until_ms = begun_ms + DEMO_STOP_MS;
-    signal_all(demo, SIGTERM);
-    for (;;) {
-        while (reap_node(demo) != NULL) {
-        }
-        if (running_count(demo) == 0) {
-            return;
-        }
-        uint64_t now_ms = process_now_ms();
-        struct pollfd wait = {.fd = demo->signal_fd, .events = POLLIN};
-        struct signalfd_siginfo info = {0};
-        if (now_ms < until_ms && poll(&wait, 1, (int)(until_ms - now_ms)) > 0) {
-            ssize_t size = read(demo->signal_fd, &info, sizeof(info));
-            (void)size;
-        }
-        bool asked = info.ssi_signo == SIGINT || info.ssi_signo == SIGTERM;
-        if (now_ms >= until_ms || (asked && process_now_ms() >= begun_ms + DUPLICATE_SIGNAL_MS)) {
-            fprintf(stderr, "ringfort demo: killing %u nodes that have not stopped\n",
-                    running_count(demo));
-            signal_all(demo, SIGKILL);
-            until_ms = now_ms + DEMO_STOP_MS;
-        }
-    }
 }
 
 /* --- Waiting until the nodes serve ------------------------------------------------------------ */
@@ -362,10 +260,10 @@ static bool probe(struct demo *demo, unsigned index)
     return serves;
 }
 
-static void print_log_tail(const struct demo *demo, const struct demo_node *node)
+static void print_log_tail(const struct demo *demo, unsigned number)
 {
     char path[OPTIONS_TEXT_MAX * 4 + 64];
-    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, node->number);
+    snprintf(path, sizeof(path), "%s/n%u/log", demo->directory_full, number);
     FILE *file = fopen(path, "re");
     if (file == NULL) {
         return;
@@ -387,10 +285,10 @@ static void print_log_tail(const struct demo *demo, const struct demo_node *node
             size > 0 && text[size - 1] != '\n' ? "\n" : "");
 }
 
-static void report_early_exit(const struct demo *demo, const struct demo_node *node)
+static void report_early_exit(const struct demo *demo, unsigned number)
 {
-    fprintf(stderr, "ringfort demo: n%u exited during startup\n", node->number);
-    print_log_tail(demo, node);
+    fprintf(stderr, "ringfort demo: n%u exited during startup\n", number);
+    print_log_tail(demo, number);
     fprintf(stderr,
             "ringfort demo: to start without the data of earlier demos, delete %s or choose "
             "another directory with --dir\n",
@@ -405,21 +303,17 @@ static bool wait_until_serving(struct demo *demo, bool *interrupted)
 
     for (unsigned index = 0; index < demo->config.nodes_count && !*interrupted;) {
         bool serves = probe(demo, index);
-        struct pollfd wait = {.fd = demo->signal_fd, .events = POLLIN};
-        struct signalfd_siginfo info;
-        if (poll(&wait, 1, serves ? 0 : PROBE_RETRY_MS) > 0 &&
-            read(demo->signal_fd, &info, sizeof(info)) == (ssize_t)sizeof(info)) {
-            *interrupted = info.ssi_signo != SIGCHLD;
-        }
-        const struct demo_node *ended = reap_node(demo);
-        if (ended != NULL) {
-            report_early_exit(demo, ended);
+        int number = supervisor_wait(&demo->supervisor, -1, serves ? 0 : PROBE_RETRY_MS);
+        *interrupted = number != 0 && number != SIGCHLD;
+        int ended = supervisor_reap(&demo->supervisor);
+        if (ended >= 0) {
+            report_early_exit(demo, (unsigned)ended + 1);
             return false;
         }
         if (!serves && process_now_ms() >= until_ms) {
             fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", index + 1,
                     DEMO_START_MS / 1000, demo->reason);
-            print_log_tail(demo, &demo->nodes[index]);
+            print_log_tail(demo, index + 1);
             return false;
         }
         index += serves;
@@ -457,14 +351,14 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
     for (unsigned i = 0; i < last; i++) {
         unsigned port = demo->config.port + i;
         printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %s://127.0.0.1:%u\n",
-               i + 1, (int)demo->nodes[i].pid, port, port + DEMO_CLUSTER_PORT,
+               i + 1, (int)demo->supervisor.children[i].pid, port, port + DEMO_CLUSTER_PORT,
                port + DEMO_PEER_PORT, scheme, port + DEMO_HTTP_PORT);
     }
     printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->config.port,
            auth);
     printf("  redis-cli -p %u%s get greeting\n", demo->config.port + (is_alone ? 0 : 1), auth);
     if (!is_alone) {
-        printf("  kill -9 %d\n", (int)demo->nodes[last - 1].pid);
+        printf("  kill -9 %d\n", (int)demo->supervisor.children[last - 1].pid);
         printf("  redis-cli -p %u%s get greeting\n", demo->config.port, auth);
     }
     printf("  %s%s status -p %u%s\n\nCtrl-C stops all nodes.\n",
@@ -485,19 +379,16 @@ static void print_shell_quoted(const char *text)
     putchar('\'');
 }
 
-static void print_node_exit(const struct demo *demo, const struct demo_node *node, pid_t pid)
+static void print_node_exit(const struct demo *demo, unsigned number)
 {
-    char path[OPTIONS_TEXT_MAX * 4 + 64];
-    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, node->number);
-    int status = node->exit_status;
-    printf("n%u (pid %d) ", node->number, (int)pid);
-    if (WIFSIGNALED(status)) {
-        printf("was killed by signal %d", WTERMSIG(status));
-    } else {
-        printf("exited with status %d", WEXITSTATUS(status));
-    }
-    printf("%s; start it again with: ",
-           running_count(demo) > 0 ? "; the other nodes keep running" : "; no node is left");
+    const struct supervisor_child *node = &demo->supervisor.children[number - 1];
+    char path[OPTIONS_TEXT_MAX * 4 + 64], how[32];
+
+    snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, number);
+    printf("n%u (pid %d) %s; %s; start it again with: ", number, (int)node->pid,
+           supervisor_describe_exit(node, how),
+           supervisor_running_count(&demo->supervisor) > 0 ? "the other nodes keep running"
+                                                           : "no node is left");
     print_shell_quoted(demo->program);
     printf(" server -c ");
     print_shell_quoted(path);
@@ -507,21 +398,13 @@ static void print_node_exit(const struct demo *demo, const struct demo_node *nod
 /* Report exiting nodes until a signal arrives or no node is left. Return the exit status. */
 static int watch(struct demo *demo)
 {
-    while (running_count(demo) > 0) {
-        struct signalfd_siginfo info;
-        if (read(demo->signal_fd, &info, sizeof(info)) != (ssize_t)sizeof(info)) {
-            continue;
-        }
-        if (info.ssi_signo != SIGCHLD) {
+    while (supervisor_running_count(&demo->supervisor) > 0) {
+        int number = supervisor_wait(&demo->supervisor, -1, -1);
+        if (number != 0 && number != SIGCHLD) {
             return 0;
         }
-        pid_t pids[DEMO_NODES_MAX];
-        for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-            pids[i] = demo->nodes[i].pid;
-        }
-        struct demo_node *node;
-        while ((node = reap_node(demo)) != NULL) {
-            print_node_exit(demo, node, pids[node->number - 1]);
+        for (int index; (index = supervisor_reap(&demo->supervisor)) >= 0;) {
+            print_node_exit(demo, (unsigned)index + 1);
         }
     }
     return 1;
@@ -530,20 +413,7 @@ static int watch(struct demo *demo)
 static int demo_run(struct demo *demo)
 {
     setvbuf(stdout, NULL, _IOLBF, 0);
-    if (!prepare(demo)) {
-        return 1;
-    }
-    sigset_t signals;
-    sigemptyset(&signals);
-    sigaddset(&signals, SIGCHLD);
-    sigaddset(&signals, SIGINT);
-    sigaddset(&signals, SIGTERM);
-    sigaddset(&signals, SIGHUP);
-    sigprocmask(SIG_BLOCK, &signals, NULL);
-    signal(SIGPIPE, SIG_IGN);
-    demo->signal_fd = signalfd(-1, &signals, SFD_CLOEXEC);
-    if (demo->signal_fd < 0) {
-        fprintf(stderr, "ringfort demo: signalfd: %s\n", strerror(errno));
+    if (!prepare(demo) || !supervisor_init(&demo->supervisor, "demo", demo->config.nodes_count)) {
         return 1;
     }
     uint64_t begin_ms = process_now_ms();
@@ -555,8 +425,8 @@ static int demo_run(struct demo *demo)
     } else if (interrupted) {
         status = 0;
     }
-    nodes_stop(demo);
-    close(demo->signal_fd);
+    (void)supervisor_stop(&demo->supervisor, DEMO_STOP_MS);
+    supervisor_release(&demo->supervisor);
     return status;
 }
 
