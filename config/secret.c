@@ -49,6 +49,9 @@ void secret_sign_join(const struct options *options, enum secret which,
     buf_init(&text, SIZE_MAX);
     buf_printf(&text, "|%s|%s|%s|%u|%s", ring->name, join->member.address, ring->rack, ring->weight,
                join->replaces);
+    if (join->instances > 1) {
+        buf_printf(&text, "|%u", join->instances);
+    }
     secret_sign(options, which, "join", buf_bytes(&text), mac);
     buf_release(&text);
     for (size_t i = 0; i < sizeof(mac); i++) {

@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "ring/change_target.h"
+#include "ring/host.h"
 #include "ring/place.h"
 
 #include <string.h>
@@ -27,14 +28,23 @@ bool change_has_no_data(const struct configuration *configuration, uint16_t memb
                                             !holds_partition(configuration, member));
 }
 
-/* Activate a joining member. The member that it replaces starts leaving in the same configuration,
+static bool is_replacement_of(const struct configuration *configuration,
+                              const struct configured_member *member,
+                              const struct configured_member *old)
+{
+    return member->replaces < configuration->members_count &&
+           host_name_covers(configuration->members[member->replaces].ring.name, old->ring.name);
+}
+
+/* Activate a joining member. What it replaces starts leaving in the same configuration,
  * so the data moves once instead of being rebalanced twice. */
 static void activate_member(struct configuration *next, struct configured_member *member)
 {
     ASSERT(member->status == MEMBER_JOINING);
-    if (member->replaces < next->members_count) {
-        struct configured_member *replaced = &next->members[member->replaces];
-        replaced->status = MAX(replaced->status, MEMBER_LEAVING);
+    for (unsigned i = 0; i < next->members_count; i++) {
+        if (is_replacement_of(next, member, &next->members[i])) {
+            next->members[i].status = MAX(next->members[i].status, MEMBER_LEAVING);
+        }
     }
     member->status = MEMBER_ACTIVE;
 }
@@ -45,7 +55,8 @@ bool change_is_replaced(const struct configuration *configuration, uint16_t memb
 
     for (unsigned i = 0; i < configuration->members_count; i++) {
         const struct configured_member *other = &configuration->members[i];
-        found = found || (other->replaces == member && other->status == MEMBER_ACTIVE);
+        found = found || (other->status == MEMBER_ACTIVE &&
+                          is_replacement_of(configuration, other, &configuration->members[member]));
     }
     return found && configuration->members[member].status == MEMBER_LEAVING;
 }
@@ -72,6 +83,40 @@ static bool could_serve_reads(const struct configuration *configuration, uint16_
     return false;
 }
 
+static bool is_same_host(const struct configuration *configuration, uint16_t a, uint16_t b)
+{
+    return host_is_same(configuration->members[a].ring.name, configuration->members[b].ring.name);
+}
+
+/* Return whether all joining members on the host of `member` are live. They become active together,
+ * so that the data moves once. */
+static bool host_can_join(const struct configuration *next, const struct change_facts *facts,
+                          uint16_t member)
+{
+    for (uint16_t i = 0; i < next->members_count; i++) {
+        if (next->members[i].status == MEMBER_JOINING && is_same_host(next, i, member) &&
+            (i >= facts->members_count || next->members[i].admitted == next->number ||
+             !facts->live[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return whether no departing member on the host of `member` holds a partition. They are retired
+ * together, so that any of them can report the end of the change. */
+static bool host_has_handed_off(const struct configuration *next, uint16_t member)
+{
+    for (uint16_t i = 0; i < next->members_count; i++) {
+        enum member_status status = next->members[i].status;
+        if ((status == MEMBER_LEAVING || status == MEMBER_REMOVED) &&
+            is_same_host(next, i, member) && holds_partition(next, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Activate joining members that are live, record new store epochs, remove dead members that were
  * replaced, and retire members that hold no partition. Return whether anything changed. */
 static bool update_members(struct configuration *next, const struct change_facts *facts)
@@ -83,7 +128,7 @@ static bool update_members(struct configuration *next, const struct change_facts
         if (member->admitted == next->number) {
             continue; /* The facts at this index describe the member that held it before. */
         }
-        if (member->status == MEMBER_JOINING && facts->live[i]) {
+        if (member->status == MEMBER_JOINING && host_can_join(next, facts, i)) {
             activate_member(next, member);
             member->epoch = facts->epochs[i];
             changed = true;
@@ -95,7 +140,7 @@ static bool update_members(struct configuration *next, const struct change_facts
             member->status = MEMBER_REMOVED;
             changed = true;
         } else if ((member->status == MEMBER_LEAVING || member->status == MEMBER_REMOVED) &&
-                   (!holds_partition(next, i) || MUTANT(removed_with_data))) {
+                   (host_has_handed_off(next, i) || MUTANT(removed_with_data))) {
             member->status = MEMBER_GONE;
             changed = true;
         }
@@ -500,17 +545,26 @@ static bool is_stable(const struct configuration *next, const struct change_fact
     return stable;
 }
 
+/* Copy `now` as its successor, with spare entries for the members that `request` may add. */
+static void copy_as_next(struct configuration *next, const struct configuration *now,
+                         const struct change_request *request)
+{
+    unsigned joining = request->kind == CHANGE_JOIN ? request->instances + 1U : 0;
+
+    configuration_copy(next, now,
+                       MIN(joining, (unsigned)CONFIGURATION_MEMBERS_MAX - now->members_count));
+    next->members_count = now->members_count;
+    next->number = now->number + 1;
+}
+
 bool change_next(const struct configuration *now, const struct change_facts *facts,
                  const struct change_request *request, struct configuration *next)
 {
-    bool joins = request->kind == CHANGE_JOIN && now->members_count < CONFIGURATION_MEMBERS_MAX;
     struct configuration result;
 
     ASSERT(now->number > 0);
     ASSERT(next != now);
-    configuration_copy(&result, now, joins ? 1 : 0);
-    result.members_count = now->members_count; /* A join request may use the spare entry. */
-    result.number = now->number + 1;
+    copy_as_next(&result, now, request);
     bool changed = apply_request(&result, request);
     changed |= advance(&result, facts);
     changed |= update_members(&result, facts);
@@ -536,9 +590,7 @@ void change_preview(const struct configuration *now, const struct change_request
                     struct configuration *then)
 {
     ASSERT(then != now);
-    configuration_copy(then, now, now->members_count < CONFIGURATION_MEMBERS_MAX ? 1 : 0);
-    then->members_count = now->members_count;
-    then->number = now->number + 1;
+    copy_as_next(then, now, request);
     if (change_request_error(now, request) == NULL &&
         change_request_blocker(now, request) == NULL) {
         (void)change_request_apply(then, request);

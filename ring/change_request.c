@@ -1,5 +1,7 @@
 #include "ring/change_request.h"
 
+#include "ring/host.h"
+
 #include <string.h>
 
 /* -- Validation. */
@@ -10,6 +12,64 @@ static int find_current(const struct configuration *now, const char *name)
     int index = configuration_find(now, name);
 
     return index >= 0 && now->members[index].status != MEMBER_GONE ? index : -1;
+}
+
+/* Return the index of the first member on the host of `name`, or -1 as find_current does. */
+static int find_host(const struct configuration *now, const char *name)
+{
+    char host[64];
+
+    host_member_name(name, 0, host);
+    return find_current(now, host);
+}
+
+/* Derive member `index` of the joiner's host. Return false if its name or address does not fit. */
+static bool derive_member(const struct configured_member *joiner, unsigned index,
+                          struct configured_member *out)
+{
+    int distance = (int)index - host_member_index(joiner->ring.name);
+
+    *out = *joiner;
+    out->id[0] ^= (uint8_t)distance;
+    return host_member_name(joiner->ring.name, index, out->ring.name) &&
+           host_shift_address(joiner->address, distance, out->address, sizeof(out->address));
+}
+
+/* Return whether the member `name` joins together with the joiner, which is on the same host. A
+ * member that has left a host that stays may not be running, so it joins only by its own request.
+ */
+static bool joins_too(const struct configuration *now, const struct change_request *request,
+                      const char *name)
+{
+    return strcmp(name, request->member.ring.name) != 0 && find_current(now, name) < 0 &&
+           (host_is_first(request->member.ring.name) || configuration_find(now, name) < 0);
+}
+
+/* Check the joiner's place on its host, and count the members that the request adds. */
+static const char *host_join_error(const struct configuration *now,
+                                   const struct change_request *request, unsigned *added)
+{
+    const char *name = request->member.ring.name;
+    int host = find_host(now, name);
+    struct configured_member other;
+
+    if (host_member_index(name) < 0) {
+        return "a plus sign in a name must be followed by a number from 1 to 63";
+    }
+    if (!host_is_first(name) && (host < 0 || now->members[host].status > MEMBER_ACTIVE)) {
+        return "its host is not a member of the cluster, or is leaving it";
+    }
+    if (!host_is_first(name) && request->replaces[0] != '\0') {
+        return "only the first member of a host can replace another node";
+    }
+    *added = 1;
+    for (unsigned i = 1; i < request->instances; i++) {
+        if (!derive_member(&request->member, i, &other)) {
+            return "the name or the port is too large for this number of instances";
+        }
+        *added += joins_too(now, request, other.ring.name);
+    }
+    return NULL;
 }
 
 static const char *join_error(const struct configuration *now, const struct change_request *request)
@@ -25,9 +85,14 @@ static const char *join_error(const struct configuration *now, const struct chan
         !configured_member_is_router(&now->members[configuration_find(now, request->replaces)])) {
         return "a router (weight 0) cannot replace a node that stores data";
     }
-    return configuration_free_index(now, request->member.ring.name) < 0
+    unsigned count = 0;
+    const char *problem = host_join_error(now, request, &count);
+    for (unsigned i = 0; i < now->members_count; i++) {
+        count += now->members[i].status != MEMBER_GONE;
+    }
+    return problem == NULL && count > CONFIGURATION_MEMBERS_MAX
                ? "the cluster has reached its limit of 1024 members"
-               : NULL;
+               : problem;
 }
 
 static const char *weights_error(const struct configuration *now, const uint16_t *weights)
@@ -71,22 +136,36 @@ static const char *cancel_error(const struct configuration *now)
 static const char *leave_error(const struct configuration *now,
                                const struct change_request *request)
 {
-    int index = configuration_find(now, request->member.ring.name);
-    unsigned remaining = 0;
+    const char *name = request->member.ring.name;
+    unsigned remaining = 0, leaving = 0, hosts = 0;
+    bool is_known = false;
 
-    if (index < 0) {
-        return "no member has this name";
-    }
     for (unsigned i = 0; i < now->members_count; i++) {
-        remaining += configured_member_stores(&now->members[i]) && (int)i != index;
+        bool leaves = host_name_covers(name, now->members[i].ring.name);
+        bool stores = configured_member_stores(&now->members[i]);
+        is_known = is_known || leaves;
+        leaving += stores && leaves;
+        remaining += stores && !leaves;
+        hosts += stores && !leaves && host_is_first(now->members[i].ring.name);
+    }
+    if (!is_known) {
+        return "no member has this name";
     }
     if (remaining == 0) {
         return "cannot remove the last member: no other node can take over its data";
     }
-    return remaining < now->n && configured_member_stores(&now->members[index]) && !request->force
-               ? "fewer than n members would remain, so every key would have fewer than n copies: "
-                 "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE "
-                 "in the RF.* command)"
+    if (leaving == 0 || request->force) {
+        return NULL;
+    }
+    if (remaining < now->n) {
+        return "fewer than n members would remain, so every key would have fewer than n copies: "
+               "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE "
+               "in the RF.* command)";
+    }
+    return hosts < now->n && host_is_first(name)
+               ? "fewer than n hosts would remain, so copies of a key would share a host: add a "
+                 "host first, lower n with `ringfort set-n`, or repeat with --force (FORCE in the "
+                 "RF.* command)"
                : NULL;
 }
 
@@ -144,10 +223,11 @@ const char *change_request_blocker(const struct configuration *now,
 
 /* -- Applying requests. */
 
-static void add_member(struct configuration *next, const struct change_request *request)
+static void add_member(struct configuration *next, const struct configured_member *joiner,
+                       int replaced)
 {
-    int index = configuration_free_index(next, request->member.ring.name);
-    int replaced = find_current(next, request->replaces);
+    int index = configuration_free_index(next, joiner->ring.name);
+    int host = find_host(next, joiner->ring.name);
 
     ASSERT(index >= 0);
     ASSERT(index <= next->members_count);
@@ -158,7 +238,11 @@ static void add_member(struct configuration *next, const struct change_request *
         }
     }
     struct configured_member *member = &next->members[index];
-    *member = request->member;
+    *member = *joiner;
+    if (host >= 0) { /* The rack and the weight belong to the host. */
+        memcpy(member->ring.rack, next->members[host].ring.rack, sizeof(member->ring.rack));
+        member->ring.weight = next->members[host].ring.weight;
+    }
     member->admitted = next->number;
     member->status = MEMBER_JOINING;
     member->epoch = 0;
@@ -172,7 +256,14 @@ static bool apply_join(struct configuration *next, const struct change_request *
 
     ASSERT(request->kind == CHANGE_JOIN);
     if (index < 0) {
-        add_member(next, request);
+        struct configured_member other;
+        add_member(next, &request->member, find_current(next, request->replaces));
+        for (unsigned i = 1; i < request->instances; i++) {
+            if (derive_member(&request->member, i, &other) &&
+                joins_too(next, request, other.ring.name)) {
+                add_member(next, &other, -1);
+            }
+        }
         return true;
     }
     struct configured_member *member = &next->members[index];
@@ -185,16 +276,17 @@ static bool apply_join(struct configuration *next, const struct change_request *
 
 static bool apply_leave(struct configuration *next, const char *name, enum member_status wanted)
 {
-    int index = configuration_find(next, name);
+    bool changed = false;
 
-    ASSERT(index >= 0);
     ASSERT(wanted == MEMBER_LEAVING || wanted == MEMBER_REMOVED);
-    struct configured_member *member = &next->members[index];
-    if (member->status >= wanted) {
-        return false;
+    for (unsigned i = 0; i < next->members_count; i++) {
+        struct configured_member *member = &next->members[i];
+        if (member->status < wanted && host_name_covers(name, member->ring.name)) {
+            member->status = wanted;
+            changed = true;
+        }
     }
-    member->status = wanted;
-    return true;
+    return changed;
 }
 
 static void apply_weights(struct configuration *next, const uint16_t *weights)
@@ -284,20 +376,29 @@ static bool has_weights(const struct configuration *now, const uint16_t *weights
     return true;
 }
 
-static bool member_request_is_applied(const struct configuration *now,
-                                      const struct change_request *request)
+static bool has_joined(const struct configuration *now, const struct configured_member *joiner)
 {
-    int index = configuration_find(now, request->member.ring.name);
+    int index = configuration_find(now, joiner->ring.name);
 
-    if (index < 0) {
-        return false;
+    return index >= 0 && now->members[index].status <= MEMBER_LEAVING &&
+           strcmp(now->members[index].address, joiner->address) == 0;
+}
+
+/* Return whether `name` covers some members, and all of them have at least the status `least`. */
+static bool all_have_status(const struct configuration *now, const char *name,
+                            enum member_status least)
+{
+    bool is_known = false;
+
+    for (unsigned i = 0; i < now->members_count; i++) {
+        if (host_name_covers(name, now->members[i].ring.name)) {
+            if (now->members[i].status < least) {
+                return false;
+            }
+            is_known = true;
+        }
     }
-    const struct configured_member *member = &now->members[index];
-    if (request->kind == CHANGE_JOIN) {
-        return member->status <= MEMBER_LEAVING &&
-               strcmp(member->address, request->member.address) == 0;
-    }
-    return member->status >= (request->kind == CHANGE_LEAVE ? MEMBER_LEAVING : MEMBER_REMOVED);
+    return is_known;
 }
 
 bool change_request_is_applied(const struct configuration *now,
@@ -314,9 +415,11 @@ bool change_request_is_applied(const struct configuration *now,
     case CHANGE_REPLICATION:
         return same_replication(now, request->replication);
     case CHANGE_JOIN:
+        return has_joined(now, &request->member);
     case CHANGE_LEAVE:
+        return all_have_status(now, request->member.ring.name, MEMBER_LEAVING);
     case CHANGE_REMOVE:
-        return member_request_is_applied(now, request);
+        return all_have_status(now, request->member.ring.name, MEMBER_REMOVED);
     case CHANGE_NONE:
         break;
     }

@@ -26,8 +26,11 @@ struct change_request {
     bool follows;            /* The request was already accepted; only report its progress. */
     bool force;              /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
     uint64_t capacity_bytes; /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
-    char replaces[64];       /* JOIN: name of the member to replace, or empty. */
-    /* JOIN: every field except admitted, epoch and status. LEAVE, REMOVE: only the name. */
+    char replaces[64];       /* JOIN: name of the member or host to replace, or empty. */
+    /* JOIN: the number of members on the joiner's host, which join with it; 0 stands for 1. */
+    uint8_t instances;
+    /* JOIN: every field except admitted, epoch and status. LEAVE, REMOVE: only the name, which
+     * stands for all members of a host if it is the host's (ring/host.h). */
     struct configured_member member;
     uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
     struct configured_replication replication;   /* REPLICATION. */
@@ -40,7 +43,7 @@ const char *change_request_error(const struct configuration *now,
 const char *change_request_blocker(const struct configuration *now,
                                    const struct change_request *request);
 /* Apply a valid, unblocked request to `next`, which must carry its new number and have space for
- * one more member. Return false if the request was already applied. */
+ * the members that join. Return false if the request was already applied. */
 bool change_request_apply(struct configuration *next, const struct change_request *request);
 /* Return whether `now` reflects `request`. The resulting data movement may still be in progress. */
 bool change_request_is_applied(const struct configuration *now,

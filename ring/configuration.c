@@ -1,5 +1,6 @@
 #include "ring/configuration.h"
 
+#include "ring/host.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -118,18 +119,47 @@ static bool is_next_in_rack(const struct configured_member *members, const uint1
     return in_rack == peers;
 }
 
+/* Return whether `member` is on the host of one of the `count` in `chosen`. */
+static bool shares_host(const struct configured_member *members, const uint16_t *chosen,
+                        unsigned count, uint16_t member)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (host_is_same(members[chosen[i]].ring.name, members[member].ring.name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned configuration_count_hosts(const struct configuration *configuration, unsigned most)
+{
+    uint16_t firsts[CONFIGURATION_REPLICAS_MAX];
+    unsigned count = 0;
+
+    ASSERT(most <= ARRAY_COUNT(firsts));
+    for (uint16_t i = 0; i < configuration->members_count && count < most; i++) {
+        if (configured_member_stores(&configuration->members[i]) &&
+            !shares_host(configuration->members, firsts, count, i)) {
+            firsts[count++] = i;
+        }
+    }
+    return count;
+}
+
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX])
 {
     const struct configured_member *members = configuration->members;
-    unsigned count = 0;
+    unsigned count = 0, enough = MIN(configuration->n, 3U); /* A majority of 3 survives a loss. */
+    bool one_per_host = configuration_count_hosts(configuration, enough) == enough;
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
     /* Take the first member of every rack, then the second, and so on. */
     for (unsigned round = 0; round < CONFIGURATION_VOTERS_MAX; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
             if (count < CONFIGURATION_VOTERS_MAX && configured_member_stores(&members[i]) &&
-                is_next_in_rack(members, voters, count, i, round)) {
+                is_next_in_rack(members, voters, count, i, round) &&
+                !(one_per_host && shares_host(members, voters, count, i))) {
                 voters[count++] = i;
             }
         }

@@ -32,7 +32,7 @@ enum {
 
 /* The characters that a member's texts may contain besides ASCII letters and digits. These texts
  * appear unescaped in logs, replies, metrics and web pages. */
-#define CONFIGURATION_NAME_CHARACTERS "._-"
+#define CONFIGURATION_NAME_CHARACTERS "._-+"
 #define CONFIGURATION_RACK_CHARACTERS "._-/"
 #define CONFIGURATION_ADDRESS_CHARACTERS "._-:[]%"
 
@@ -123,12 +123,16 @@ void configuration_encode(const struct configuration *configuration, struct buf 
 MUST_CHECK enum err configuration_decode(struct bytes bytes, struct configuration *out);
 
 /* List the members that choose the next configuration and return their count. The voters are up to
- * CONFIGURATION_VOTERS_MAX active members, spread over as many racks as possible. */
+ * CONFIGURATION_VOTERS_MAX active members, spread over as many racks as possible. Given N
+ * hosts, or three, no host has two voters. */
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
 /* Return the number of racks whose members store data, or `most` if there are more. `most` is at
  * most CONFIGURATION_REPLICAS_MAX. */
 unsigned configuration_count_racks(const struct configuration *configuration, unsigned most);
+/* Return the number of hosts whose members store data, or `most` if there are more. `most` is at
+ * most CONFIGURATION_REPLICAS_MAX. */
+unsigned configuration_count_hosts(const struct configuration *configuration, unsigned most);
 /* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
  * and otherwise the configured values. */
 void configuration_quorums(const struct configuration *configuration,

@@ -26,7 +26,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     plan_balance(&plan);
     plan_balance_primaries(&plan);
 
-    unsigned fallbacks_count = MIN(PLACE_FALLBACKS_MAX, storing_count - plan.replicas_count);
+    unsigned fallbacks_count = plan_fallbacks_count(&plan);
     size_t vnodes = (size_t)partitions_count * plan.replicas_count;
     size_t fallbacks_total = (size_t)partitions_count * fallbacks_count;
     *place = (struct place){
@@ -41,7 +41,7 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     for (size_t i = 0; i < vnodes; i++) {
         place->replicas[i] = index[plan.members[plan.replicas[i]] - storing];
     }
-    plan_fallbacks(&plan, place->fallbacks, fallbacks_count);
+    plan_fallbacks(&plan, place->fallbacks);
     for (size_t i = 0; i < fallbacks_total; i++) {
         place->fallbacks[i] = index[plan.members[place->fallbacks[i]] - storing];
     }

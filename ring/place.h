@@ -4,8 +4,9 @@
  * 3) and bounded loads (Mirrokni, Thorup and Zadimoghaddam, 2018). Every table guarantees:
  *
  *   - Each partition has exactly min(N, members) distinct replicas.
- *   - The per-rack limit on a partition's replicas is as low as possible: one, given N racks. With
- *     fewer racks a partition may skip one: N = 4 on three racks may be 2 + 2 + 0.
+ *   - The per-host limit on a partition's replicas is as low as possible: one, given N hosts.
+ *   - Subject to that, so is the per-rack limit: one, given N racks. With fewer racks a partition
+ *     may skip one: N = 4 on three racks may be 2 + 2 + 0.
  *   - Each member's load is its fair share (ring/fair_share.h), rounded to a whole vnode.
  *   - Primaries (first replicas) are balanced in the same proportions.
  *   - Starting from a current table, only the vnodes needed to meet these rules move. A search of
@@ -48,8 +49,9 @@ unsigned place_replicas_count(const struct place *place);
 /* Return the replicas of `partition` in preference order, borrowed from the table. */
 const uint16_t *place_replicas(const struct place *place, uint32_t partition);
 /* Return the fallbacks of `partition` for hinted handoff (Dynamo, section 4.6), borrowed from the
- * table, and set *count to min(8, members - replicas). Fallbacks are the next non-replica members
- * clockwise. Members of racks that hold no replica and no earlier fallback come first. */
+ * table, and set *count to their number, at most 8. Fallbacks are the next non-replica members
+ * clockwise. Members of racks that hold no replica and no earlier fallback come first. Given N
+ * hosts, each fallback has a host to itself. */
 const uint16_t *place_fallbacks(const struct place *place, uint32_t partition, unsigned *count);
 /* Return whether `member` is a replica of `partition`. */
 bool place_is_replica(const struct place *place, uint32_t partition, unsigned member);

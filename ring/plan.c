@@ -1,7 +1,6 @@
 #include "ring/plan.h"
 
 #include "base/hash.h"
-#include "ring/fair_share.h"
 #include "ring/flow.h"
 #include "ring/place.h"
 #include "ring/slot.h"
@@ -16,38 +15,6 @@ static int plan_compare(const void *a, const void *b)
     return strcmp((*left)->name, (*right)->name);
 }
 
-/* Number the racks in the order in which they first appear by member name. */
-static void plan_number_racks(struct plan *plan)
-{
-    for (unsigned m = 0; m < plan->members_count; m++) {
-        unsigned same = 0;
-        while (strcmp(plan->members[same]->rack, plan->members[m]->rack) != 0) {
-            same++;
-        }
-        plan->racks[m] = same == m ? (uint16_t)plan->racks_count++ : plan->racks[same];
-    }
-}
-
-static void plan_bounds(struct plan *plan)
-{
-    uint32_t *weights = mem_alloc_zero(plan->members_count, sizeof(uint32_t));
-    struct fair_share_input input = {
-        .weights = weights,
-        .racks = plan->racks,
-        .members_count = plan->members_count,
-        .racks_count = plan->racks_count,
-        .partitions_count = plan->partitions_count,
-        .replicas_count = plan->replicas_count,
-    };
-
-    for (unsigned m = 0; m < plan->members_count; m++) {
-        weights[m] = plan->members[m]->weight;
-    }
-    plan->rack_limit = input.rack_limit = fair_share_rack_limit(&input);
-    fair_share_bounds(&input, plan->low, plan->high);
-    mem_free(weights);
-}
-
 void plan_init(struct plan *plan, const struct ring_member *members, unsigned members_count,
                uint32_t partitions_count, unsigned n)
 {
@@ -58,13 +25,10 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
     ASSERT(slot_partitions_count_valid(partitions_count));
     *plan = (struct plan){
         .members = mem_alloc_zero(members_count, sizeof(plan->members[0])),
-        .racks = mem_alloc_zero(members_count, sizeof(uint16_t)),
         .members_count = members_count,
         .partitions_count = partitions_count,
         .replicas_count = MIN(n, members_count),
         .loads = mem_alloc_zero(members_count, sizeof(uint32_t)),
-        .low = mem_alloc_zero(members_count, sizeof(uint32_t)),
-        .high = mem_alloc_zero(members_count, sizeof(uint32_t)),
     };
     for (unsigned m = 0; m < members_count; m++) {
         ASSERT(memchr(members[m].name, '\0', sizeof(members[m].name)) != NULL);
@@ -76,8 +40,8 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
         ASSERT(strcmp(plan->members[m - 1]->name, plan->members[m]->name) < 0);
     }
     ring_init(&plan->ring, plan->members, members_count);
-    plan_number_racks(plan);
-    plan_bounds(plan);
+    fair_share_init(&plan->share, plan->members, members_count, partitions_count,
+                    plan->replicas_count);
     size_t vnodes = (size_t)partitions_count * plan->replicas_count;
     plan->replicas = mem_alloc(vnodes * sizeof(uint16_t));
     for (size_t i = 0; i < vnodes; i++) {
@@ -85,22 +49,22 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
     }
     plan->owns = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
     plan->owned = mem_alloc_zero((size_t)partitions_count * members_count, sizeof(bool));
-    plan->rack_used =
-        mem_alloc_zero((size_t)partitions_count * plan->racks_count, sizeof(uint16_t));
+    for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
+        plan->used[level] = mem_alloc_zero(partitions_count, plan->share.domains[level].count);
+    }
 }
 
 void plan_release(struct plan *plan)
 {
     ring_release(&plan->ring);
     mem_free(plan->members);
-    mem_free(plan->racks);
+    fair_share_release(&plan->share);
     mem_free(plan->replicas);
     mem_free(plan->owns);
     mem_free(plan->owned);
-    mem_free(plan->rack_used);
+    mem_free(plan->used[DOMAIN_RACK]);
+    mem_free(plan->used[DOMAIN_HOST]);
     mem_free(plan->loads);
-    mem_free(plan->low);
-    mem_free(plan->high);
     *plan = (struct plan){0};
 }
 
@@ -110,9 +74,31 @@ static uint16_t *plan_replicas(const struct plan *plan, uint32_t partition)
     return &plan->replicas[(size_t)partition * plan->replicas_count];
 }
 
-static uint16_t *plan_rack_used(const struct plan *plan, uint32_t partition, unsigned member)
+static uint16_t plan_domain(const struct plan *plan, enum domain_level level, unsigned member)
 {
-    return &plan->rack_used[(size_t)partition * plan->racks_count + plan->racks[member]];
+    return plan->share.domains[level].of[member];
+}
+
+/* Return the count of the replicas of `partition` in the rack or on the host of `member`. */
+static uint8_t *plan_used(const struct plan *plan, enum domain_level level, uint32_t partition,
+                          unsigned member)
+{
+    const struct domains *domains = &plan->share.domains[level];
+
+    return &plan->used[level][(size_t)partition * domains->count + domains->of[member]];
+}
+
+static bool plan_is_full(const struct plan *plan, enum domain_level level, uint32_t partition,
+                         unsigned member)
+{
+    return *plan_used(plan, level, partition, member) >= plan->share.domains[level].limit;
+}
+
+/* Return whether the rack and the host of `member` may hold another replica of `partition`. */
+static bool plan_has_room(const struct plan *plan, uint32_t partition, unsigned member)
+{
+    return !plan_is_full(plan, DOMAIN_RACK, partition, member) &&
+           !plan_is_full(plan, DOMAIN_HOST, partition, member);
 }
 
 static void plan_add(struct plan *plan, uint32_t partition, unsigned index, unsigned member)
@@ -121,14 +107,16 @@ static void plan_add(struct plan *plan, uint32_t partition, unsigned index, unsi
 
     ASSERT(plan_replicas(plan, partition)[index] == PLAN_VACANT);
     ASSERT(!*owns);
+    ASSERT(plan_has_room(plan, partition, member));
     plan_replicas(plan, partition)[index] = (uint16_t)member;
     *owns = true;
-    ++*plan_rack_used(plan, partition, member);
+    ++*plan_used(plan, DOMAIN_RACK, partition, member);
+    ++*plan_used(plan, DOMAIN_HOST, partition, member);
     plan->loads[member]++;
 }
 
 /* A greedy choice keeps the maximum number of replicas of each partition, which plan_balance
- * requires: no cheaper table with the same loads may exist. The choice within a rack does not
+ * requires: no cheaper table with the same loads may exist. The choice within a domain does not
  * matter, because plan_balance swaps those replicas at no cost. */
 void plan_keep(struct plan *plan, const struct place *current)
 {
@@ -151,7 +139,7 @@ void plan_keep(struct plan *plan, const struct place *current)
                 continue;
             }
             plan->owned[(size_t)p * plan->members_count + m] = true;
-            if (kept < plan->replicas_count && *plan_rack_used(plan, p, m) < plan->rack_limit) {
+            if (kept < plan->replicas_count && plan_has_room(plan, p, m)) {
                 plan_add(plan, p, kept++, m);
             }
         }
@@ -168,8 +156,8 @@ static unsigned plan_walk(const struct plan *plan, uint32_t token, uint32_t part
     for (uint32_t i = 0; i < ring->tokens_count; i++) {
         unsigned m = ring->tokens[(token + i) % ring->tokens_count].member;
         if (!plan->owns[(size_t)partition * plan->members_count + m] &&
-            *plan_rack_used(plan, partition, m) < plan->rack_limit &&
-            (!bounded || plan->loads[m] < plan->high[m])) {
+            plan_has_room(plan, partition, m) &&
+            (!bounded || plan->loads[m] < plan->share.high[m])) {
             return m;
         }
     }
@@ -198,12 +186,12 @@ void plan_fill(struct plan *plan)
 
 /* -- Balancing loads. */
 
-/* Return whether the rack limit allows replica `from` to hand `partition` to member `to`. */
-static bool balance_rack_allows(const struct plan *plan, uint32_t partition, unsigned from,
-                                unsigned to)
+/* Return whether the limit of `level` allows replica `from` to hand `partition` to member `to`. */
+static bool balance_limit_allows(const struct plan *plan, enum domain_level level,
+                                 uint32_t partition, unsigned from, unsigned to)
 {
-    return plan->racks[from] == plan->racks[to] ||
-           *plan_rack_used(plan, partition, to) < plan->rack_limit;
+    return plan_domain(plan, level, from) == plan_domain(plan, level, to) ||
+           !plan_is_full(plan, level, partition, to);
 }
 
 /* Return whether replica `from` may hand `partition` to member `to`. */
@@ -211,7 +199,8 @@ static bool balance_may_move(const struct plan *plan, uint32_t partition, unsign
                              unsigned to)
 {
     return !plan->owns[(size_t)partition * plan->members_count + to] &&
-           balance_rack_allows(plan, partition, from, to);
+           balance_limit_allows(plan, DOMAIN_RACK, partition, from, to) &&
+           balance_limit_allows(plan, DOMAIN_HOST, partition, from, to);
 }
 
 /* Return the cost index of a step: 0 if it saves a copy, 1 if it is neutral, 2 if it adds a
@@ -242,16 +231,17 @@ static void balance_count(const struct plan *plan, struct flow *flow, uint32_t p
 }
 
 /* The edges of one member to unrelated members: those that hold the partition neither in the plan
- * nor in the current table. All unrelated members of a rack are alike. */
-struct rack_edges {
+ * nor in the current table. All unrelated members of a host are alike. */
+struct unrelated_edges {
     uint32_t held[FLOW_COSTS_COUNT]; /* The member's partitions, by the cost of such an edge. */
-    uint32_t (*blocked)[FLOW_COSTS_COUNT]; /* Per rack: those of them that the rack limit blocks. */
+    /* Per rack and per host: those of them that its limit blocks, and no limit above it. */
+    uint32_t (*blocked[DOMAIN_MEMBER])[FLOW_COSTS_COUNT];
 };
 
 /* Count one replica in `edges` as if all members were unrelated, and correct the graph for those
  * that are not. */
 static void balance_count_replica(const struct plan *plan, struct flow *flow, uint32_t partition,
-                                  uint16_t from, struct rack_edges *edges)
+                                  uint16_t from, struct unrelated_edges *edges)
 {
     const bool *owned = &plan->owned[(size_t)partition * plan->members_count];
     const bool *end = owned + plan->members_count;
@@ -260,14 +250,20 @@ static void balance_count_replica(const struct plan *plan, struct flow *flow, ui
 
     edges->held[cost]++;
     for (unsigned i = 0; i < plan->replicas_count; i++) {
-        unsigned first = 0; /* The first replica in the rack of replica i. */
-        while (plan->racks[replicas[first]] != plan->racks[replicas[i]]) {
+        enum domain_level level = DOMAIN_RACK;
+        while (level < DOMAIN_MEMBER &&
+               balance_limit_allows(plan, level, partition, from, replicas[i])) {
+            level++;
+        }
+        uint16_t domain = plan_domain(plan, level, replicas[i]);
+        unsigned first = 0; /* The first replica in that domain. */
+        while (plan_domain(plan, level, replicas[first]) != domain) {
             first++;
         }
-        if (balance_rack_allows(plan, partition, from, replicas[i])) {
+        if (level == DOMAIN_MEMBER) {
             flow_count_edge(flow, (struct flow_step){from, replicas[i], cost}, (uint32_t)-1);
         } else if (first == i) {
-            edges->blocked[plan->racks[replicas[i]]][cost]++;
+            edges->blocked[level][domain][cost]++;
         }
     }
     for (const bool *at = owned; (at = memchr(at, true, (size_t)(end - at))) != NULL; at++) {
@@ -283,10 +279,13 @@ static void balance_count_replica(const struct plan *plan, struct flow *flow, ui
  * every vnode. */
 static void balance_count_all(const struct plan *plan, struct flow *flow)
 {
-    struct rack_edges *all = mem_alloc_zero(plan->members_count, sizeof(*all));
+    struct unrelated_edges *all = mem_alloc_zero(plan->members_count, sizeof(*all));
 
     for (unsigned m = 0; m < plan->members_count; m++) {
-        all[m].blocked = mem_alloc_zero(plan->racks_count, sizeof(all[m].blocked[0]));
+        for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
+            all[m].blocked[level] =
+                mem_alloc_zero(plan->share.domains[level].count, sizeof(all[m].blocked[level][0]));
+        }
     }
     for (size_t i = 0; i < (size_t)plan->partitions_count * plan->replicas_count; i++) {
         balance_count_replica(plan, flow, (uint32_t)(i / plan->replicas_count), plan->replicas[i],
@@ -295,11 +294,15 @@ static void balance_count_all(const struct plan *plan, struct flow *flow)
     for (uint16_t from = 0; from < plan->members_count; from++) {
         for (uint8_t cost = 1; cost < FLOW_COSTS_COUNT; cost++) {
             for (uint16_t to = 0; to < plan->members_count && all[from].held[cost] > 0; to++) {
-                flow_count_edge(flow, (struct flow_step){from, to, cost},
-                                all[from].held[cost] - all[from].blocked[plan->racks[to]][cost]);
+                uint32_t count = all[from].held[cost];
+                for (enum domain_level level = DOMAIN_RACK; level < DOMAIN_MEMBER; level++) {
+                    count -= all[from].blocked[level][plan_domain(plan, level, to)][cost];
+                }
+                flow_count_edge(flow, (struct flow_step){from, to, cost}, count);
             }
         }
-        mem_free(all[from].blocked);
+        mem_free(all[from].blocked[DOMAIN_RACK]);
+        mem_free(all[from].blocked[DOMAIN_HOST]);
     }
     mem_free(all);
 }
@@ -378,14 +381,12 @@ static void balance_move(struct plan *plan, struct flow *flow, uint32_t partitio
         index++;
     }
     ASSERT(index < plan->replicas_count);
-    replicas[index] = step.to;
+    replicas[index] = PLAN_VACANT;
     owns[step.from] = false;
-    owns[step.to] = true;
-    --*plan_rack_used(plan, partition, step.from);
-    ++*plan_rack_used(plan, partition, step.to);
-    ASSERT(*plan_rack_used(plan, partition, step.to) <= plan->rack_limit);
+    --*plan_used(plan, DOMAIN_RACK, partition, step.from);
+    --*plan_used(plan, DOMAIN_HOST, partition, step.from);
     plan->loads[step.from]--;
-    plan->loads[step.to]++;
+    plan_add(plan, partition, index, step.to);
     balance_count(plan, flow, partition, 1);
 }
 
@@ -415,7 +416,7 @@ void plan_balance(struct plan *plan)
     struct flow flow;
     unsigned count;
 
-    flow_init(&flow, plan->members_count, plan->loads, plan->low, plan->high);
+    flow_init(&flow, plan->members_count, plan->loads, plan->share.low, plan->share.high);
     if (!flow_is_balanced(&flow)) {
         balance_count_all(plan, &flow);
     }
@@ -425,8 +426,8 @@ void plan_balance(struct plan *plan)
         }
     }
     for (unsigned m = 0; m < plan->members_count; m++) {
-        ASSERT(plan->loads[m] >= plan->low[m]);
-        ASSERT(plan->loads[m] <= plan->high[m]);
+        ASSERT(plan->loads[m] >= plan->share.low[m]);
+        ASSERT(plan->loads[m] <= plan->share.high[m]);
     }
     flow_release(&flow);
     mem_free(searches);
@@ -494,8 +495,8 @@ void plan_balance_primaries(struct plan *plan)
     unsigned count;
 
     for (unsigned m = 0; m < plan->members_count; m++) {
-        low[m] = plan->low[m] / plan->replicas_count;
-        high[m] = (plan->high[m] + plan->replicas_count - 1) / plan->replicas_count;
+        low[m] = plan->share.low[m] / plan->replicas_count;
+        high[m] = (plan->share.high[m] + plan->replicas_count - 1) / plan->replicas_count;
     }
     flow_init(&flow, plan->members_count, loads, low, high);
     for (uint32_t p = 0; p < plan->partitions_count; p++) {
@@ -525,10 +526,23 @@ struct walk {
     unsigned count;
 };
 
-static bool walk_has(const struct walk *walk, unsigned member)
+/* Return the level at which replicas and fallbacks must all differ. */
+static enum domain_level fallback_level(const struct plan *plan)
 {
-    for (unsigned i = 0; i < walk->count; i++) {
-        if (walk->found[i] == member) {
+    return plan->share.domains[DOMAIN_HOST].limit == 1 ? DOMAIN_HOST : DOMAIN_MEMBER;
+}
+
+static unsigned count_spare_domains(const struct plan *plan)
+{
+    return plan->share.domains[fallback_level(plan)].count - plan->replicas_count;
+}
+
+/* Return whether `member` shares its domain of `level` with one of `count` others. */
+static bool shares_domain(const struct plan *plan, enum domain_level level, unsigned member,
+                          const uint16_t *others, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (plan_domain(plan, level, others[i]) == plan_domain(plan, level, member)) {
             return true;
         }
     }
@@ -540,12 +554,14 @@ static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t
     const struct ring *ring = &plan->ring;
     uint64_t arc = UINT64_MAX / plan->partitions_count;
     uint32_t token = ring_first(ring, partition * arc);
-    unsigned others = MIN((unsigned)WALK_MAX, plan->members_count - plan->replicas_count);
+    unsigned others = MIN((unsigned)WALK_MAX, count_spare_domains(plan));
+    enum domain_level level = fallback_level(plan);
 
     walk->count = 0;
     for (uint32_t i = 0; i < ring->tokens_count && walk->count < others; i++) {
         unsigned m = ring->tokens[(token + i) % ring->tokens_count].member;
-        if (!plan->owns[(size_t)partition * plan->members_count + m] && !walk_has(walk, m)) {
+        if (!shares_domain(plan, level, m, plan_replicas(plan, partition), plan->replicas_count) &&
+            !shares_domain(plan, level, m, walk->found, walk->count)) {
             walk->found[walk->count++] = (uint16_t)m;
         }
     }
@@ -555,25 +571,20 @@ static void walk_candidates(struct walk *walk, const struct plan *plan, uint32_t
 static bool rack_is_new(const struct plan *plan, uint32_t partition, const uint16_t *chosen,
                         unsigned count, unsigned member)
 {
-    unsigned rack = plan->racks[member];
-
-    if (plan->rack_used[(size_t)partition * plan->racks_count + rack] > 0) {
-        return false;
-    }
-    for (unsigned i = 0; i < count; i++) {
-        if (plan->racks[chosen[i]] == rack) {
-            return false;
-        }
-    }
-    return true;
+    return *plan_used(plan, DOMAIN_RACK, partition, member) == 0 &&
+           !shares_domain(plan, DOMAIN_RACK, member, chosen, count);
 }
 
-void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count)
+unsigned plan_fallbacks_count(const struct plan *plan)
 {
+    return MIN((unsigned)PLACE_FALLBACKS_MAX, count_spare_domains(plan));
+}
+
+void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks)
+{
+    unsigned count = plan_fallbacks_count(plan);
     struct walk walk;
 
-    ASSERT(count <= PLACE_FALLBACKS_MAX);
-    ASSERT(count <= plan->members_count - plan->replicas_count);
     for (uint32_t p = 0; p < plan->partitions_count && count > 0; p++) {
         uint16_t *chosen = &fallbacks[(size_t)p * count];
         bool taken[WALK_MAX] = {false};

@@ -5,7 +5,7 @@
  * plan_fill, plan_balance, plan_balance_primaries, plan_fallbacks and plan_release. Pure. */
 #pragma once
 
-#include "ring/ring.h"
+#include "ring/fair_share.h"
 
 struct place;
 
@@ -13,16 +13,15 @@ enum { PLAN_VACANT = UINT16_MAX };
 
 struct plan {
     const struct ring_member **members; /* Sorted by name. */
-    uint16_t *racks;                    /* Rack number of each member. */
+    struct fair_share share;            /* The failure domains, and the bounds of the loads. */
     struct ring ring;
-    unsigned members_count, racks_count;
+    unsigned members_count;
     uint32_t partitions_count;
     unsigned replicas_count;      /* Replicas per partition: min(N, members). */
-    unsigned rack_limit;          /* Maximum replicas of a partition in one rack. */
     uint16_t *replicas;           /* [partition][replica]: member, or PLAN_VACANT. */
     bool *owns, *owned;           /* [partition][member]: in this plan; in the current table. */
-    uint16_t *rack_used;          /* [partition][rack]: replicas assigned so far. */
-    uint32_t *loads, *low, *high; /* Vnodes per member, and their bounds. */
+    uint8_t *used[DOMAIN_MEMBER]; /* [rack or host level][partition][domain]: replicas so far. */
+    uint32_t *loads;              /* Vnodes per member. */
 };
 
 /* Start a plan with every vnode vacant. `members` must outlive the plan. */
@@ -30,7 +29,7 @@ void plan_init(struct plan *plan, const struct ring_member *members, unsigned me
                uint32_t partitions_count, unsigned n);
 /* Free the plan's arrays. */
 void plan_release(struct plan *plan);
-/* Keep the replicas in `current` that are still members, as far as N and the rack limit allow. */
+/* Keep the replicas in `current` that are still members, as far as N and the limits allow. */
 void plan_keep(struct plan *plan, const struct place *current);
 /* Fill vacant vnodes by walking the ring clockwise from each partition's position. */
 void plan_fill(struct plan *plan);
@@ -38,6 +37,7 @@ void plan_fill(struct plan *plan);
 void plan_balance(struct plan *plan);
 /* Reorder preference lists, as few as possible, to balance the primaries. */
 void plan_balance_primaries(struct plan *plan);
-/* Write `count` fallbacks per partition to fallbacks[partition][count]. `count` is at most
- * PLACE_FALLBACKS_MAX and at most the number of members that are not replicas. */
-void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks, unsigned count);
+/* Return the number of fallbacks per partition, at most PLACE_FALLBACKS_MAX. */
+unsigned plan_fallbacks_count(const struct plan *plan);
+/* Write fallbacks[partition][plan_fallbacks_count()]. */
+void plan_fallbacks(const struct plan *plan, uint16_t *fallbacks);

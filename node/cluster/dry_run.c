@@ -35,28 +35,23 @@ static uint16_t rack_of(const struct configuration *configuration, unsigned memb
 /* Write each member's fair share of partitions to `fair`. Return the number of active members. */
 static unsigned compute_fair_shares(const struct configuration *configuration, uint32_t *fair)
 {
-    uint32_t weights[CONFIGURATION_MEMBERS_MAX], low[CONFIGURATION_MEMBERS_MAX];
-    uint32_t high[CONFIGURATION_MEMBERS_MAX];
-    uint16_t racks[CONFIGURATION_MEMBERS_MAX];
-    struct fair_share_input input = {.weights = weights,
-                                     .racks = racks,
-                                     .racks_count = configuration->members_count,
-                                     .partitions_count = configuration->partitions_count};
+    const struct ring_member *members[CONFIGURATION_MEMBERS_MAX];
+    unsigned count = 0;
+    struct fair_share share;
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
     for (unsigned i = 0; i < configuration->members_count; i++) {
         if (configured_member_stores(&configuration->members[i])) {
-            weights[input.members_count] = configuration->members[i].ring.weight;
-            racks[input.members_count++] = rack_of(configuration, i);
+            members[count++] = &configuration->members[i].ring;
         }
     }
-    input.replicas_count = MIN(configuration->n, input.members_count);
-    input.rack_limit = fair_share_rack_limit(&input);
-    fair_share_bounds(&input, low, high);
+    fair_share_init(&share, members, count, configuration->partitions_count,
+                    MIN(configuration->n, count));
     for (unsigned i = 0, m = 0; i < configuration->members_count; i++) {
-        fair[i] = configured_member_stores(&configuration->members[i]) ? high[m++] : 0;
+        fair[i] = configured_member_stores(&configuration->members[i]) ? share.high[m++] : 0;
     }
-    return input.members_count;
+    fair_share_release(&share);
+    return count;
 }
 
 static void forecast_init(struct forecast *forecast, const struct configuration *latest,
@@ -174,6 +169,11 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
         buf_printf(out,
                    "violates:n: there are %u members, so every key has %u copies instead of %u\n",
                    forecast->active_count, forecast->active_count, next->n);
+    }
+    unsigned hosts = configuration_count_hosts(next, next->n);
+    if (hosts < MIN(forecast->active_count, next->n)) {
+        buf_printf(out, "violates:hosts: there are %u hosts, so copies of a key share a host\n",
+                   hosts);
     }
     if (has_racks && conflicts > 0) {
         buf_printf(out, "violates:racks: %u partitions have two copies in one rack\n", conflicts);

@@ -1,21 +1,30 @@
 #include "node/cluster/membership.h"
 
+#include "ring/host.h"
+
 #include <string.h>
 
 /* A running member must not be removed as dead, nor may a joining node take its name. */
 static const char *running_member_problem(const struct membership *membership,
-                                          const struct change_request *request, int index)
+                                          const struct change_request *request)
 {
-    if (index < 0 || !link_is_up(membership->links, (uint16_t)index)) {
-        return NULL;
+    const struct configuration *latest = &membership->topology->latest;
+    const char *name = request->member.ring.name;
+
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        const struct configured_member *member = &latest->members[i];
+        if (!host_name_covers(name, member->ring.name) || !link_is_up(membership->links, i)) {
+            continue;
+        }
+        if (request->kind == CHANGE_REMOVE && member->status < MEMBER_REMOVED) {
+            return "it is alive: use `ringfort leave`, or stop it first";
+        }
+        if (request->kind == CHANGE_JOIN && strcmp(member->ring.name, name) == 0 &&
+            strcmp(member->address, request->member.address) != 0) {
+            return "a member of this name is alive at another address: choose another node-name";
+        }
     }
-    const struct configured_member *member = &membership->topology->latest.members[index];
-    if (request->kind == CHANGE_REMOVE && member->status < MEMBER_REMOVED) {
-        return "it is alive: use `ringfort leave`, or stop it first";
-    }
-    return request->kind == CHANGE_JOIN && strcmp(member->address, request->member.address) != 0
-               ? "a member of this name is alive at another address: choose another node-name"
-               : NULL;
+    return NULL;
 }
 
 static bool is_loopback(const char *address)
@@ -65,27 +74,32 @@ static const char *reverted_problem(const struct change_request *request)
                : NULL;
 }
 
-/* Report on a join, leave or removal of the member `index`, which is -1 for an unknown name. */
+/* Report on a join, or on the leave or removal of a member or a host. */
 static void report_on_member(const struct membership *membership,
-                             const struct change_request *request, int index,
-                             struct change_result *out)
+                             const struct change_request *request, struct change_result *out)
 {
     const struct configuration *latest = &membership->topology->latest;
+    bool remains = false;
+    uint32_t left = 0;
 
-    if (index < 0 && request->follows && request->kind != CHANGE_JOIN) {
-        out->agreed = out->done = true; /* A new member has already taken over the entry. */
-        return;
+    for (uint16_t i = 0; i < latest->members_count && request->kind != CHANGE_JOIN; i++) {
+        if (latest->members[i].status != MEMBER_GONE &&
+            host_name_covers(request->member.ring.name, latest->members[i].ring.name)) {
+            remains = true;
+            for (uint32_t p = 0; p < latest->partitions_count; p++) {
+                left += configured_partition_has(&latest->partitions[p], i);
+            }
+        }
     }
-    out->agreed = change_request_is_applied(latest, request);
+    /* A new member may already have taken over the entry of one that has left. */
+    out->agreed = change_request_is_applied(latest, request) ||
+                  (!remains && request->follows && request->kind != CHANGE_JOIN);
     if (!out->agreed) {
         out->problem = out->problem == NULL ? reverted_problem(request) : out->problem;
         return;
     }
-    ASSERT(index >= 0);
-    out->done = request->kind == CHANGE_JOIN || latest->members[index].status == MEMBER_GONE;
-    for (uint32_t p = 0; p < latest->partitions_count && request->kind != CHANGE_JOIN; p++) {
-        out->left += configured_partition_has(&latest->partitions[p], (uint16_t)index);
-    }
+    out->done = !remains;
+    out->left = left;
 }
 
 /* Return whether a majority of the voters has answered a PING since this series of polls began. A
@@ -161,9 +175,8 @@ void membership_change(struct membership *membership, const struct change_reques
         return;
     }
     if (request->kind <= CHANGE_REMOVE) {
-        int index = configuration_find(latest, request->member.ring.name);
-        out->problem = running_member_problem(membership, request, index);
-        report_on_member(membership, request, index, out);
+        out->problem = running_member_problem(membership, request);
+        report_on_member(membership, request, out);
     } else {
         report_on_cluster(membership, request, out);
     }

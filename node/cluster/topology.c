@@ -3,6 +3,7 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
+#include "ring/host.h"
 
 #include <string.h>
 
@@ -133,11 +134,25 @@ static bool rack_has_replica(const struct configuration *latest,
     return false;
 }
 
+static bool shares_host(const struct configuration *latest, const uint16_t *others, unsigned count,
+                        uint16_t member)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (host_is_same(latest->members[others[i]].ring.name, latest->members[member].ring.name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* The fallbacks are the other active members, those in unused racks first. Each partition starts
- * the search at a different member, which spreads the load. */
+ * the search at a different member, which spreads the load. Given N hosts, a fallback has a host to
+ * itself, so that the copies of a sloppy quorum do not fail together. */
 static void add_fallbacks(const struct configuration *latest, uint32_t p,
                           struct replica_sets *replicas)
 {
+    bool has_hosts = configuration_count_hosts(latest, latest->n) == latest->n;
+
     ASSERT(replicas->fallbacks_count == 0);
     for (unsigned round = 0; round < 2; round++) {
         unsigned candidates = 0;
@@ -146,11 +161,15 @@ static void add_fallbacks(const struct configuration *latest, uint32_t p,
              i++) {
             uint16_t member = (uint16_t)((p + i) % latest->members_count);
             if (!configured_member_stores(&latest->members[member]) ||
-                configured_partition_has(&latest->partitions[p], member)) {
+                configured_partition_has(&latest->partitions[p], member) ||
+                (has_hosts &&
+                 shares_host(latest, replicas->new.members, replicas->new.count, member))) {
                 continue;
             }
-            candidates++;
-            if (rack_has_replica(latest, replicas, member) == (round == 1)) {
+            candidates += !has_hosts || host_is_first(latest->members[member].ring.name);
+            if (rack_has_replica(latest, replicas, member) == (round == 1) &&
+                !(has_hosts &&
+                  shares_host(latest, replicas->fallbacks, replicas->fallbacks_count, member))) {
                 replicas->fallbacks[replicas->fallbacks_count++] = member;
             }
         }

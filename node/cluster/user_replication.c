@@ -57,7 +57,7 @@ static struct census take_census(const struct user_replication *sync, uint64_t v
 
     for (uint16_t i = 0; i < sync->members->count; i++) {
         const struct member_entry *member = &sync->members->items[i];
-        bool counts = member_confirms_users(member->status, member->ring.weight);
+        bool counts = member_confirms_users(member->ring.name, member->status, member->ring.weight);
         bool is_live = link_is_up(sync->links, i);
         uint64_t stored = i == sync->members->self                   ? sync->stored
                           : sync->links->peers[i].connection != NULL ? sync->peer_versions[i]

@@ -53,7 +53,8 @@
      "module",
      "Adds a node to the cluster. Returns null until the change is agreed; retry then.",
      "node:string address:string rack:string weight:integer [REPLACE=other-node:string] "
-     "[PROOF=proof:string] [DIRECTORY=ids:string] [=plan:PLAN]", PATH_HANDLER, run_rf_join, 0},
+     "[INSTANCES=count:integer] [PROOF=proof:string] [DIRECTORY=ids:string] [=plan:PLAN]",
+     PATH_HANDLER, run_rf_join, 0},
     {"rf.leave", -2, EXCLUSIVE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0",
      "module",
      "Makes a node hand off its partitions and leave the cluster.",

@@ -12,6 +12,7 @@
 #include "quorum/stats.h"
 #include "redis/host/process.h"
 #include "ring/change.h"
+#include "ring/host.h"
 #include "ring/place.h"
 
 struct vm;
@@ -69,10 +70,13 @@ enum users_state {
     USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
 };
 
-/* Return whether a member counts toward the majority that must store a change of users. */
-static inline bool member_confirms_users(enum member_status status, unsigned weight)
+/* Return whether a member counts toward the majority that must store a change of users. Each host
+ * counts once, so that no host is a majority by itself. */
+static inline bool member_confirms_users(const char *name, enum member_status status,
+                                         unsigned weight)
 {
-    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0;
+    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0 &&
+           host_is_first(name);
 }
 
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it

@@ -18,6 +18,7 @@ static const struct {
     [ALERT_MEMBER_DOWN] = {"member_down", "down"},
     [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
     [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
+    [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
     [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
@@ -94,6 +95,14 @@ static void check_membership(struct collector *to)
                          "the members are in only %u racks, so several of the %u replicas of a key "
                          "share a rack: add a node in another rack",
                          racks, view->n));
+    }
+    unsigned hosts = configuration_count_hosts(agreed, view->n);
+    if (hosts > 1 && hosts < view->n) {
+        add(to, ALERT_TOO_FEW_HOSTS,
+            arena_printf(to->arena,
+                         "the members are on only %u hosts, so several of the %u replicas of a key "
+                         "share a host: add a host",
+                         hosts, view->n));
     }
     if (agreed->paused) {
         add(to, ALERT_HANDOFF_PAUSED,

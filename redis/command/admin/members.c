@@ -4,6 +4,7 @@
 #include "config/secret.h"
 #include "redis/info/audit.h"
 #include "redis/session/invocation.h"
+#include "ring/host.h"
 
 #include <string.h>
 
@@ -134,6 +135,24 @@ static bool parse_joiner(struct invocation *in, struct configured_member *member
     return true;
 }
 
+/* Parse INSTANCES if it is at argv[*at], and move past it. Return false after replying with an
+ * error. */
+static bool parse_instances(struct invocation *in, unsigned *at, struct change_request *request)
+{
+    int64_t count;
+
+    if (in->argc <= *at + 1 || !bytes_equal_nocase(in->argv[*at], "instances")) {
+        return true;
+    }
+    if (!bytes_to_i64(in->argv[*at + 1], &count) || count < 1 || count > HOST_MEMBERS_MAX) {
+        reply_error_printf(&in->reply, "ERR INSTANCES must be from 1 to %d", HOST_MEMBERS_MAX);
+        return false;
+    }
+    request->instances = (uint8_t)count;
+    *at += 2;
+    return true;
+}
+
 enum run run_rf_join(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_JOIN};
@@ -148,6 +167,9 @@ enum run run_rf_join(struct invocation *in)
         return RUN_REPLIED;
     }
     unsigned args_count = replaces ? 7 : 5;
+    if (!parse_instances(in, &args_count, &request)) {
+        return RUN_REPLIED;
+    }
     struct bytes proof = {NULL, 0};
     if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "proof")) {
         proof = in->argv[args_count + 1];
@@ -246,7 +268,8 @@ enum run run_rf_cancel(struct invocation *in)
     return submit_and_reply(in, &(struct change_request){.kind = CHANGE_CANCEL}, 1);
 }
 
-/* Parse the node name and weight at argv[at]. Return false after replying with an error. */
+/* Parse the name of a member or host and its weight at argv[at]. Return false after replying with
+ * an error. */
 static bool parse_weight(struct invocation *in, unsigned at, struct change_request *request)
 {
     const struct configuration *agreed = clients_view(in->clients)->agreed;
@@ -271,6 +294,12 @@ static bool parse_weight(struct invocation *in, unsigned at, struct change_reque
         return false;
     }
     request->weights[index] = (uint16_t)weight;
+    for (unsigned i = 0; i < agreed->members_count; i++) {
+        if (agreed->members[i].status <= MEMBER_ACTIVE &&
+            host_name_covers(name, agreed->members[i].ring.name)) {
+            request->weights[i] = (uint16_t)weight;
+        }
+    }
     return true;
 }
 

@@ -12,14 +12,15 @@
  *     -ERR       the change is invalid
  *
  * A final PLAN describes the change without proposing it. A final FOLLOW only reports its
- * progress. */
+ * progress. The name of a host stands for all its members. */
 #pragma once
 
 #include "redis/session/env.h"
 
-/* RF.JOIN name address rack weight [REPLACE name] [PROOF proof]: add a node. Reply with null until
- * the change is agreed, then with the encoded configuration. An invalid argument, or a proof that
- * does not match the cluster secret, is an error. */
+/* RF.JOIN name address rack weight [REPLACE name] [INSTANCES count] [PROOF proof]: add a node, and
+ * with INSTANCES the other members of its host. Reply with null until the change is agreed, then
+ * with the encoded configuration. An invalid argument, or a proof that does not match the cluster
+ * secret, is an error. */
 enum run run_rf_join(struct invocation *in);
 /* RF.LEAVE name [FORCE]: make a node hand off its partitions and leave. FORCE allows fewer than N
  * members to remain. */

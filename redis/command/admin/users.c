@@ -220,7 +220,7 @@ static bool check_cluster(struct invocation *in)
     }
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
-        bool counts = member_confirms_users(member->status, member->weight);
+        bool counts = member_confirms_users(member->name, member->status, member->weight);
         members_count += counts;
         live_count += counts && member->live;
     }
