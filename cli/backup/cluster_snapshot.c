@@ -132,6 +132,25 @@ static void learn_members(struct cluster_snapshot *snapshot, unsigned asked, con
     }
 }
 
+/* Return whether a reply to RF.SNAPSHOT MEMBERS comes from a known member other than `asked`, as it
+ * can after a new connection to a port that members share. That member must not count twice. */
+static bool is_from_another(const struct cluster_snapshot *snapshot, unsigned asked,
+                            const redisReply *list)
+{
+    for (size_t i = 0; i < list->elements; i++) {
+        redisReply *const *fields = list->element[i]->element;
+        if (list->element[i]->elements < 4 || fields[0]->str == NULL || fields[3]->integer == 0) {
+            continue;
+        }
+        for (unsigned j = 0; j < snapshot->members_count; j++) {
+            if (j != asked && strcmp(snapshot->members[j].name, fields[0]->str) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 /* Connect to a member, and make it a source if it responds. A member that hangs must be found now,
  * because waiting for it later would let the others' barriers expire. */
 static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns, int timeout_ms)
@@ -151,7 +170,10 @@ static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns
     redis_client_append(member->client, ARRAY_COUNT(MEMBERS), MEMBERS);
     redisReply *list = member_read(snapshot, member, REDIS_REPLY_ARRAY);
     member->is_source = list != NULL;
-    if (list != NULL && learns) {
+    if (list != NULL && learns && is_from_another(snapshot, index, list)) {
+        member_exclude(member, "another member answers at this address");
+        member_disconnect(member);
+    } else if (list != NULL && learns) {
         learn_members(snapshot, index, list);
     }
     freeReplyObject(list);
