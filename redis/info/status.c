@@ -4,6 +4,7 @@
 #include "redis/info/alerts.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
+#include "ring/host.h"
 
 #include <string.h>
 
@@ -167,11 +168,12 @@ static void put_gossip(const struct verdict *verdict, struct buf *out)
 }
 
 enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
+enum { HOST_COLUMNS_COUNT = 7, HOST_NUMERIC_COLUMNS_FIRST = 5 };
 
-/* One row of the member table, without the last column, whose width does not matter. */
+/* One row of a table, without the column for gossip, whose width does not matter. */
 struct row {
     const char *cells[COLUMNS_COUNT];
-    const struct verdict *verdict; /* NULL in the heading. */
+    const struct verdict *verdict; /* NULL in a heading, and for a host. */
 };
 
 static struct row member_row(struct clients *clients, const struct view_member *member,
@@ -191,42 +193,118 @@ static struct row member_row(struct clients *clients, const struct view_member *
         &member->verdict};
 }
 
-/* Append one row per member. Each column is as wide as its widest cell. */
-static void put_member_table(struct clients *clients, const struct cluster_view *view,
-                             struct buf *out)
+/* Append rows of `columns_count` cells. Each column is as wide as its widest cell, and the columns
+ * from `numeric_first` on are aligned to the right. The table of members ends with gossip. */
+static void put_table(const struct row *rows, unsigned count, unsigned columns_count,
+                      unsigned numeric_first, struct buf *out)
 {
-    struct row *rows = arena_alloc(&clients->arena, sizeof(*rows) * (view->members_count + 1));
-    unsigned count = 0;
     int widths[COLUMNS_COUNT] = {0};
-    uint32_t *partitions;
-    uint32_t *primaries;
 
-    member_loads(clients, view, &partitions, &primaries);
-    rows[count++] =
-        (struct row){.cells = {"member", "state", "since", "client address", "cluster mode",
-                               "peer address", "rack", "weight", "partitions", "primary"}};
-    for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].status != MEMBER_GONE) {
-            rows[count++] = member_row(clients, view->members + i, partitions[i], primaries[i]);
-        }
-    }
     for (unsigned r = 0; r < count; r++) {
-        for (unsigned c = 0; c < COLUMNS_COUNT; c++) {
+        for (unsigned c = 0; c < columns_count; c++) {
             widths[c] = MAX(widths[c], (int)strlen(rows[r].cells[c]));
         }
     }
     for (unsigned r = 0; r < count; r++) {
-        for (unsigned c = 0; c < COLUMNS_COUNT; c++) {
-            int width = c < NUMERIC_COLUMNS_FIRST ? -widths[c] : widths[c];
-            buf_printf(out, "%*s  ", width, rows[r].cells[c]);
+        for (unsigned c = 0; c < columns_count; c++) {
+            buf_printf(out, "%s%*s", c == 0 ? "" : "  ", c < numeric_first ? -widths[c] : widths[c],
+                       rows[r].cells[c]);
         }
-        if (rows[r].verdict == NULL) {
-            buf_printf(out, "gossip");
-        } else {
+        if (rows[r].verdict != NULL) {
+            buf_printf(out, "  ");
             put_gossip(rows[r].verdict, out);
+        } else if (columns_count == COLUMNS_COUNT) {
+            buf_printf(out, "  gossip");
         }
         buf_put_u8(out, '\n');
     }
+}
+
+/* List the members that have not left, with those of a host together. Return their number. */
+static unsigned order_by_host(const struct cluster_view *view, uint16_t *order)
+{
+    bool is_listed[CONFIGURATION_MEMBERS_MAX] = {false};
+    unsigned count = 0;
+
+    for (uint16_t first = 0; first < view->members_count; first++) {
+        for (uint16_t i = first; i < view->members_count; i++) {
+            if (!is_listed[i] && view->members[i].status != MEMBER_GONE &&
+                host_is_same(view->members[first].name, view->members[i].name)) {
+                is_listed[i] = true;
+                order[count++] = i;
+            }
+        }
+    }
+    return count;
+}
+
+static const char *host_of(struct arena *arena, const struct view_member *member)
+{
+    char *name = arena_alloc(arena, sizeof(member->name));
+
+    host_member_name(member->name, 0, name);
+    return name;
+}
+
+/* Summarize the `count` members of one host. Its state is theirs if they all have the same. */
+static struct row host_row(struct clients *clients, const struct cluster_view *view,
+                           const uint16_t *members, unsigned count, const uint32_t *partitions)
+{
+    struct arena *arena = &clients->arena;
+    const struct view_member *first = &view->members[members[0]];
+    const char *state = NULL, *address = "-";
+    unsigned live = 0, all_partitions = 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        const struct view_member *member = &view->members[members[i]];
+        const char *own = format_member_state(member);
+        own = strcmp(own, "self") == 0 ? "live" : own;
+        state = state == NULL || strcmp(state, own) == 0 ? own : "mixed";
+        live += member->live;
+        all_partitions += partitions[members[i]];
+        int distance = count == 1 ? 0 : 1 + host_member_index(member->name);
+        if (member->client_port > distance) { /* The shared port precedes the members' own. */
+            address = address_text(arena, member->client_host,
+                                   (unsigned)(member->client_port - distance));
+        }
+    }
+    return (struct row){.cells = {host_of(arena, first), state,
+                                  arena_printf(arena, "%u of %u", live, count), address,
+                                  first->rack[0] == '\0' ? "-" : first->rack,
+                                  arena_printf(arena, "%u", first->weight),
+                                  arena_printf(arena, "%u", all_partitions)}};
+}
+
+/* Append one row per host if some host has several members, and then one row per member. */
+static void put_tables(struct clients *clients, const struct cluster_view *view, struct buf *out)
+{
+    struct row *rows = arena_alloc(&clients->arena, sizeof(*rows) * (view->members_count + 1));
+    uint16_t order[CONFIGURATION_MEMBERS_MAX];
+    unsigned count = order_by_host(view, order), hosts_count = 0;
+    uint32_t *partitions;
+    uint32_t *primaries;
+
+    member_loads(clients, view, &partitions, &primaries);
+    rows[0] = (struct row){
+        .cells = {"host", "state", "live", "client address", "rack", "weight", "partitions"}};
+    for (unsigned first = 0, end = 0; first < count; first = end) {
+        while (end < count &&
+               host_is_same(view->members[order[first]].name, view->members[order[end]].name)) {
+            end++;
+        }
+        rows[++hosts_count] = host_row(clients, view, order + first, end - first, partitions);
+    }
+    if (hosts_count < count) {
+        put_table(rows, hosts_count + 1, HOST_COLUMNS_COUNT, HOST_NUMERIC_COLUMNS_FIRST, out);
+        buf_put_u8(out, '\n');
+    }
+    rows[0] = (struct row){.cells = {"member", "state", "since", "client address", "cluster mode",
+                                     "peer address", "rack", "weight", "partitions", "primary"}};
+    for (unsigned i = 0; i < count; i++) {
+        rows[i + 1] = member_row(clients, view->members + order[i], partitions[order[i]],
+                                 primaries[order[i]]);
+    }
+    put_table(rows, count + 1, COLUMNS_COUNT, NUMERIC_COLUMNS_FIRST, out);
 }
 
 void status_put_text(struct clients *clients, struct buf *out)
@@ -250,7 +328,7 @@ void status_put_text(struct clients *clients, struct buf *out)
                view->partitions_reachable);
     put_health(clients, view, out);
     buf_put_u8(out, '\n');
-    put_member_table(clients, view, out);
+    put_tables(clients, view, out);
 }
 
 /* ---- JSON ---- */
@@ -277,6 +355,7 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_begin_object(out, NULL);
     json_put_text(out, "name", member->name);
     json_put_text(out, "id", member->id);
+    json_put_text(out, "host", host_of(arena, member));
     json_put_text(out, "rack", member->rack);
     json_put_u64(out, "weight", member->weight);
     json_put_text(out, "state", format_member_state(member));

@@ -104,29 +104,70 @@ function stateBadges(member, report) {
   ];
 }
 
+// Return the report of a host. Its members share one file system, so the free space is not a sum.
+function hostReport(reports) {
+  const of = (name, combine) => {
+    const values = reports.map((report) => report?.[name]).filter((value) => value !== undefined && value !== null);
+    return [name, values.length > 0 ? combine(values) : undefined];
+  };
+  const sums = ["keys", "disk_used_bytes", "cpu_percent", "memory_bytes", "requests", "connections"];
+  const maxima = ["disk_free_bytes", "p99_us"];
+  return Object.fromEntries([...sums.map((name) => of(name, sum)), ...maxima.map((name) => of(name, (values) => Math.max(...values)))]);
+}
+
+// Return the port that the members of a host share, which precedes their own.
+function sharedAddress(members) {
+  const member = members.find(({ client }) => client !== "-");
+  const distance = 1 + Number(member?.name.split("+")[1] ?? 0);
+  return member?.client.replace(/\d+$/, (port) => port - distance) ?? "-";
+}
+
 function drawNodes(status, activity) {
   const reports = reportsByName(activity);
   const allKeys = sum(activity.nodes.map((node) => node.keys));
   const number = (...children) => element("td.number", ...children);
-  const rows = status.members.map((member, index) => {
-    const report = reports.get(member.name);
+  const colorOf = (member) => swatch(memberColor(status.members.indexOf(member)));
+  const row = (kind, title, badges, report, partitions) => {
     const { keys, disk_used_bytes: used, disk_free_bytes: free, requests, p99_us: p99, connections } = report ?? {};
-    return element("tr",
-      element("td", swatch(memberColor(index)), element("b", member.name), element("small", `${member.client} ${member.rack}`)),
-      element("td", ...stateBadges(member, report)),
+    return element(`tr.${kind}`,
+      element("td", ...title),
+      element("td", ...badges),
       number(format.integer(keys), bar(keys / allKeys)),
       number(format.bytes(used), bar(used / (used + free))),
       number(format.bytes(free)),
       number(format.percent(report?.cpu_percent)),
       number(format.bytes(report?.memory_bytes)),
-      number(format.integer(member.partitions)),
+      number(format.integer(partitions)),
       number(format.integer(requests)),
       number(format.latency(p99 || null)),
       number(format.integer(connections)));
-  });
+  };
+  const memberRow = (member, kind) => row(kind,
+    [colorOf(member), element("b", member.name), element("small", `${member.client} ${member.rack}`)],
+    stateBadges(member, reports.get(member.name)), reports.get(member.name), member.partitions);
+  const isWell = (member) => {
+    const report = reports.get(member.name);
+    return ["live", "self"].includes(member.state) && report !== undefined && report.ready !== false && localAlerts(report).length === 0;
+  };
+  // A host has one row, and below it those of its members that need attention.
+  const hostRows = (members) => {
+    const [{ host, rack }] = members;
+    const live = members.filter((member) => member.live).length;
+    const tone = members.every(isWell) ? "good" : live > 0 ? "warning" : "bad";
+    return [
+      row("host", [...members.slice(0, 8).map(colorOf), element("b", host), element("small", `${sharedAddress(members)} ${rack}`)],
+          [badge(tone, `${live} of ${members.length} live`)], hostReport(members.map(({ name }) => reports.get(name))),
+          sum(members.map((member) => member.partitions))),
+      ...members.filter((member) => !isWell(member)).map((member) => memberRow(member, "instance")),
+    ];
+  };
+  const hosts = [...new Set(status.members.map((member) => member.host))]
+    .map((host) => status.members.filter((member) => member.host === host));
 
-  // Members that are down come first, so that they are visible in a large cluster.
-  fill(byId("nodes"), [false, true].flatMap((live) => rows.filter((_, i) => status.members[i].live === live)));
+  // Hosts with members that are down come first, so that they are visible in a large cluster.
+  fill(byId("nodes"), [false, true]
+    .flatMap((live) => hosts.filter((members) => members.every((member) => member.live) === live))
+    .flatMap((members) => (members.length > 1 ? hostRows(members) : [memberRow(members[0], "")])));
   byId("nodes-note").textContent = `As seen by ${status.node}`;
   byId("backup").textContent = status.last_backup_ms === null ? "No backup yet" : `Last backup ${format.time(status.last_backup_ms)}`;
 }
