@@ -10,7 +10,7 @@ static bool is_own_key(const char *key)
     static const char *const KEYS[] = {
         "data-dir",         "client-listen",     "cluster-listen", "peer-listen", "node-name",
         "advertise-client", "advertise-cluster", "advertise-peer", "http-listen", "rack",
-        "weight",           "initial-members"};
+        "weight",           "initial-members",   "instances"};
     for (size_t i = 0; i < ARRAY_COUNT(KEYS); i++) {
         if (strcmp(KEYS[i], key) == 0) {
             return true;

@@ -35,7 +35,8 @@ struct subcommand {
 static const struct subcommand SUBCOMMANDS[] = {
     {"server", server_main, "server [-c FILE] [--KEY VALUE ...]", "Run one node.",
      "Runs one node until it receives SIGTERM or SIGINT. FILE contains lines of the form `key = "
-     "value`. Every option can also be given as --key value, which overrides the file."},
+     "value`. Every option can also be given as --key value, which overrides the file. "
+     "With the option instances, it runs several members on this host and supervises them."},
     {"demo", demo_main, "demo [--nodes 3] [--dir DIR] [--port 7001] [--KEY VALUE ...]",
      "Run a cluster on this machine, with one process per node.",
      "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
@@ -131,7 +132,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Make a node hand off its partitions and leave the cluster.",
      "Sends the request to any member, at HOST (default 127.0.0.1) and PORT (default 6379), and "
      "waits until NODE has left. The change continues if this subcommand is interrupted. NODE then "
-     "stops, and its data directory can be deleted. A new, empty node may use its name.\n"
+     "stops, and its data directory can be deleted. A new, empty node may use its name. The name "
+     "of a host with several instances stands for all of them.\n"
      "Without --force, the request is refused if fewer than n members would remain. --plan only "
      "shows what would be copied."},
     {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",

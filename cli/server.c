@@ -1,17 +1,30 @@
 #include "cli/server.h"
 
 #include "cli/common/target.h"
+#include "cli/service.h"
+#include "config/instances.h"
 #include "node/io/ballast.h"
 #include "node/io/config_file.h"
 #include "node/io/join.h"
 #include "node/io/server.h"
 
 #include <stdio.h>
+#include <string.h>
+
+/* Settle the number of instances, or become the one that `instance` names unless that is NULL. */
+static enum err apply_instances(struct options *options, const char *instance, struct buf *error)
+{
+    if (instance != NULL) {
+        return service_become_member(options, instance, error);
+    }
+    return service_count_instances(options, error) == OK ? instances_check(options, error)
+                                                         : ERR_INVALID;
+}
 
 /* Fill `options` from the defaults, the files given with -c and the other arguments. The first
  * arguments are the values of the options that `operands` names, a list that ends with NULL. Return
  * false after printing an error. */
-static bool load_options(const struct target *target, struct options *options,
+static bool load_options(const struct target *target, struct options *options, const char *instance,
                          const char *const *operands, int count, char **arguments)
 {
     struct buf error;
@@ -27,7 +40,8 @@ static bool load_options(const struct target *target, struct options *options,
     for (int i = 0; is_ok && i < taken; i++) {
         is_ok = options_set(options, operands[i], arguments[i], &error) == OK;
     }
-    is_ok = (is_ok && config_file_finish(options, &error) == OK) ||
+    is_ok = (is_ok && config_file_finish(options, &error) == OK &&
+             apply_instances(options, instance, &error) == OK) ||
             flags_refuse(target->subcommand, "%.*s", (int)error.size, (const char *)error.data);
     buf_release(&error);
     if (is_ok) {
@@ -57,23 +71,40 @@ static int print_plan(const struct target *target, const struct options *options
     return is_ok ? 0 : 1;
 }
 
+static int run_node(const struct target *target, struct options *options)
+{
+    int status;
+
+    do {
+        status = server_run(options, &target->options);
+    } while (status == SERVER_RESTART);
+    if (status == SERVER_LEFT) {
+        service_mark_left(options);
+    }
+    return status;
+}
+
 static int run(struct syntax syntax, const char *const *operands, int count, char **arguments)
 {
     struct options *options = mem_alloc(sizeof(*options));
+    const char **given = mem_alloc_zero((size_t)count + 1, sizeof(*given)), *instance = NULL;
+    int given_count = count, status = 2;
     struct target target;
     bool plan_only = false;
-    const struct flag flags[] = {{"--plan", .is_set = &plan_only}, {0}};
-    int status = 2;
+    const struct flag flags[] = {
+        {"--plan", .is_set = &plan_only}, {"--instance", .text = &instance}, {0}};
 
-    syntax.flags = syntax.operands_min > 0 ? flags : NULL;
+    memcpy(given, arguments, (size_t)count * sizeof(*given)); /* Parsing removes the flags. */
+    syntax.flags = syntax.operands_min > 0 ? flags : flags + 1;
     syntax.takes_node_options = true;
     if (target_parse(&target, &syntax, &count, arguments) &&
-        load_options(&target, options, operands, count, arguments)) {
-        do {
-            status =
-                plan_only ? print_plan(&target, options) : server_run(options, &target.options);
-        } while (status == SERVER_RESTART);
+        load_options(&target, options, instance, operands, count, arguments)) {
+        bool is_service = options->instances > 1 && instance == NULL;
+        status = plan_only    ? print_plan(&target, options)
+                 : is_service ? service_run(options, syntax.subcommand, given_count, given)
+                              : run_node(&target, options);
     }
+    mem_free(given);
     mem_free(options);
     return status;
 }

@@ -3,6 +3,7 @@
 #include "config/address.h"
 #include "config/parse.h"
 #include "config/tls_options.h"
+#include "ring/host.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -19,6 +20,7 @@ enum kind {
     KIND_POWER,       /* A KIND_NUMBER that is a power of two. */
     KIND_OR_NEVER,    /* A KIND_NUMBER, or -1, stored as UINT32_MAX. */
     KIND_OR_DEFAULT,  /* A KIND_NUMBER, or "default", stored as 0. */
+    KIND_OR_AUTO,     /* A KIND_NUMBER, or "auto", stored as 0. */
     KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
     KIND_SWITCH,      /* A bool: yes or no. */
     KIND_CHOICE,      /* An enum: one of `choices`. */
@@ -154,7 +156,8 @@ static enum err set_number(const struct option *option, void *field, const char 
     uint64_t number;
     bool fits = parse_digits(value, strlen(value), &number) && number >= option->min &&
                 number <= option->max;
-    if (option->kind == KIND_OR_DEFAULT && strcmp(value, "default") == 0) {
+    if ((option->kind == KIND_OR_DEFAULT && strcmp(value, "default") == 0) ||
+        (option->kind == KIND_OR_AUTO && strcmp(value, "auto") == 0)) {
         fits = true;
         number = 0;
     }
@@ -176,6 +179,7 @@ static enum err set_number(const struct option *option, void *field, const char 
              option->kind == KIND_POWER ? "a power of two" : "a number",
              (unsigned long long)option->min, (unsigned long long)option->max,
              option->kind == KIND_OR_DEFAULT ? " or default"
+             : option->kind == KIND_OR_AUTO  ? " or auto"
              : option->kind == KIND_OR_NEVER ? " or -1"
                                              : "");
     return refuse(error, option->name, allowed, value);
@@ -311,6 +315,7 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_NUMBER:
     case KIND_POWER:
     case KIND_OR_DEFAULT:
+    case KIND_OR_AUTO:
     case KIND_OR_NEVER:
         return set_number(option, field, value, error);
     case KIND_SIZE:
@@ -395,6 +400,20 @@ bool options_range(const char *key, int64_t *min, int64_t *max)
     return true;
 }
 
+void options_divide_size(struct options *options, const char *key, unsigned parts)
+{
+    const struct option *option = &OPTIONS[options_index(key)];
+    uint64_t *size = (void *)((char *)options + option->offset), initial;
+
+    ASSERT(option->kind == KIND_SIZE);
+    if (!parse_size(option->initial, &initial)) {
+        initial = OPTIONS_AUTO;
+    }
+    if (*size != initial && *size != 0) {
+        *size = MAX(*size / parts, MAX(option->min, (uint64_t)1));
+    }
+}
+
 unsigned options_count(void)
 {
     return ARRAY_COUNT(OPTIONS);
@@ -436,8 +455,9 @@ const char *options_get(const struct options *options, const char *key, struct a
     }
     switch (option->kind) {
     case KIND_OR_DEFAULT:
+    case KIND_OR_AUTO:
         if (number == 0) {
-            return "default";
+            return option->kind == KIND_OR_AUTO ? "auto" : "default";
         }
         return arena_printf(arena, "%u", number);
     case KIND_OR_NEVER:
@@ -493,7 +513,9 @@ uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_
 {
     uint64_t kept = options->disk_reserve_bytes + options->disk_reserve_bytes / 4;
 
-    return free_bytes == UINT64_MAX ? free_bytes : free_bytes - MIN(free_bytes, kept);
+    return free_bytes == UINT64_MAX
+               ? free_bytes
+               : (free_bytes - MIN(free_bytes, kept)) / MAX(options->instances, 1U);
 }
 
 const char *options_key(unsigned index)
@@ -518,6 +540,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_POWER] = ", a power of two",
         [KIND_OR_NEVER] = ", or -1",
         [KIND_OR_DEFAULT] = ", or default",
+        [KIND_OR_AUTO] = ", or auto",
         [KIND_SWITCH] = "yes or no",
         [KIND_TEXT] = "text",
         [KIND_SECRET] = "text",
@@ -540,7 +563,7 @@ void options_put_allowed(unsigned index, struct buf *out)
     } else if (kind == KIND_SIZE) {
         buf_printf(out, "%s to %s", size_text(option->min, min), size_text(option->max, max));
     } else if (kind == KIND_NUMBER || kind == KIND_POWER || kind == KIND_OR_NEVER ||
-               kind == KIND_OR_DEFAULT) {
+               kind == KIND_OR_DEFAULT || kind == KIND_OR_AUTO) {
         buf_printf(out, "%llu to %llu", (unsigned long long)option->min,
                    (unsigned long long)option->max);
     }
@@ -714,7 +737,7 @@ static enum err check_listen(const struct options *options, const struct listen_
 
 static enum err check_members(const struct options *options, struct buf *error)
 {
-    if (options->join[0] != '\0' &&
+    if (options->join[0] != '\0' && host_is_first(options->node_name) &&
         (options->members_count > 0 || options->peer_listen[0] == '\0')) {
         buf_printf(error, options->members_count > 0
                               ? "join and initial-members cannot be used together: a joining node "

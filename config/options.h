@@ -72,7 +72,8 @@ struct options_database {
 #define OPTIONS_AUTO UINT64_MAX
 
 /* config/table.h has the fields of the options. A listener that is off is "", and -1 is
- * UINT32_MAX. The shell replaces OPTIONS_AUTO in cache-bytes by a size. */
+ * UINT32_MAX. The shell replaces OPTIONS_AUTO in cache-bytes by a size, and `instances` of 0, which
+ * is auto, by a number. */
 struct options {
 #define OPTION(name, type, field, ...) __typeof__(type) field;
 #define GROUP_OPTION(group, ...) OPTION(__VA_ARGS__)
@@ -88,9 +89,12 @@ struct options {
     struct options_database databases[OPTIONS_DATABASES_COUNT]; /* The db.N.* options. */
 
     /* What the parser and the shell derive from the options. */
-    uint64_t disk_bytes;       /* The size of the file system of data-dir; 0: unknown. */
-    uint64_t log_tail_bytes;   /* Tests set the memory of the dot logs; 0: from log-max-bytes. */
-    unsigned members_count;    /* 0 for a single-node store. */
+    uint64_t disk_bytes;     /* This member's part of the file system's size; 0: unknown. */
+    uint64_t log_tail_bytes; /* Tests set the memory of the dot logs; 0: from log-max-bytes. */
+    unsigned members_count;  /* 0 for a single-node store. */
+    struct {
+        char client_listen[OPTIONS_TEXT_MAX], data_dir[OPTIONS_TEXT_MAX];
+    } host; /* What one of several instances shares with the others. Otherwise both are empty. */
     bool has_tls_auth_clients; /* tls-auth-clients was set, and is not merely the default. */
     uint8_t secret[OPTIONS_SECRET_MAX], accept_secret[OPTIONS_SECRET_MAX];
     size_t secret_size, accept_secret_size; /* 0 if there is no such secret. */
@@ -119,6 +123,10 @@ MUST_CHECK enum err options_check(const struct options *options, struct buf *err
 const char *options_get(const struct options *options, const char *key, struct arena *arena);
 /* Get the range of a plain numeric option. Return false, and change nothing, for any other key. */
 MUST_CHECK bool options_range(const char *key, int64_t *min, int64_t *max);
+
+/* Divide the size option `key`, which must exist, into `parts`, but not below its minimum. Its
+ * default value and 0 are kept. */
+void options_divide_size(struct options *options, const char *key, unsigned parts);
 
 /* Return the number of options. */
 unsigned options_count(void);
@@ -157,5 +165,6 @@ uint64_t options_transactional_databases(const struct options *options);
  * client-pause-bytes, or less if many `connections` share a small maxmemory-clients. */
 uint64_t options_pause_bytes(const struct options *options, uint32_t connections);
 /* Return how much of `free_bytes` is available for incoming partitions: the part above 1.25 times
- * disk-reserve. UINT64_MAX, which means unknown, is returned unchanged. */
+ * disk-reserve, divided among the instances. UINT64_MAX, which means unknown, is returned
+ * unchanged. */
 uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_bytes);

@@ -47,6 +47,10 @@ OPTION("cluster-name", char[64], cluster_name, FORM(NAME), "ringfort", SET_AT_RE
     "Name of the cluster, as shown in status output.")
 OPTION("node-name", char[64], node_name, FORM(NAME), "", SET_AT_RESTART,
     "Name of this node. The default is the host name.")
+OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1", SET_AT_RESTART,
+    "Number of members that this service runs, to use a machine with many cores. They share "
+    "client-listen, and also use the ports that follow each listener's. auto is one for every two "
+    "cores.")
 OPTION("rack", char[64], rack, FORM(RACK), "", SET_AT_RESTART,
     "Location of this node, such as dc1/r1. Replicas are spread across racks.")
 OPTION("weight", uint32_t, weight, RANGE(NUMBER, 0, 1000), "1", SET_AT_RESTART,

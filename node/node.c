@@ -340,6 +340,17 @@ bool node_is_ready(struct node *node, struct buf *status)
     return clients_is_ready(node->clients, node->env.now, status);
 }
 
+bool node_accepts_traffic(struct node *node)
+{
+    ASSERT(node->clients != NULL);
+    return !node_has_left(node) && clients_accept_traffic(node->clients, node->env.now);
+}
+
+bool node_has_left(const struct node *node)
+{
+    return removed_has_left(&node->removed);
+}
+
 void node_step(struct node *node, const struct event *event, struct effects *effects)
 {
     struct node_env *env = &node->env;

@@ -41,5 +41,10 @@ const struct options *node_options(const struct node *node);
 /* Return whether the node is ready (redis/info/alerts.h), and append one line with the reason to
  * `status`. Call it between steps, after EVENT_START. */
 bool node_is_ready(struct node *node, struct buf *status);
+/* Return whether new clients should be sent to the node (redis/info/alerts.h). Call it between
+ * steps, after EVENT_START. */
+bool node_accepts_traffic(struct node *node);
+/* Return whether the node has left the cluster during this run. */
+bool node_has_left(const struct node *node);
 /* For tests: return the quorum layer, or NULL before EVENT_START. */
 const struct quorum *node_quorum(const struct node *node);

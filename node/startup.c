@@ -3,6 +3,7 @@
 #include "node/wiring.h"
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
+#include "ring/host.h"
 
 #include <string.h>
 
@@ -21,19 +22,25 @@ static bool initial_members_are_members(const struct options *options,
     return true;
 }
 
-/* Dial each member alternately at its address in `initial-members` and at its configured one. */
+/* Dial each member alternately at its address in `initial-members` and at its configured one. An
+ * entry gives the addresses of all members of its host. */
 static void use_initial_addresses(struct node *node)
 {
     const struct options *options = &node->env.options;
+    char address[sizeof(node->links.peers[0].alternate)];
 
     for (unsigned i = 0; i < options->members_count; i++) {
-        const char *address = options->members[i].address;
-        int index = configuration_find(&node->topology.latest, options->members[i].name);
-        ASSERT(index >= 0);
-        if (index != node->members.self &&
-            strcmp(node->members.items[index].address, address) != 0 &&
-            strlen(address) < sizeof(node->links.peers[index].alternate)) {
-            link_set_alternate(&node->links, (uint16_t)index, address);
+        const struct options_member *listed = &options->members[i];
+        for (uint16_t m = 0; m < node->members.count; m++) {
+            const struct member_entry *member = &node->members.items[m];
+            if (m != node->members.self && host_is_same(listed->name, member->ring.name) &&
+                host_shift_address(listed->address,
+                                   host_member_index(member->ring.name) -
+                                       host_member_index(listed->name),
+                                   address, sizeof(address)) &&
+                strcmp(member->address, address) != 0) {
+                link_set_alternate(&node->links, m, address);
+            }
         }
     }
 }
@@ -56,7 +63,7 @@ static int check_configuration(struct node *node, const struct configuration *co
                        env->options.data_dir);
         return -1;
     }
-    if (env->options.members_count > 0 &&
+    if (env->options.members_count > 0 && host_is_first(env->options.node_name) &&
         memcmp(configuration->bootstrap_hash, node->identity.bootstrap_hash, 16) != 0) {
         node_env_log(env, LOG_INFO,
                      "initial-members, n, r, w or partitions differ from the values that the "

@@ -72,3 +72,8 @@ bool removed_should_stop(const struct removed *removed)
 {
     return removed->stop_at_ns != 0 && removed->env->now.ns >= removed->stop_at_ns;
 }
+
+bool removed_has_left(const struct removed *removed)
+{
+    return removed->stop_at_ns != 0;
+}

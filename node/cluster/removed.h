@@ -35,3 +35,5 @@ void removed_fail(struct removed *removed, struct bytes client_address);
 void removed_on_left(struct removed *removed);
 /* Return whether those seconds are over and the node should shut down. */
 bool removed_should_stop(const struct removed *removed);
+/* Return whether this node has learned that it has left the cluster. */
+bool removed_has_left(const struct removed *removed);

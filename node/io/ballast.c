@@ -41,7 +41,8 @@ static void path_of(const struct options *options, char path[PATH_SIZE])
 /* The ballast file covers what replaying the write-ahead log usually writes. */
 static uint64_t ballast_size(const struct options *options)
 {
-    return MIN(options->disk_reserve_bytes / BALLAST_DIVISOR, (uint64_t)BALLAST_MAX);
+    return MIN(options->disk_reserve_bytes / BALLAST_DIVISOR / options->instances,
+               (uint64_t)BALLAST_MAX);
 }
 
 /* Query the file system of data-dir, or of its nearest existing ancestor. */
@@ -74,10 +75,11 @@ void ballast_fit_reserve(struct options *options)
     struct options *initial = mem_alloc(sizeof(*initial));
     uint64_t total = total_bytes(options);
 
-    options->disk_bytes = total;
+    options->disk_bytes = total / options->instances;
     options_init(initial);
     if (total > 0 && options->disk_reserve_bytes == initial->disk_reserve_bytes) {
-        options->disk_reserve_bytes = MIN(initial->disk_reserve_bytes, total / RESERVE_DIVISOR);
+        options->disk_reserve_bytes =
+            MIN(initial->disk_reserve_bytes * options->instances, total / RESERVE_DIVISOR);
     }
     mem_free(initial);
 }
@@ -86,7 +88,7 @@ uint64_t ballast_write_buffer_max(const struct options *options)
 {
     uint64_t total = total_bytes(options);
 
-    return total == 0 ? UINT64_MAX : total / BUFFER_DIVISOR;
+    return total == 0 ? UINT64_MAX : total / BUFFER_DIVISOR / options->instances;
 }
 
 void ballast_ensure(const struct options *options, uint64_t free_bytes)

@@ -397,8 +397,8 @@ static void on_accept(uv_stream_t *handle, int status)
         return;
     }
     enum listener_mode listener_mode =
-        handle == (uv_stream_t *)&set->listeners[LISTENER_STANDALONE].tcp ? LISTENER_STANDALONE
-                                                                          : LISTENER_CLUSTER;
+        handle == (uv_stream_t *)&set->listeners[LISTENER_CLUSTER].tcp ? LISTENER_CLUSTER
+                                                                       : LISTENER_STANDALONE;
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
     client->id = set->id_next++;
@@ -467,7 +467,17 @@ enum err client_set_listen(struct client_set *set, const struct certificate *cer
             return ERR_IO;
         }
     }
-    return OK;
+    set->shared = (struct shared_port){.loop = set->loop,
+                                       .log = set->log,
+                                       .options = set->options,
+                                       .on_accept = on_accept,
+                                       .context = set};
+    return set->options->host.client_listen[0] == '\0' ? OK : shared_port_open(&set->shared);
+}
+
+void client_set_share(struct client_set *set, bool can_serve)
+{
+    shared_port_update(&set->shared, can_serve);
 }
 
 /* Apply Redis's hard and soft output limits for subscribers. A subscriber with an empty queue may
@@ -554,6 +564,7 @@ void client_set_execute(struct client_set *set, const struct effect *effect)
 void client_set_unlisten(struct client_set *set)
 {
     tls_queue_clear(&set->handshakes);
+    shared_port_close(&set->shared);
     for (size_t i = 0; i < ARRAY_COUNT(set->listeners); i++) {
         if (set->listeners[i].is_open) {
             set->listeners[i].is_open = false;

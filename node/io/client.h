@@ -14,6 +14,7 @@
 #include "base/map.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
+#include "node/io/shared_port.h"
 #include "node/io/tls_queue.h"
 #include "node/tls/certificate.h"
 
@@ -34,7 +35,8 @@ struct client_set {
     struct client_listener {
         uv_tcp_t tcp;
         bool is_open;
-    } listeners[2]; /* Indexed by enum listener_mode. */
+    } listeners[2];            /* Indexed by enum listener_mode. */
+    struct shared_port shared; /* A further standalone listener, on a host with several members. */
 };
 
 /* Initialise an empty set; all pointers are borrowed. `open_max` is the number of descriptors for
@@ -48,6 +50,8 @@ MUST_CHECK enum err client_set_listen(struct client_set *set,
 /* Execute an EFFECT_CLIENT_* effect. An unknown id is ignored, since the client may have just
  * left. */
 void client_set_execute(struct client_set *set, const struct effect *effect);
+/* Tell the port that the members of a host share whether this one can serve. Call periodically. */
+void client_set_share(struct client_set *set, bool can_serve);
 /* Stop accepting connections. */
 void client_set_unlisten(struct client_set *set);
 /* Stop accepting and close every connection. The loop must run again to release them. */

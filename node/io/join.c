@@ -7,6 +7,7 @@
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
 #include "ring/change_request.h"
+#include "ring/host.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -45,7 +46,9 @@ static struct redis_client *connect_to(const char *host, int port, const struct 
 static void sign_join(const struct options *options, const char *address,
                       char proof[SECRET_JOIN_PROOF_SIZE + 1])
 {
-    struct change_request join = {.kind = CHANGE_JOIN, .member.ring.weight = options->weight};
+    struct change_request join = {.kind = CHANGE_JOIN,
+                                  .instances = (uint8_t)options->instances,
+                                  .member.ring.weight = options->weight};
     struct configured_member *member = &join.member;
 
     (void)snprintf(member->ring.name, sizeof(member->ring.name), "%.63s", options->node_name);
@@ -58,11 +61,11 @@ static void sign_join(const struct options *options, const char *address,
 static redisReply *send_join(struct redis_client *redis, const struct options *options,
                              const struct commit_marker *marker, bool plan_only)
 {
-    const char *command[11] = {"RF.JOIN", options->node_name,
+    const char *command[13] = {"RF.JOIN", options->node_name,
                                options->advertise_peer[0] != '\0' ? options->advertise_peer
                                                                   : options->peer_listen,
                                options->rack};
-    char weight[16], free_space[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
+    char weight[16], instances[16], free_space[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
     char ids[2 * 32 + 1];
     int count = 5;
 
@@ -74,6 +77,11 @@ static redisReply *send_join(struct redis_client *redis, const struct options *o
     if (options->replace[0] != '\0') {
         command[count++] = "REPLACE";
         command[count++] = options->replace;
+    }
+    if (options->instances > 1) {
+        (void)snprintf(instances, sizeof(instances), "%u", options->instances);
+        command[count++] = "INSTANCES";
+        command[count++] = instances;
     }
     if (plan_only) {
         uint64_t bytes = options_usable_disk_bytes(options, ballast_free_bytes(options));
@@ -148,7 +156,7 @@ static redisReply *try_contact(const struct options *options, const struct commi
 
     ASSERT(is_address);
     struct redis_client *redis = connect_to(host, port, contacts, error, size);
-    if (refresh_contacts) {
+    if (refresh_contacts && host_is_first(options->node_name)) {
         learn_contacts(redis, options, contacts);
         contacts->current %= contacts->count;
     }
@@ -180,6 +188,10 @@ bool join_cluster(struct log *log, const struct options *options,
     char error[256] = "";
     bool admitted = false, again = true;
 
+    if (!host_is_first(options->node_name)) {
+        /* The only contact is the first member of this host, which has the same certificate. */
+        contacts.client.server_name = "";
+    }
     contacts_init(&contacts, options);
     log_line(log, LOG_INFO, "asking %s to admit this node as '%s'", options->join,
              options->node_name);

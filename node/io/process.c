@@ -3,6 +3,7 @@
 #include "node/io/blob_files.h"
 #include "node/io/http.h"
 
+#include <sched.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -122,6 +123,24 @@ unsigned process_fit_files(struct log *log, struct options *options, unsigned *h
         (unsigned)MIN(HTTP_CONNECTIONS_MIN + (clients_max - options->max_clients) / http_each,
                       (rlim_t)HTTP_CONNECTIONS_MAX);
     return options->max_clients + FILES_CLIENTS_MORE;
+}
+
+unsigned process_count_cores(void)
+{
+    unsigned long long quota, period;
+    cpu_set_t set;
+    long count = sched_getaffinity(0, sizeof(set), &set) == 0 ? CPU_COUNT(&set)
+                                                              : sysconf(_SC_NPROCESSORS_ONLN);
+    uint64_t cores = (uint64_t)MAX(count, 1L);
+    FILE *file = fopen("/sys/fs/cgroup/cpu.max", "re");
+
+    if (file != NULL) {
+        if (fscanf(file, "%llu %llu", &quota, &period) == 2 && period > 0) {
+            cores = MIN(cores, (uint64_t)MAX(quota / period, 1ULL));
+        }
+        fclose(file);
+    }
+    return (unsigned)cores;
 }
 
 uint64_t process_now_ms(void)

@@ -13,6 +13,8 @@ void process_stats(struct shell_stats *stats);
  * after logging that the limit is too low for a node. `*http_max` receives the number of HTTP
  * connections that fit. */
 unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max);
+/* Return the number of cores that this process may use, within the CPU limit of its container. */
+unsigned process_count_cores(void);
 /* Return the monotonic time in milliseconds. */
 uint64_t process_now_ms(void);
 /* Block for `ms` milliseconds, or until a signal arrives. Not for use in the event loop. */

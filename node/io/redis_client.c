@@ -299,8 +299,8 @@ struct redis_client *redis_client_connect(const char *host, int port,
     buf_init(&client->input, SIZE_MAX);
     bool is_ok = dial(client, host, port, options->loopback_source, &is_local);
     if (is_ok && options->uses_tls) {
-        const char *name = options->server_name;
-        is_ok = handshake(client, &options->tls, name != NULL || is_local ? name : host);
+        const char *name = options->server_name != NULL || is_local ? options->server_name : host;
+        is_ok = handshake(client, &options->tls, name != NULL && name[0] == '\0' ? NULL : name);
     }
     if (is_ok && options->password != NULL) {
         log_in(client, options->user, options->password);

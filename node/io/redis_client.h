@@ -24,7 +24,7 @@ struct redis_client_options {
     bool uses_tls;
     struct tls_client_options tls;
     /* The name for which the server's certificate must be valid. By default that is the host,
-     * unless it has a loopback address, which certificates rarely list. */
+     * unless it has a loopback address, which certificates rarely list. "" accepts any name. */
     const char *server_name;
     const char *loopback_source; /* The source address of a connection to 127.0.0.0/8. */
     int timeout_ms;              /* -1 waits forever. */

@@ -30,6 +30,7 @@ enum {
     SPACE_CHECK_BYTES = 4 * 1024 * 1024, /* Check the free disk space after writing this much. */
     SPACE_CHECK_DIVISOR = 16, /* Or after this fraction of disk-reserve, if that is less. */
     SECOND_SIGNAL_MS = 1000,  /* A second signal after this delay forces an exit. */
+    SHARE_MS = 100, /* The interval at which a member decides whether to use the shared port. */
 };
 
 struct server {
@@ -51,7 +52,7 @@ struct server {
     struct buf joined;            /* The cluster configuration received by joining. */
     struct node *node;
     uv_signal_t signals[3];
-    uv_timer_t second, stop_timeout, keep_alive;
+    uv_timer_t second, stop_timeout, keep_alive, share;
     uint64_t deadline_ns;
     bool is_stepping;
     bool has_stepped;         /* A step has run since the last EVENT_BATCH_END. */
@@ -265,7 +266,7 @@ static void join_if_needed(struct server *server)
     if (server->options->join[0] == '\0' || knows_cluster(server)) {
         return;
     }
-    systemd_report_starting("waiting for the cluster to admit this node");
+    systemd_report_starting(SERVER_JOIN_STEP);
     if (!join_cluster(&server->log, server->options, server->client,
                       datadir->has_commit_marker ? &datadir->commit_marker : NULL,
                       &server->joined)) {
@@ -425,6 +426,18 @@ static void on_iteration_end(void *context)
     loop_deadline(&server->loop, server->deadline_ns);
 }
 
+static bool is_instance(const struct server *server)
+{
+    return server->options->host.client_listen[0] != '\0';
+}
+
+static void on_share(uv_timer_t *handle)
+{
+    struct server *server = handle->data;
+
+    client_set_share(&server->clients, !server->is_stopped && node_accepts_traffic(server->node));
+}
+
 /* Report to systemd whether the node is ready. */
 static void report_readiness(struct server *server)
 {
@@ -435,6 +448,9 @@ static void report_readiness(struct server *server)
     }
     buf_init(&status, SIZE_MAX);
     bool is_ready = node_is_ready(server->node, &status);
+    if (is_ready && is_instance(server)) {
+        on_share(&server->share); /* Clients may connect as soon as the report is sent. */
+    }
     systemd_report(&server->systemd, is_ready, buf_bytes(&status));
     buf_release(&status);
 }
@@ -518,6 +534,7 @@ static void server_finish(struct server *server)
     signal(SIGHUP, SIG_IGN); /* libuv has restored the default action. */
     uv_close((uv_handle_t *)&server->second, NULL);
     uv_close((uv_handle_t *)&server->keep_alive, NULL);
+    uv_close((uv_handle_t *)&server->share, NULL);
     uv_close((uv_handle_t *)&server->stop_timeout, NULL);
     loop_release(&server->loop);
     client_set_release(&server->clients);
@@ -568,6 +585,11 @@ static void server_start(struct server *server)
     if (systemd_keep_alive_ms() > 0) {
         uv_timer_start(&server->keep_alive, on_keep_alive, 0, systemd_keep_alive_ms());
     }
+    uv_timer_init(uv, &server->share);
+    server->share.data = server;
+    if (is_instance(server)) {
+        uv_timer_start(&server->share, on_share, 0, SHARE_MS);
+    }
     start_node(server);
 }
 
@@ -577,6 +599,17 @@ static int prepare_rejoin(const struct server *server, struct options *options)
     snprintf(options->join, sizeof(options->join), "%s", server->rejoin_address);
     options->members_count = 0; /* initial-members is out of date. */
     return SERVER_RESTART;
+}
+
+/* Return the status of a node that has stopped gracefully and does not restart. */
+static int stop_status(const struct server *server)
+{
+    if (!is_instance(server)) {
+        return 0;
+    }
+    return node_has_left(server->node) ? SERVER_LEFT
+           : server->signal_ns == 0    ? SERVER_SHUT_DOWN
+                                       : 0;
 }
 
 /* Return false after logging an error. */
@@ -640,8 +673,9 @@ int server_run(struct options *options, const struct redis_client_options *clien
         systemd_keeper_stop(&server->keeper);
         loop_run(loop);
         systemd_keeper_start(&server->keeper);
+        status = stop_status(server);
         server_finish(server);
-        status = !server->restarts                   ? 0
+        status = !server->restarts                   ? status
                  : server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
                                                      : SERVER_RESTART;
     } else {

@@ -7,7 +7,16 @@
 
 struct redis_client_options;
 
-enum { SERVER_STOP_MS = 10000, SERVER_RESTART = -1 };
+enum {
+    SERVER_STOP_MS = 10000,
+    SERVER_RESTART = -1,
+    /* One of several instances returns these in place of 0, unless a signal has stopped it. */
+    SERVER_LEFT = 3,      /* It has left the cluster. */
+    SERVER_SHUT_DOWN = 4, /* A client has sent SHUTDOWN. */
+};
+
+/* The step that a node reports to systemd until it has joined. */
+#define SERVER_JOIN_STEP "waiting for the cluster to admit this node"
 
 /* Run a node until SIGTERM, SIGINT or the core stops it. Return 0 after a graceful shutdown, 1 if
  * the node could not start, or SERVER_RESTART if the caller must call again with the same

@@ -22,7 +22,7 @@ static bool is_local(const struct addrinfo *address)
     return is;
 }
 
-int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out)
+static int resolve_local(uv_loop_t *uv, const char *address, struct sockaddr_storage *out)
 {
     char host[128];
     char service[8];
@@ -33,7 +33,7 @@ int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr
     snprintf(service, sizeof(service), "%u", port);
     const struct addrinfo hints = {.ai_family = AF_UNSPEC, .ai_socktype = SOCK_STREAM};
     uv_getaddrinfo_t resolve;
-    int result = uv_getaddrinfo(&loop->uv, &resolve, NULL, host, service, &hints);
+    int result = uv_getaddrinfo(uv, &resolve, NULL, host, service, &hints);
     if (result == 0) {
         const struct addrinfo *found = resolve.addrinfo;
         while (found->ai_next != NULL && !is_local(found)) {
@@ -45,7 +45,13 @@ int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr
     return result;
 }
 
-static bool can_bind(const struct sockaddr_storage *address, int type)
+int socket_resolve_local(struct loop *loop, const char *address, struct sockaddr_storage *out)
+{
+    return resolve_local(&loop->uv, address, out);
+}
+
+/* Return 0 or a libuv error. */
+static int try_bind(const struct sockaddr_storage *address, int type)
 {
     static const int on = 1;
     bool is_v6 = address->ss_family == AF_INET6;
@@ -53,23 +59,24 @@ static bool can_bind(const struct sockaddr_storage *address, int type)
     int fd = socket(address->ss_family, type | SOCK_CLOEXEC, 0);
 
     if (fd < 0) {
-        return false;
+        return uv_translate_sys_error(errno);
     }
     if (type == SOCK_STREAM) { /* As libuv does. */
         (void)setsockopt(fd, SOL_SOCKET, SO_REUSEADDR, &on, sizeof(on));
     }
     bool can = bind(fd, (const struct sockaddr *)address, size) == 0 &&
                (type != SOCK_STREAM || listen(fd, 1) == 0);
+    int result = can ? 0 : uv_translate_sys_error(errno);
     (void)close(fd);
-    return can;
+    return result;
 }
 
 bool socket_is_free(struct loop *loop, const char *address)
 {
     struct sockaddr_storage found;
 
-    return socket_resolve_local(loop, address, &found) == 0 && can_bind(&found, SOCK_STREAM) &&
-           can_bind(&found, SOCK_DGRAM);
+    return socket_resolve_local(loop, address, &found) == 0 && try_bind(&found, SOCK_STREAM) == 0 &&
+           try_bind(&found, SOCK_DGRAM) == 0;
 }
 
 int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
@@ -81,6 +88,39 @@ int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
         result = uv_tcp_bind(listener, (const struct sockaddr *)&found, 0);
     }
     return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
+}
+
+int socket_listen_shared(uv_tcp_t *listener, const struct sockaddr_storage *address,
+                         uv_connection_cb on_accept)
+{
+    static const int on = 1;
+    int fd = socket(address->ss_family, SOCK_STREAM | SOCK_CLOEXEC, 0);
+
+    if (fd < 0) {
+        return uv_translate_sys_error(errno);
+    }
+    int result = setsockopt(fd, SOL_SOCKET, SO_REUSEPORT, &on, sizeof(on)) == 0
+                     ? uv_tcp_open(listener, fd)
+                     : uv_translate_sys_error(errno);
+    if (result != 0) {
+        (void)close(fd);
+        return result;
+    }
+    result = uv_tcp_bind(listener, (const struct sockaddr *)address, 0);
+    return result != 0 ? result : uv_listen((uv_stream_t *)listener, LISTEN_BACKLOG, on_accept);
+}
+
+int socket_try_listen(const char *address)
+{
+    struct sockaddr_storage found;
+    uv_loop_t uv;
+    int result = uv_loop_init(&uv);
+
+    if (result == 0) {
+        result = resolve_local(&uv, address, &found);
+        (void)uv_loop_close(&uv);
+    }
+    return result != 0 ? result : try_bind(&found, SOCK_STREAM);
 }
 
 void socket_address_text(const struct sockaddr *address, char text[64])

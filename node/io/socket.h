@@ -13,6 +13,11 @@ bool socket_is_free(struct loop *loop, const char *address);
 /* Bind `listener` to `address` and start listening. Return 0 or a libuv error. */
 int socket_listen(struct loop *loop, uv_tcp_t *listener, const char *address,
                   uv_connection_cb on_accept);
+/* Like socket_listen, on a port on which other processes of this user may listen too. */
+int socket_listen_shared(uv_tcp_t *listener, const struct sockaddr_storage *address,
+                         uv_connection_cb on_accept);
+/* Check that a TCP listener could have `address` to itself. Return 0 or a libuv error. */
+int socket_try_listen(const char *address);
 /* Write an IP address and its port. An IPv4-mapped address is shown as IPv4. */
 void socket_address_text(const struct sockaddr *address, char text[64]);
 /* Write the remote address, such as "127.0.0.1:51234" or "[::1]:51234", or "unknown". */

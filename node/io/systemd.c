@@ -79,7 +79,7 @@ uint64_t systemd_keep_alive_ms(void)
     if (timeout_us <= 0 || number_in("WATCHDOG_PID", getpid()) != getpid()) {
         return 0;
     }
-    return MAX((uint64_t)timeout_us / 4000, 1);
+    return MAX((uint64_t)timeout_us / 1000 / SYSTEMD_KEEP_ALIVES, 1);
 }
 
 void systemd_keep_alive(void)
@@ -118,4 +118,52 @@ void systemd_keeper_stop(struct systemd_keeper *keeper)
         (void)sem_destroy(&keeper->stop);
         keeper->is_running = false;
     }
+}
+
+int systemd_open_socket(char variable[64])
+{
+    static const int on = 1;
+    struct sockaddr_un address = {.sun_family = AF_UNIX};
+    socklen_t size = sizeof(address);
+    int fd = socket(AF_UNIX, SOCK_DGRAM | SOCK_CLOEXEC | SOCK_NONBLOCK, 0);
+
+    /* Without a name, the kernel chooses an unused one in the abstract namespace. */
+    if (fd >= 0 && (setsockopt(fd, SOL_SOCKET, SO_PASSCRED, &on, sizeof(on)) != 0 ||
+                    bind(fd, (struct sockaddr *)&address, sizeof(address.sun_family)) != 0 ||
+                    getsockname(fd, (struct sockaddr *)&address, &size) != 0)) {
+        close(fd);
+        return -1;
+    }
+    (void)snprintf(variable, 64, "NOTIFY_SOCKET=@%.32s", address.sun_path + 1);
+    return fd;
+}
+
+bool systemd_receive(int fd, struct systemd_message *out)
+{
+    static const char STATUS[] = "STATUS=", NOT_READY[] = "not ready: ";
+    char text[512];
+    _Alignas(struct cmsghdr) char control[CMSG_SPACE(sizeof(struct ucred))];
+    struct iovec part = {text, sizeof(text) - 1};
+    struct msghdr message = {.msg_iov = &part,
+                             .msg_iovlen = 1,
+                             .msg_control = control,
+                             .msg_controllen = sizeof(control)};
+    struct ucred sender = {0};
+    ssize_t size = recvmsg(fd, &message, 0);
+
+    if (size < 0) {
+        return false;
+    }
+    text[size] = '\0';
+    struct cmsghdr *header = CMSG_FIRSTHDR(&message);
+    if (header != NULL && header->cmsg_type == SCM_CREDENTIALS) {
+        memcpy(&sender, CMSG_DATA(header), sizeof(sender));
+    }
+    const char *status = strstr(text, STATUS);
+    status = status == NULL ? "" : status + strlen(STATUS);
+    status += strncmp(status, NOT_READY, strlen(NOT_READY)) == 0 ? strlen(NOT_READY) : 0;
+    *out =
+        (struct systemd_message){.pid = sender.pid, .is_ready = strncmp(text, "READY=1", 7) == 0};
+    (void)snprintf(out->status, sizeof(out->status), "%.*s", (int)strcspn(status, "\n"), status);
+    return true;
 }

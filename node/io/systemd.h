@@ -13,6 +13,19 @@
 
 #include <pthread.h>
 #include <semaphore.h>
+#include <sys/types.h>
+
+enum {
+    SYSTEMD_STATUS_SIZE = 160,
+    SYSTEMD_KEEP_ALIVES = 4, /* Within the watchdog's timeout. */
+};
+
+/* A report that a child process has sent. */
+struct systemd_message {
+    pid_t pid;
+    bool is_ready;
+    char status[SYSTEMD_STATUS_SIZE]; /* Empty in a keep-alive. */
+};
 
 /* The last report that was delivered. Zero is the initial state. */
 struct systemd {
@@ -45,3 +58,10 @@ void systemd_keep_alive(void);
 void systemd_keeper_start(struct systemd_keeper *keeper);
 /* End the thread, if it runs, and wait for it. */
 void systemd_keeper_stop(struct systemd_keeper *keeper);
+
+/* Open a socket on which this process receives the reports of its children, and write the
+ * environment variable that names it. Return the descriptor, or -1 with errno set. */
+int systemd_open_socket(char variable[64]);
+/* Read one report from that socket without blocking. Return false if there is none. Any local
+ * process can send one, so the caller must check the pid, which the kernel supplies. */
+bool systemd_receive(int fd, struct systemd_message *out);

@@ -406,6 +406,15 @@ bool clients_is_ready(struct clients *clients, struct now now, struct buf *out)
     return problem == NULL;
 }
 
+bool clients_accept_traffic(struct clients *clients, struct now now)
+{
+    ASSERT(clients->depth == 0);
+    clients->now = now;
+    bool accepts = alerts_why_no_traffic(clients) == NULL;
+    arena_reset(&clients->arena);
+    return accepts;
+}
+
 void clients_on_suspect_wait(struct clients *clients)
 {
     if (admission_has_next(clients)) {

@@ -78,6 +78,7 @@ if(TARGET ringfort)
     COMMAND promtool test rules ${CMAKE_SOURCE_DIR}/packaging/prometheus/alerts_test.yml)
   end_to_end(console waits 6 cluster/console.py)
   end_to_end(router waits 12 cluster/router.py)
+  end_to_end(instances waits 45 cluster/instances.py)
   end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
   # Only the negative test of the `./dev damage` campaign runs here.
   end_to_end(corruption_negative waits 10 disk/corruption.py $<TARGET_FILE:store_corrupt> --negative)

@@ -1,0 +1,31 @@
+/* cli/service.h - runs the members of a host with several instances as one service.
+ *
+ * The service process starts each member with its own command line plus `--instance INDEX/COUNT`,
+ * from which the member derives its options (config/instances.h). It acts as the service manager of
+ * the members: it receives their readiness and keep-alives, and reports the sum to systemd.
+ *
+ *     How a member ends              What the service does
+ *     it has left the cluster        continues without it, and exits with 0 after the last one
+ *     SHUTDOWN                       stops the others and exits with 0
+ *     bad options at the start       stops the others and exits with 2
+ *     anything else                  starts it again after a delay that doubles up to 30 s; exits
+ *                                    with 1 if the first member keeps failing and no other runs */
+#pragma once
+
+#include "config/options.h"
+
+/* Replace `instances = auto` by a number, and check it against the data directory: no member with
+ * data may be left out. Return OK, or ERR_INVALID with a message in `error`. */
+MUST_CHECK enum err service_count_instances(struct options *options, struct buf *error);
+/* Run the members of the host with `options`, which have passed instances_check, until a signal
+ * stops them or the table above applies. `arguments` follow `subcommand` on the command line.
+ * Return the exit status. */
+int service_run(const struct options *options, const char *subcommand, int count,
+                const char *const *arguments);
+/* In a member's process: turn the host's options into those of the member that `instance`, the
+ * value of --instance, names. Return OK, or ERR_INVALID with a message in `error`. */
+MUST_CHECK enum err service_become_member(struct options *options, const char *instance,
+                                          struct buf *error);
+/* In a member's process: record that the member has left the cluster, so that the service neither
+ * starts it again nor misses its data. */
+void service_mark_left(const struct options *options);
