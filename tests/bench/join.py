@@ -3,11 +3,13 @@
 
     tests/bench/join.py RINGFORT PACED [--keys N] [--only SCENARIO ...] [--json FILE]
 
-Three nodes with default settings hold the keys, with 100-byte values. The scenarios are:
+Three nodes hold the keys, with 100-byte values. Their cache has a tenth of the size of the data. The
+scenarios are:
 
     join       A fourth node joins the idle cluster.
     rebuild    A node restarts with an empty store.
     load       A fourth node joins while clients use half of the measured capacity (half reads).
+               The load is open-loop, and its p99 is measured before, during and after the join.
     one-slot   A node restarts with an empty store, and all keys have the same hash tag.
 
 The time runs from the start of the node until it holds all of its partitions. The CPU time is that
@@ -20,6 +22,7 @@ import argparse
 import json
 import os
 import shutil
+import signal
 import struct
 import subprocess
 import sys
@@ -36,8 +39,11 @@ VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its
 BATCH = 2000
 CONNECTIONS = 16       # Per node.
 OVERLOAD_RATE = 200000
-POLL_S = 0.1
-LIMIT_S = 600
+POLL_S = 0.2
+LIMIT_S = 900
+STEADY_S = 10          # The load runs for this long before the join, and after it.
+IDLE_TARGET = 150000   # Keys per second.
+P99_TARGET = 3
 SAMPLE = struct.Struct("=QIHBB")  # struct sample in paced.c.
 
 
@@ -51,7 +57,15 @@ def fill(cluster, keys, tag=""):
             replies = connection.pipeline([("SET", key(tag, number), os.urandom(VALUE_SIZE // 2).hex())
                                            for number in range(first, min(first + BATCH, keys))])
             check_equal(set(replies), {"OK"}, "replies to SET")
-    wait_until(lambda: all(info(node)["log_entries"] == "0" for node in cluster), "the replicas agree", LIMIT_S)
+
+
+def wait_until_quiet(cluster):
+    """Wait until the nodes use almost no CPU time, which means that compactions have ended."""
+    def is_quiet():
+        before = cpu_seconds(node.pid for node in cluster)
+        time.sleep(1)
+        return cpu_seconds(node.pid for node in cluster) - before < 0.2
+    wait_until(is_quiet, "the nodes are idle", LIMIT_S)
 
 
 def info(node):
@@ -84,10 +98,14 @@ def figures(nodes, moved, tag, seconds, eta_error, cpu):
             "bytes_ratio": total(nodes, "transfer_bytes_received") / copy, "eta_error_s": eta_error}
 
 
+def cache_bytes(keys):
+    return max(keys * (len(key("", 0)) + VERSION_SIZE + VALUE_SIZE) // 10, 1 << 20)
+
+
 def add_node(cluster, keys):
     """Let a fourth node join, and return the figures. That node takes 3/4 of the keys."""
     cpu, began = cpu_seconds(node.pid for node in cluster), time.monotonic()
-    cluster.nodes.append(join(cluster, 4, waits=False))
+    cluster.nodes.append(join(cluster, 4, more=["--cache-bytes", str(cache_bytes(keys))], waits=False))
 
     def poll():
         state = status(cluster[0])
@@ -95,19 +113,18 @@ def add_node(cluster, keys):
         return joined and state["copies_left"] + state["partitions_moving"] == 0, state["copies_eta_s"] if joined else None
     seconds, eta_error = follow(began, poll)
     wait_until(lambda: total(cluster.nodes, "vnodes_in_cleanup") == 0, "the old copies are deleted", LIMIT_S)
+    cleaned = time.monotonic() - began
     cpu = cpu_seconds(node.pid for node in cluster) - cpu
     with cluster[3].connect(60) as connection:
         check_equal(connection.call("DBSIZE"), keys, "keys after the join")
-    return figures(cluster.nodes, keys * 3 // 4, "", seconds, eta_error, cpu)
+    return {**figures(cluster.nodes, keys * 3 // 4, "", seconds, eta_error, cpu), "seconds_with_cleanup": cleaned}
 
 
 def idle_join(cluster, given):
-    fill(cluster, given.keys)
     return add_node(cluster, given.keys)
 
 
 def rebuild(cluster, given, tag=""):
-    fill(cluster, given.keys, tag)
     node = cluster[2]
     node.kill()
     shutil.rmtree(os.path.join(node.directory, "store"))
@@ -155,15 +172,15 @@ def p99_ms(samples, first_s, last_s):
 
 
 def join_under_load(cluster, given):
-    fill(cluster, given.keys)
     rate = given.rate or int(capacity(cluster, given) / 2)
-    before_s = 3
-    # The load lasts as long as a join at 20,000 keys per second.
-    load = start_load(cluster, given, before_s + 2 + given.keys * 3 // 4 // 20000, rate)
+    load = start_load(cluster, given, LIMIT_S, rate)
     try:
-        time.sleep(before_s)
+        time.sleep(STEADY_S + 1)
         began = time.monotonic()
         result = add_node(cluster, given.keys)
+        ended = time.monotonic()
+        time.sleep(STEADY_S)
+        load.send_signal(signal.SIGINT)
         samples = samples_of(cluster, load)
     finally:
         load.kill()
@@ -171,8 +188,9 @@ def join_under_load(cluster, given):
     # The clients' share of the CPU time cannot be told apart from the transfer's.
     return {**result, "cpu_us_per_key": None, "requests_per_second": rate,
             "failed_requests": sum(sample[4] != 0 for sample in samples),
-            "p99_before_ms": p99_ms(samples, began - before_s + 0.5, began),
-            "p99_during_ms": p99_ms(samples, began, began + result["seconds"])}
+            "p99_before_ms": p99_ms(samples, began - STEADY_S, began),
+            "p99_during_ms": p99_ms(samples, began, began + result["seconds_with_cleanup"]),
+            "p99_after_ms": p99_ms(samples, ended, ended + STEADY_S)}
 
 
 SCENARIOS = {"join": idle_join, "rebuild": rebuild, "load": join_under_load,
@@ -186,24 +204,50 @@ def print_row(name, result):
           f"{cell('cpu_us_per_key', 1):>11} {cell('bytes_ratio', 2):>6} {cell('eta_error_s', 1):>12}", flush=True)
     if "p99_before_ms" in result:
         print(f"{'':9} at {cell('requests_per_second', 0)} requests/s: p99 {cell('p99_before_ms', 1)} ms before the join, "
-              f"{cell('p99_during_ms', 1)} ms during it; {result['failed_requests']} requests failed", flush=True)
+              f"{cell('p99_during_ms', 1)} ms during it, {cell('p99_after_ms', 1)} ms after it; "
+              f"{result['failed_requests']} requests failed", flush=True)
+        ratio = result["p99_during_ms"] / result["p99_before_ms"]
+        print(f"{'':9} target: p99 rises at most {P99_TARGET} times; it rose {ratio:.1f} times: "
+              f"{'met' if ratio <= P99_TARGET else 'missed'}", flush=True)
+    if name == "join":
+        print(f"{'':9} target: {IDLE_TARGET:,} keys/s: {'met' if result['keys_per_second'] >= IDLE_TARGET else 'missed'}; "
+              f"the old copies were deleted after {cell('seconds_with_cleanup', 1)} s", flush=True)
+
+
+def run_scenarios(given, names, tag):
+    """Fill a cluster once, and run each scenario on a copy of it. Yield the names and the results."""
+    with Cluster(given.ringfort, options={"cache-bytes": cache_bytes(given.keys)}) as cluster:
+        fill(cluster, given.keys, tag)
+        wait_until_quiet(cluster)
+        filled = os.path.join(cluster.root, "filled")
+        for name in names:
+            cluster.stop()
+            if not os.path.exists(filled):
+                shutil.copytree(cluster.directory, filled)
+            shutil.rmtree(cluster.directory)
+            shutil.copytree(filled, cluster.directory)
+            os.sync()
+            cluster.start()
+            wait_until_quiet(cluster)
+            yield name, SCENARIOS[name](cluster, given)
 
 
 def body():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("ringfort", type=os.path.abspath)
     parser.add_argument("paced", type=os.path.abspath)
-    parser.add_argument("--keys", type=int, default=500000)
+    parser.add_argument("--keys", type=int, default=2000000)
     parser.add_argument("--rate", type=int, help="requests per second under load (default: half of the capacity)")
     parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))
     parser.add_argument("--json", help="also write the results to this file")
     given = parser.parse_args()
     results = {}
     print(f"{'scenario':9} {'keys':>10} {'seconds':>8} {'keys/s':>9} {'CPU us/key':>11} {'bytes':>6} {'ETA error s':>12}")
-    for name in given.only:
-        with Cluster(given.ringfort) as cluster:
-            results[name] = SCENARIOS[name](cluster, given)
-        print_row(name, results[name])
+    for tag, names in (("", [name for name in given.only if name != "one-slot"]),
+                       ("{tag}", [name for name in given.only if name == "one-slot"])):
+        for name, result in run_scenarios(given, names, tag) if names else ():
+            results[name] = result
+            print_row(name, result)
     if given.json:
         with open(given.json, "w", encoding="utf-8") as file:
             json.dump(results, file, indent=1)

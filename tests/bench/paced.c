@@ -5,7 +5,8 @@
  * Request i is scheduled at start + i / RATE. Its latency is measured from that time, so a stalled
  * node cannot hide its delay by slowing the client (Tene, "coordinated omission"). Requests go to
  * the ports round-robin. Each port has CONNECTIONS connections, each with at most one request in
- * flight. Requests still unanswered SETTLE_S after the end are recorded as lost.
+ * flight. Requests still unanswered SETTLE_S after the end are recorded as lost. SIGINT
+ * brings the end forward.
  *
  * The output is one struct sample per request, in completion order and host byte order. Times are
  * from CLOCK_MONOTONIC. */
@@ -14,6 +15,7 @@
 #include <errno.h>
 #include <netinet/in.h>
 #include <netinet/tcp.h>
+#include <signal.h>
 #include <stdbool.h>
 #include <stdint.h>
 #include <stdio.h>
@@ -208,6 +210,14 @@ static void set_timer(int timer, uint64_t at_ns)
     }
 }
 
+static volatile sig_atomic_t is_interrupted;
+
+static void on_interrupt(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
 static void run(struct load *load, size_t total, uint64_t rate, uint32_t keys, unsigned reads)
 {
     int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
@@ -219,6 +229,11 @@ static void run(struct load *load, size_t total, uint64_t rate, uint32_t keys, u
         fail("timerfd");
     }
     while (sent < total || (load->open > 0 && now_ns() < end_ns + SETTLE_S * SECOND_NS)) {
+        if (is_interrupted && sent < total) {
+            total = sent;
+            end_ns = now_ns();
+            continue;
+        }
         uint64_t next_ns =
             sent < total ? start_ns + sent * SECOND_NS / rate : end_ns + SETTLE_S * SECOND_NS;
         if (sent < total && next_ns <= now_ns()) {
@@ -284,6 +299,8 @@ int main(int argc, char **argv)
             connect_to(&load, &load.connections[i * each + j], i);
         }
     }
+    (void)sigaction(SIGINT, &(struct sigaction){.sa_handler = on_interrupt, .sa_flags = SA_RESTART},
+                    NULL);
     run(&load, total, rate, (uint32_t)strtoul(argv[4], NULL, 10),
         (unsigned)strtoul(argv[5], NULL, 10));
     note_open(&load);
