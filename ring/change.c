@@ -165,8 +165,8 @@ static bool must_catch_up(const struct configured_partition *partition, uint16_t
            !same_replication(&partition->old, &partition->new);
 }
 
-static bool has_caught_up(const struct configured_partition *partition,
-                          const struct change_report *report)
+bool change_is_caught_up(const struct configured_partition *partition,
+                         const struct change_report *report)
 {
     for (unsigned i = 0; i < partition->new.count; i++) {
         if (must_catch_up(partition, partition->new.members[i]) && (report->joined >> i & 1) == 0) {
@@ -308,7 +308,7 @@ static bool advance(struct configuration *next, const struct change_facts *facts
         if (partition->old.count > 0 && waits_for_leaver(next, facts, partition)) {
             roll_back(partition, next->number); /* begin_moves picks new replicas. */
             changed = true;
-        } else if (partition->old.count > 0 && has_caught_up(partition, &facts->reports[p])) {
+        } else if (partition->old.count > 0 && change_is_caught_up(partition, &facts->reports[p])) {
             cut_over(partition, next->number);
             changed = true;
         } else if (partition->old.count == 0 && partition->leaving_count > 0) {

@@ -58,6 +58,10 @@ bool change_has_no_data(const struct configuration *configuration, uint16_t memb
 bool change_is_replaced(const struct configuration *configuration, uint16_t member);
 /* Return whether some move waits for `member` to catch up, hand off or accept a handoff. */
 bool change_awaits(const struct configuration *configuration, uint16_t member);
+/* Return whether every replica that must copy `partition`, which is in a joint epoch, has done so.
+ */
+bool change_is_caught_up(const struct configured_partition *partition,
+                         const struct change_report *report);
 /* Return the number of partitions that are moving. */
 uint32_t change_moving(const struct configuration *configuration);
 /* Return the vnodes that must still be copied to reach the target table. When N, R or W changes,

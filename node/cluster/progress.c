@@ -242,6 +242,20 @@ uint32_t progress_eta_s(const struct progress_tracker *progress)
     return (uint32_t)((MAX(end_ns, now_ns + 1) - now_ns + SECOND_NS - 1) / SECOND_NS);
 }
 
+uint32_t progress_count_reported(const struct progress_tracker *progress)
+{
+    const struct configuration *latest = &progress->topology->latest;
+    uint32_t count = 0;
+
+    for (uint32_t p = 0; p < latest->partitions_count; p++) {
+        const struct configured_partition *partition = &latest->partitions[p];
+        const struct change_report *report = &progress->reports[p];
+        count += partition->old.count > 0 ? change_is_caught_up(partition, report)
+                                          : report->drained != 0;
+    }
+    return count;
+}
+
 uint32_t progress_count_stuck(const struct progress_tracker *progress)
 {
     const struct configuration *latest = &progress->topology->latest;

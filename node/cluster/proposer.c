@@ -5,6 +5,8 @@
 #include <string.h>
 
 enum { DEAD_MS = 10000 }; /* A replaced member that returns within this time hands off its data. */
+/* Finished moves are recorded at this interval, or as soon as they are this share of all moves. */
+enum { BATCH_MS = 1000, BATCH_DIVISOR = 4 };
 
 static bool same_request(const struct change_request *a, const struct change_request *b)
 {
@@ -122,8 +124,20 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         return false;
     }
     paxos_propose(proposer->paxos, &next);
+    proposer->proposed_ns = proposer->env->now.ns;
     configuration_release(&next);
     return true;
+}
+
+/* Return true if the next configuration should wait for more moves to finish. Each one costs every
+ * member a sync and a round of anti-entropy, however few partitions it changes. */
+static bool awaits_more_reports(const struct proposer *proposer)
+{
+    if (node_env_since_ms(proposer->env, proposer->proposed_ns) >= BATCH_MS) {
+        return false;
+    }
+    uint32_t reported = progress_count_reported(proposer->progress);
+    return reported > 0 && reported * BATCH_DIVISOR < change_moving(&proposer->topology->latest);
 }
 
 void proposer_on_tick(struct proposer *proposer)
@@ -140,6 +154,9 @@ void proposer_on_tick(struct proposer *proposer)
                     env->now.ns >= proposer->paxos->retry_at_ns;
     if (!is_ready || (!has_request && !actor_gc_wants_proposal(proposer->actor_gc) &&
                       !is_first_live_member(proposer))) {
+        return;
+    }
+    if (!has_request && !paxos_is_proposing(proposer->paxos) && awaits_more_reports(proposer)) {
         return;
     }
     /* A ballot that has timed out is started again with the current facts. */

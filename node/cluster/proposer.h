@@ -32,6 +32,7 @@ struct proposer {
         request; /* An operator's pending request; CHANGE_NONE if there is none. */
     uint64_t request_until_ns;
     uint32_t request_grants; /* The configuration's count of granted requests at its arrival. */
+    uint64_t proposed_ns;    /* When this node last began a ballot. */
 };
 
 /* Submit or renew an operator's request. The node holds one request at a time and ignores others

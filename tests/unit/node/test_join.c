@@ -122,6 +122,24 @@ TEST(the_estimate_follows_a_changing_rate)
     check_estimates(64, 15, 15 + 11);
 }
 
+TEST(a_slow_join_takes_one_configuration_per_second)
+{
+    enum { RUN_S = 5 };
+    struct cluster cluster;
+
+    start(&cluster, 2, 512);
+    fill(&cluster, "key", 2000, 1000);
+    set_rate(&cluster, "64kb");
+    join_last(&cluster);
+    cluster_run(&cluster, 2 * SECOND);
+    const struct configuration *latest = &cluster.hosts[0].core->topology.latest;
+    uint64_t number = latest->number, copies = latest->copies;
+    cluster_run(&cluster, RUN_S * SECOND);
+    ck_assert_uint_gt(copies - latest->copies, 10 * RUN_S);
+    ck_assert_uint_le(latest->number - number, RUN_S + 1);
+    cluster_release(&cluster);
+}
+
 /* Write to the first host, one key after the other. */
 static void write_for(struct cluster *cluster, unsigned seconds)
 {
@@ -164,5 +182,5 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
 }
 
 UNIT_MAIN(the_estimate_includes_large_partitions_that_have_not_begun,
-          the_estimate_follows_a_changing_rate,
+          the_estimate_follows_a_changing_rate, a_slow_join_takes_one_configuration_per_second,
           a_join_yields_to_the_clients_of_another_node_and_still_ends)
