@@ -236,6 +236,7 @@ TEST(every_key_has_its_default)
         {"partitions", "1024"},
         {"consistency", "linearizable"},
         {"sloppy-quorum", "no"},
+        {"digest-reads", "yes"},
         {"sync", "always"},
         {"secret-file", ""},
         {"accept-secret-file", ""},
