@@ -502,6 +502,11 @@ static inline const struct shell_stats *fake_io_shell(void *context)
     return &((struct fake *)context)->shell;
 }
 
+static inline bool fake_io_record_backup(void *context, uint64_t wall_ms)
+{
+    return wall_ms <= (uint64_t)((struct fake *)context)->now.wall_ms;
+}
+
 static inline void fake_io_random(void *context, uint8_t *out, size_t size)
 {
     struct fake *fake = context;
@@ -737,6 +742,7 @@ static inline void fake_start(struct fake *fake)
         .verify = fake_io_verify,
         .scrub = fake_io_scrub,
         .repair = fake_io_repair,
+        .record_backup = fake_io_record_backup,
         .change = fake_io_change,
         .plan = fake_io_plan,
         .recover = fake_io_recover,
