@@ -21,6 +21,8 @@ KILLED_BY = {
     "absent_delete_leaves_nothing": "a_delete_of_nothing_outranks_an_uncertain_set",
     "hlc_stands_still": "a_write_settles_after_a_clock_was_ahead",
     "paused_write_applied": "a_write_is_not_applied_after_a_long_pause",
+    "bulk_acks_outranked": "a_batch_that_is_outranked_is_not_acknowledged",
+    "bulk_overwrites_live_write": "a_write_between_the_scan_and_the_batch",
     "blind_del": "a_delete_beside_an_increment",
     "mset_partial_ok": "mset_partly_unknown",
     "dropped_log_returns": "a_corrupt_record_in_a_partition_being_deleted",
