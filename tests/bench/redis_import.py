@@ -11,8 +11,9 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, check_equal, cpu_seconds, main, run, start_redis, stop, wait_until
+from cluster import Cluster, Connection, check, check_equal, cpu_seconds, main, run, start_redis, stop, wait_until
 
+KEYS_PER_SECOND_MIN = 100000
 FILLS = {"strings": "redis.call('SET', 'key:' .. i, string.format('%032x', i * 2654435761))",
          "hashes": "redis.call('HSET', 'hash:' .. i, 'name', 'user' .. i, 'visits', i)"}
 
@@ -37,15 +38,16 @@ def measure(ringfort, name, keys_count):
             wait_until(lambda: client.call("DBSIZE") == keys_count, "the cluster has all keys")
         print(f"{keys_count} {name}: {keys_count / seconds:.0f} keys/s; "
               f"CPU per key: import {own:.1f} us, all nodes {nodes:.1f} us", flush=True)
+        return keys_count / seconds
 
 
 def body():
     parser = argparse.ArgumentParser()
     parser.add_argument("ringfort", type=os.path.abspath)
-    parser.add_argument("--keys", type=int, default=500000, help="strings; a fifth as many hashes are used")
+    parser.add_argument("--keys", type=int, default=1000000)
     given = parser.parse_args()
-    measure(given.ringfort, "strings", given.keys)
-    measure(given.ringfort, "hashes", given.keys // 5)
+    rates = [measure(given.ringfort, name, given.keys) for name in FILLS]
+    check(min(rates) >= KEYS_PER_SECOND_MIN, f"the target is {KEYS_PER_SECOND_MIN} keys/s")
 
 
 main(body)
