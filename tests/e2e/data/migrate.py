@@ -314,9 +314,10 @@ def late_writes_of_a_suspended_node_stop_the_import(world):
     world.clear()
     world.write(("DEBUG", "POPULATE", 6000))
     open(world.log, "wb").close()
-    process = spawn(world.command("--follow", world.url), world.log)
-    with world.cluster[1].connect(60) as client:
-        wait_until(lambda: client.call("EXISTS", *(f"key:{i}" for i in range(50))) != 0, "the import has begun")
+    with world.cluster[2].connect(60) as client:
+        client.call("CLIENT", "PAUSE", 15000, "WRITE")  # This ends while the node is suspended.
+        process = spawn(world.command("--follow", world.url), world.log)
+        wait_until(lambda: b"rf.bulkwrite" in client.call("CLIENT", "LIST"), "the node has a batch")
     world.cluster[2].pause()
     try:
         world.wait_for("Following")
