@@ -2,6 +2,7 @@
  * their help. */
 #include "cli/backup.h"
 #include "cli/bench.h"
+#include "cli/compact.h"
 #include "cli/demo.h"
 #include "cli/import.h"
 #include "cli/members.h"
@@ -76,6 +77,13 @@ static const struct subcommand SUBCOMMANDS[] = {
      "is no other replica, --rebuild discards the records that cannot be read.\n"
      "If a replica is down, the comparison waits for it for up to a minute. The exit status is 0 "
      "if all replicas are identical afterwards."},
+    {"compact", compact_main, "compact [-h HOST] [-p PORT] [--all]",
+     "Remove deleted data from a node's disk now.",
+     "The node at HOST (default 127.0.0.1) and PORT (default 6379) rewrites its store without the "
+     "deleted and overwritten data, a few files at a time. It keeps serving clients. Compaction "
+     "also does this automatically, within deleted-data-max-age-s.\n"
+     "--all compacts all members of the cluster, one after another. Ctrl-C cancels the "
+     "compaction. The exit status is 0 if every node was compacted."},
     {"backup", backup_main, "backup [-h HOST] [-p PORT] [--nodes LIST] [--verify] DIR",
      "Back up a running cluster, or verify a backup.",
      "Writes a consistent snapshot of the whole cluster to DIR, which must be new or empty. The "

@@ -351,6 +351,12 @@ bool node_has_left(const struct node *node)
     return removed_has_left(&node->removed);
 }
 
+uint64_t *node_shrinkage(struct node *node)
+{
+    _Static_assert((int)QUORUM_RANGES_COUNT == STORAGE_RANGES_COUNT, "the same key ranges");
+    return quorum_shrinkage(node->env.quorum);
+}
+
 void node_step(struct node *node, const struct event *event, struct effects *effects)
 {
     struct node_env *env = &node->env;

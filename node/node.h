@@ -46,5 +46,9 @@ bool node_is_ready(struct node *node, struct buf *status);
 bool node_accepts_traffic(struct node *node);
 /* Return whether the node has left the cluster during this run. */
 bool node_has_left(const struct node *node);
+/* Return, for each of STORAGE_RANGES_COUNT key ranges, the bytes by which its records have shrunk
+ * since their peak. The array is valid until the next step. The caller lowers the entries of the
+ * ranges that it compacts; the node's behaviour does not depend on them. */
+uint64_t *node_shrinkage(struct node *node);
 /* For tests: return the quorum layer, or NULL before EVENT_START. */
 const struct quorum *node_quorum(const struct node *node);

@@ -518,6 +518,19 @@ static uint32_t client_scrub(void *context, uint16_t first, uint16_t last)
     return quorum_scrub(client_quorum(context), env_of(context)->now, first, last);
 }
 
+static void client_compact(void *context, bool starts)
+{
+    struct node_env *env = env_of(context);
+    struct compaction_report *report = &env->shell.compaction;
+
+    node_env_effect(env, EFFECT_DISK_COMPACT)->disk_compact.starts = starts;
+    if (starts) {
+        *report = (struct compaction_report){.state = COMPACTION_RUNNING};
+    } else if (report->state == COMPACTION_RUNNING) {
+        report->state = COMPACTION_CANCELLED;
+    }
+}
+
 static bool client_repair(void *context, uint16_t partition)
 {
     return quorum_rebuild(client_quorum(context), env_of(context)->now, partition);
@@ -601,6 +614,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .view = client_view,
         .verify = client_verify,
         .scrub = client_scrub,
+        .compact = client_compact,
         .repair = client_repair,
         .quorum_stats = client_quorum_stats,
         .shell_stats = client_shell_stats,

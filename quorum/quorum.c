@@ -293,6 +293,11 @@ void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes)
     cache_set_limit(&quorum->vnode.store.cache, bytes);
 }
 
+uint64_t *quorum_shrinkage(struct quorum *quorum)
+{
+    return quorum->vnode.store.shrinkage;
+}
+
 void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms)
 {
     env_set_now(&quorum->env, now);

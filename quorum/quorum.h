@@ -78,6 +78,9 @@ void quorum_observe_latency(struct quorum *quorum, uint64_t took_us);
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
 /* Set the size limit of the record cache, in bytes. A lower limit takes effect gradually. */
 void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes);
+/* Return the bytes by which the records of each of QUORUM_RANGES_COUNT slot ranges have shrunk
+ * since their peak, which estimates the deleted data on disk. The caller may lower the entries. */
+uint64_t *quorum_shrinkage(struct quorum *quorum);
 /* Return the sequence number of the open batch. Its writes are durable once quorum_on_durable
  * reports that number. */
 uint64_t quorum_sequence(const struct quorum *quorum);

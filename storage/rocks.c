@@ -4,22 +4,23 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <string.h>
+#include <time.h>
 
 #include "base/mutant.h"
+#include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
 
 enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
-    COMPACT_BOTTOMMOST = 2,    /* rocksdb::BottommostLevelCompaction::kForce. */
     BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
     FILL_PERIOD = 32, /* See read_from_disk. */
 };
 
 struct rocks_counters {
-    atomic_uint_least64_t gets, gets_missed_memory, puts, deletes, commits, syncs, scans;
-    atomic_uint_least64_t data_deletes;
+    atomic_uint_least64_t gets, gets_missed_memory, puts, commits, syncs, scans;
+    atomic_uint_least64_t deletes[STORAGE_FAMILIES_COUNT];
     atomic_uint_least64_t commit_bytes;
 };
 
@@ -137,8 +138,7 @@ static void del(struct storage *storage, enum storage_family family, struct byte
     struct rocks *rocks = rocks_of(storage);
     rocksdb_writebatch_delete_cf(rocks->batch, rocks->db.families[family], (const char *)key.data,
                                  key.size);
-    count(&rocks->counters.deletes, 1);
-    count(&rocks->counters.data_deletes, family == STORAGE_DATA);
+    count(&rocks->counters.deletes[family], 1);
 }
 
 /* Empty the open batch and return its previous size in bytes. */
@@ -346,8 +346,6 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .gets = atomic_load(&counters->gets),
         .gets_missed_memory = atomic_load(&counters->gets_missed_memory),
         .puts = atomic_load(&counters->puts),
-        .deletes = atomic_load(&counters->deletes),
-        .data_deletes = atomic_load(&counters->data_deletes),
         .commits = atomic_load(&counters->commits),
         .syncs = atomic_load(&counters->syncs),
         .scans = atomic_load(&counters->scans),
@@ -362,6 +360,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
     };
     out->memory_bytes = out->cache_bytes;
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
+        out->deletes += atomic_load(&counters->deletes[family]);
         out->disk_bytes += property(rocks, family, "rocksdb.live-sst-files-size");
         out->compaction_debt_bytes +=
             property(rocks, family, "rocksdb.estimate-pending-compaction-bytes");
@@ -460,14 +459,6 @@ enum err rocks_set_compaction(struct storage *storage, bool on)
     return set_option(storage, "disable_auto_compactions", on ? "false" : "true");
 }
 
-enum err rocks_set_eager_compaction(struct storage *storage, bool on)
-{
-    char usual[16];
-
-    snprintf(usual, sizeof(usual), "%d", ROCKS_LEVEL0_TRIGGER);
-    return set_option(storage, "level0_file_num_compaction_trigger", on ? "1" : usual);
-}
-
 void rocks_reclaim_space(struct storage *storage)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -490,8 +481,21 @@ void rocks_reclaim_space(struct storage *storage)
         rocksdb_free(flush_status);
     }
     rocksdb_flushoptions_destroy(options);
-    /* Releasing a snapshot makes RocksDB look for bottommost files with droppable tombstones. */
-    rocksdb_release_snapshot(rocks->db.handle, rocksdb_create_snapshot(rocks->db.handle));
+    rocks_compaction_wake(storage);
+}
+
+/* Wait until a flush that is due has started, because it would cancel a request for another (see
+ * rocks_compaction_resume_flush). The C API has no event for that. */
+static void wait_for_due_flush(struct rocks *rocks)
+{
+    enum { POLL_NS = 1000000 };
+    uint64_t errors = atomic_load(&rocks->compactions_failed);
+
+    while (property(rocks, STORAGE_DATA, "rocksdb.mem-table-flush-pending") != 0 &&
+           property(rocks, STORAGE_DATA, "rocksdb.background-errors") == errors &&
+           !rocks_failure_is_fatal(&rocks->failures)) {
+        nanosleep(&(struct timespec){.tv_nsec = POLL_NS}, NULL);
+    }
 }
 
 enum err rocks_flush(struct storage *storage)
@@ -500,6 +504,7 @@ enum err rocks_flush(struct storage *storage)
     char *status = NULL;
 
     ASSERT(storage->functions == &rocks_functions);
+    wait_for_due_flush(rocks);
     rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
     rocksdb_flushoptions_set_wait(options, 1);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT && status == NULL; i++) {
@@ -516,25 +521,29 @@ enum err rocks_flush(struct storage *storage)
 
 enum err rocks_compact(struct storage *storage)
 {
-    struct rocks *rocks = rocks_of(storage);
+    enum err err = rocks_flush(storage);
 
-    if (rocks_flush(storage) != OK) {
-        return ERR_IO;
+    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT && err == OK; family++) {
+        err = rocks_compaction_run(storage,
+                                   &(struct rocks_step){.family = family, .rewrites_all = true});
     }
-    rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
-    rocksdb_compactoptions_set_bottommost_level_compaction(options, COMPACT_BOTTOMMOST);
-    uint64_t errors = property(rocks, STORAGE_DATA, "rocksdb.background-errors");
-    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
-        rocksdb_compact_range_cf_opt(rocks->db.handle, rocks->db.families[i], options, NULL, 0,
-                                     NULL, 0);
-    }
-    rocksdb_compactoptions_destroy(options);
-    /* The C function returns no status, so only the error counter reveals a failure. */
-    return property(rocks, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
+    return err;
 }
 
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family)
 {
     ASSERT(storage->functions == &rocks_functions);
     return property(rocks_of(storage), family, "rocksdb.live-sst-files-size");
+}
+
+uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family)
+{
+    ASSERT(storage->functions == &rocks_functions);
+    return atomic_load(&rocks_of(storage)->counters.deletes[family]);
+}
+
+const struct rocks_db *rocks_db_of(struct storage *storage)
+{
+    ASSERT(storage->functions == &rocks_functions);
+    return &rocks_of(storage)->db;
 }

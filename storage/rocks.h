@@ -39,6 +39,7 @@ struct rocks_options {
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
+    uint32_t deleted_age_s;    /* See rocks_compaction.h. 0: no limit. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */
     struct rocks_watcher watcher;
@@ -61,9 +62,6 @@ MUST_CHECK enum err rocks_open(const struct rocks_options *options, struct stora
 void rocks_set_snapshot(struct storage *storage, uint32_t number, bool is_held);
 /* Enable or disable automatic compaction. Running compactions finish. Return OK or ERR_IO. */
 MUST_CHECK enum err rocks_set_compaction(struct storage *storage, bool on);
-/* If `on`, compact each new level-0 file at once instead of waiting for several. Return OK or
- * ERR_IO. */
-MUST_CHECK enum err rocks_set_eager_compaction(struct storage *storage, bool on);
 /* Start compactions that reclaim the space of deleted keys, one level per call. RocksDB postpones
  * that work while writes are few, so call this periodically when disk space is low. The call does
  * not wait; the next sync reports any failure. */
@@ -75,3 +73,7 @@ MUST_CHECK enum err rocks_flush(struct storage *storage);
 MUST_CHECK enum err rocks_compact(struct storage *storage);
 /* Return the size of a family's live table files, excluding its memtables and the WAL. */
 uint64_t rocks_count_bytes(struct storage *storage, enum storage_family family);
+/* Return the number of deletes in a family since the store was opened. */
+uint64_t rocks_count_deletes(struct storage *storage, enum storage_family family);
+/* Return the database behind a store (rocks_db.h). Only the modules of storage/ use it. */
+const struct rocks_db *rocks_db_of(struct storage *storage);

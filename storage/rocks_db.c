@@ -31,6 +31,7 @@ enum {
     CACHE_SHARD_BITS_MAX = 4,
     DIRECTORY_MODE = 0700,
     ARENA_BLOCK_MIN = 4096,
+    OPTION_STRING_SIZE = 256,
     MESSAGE_PART_MAX = 1000, /* Maximum length of a path or status in a message. */
 };
 
@@ -281,7 +282,7 @@ static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache
 }
 
 static rocksdb_options_t *family_options(const struct rocks_family *family,
-                                         size_t write_buffer_bytes,
+                                         size_t write_buffer_bytes, uint32_t deleted_age_s,
                                          rocksdb_block_based_table_options_t *table)
 {
     /* RocksDB enforces a minimum buffer size. */
@@ -291,10 +292,12 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     size_t flushed = MIN((size_t)family->write_buffers_flushed, fitting);
     rocksdb_options_t *plain = rocksdb_options_create();
     rocksdb_options_t *options = rocksdb_options_create();
-    char *status = NULL;
+    char *status = NULL, text[OPTION_STRING_SIZE];
 
-    rocksdb_get_options_from_string(plain, family->hint, options, &status);
-    ASSERT(status == NULL); /* The option string is a constant that RocksDB accepts. */
+    /* The last quarter of the time is left for the compactions. The C API has no setter. */
+    snprintf(text, sizeof(text), "ttl=%u;%s", deleted_age_s - deleted_age_s / 4, family->hint);
+    rocksdb_get_options_from_string(plain, text, options, &status);
+    ASSERT(status == NULL); /* RocksDB accepts any number, and the hints are constants. */
     rocksdb_options_destroy(plain);
     rocksdb_options_set_block_based_table_factory(options, table);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
@@ -314,7 +317,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
      * CPU. The top levels are rewritten soon, so they are not compressed. */
     rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
-    rocksdb_options_set_level0_file_num_compaction_trigger(options, ROCKS_LEVEL0_TRIGGER);
+    rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
     rocksdb_options_set_level0_slowdown_writes_trigger(options, 24);
     rocksdb_options_set_level0_stop_writes_trigger(options, 40);
     rocksdb_options_set_min_level_to_compress(options, 2);
@@ -338,9 +341,10 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
                                                                         : FILES_OPEN_MAX);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
-        options[i] = family_options(&families[i], write_buffer_bytes, table);
+        options[i] = family_options(&families[i], write_buffer_bytes, from->deleted_age_s, table);
         rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
     }
+    db->write_buffer_bytes = write_buffer_bytes;
     db->handle = rocksdb_open_column_families(global, from->directory, STORAGE_FAMILIES_COUNT,
                                               names, (const rocksdb_options_t *const *)options,
                                               db->families, &status);

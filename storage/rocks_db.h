@@ -6,12 +6,11 @@
 
 #include "storage/rocks.h"
 
-enum { ROCKS_LEVEL0_TRIGGER = 8 }; /* Level-0 files that trigger a compaction. */
-
 struct rocks_db {
     struct rocksdb_t *handle;
     struct rocksdb_column_family_handle_t *families[STORAGE_FAMILIES_COUNT];
     struct rocksdb_cache_t *cache;
+    uint64_t write_buffer_bytes;
 };
 
 /* Open the database. The errors and `message` are those of rocks_open. After a failure there is

@@ -41,6 +41,10 @@ struct storage_entry {
 
 enum { STORAGE_SNAPSHOTS_MAX = 4 };
 
+/* Deleted bytes are counted per range of STORAGE_DATA. The range of a key is its first two bytes,
+ * which are its slot, shifted right. */
+enum { STORAGE_RANGES_COUNT = 1024, STORAGE_RANGE_SHIFT = 4 };
+
 /* One key of storage_get_many. */
 struct storage_read {
     struct bytes key;
@@ -64,7 +68,6 @@ struct storage_range {
 /* Counters since the store was opened, and current gauges. */
 struct storage_stats {
     uint64_t gets, gets_missed_memory, puts, deletes, commits, syncs, scans;
-    uint64_t data_deletes; /* The deletes in STORAGE_DATA. */
     uint64_t commit_bytes;
     uint64_t background_errors; /* rocksdb.background-errors */
     /* Background errors that were compactions out of space. These lose no data. */

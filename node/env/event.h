@@ -212,6 +212,7 @@ enum effect_type {
     EFFECT_STOPPED, /* The shutdown after EVENT_STOP is complete: exit with status 0. */
     EFFECT_FATAL,
     EFFECT_DISK_SNAPSHOT,
+    EFFECT_DISK_COMPACT,
 };
 
 /* Append bytes to the output of a client. */
@@ -298,6 +299,11 @@ struct effect_disk_snapshot {
     bool is_held;
 };
 
+/* Start or cancel a compaction of the whole store. EVENT_STATS reports its progress. */
+struct effect_disk_compact {
+    bool starts;
+};
+
 /* The store is corrupt: move it aside and restart the node with an empty store. */
 struct effect_disk_corrupt {
     const char *what; /* A string constant that names the unreadable part. */
@@ -339,6 +345,7 @@ struct effect {
         struct effect_disk_delete disk_delete;
         struct effect_disk_commit disk_commit;
         struct effect_disk_snapshot disk_snapshot;
+        struct effect_disk_compact disk_compact;
         struct effect_disk_corrupt disk_corrupt;
         struct effect_rejoin rejoin;
         struct effect_log log;

@@ -208,6 +208,7 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         .files_open_max = options->table_files_max,
         .compactions_max = compactions_max(options),
         .write_buffer_bytes = options->write_buffer_bytes,
+        .deleted_age_s = options->deleted_data_max_age_s,
         .create = true,
         .low_space = datadir->is_low_on_space,
         .watcher = {on_failed_file, datadir},
@@ -217,6 +218,7 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         storage_close(datadir->storage);
         return ERR_UNSUPPORTED;
     }
+    compactor_init(&datadir->compactor, datadir->storage, options);
     if (err == OK && datadir->is_low_on_space) {
         log_line(datadir->log, LOG_WARNING,
                  "only %llu MB are free on %s: compaction is paused, so deleted or overwritten "
@@ -257,7 +259,7 @@ static void reclaim_space(struct datadir *datadir, uint64_t free_bytes,
     }
 }
 
-void datadir_tick(struct datadir *datadir, uint64_t free_bytes)
+void datadir_tick(struct datadir *datadir, uint64_t free_bytes, uint64_t *shrinkage)
 {
     struct storage_stats stats;
 
@@ -275,13 +277,12 @@ void datadir_tick(struct datadir *datadir, uint64_t free_bytes)
         }
     }
     reclaim_space(datadir, free_bytes, &stats);
-    idle_compaction_tick(&datadir->idle_compaction, datadir->storage, &stats,
-                         can_compact(datadir, free_bytes, &stats));
+    compactor_tick(&datadir->compactor, shrinkage, can_compact(datadir, free_bytes, &stats));
 }
 
 void datadir_quiesce(struct datadir *datadir)
 {
-    idle_compaction_stop(&datadir->idle_compaction);
+    compactor_release(&datadir->compactor);
 }
 
 void datadir_close(struct datadir *datadir)

@@ -9,7 +9,7 @@
 
 #include "node/io/commit_marker.h"
 #include "node/io/commit_shm.h"
-#include "node/io/idle_compaction.h"
+#include "node/io/compactor.h"
 #include "node/io/log.h"
 
 struct datadir {
@@ -23,7 +23,7 @@ struct datadir {
     bool is_low_on_space;        /* Compaction is disabled for lack of disk space. */
     uint64_t compactions_failed; /* For lack of space, as of the last tick. */
     unsigned low_space_ticks;    /* Recent ticks at which the disk was nearly full. */
-    struct idle_compaction idle_compaction;
+    struct compactor compactor;
     struct commit_shm *shm;  /* NULL if shared memory is unavailable. */
     struct last_commit last; /* The content of `shm` at startup. */
 };
@@ -37,8 +37,9 @@ bool datadir_open(struct datadir *datadir, struct log *log, const struct options
 void datadir_close(struct datadir *datadir);
 /* Stop background work on the store. Call before closing the store. */
 void datadir_quiesce(struct datadir *datadir);
-/* Adapt compaction to the free disk space, and compact an idle store. Call about once a second. */
-void datadir_tick(struct datadir *datadir, uint64_t free_bytes);
+/* Adapt compaction to the free disk space, which is UINT64_MAX if unknown, and remove deleted data.
+ * Call about once a second. `shrinkage` is that of compactor_tick. */
+void datadir_tick(struct datadir *datadir, uint64_t free_bytes, uint64_t *shrinkage);
 /* End the process if the open store has been deleted or moved, because later writes would be lost.
  * Call periodically. */
 void datadir_check(const struct datadir *datadir);

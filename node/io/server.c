@@ -117,6 +117,10 @@ static void execute_disk(struct server *server, const struct effect *effect)
     case EFFECT_DISK_SNAPSHOT:
         disk_snapshot(&server->disk, &effect->disk_snapshot);
         break;
+    case EFFECT_DISK_COMPACT:
+        (effect->disk_compact.starts ? compactor_request
+                                     : compactor_cancel)(&server->datadir.compactor);
+        break;
     default:
         ASSERT(false);
     }
@@ -158,6 +162,7 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_DISK_DELETE:
     case EFFECT_DISK_COMMIT:
     case EFFECT_DISK_SNAPSHOT:
+    case EFFECT_DISK_COMPACT:
         execute_disk(server, effect);
         break;
     case EFFECT_DISK_CORRUPT:
@@ -477,8 +482,9 @@ static void on_second(uv_timer_t *handle)
     stats.disk_free_bytes = ballast_free_bytes(server->options);
     if (stats.disk_free_bytes != UINT64_MAX) {
         ballast_ensure(server->options, stats.disk_free_bytes);
-        datadir_tick(&server->datadir, stats.disk_free_bytes);
     }
+    datadir_tick(&server->datadir, stats.disk_free_bytes, node_shrinkage(server->node));
+    stats.compaction = server->datadir.compactor.report;
     disk_stats(&server->disk, &stats.storage);
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;

@@ -19,6 +19,8 @@ enum {
     QUORUM_FAMILY_DUE = 5,
 };
 
+enum { QUORUM_RANGES_COUNT = 1024 }; /* The equal ranges of slots of quorum_shrinkage. */
+
 /* The order of the timers of a node that are due together (base/timers.h). The connections come
  * first, because a late tick must be noticed before any timeout. Background work comes last. */
 enum timer_rank {

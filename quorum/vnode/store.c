@@ -249,6 +249,31 @@ bool store_start_load(struct store *store, struct bytes key, const struct load_w
     return true;
 }
 
+/* Return the approximate size of a key and its record on disk. */
+static uint64_t stored_size(struct bytes key, const struct object *object)
+{
+    enum { VERSION_SIZE = 40 };
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        size += key.size + VERSION_SIZE + object->versions[i].payload.size;
+    }
+    return size;
+}
+
+/* Update the shrinkage of the key's range. Growth cancels it, because a range that is written as
+ * much as it is deleted from is compacted anyway. */
+static void count_shrinkage(struct store *store, struct bytes key, const struct object *before,
+                            const struct object *after)
+{
+    uint64_t *bytes = &store->shrinkage[key_slot(key) / (SLOTS_COUNT / QUORUM_RANGES_COUNT)];
+
+    *bytes += stored_size(key, before);
+    if (*bytes > 0) {
+        *bytes -= MIN(stored_size(key, after), *bytes);
+    }
+}
+
 /* Update the summary while range tombstones exist. The summary describes the stored form of a
  * record, which has no implied tombstones. */
 static void count_change_under_range_tombstone(struct store *store, struct bytes key,
@@ -261,6 +286,7 @@ static void count_change_under_range_tombstone(struct store *store, struct bytes
     summary_unhide(store->summary, key, &stored, &visible);
     range_tombstone_apply(store->vnodes, key, object, false);
     summary_on_change(store->summary, key, &stored, object);
+    count_shrinkage(store, key, &stored, object);
 }
 
 /* Update the vnode and the meta family after the key of a range tombstone has changed to `object`.
@@ -294,6 +320,7 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
         count_change_under_range_tombstone(store, key, object, before);
     } else {
         summary_on_change(store->summary, key, before, object);
+        count_shrinkage(store, key, before, object);
     }
     vnodes_notify_change(store->vnodes, key, before, object);
     summary_note_written(store->summary, key);

@@ -13,6 +13,7 @@
 #include "base/bytes.h"
 #include "base/err.h"
 #include "base/map.h"
+#include "quorum/env/io.h"
 #include "quorum/record/object.h"
 #include "quorum/vnode/cache.h"
 #include "quorum/vnode/preload.h"
@@ -64,6 +65,7 @@ struct store {
     size_t loads_count;
     struct preloads preloads;
     uint64_t uncached_sequence; /* The last batch with a write that bypassed the cache. */
+    uint64_t shrinkage[QUORUM_RANGES_COUNT]; /* See quorum_shrinkage. */
 };
 
 /* Free all memory. Waiters are dropped without a callback. */

@@ -6,6 +6,7 @@
 #include "redis/command/admin/client.h"
 #include "redis/command/admin/cluster.h"
 #include "redis/command/admin/command.h"
+#include "redis/command/admin/compact.h"
 #include "redis/command/admin/config.h"
 #include "redis/command/admin/connection.h"
 #include "redis/command/admin/consistency.h"

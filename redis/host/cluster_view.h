@@ -203,6 +203,8 @@ struct clients_io {
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);
     /* Scrub the partitions first..last; see quorum_scrub. */
     uint32_t (*scrub)(void *context, uint16_t first, uint16_t last);
+    /* Start or cancel a compaction of the whole store. shell_stats shows the new state at once. */
+    void (*compact)(void *context, bool starts);
     /* Rebuild the local replica of a partition. Return false if this node has none. */
     bool (*repair)(void *context, uint16_t partition);
     /* Record a complete backup as of `wall_ms`, in Unix ms. Return false if that is in the future

@@ -12,6 +12,20 @@ enum listener_mode {
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };
 
+/* The latest compaction that RF.COMPACT has started. */
+struct compaction_report {
+    enum compaction_state {
+        COMPACTION_NONE,
+        COMPACTION_RUNNING,
+        COMPACTION_DONE,
+        COMPACTION_CANCELLED,
+        COMPACTION_NO_SPACE,
+        COMPACTION_FAILED,
+    } state;
+    uint64_t done_bytes, total_bytes; /* Of the table files that existed at its start. */
+    uint64_t freed_bytes;             /* By how much the store has shrunk, once it is done. */
+};
+
 /* Process statistics that the shell measures and the core reports in INFO and `status`. */
 struct shell_stats {
     uint64_t resident_bytes, cpu_user_us, cpu_system_us, disk_free_bytes;
@@ -23,4 +37,5 @@ struct shell_stats {
     uint64_t slice_us_max; /* Longest time for which the event loop served no connection. */
     struct duration_histogram fsyncs; /* The durations of the syncs of the write-ahead log. */
     struct storage_stats storage;
+    struct compaction_report compaction;
 };

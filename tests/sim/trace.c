@@ -46,6 +46,7 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_LOG] = "log",
     [EFFECT_STOPPED] = "stopped",
     [EFFECT_FATAL] = "fatal",
+    [EFFECT_DISK_COMPACT] = "disk compact",
     [EFFECT_DISK_SNAPSHOT] = "disk snapshot",
     [EFFECT_DISK_CORRUPT] = "disk damaged",
     [EFFECT_HTTP_RESPONSE] = "page",

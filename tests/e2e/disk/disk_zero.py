@@ -117,8 +117,8 @@ def files_with(node, text):
 
 
 def idle_nodes_compact(cluster):
-    """RocksDB does not compact without writes, and its MANIFEST contains the first and last key of
-    each file."""
+    """This takes deleted-data-max-age-s. RocksDB's MANIFEST contains the first and last key of each
+    file."""
     for node in cluster:
         wait_until(lambda node=node: all(name.startswith("MANIFEST") for name in files_with(node, GONE)),
                    lambda node=node: f"files of {node.name} are merged: {files_with(node, GONE)}")
@@ -140,7 +140,7 @@ def no_store_contains_the_removed_keys(cluster, given):
 
 def body():
     given = arguments("store_dump")
-    with Cluster(given.ringfort) as cluster:
+    with Cluster(given.ringfort, options={"deleted-data-max-age-s": 4}) as cluster:
         run_claims([
             keys_are_written_and_removed,
             one_key_is_deleted_while_a_node_is_down,

@@ -356,6 +356,12 @@ static inline void fake_io_change(void *context, const struct change_request *wi
     *out = fake->change;
 }
 
+static inline void fake_io_compact(void *context, bool starts)
+{
+    ((struct fake *)context)->shell.compaction.state =
+        starts ? COMPACTION_RUNNING : COMPACTION_CANCELLED;
+}
+
 static inline uint32_t fake_io_scrub(void *context, uint16_t first, uint16_t last)
 {
     MAYBE(context == NULL);
@@ -740,6 +746,7 @@ static inline void fake_start(struct fake *fake)
         .events = &FAKE_EVENTS,
         .view = fake_io_view,
         .verify = fake_io_verify,
+        .compact = fake_io_compact,
         .scrub = fake_io_scrub,
         .repair = fake_io_repair,
         .record_backup = fake_io_record_backup,

@@ -192,7 +192,8 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
         return disk_commit(sim, node->index, &effect->disk_commit) ? PROCESS_CONTINUES
                                                                    : DISK_FAILED;
     case EFFECT_DISK_CORRUPT:
-        return FATAL;          /* The simulated disk never has this kind of corruption. */
+        return FATAL; /* The simulated disk never has this kind of corruption. */
+    case EFFECT_DISK_COMPACT:
     case EFFECT_DISK_SNAPSHOT: /* No simulated client takes a snapshot. */
     case EFFECT_LOG:
     case EFFECT_HTTP_RESPONSE:

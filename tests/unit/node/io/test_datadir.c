@@ -142,10 +142,12 @@ TEST(pausing_and_resuming_compaction_for_disk_space_is_logged)
     log_out.fd = open(path, O_RDWR | O_CREAT | O_APPEND | O_CLOEXEC, 0600);
     options.disk_reserve_bytes = UINT64_MAX / 2;
     ck_assert(datadir_open(&datadir, &log_out, &options));
-    datadir_tick(&datadir, 0);
+    static uint64_t shrinkage[STORAGE_RANGES_COUNT];
+    datadir_tick(&datadir, 0, shrinkage);
     ck_assert(datadir.is_low_on_space);
-    datadir_tick(&datadir, UINT64_MAX);
+    datadir_tick(&datadir, UINT64_MAX, shrinkage);
     ck_assert(!datadir.is_low_on_space);
+    datadir_quiesce(&datadir);
     storage_close(datadir.storage);
     commit_marker_close(&datadir.file);
     commit_shm_close(datadir.shm);

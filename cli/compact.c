@@ -1,0 +1,184 @@
+#include "cli/compact.h"
+
+#include "cli/bulk/progress.h"
+#include "cli/common/target.h"
+#include "node/io/process.h"
+
+#include <hiredis/hiredis.h>
+#include <signal.h>
+#include <stdio.h>
+#include <string.h>
+
+enum { POLL_MS = 200, LABEL_SIZE = 300, STATE_SIZE = 16, MEGABYTE = 1024 * 1024 };
+
+/* The reply to RF.COMPACT. */
+struct report {
+    char state[STATE_SIZE];
+    uint64_t done_bytes, total_bytes, freed_bytes;
+};
+
+static volatile sig_atomic_t is_interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
+/* Return whether `reply` is an array. If not, print the error and free the reply. */
+static bool expect_array(redisReply *reply, const struct redis_client *redis, const char *label)
+{
+    if (reply != NULL && reply->type == REDIS_REPLY_ARRAY) {
+        return true;
+    }
+    fprintf(stderr, "ringfort compact: %s: %s\n", label,
+            reply == NULL                      ? redis_client_error(redis)
+            : reply->type == REDIS_REPLY_ERROR ? reply->str
+                                               : "the server is not a Ringfort node");
+    freeReplyObject(reply);
+    return false;
+}
+
+static void report_parse(const redisReply *map, struct report *out)
+{
+    *out = (struct report){0};
+    for (size_t i = 0; i + 1 < map->elements; i += 2) {
+        const char *name = map->element[i]->str != NULL ? map->element[i]->str : "";
+        const redisReply *value = map->element[i + 1];
+        if (strcmp(name, "state") == 0 && value->str != NULL) {
+            snprintf(out->state, sizeof(out->state), "%s", value->str);
+        } else if (strcmp(name, "done-bytes") == 0) {
+            out->done_bytes = (uint64_t)value->integer;
+        } else if (strcmp(name, "total-bytes") == 0) {
+            out->total_bytes = (uint64_t)value->integer;
+        } else if (strcmp(name, "freed-bytes") == 0) {
+            out->freed_bytes = (uint64_t)value->integer;
+        }
+    }
+}
+
+/* Start a compaction and show its progress until it ends. Return false after printing an error. */
+static bool follow(struct redis_client *redis, const char *label, struct report *report)
+{
+    struct progress progress = {0};
+
+    progress_begin(&progress);
+    for (const char *action = "START";; action = is_interrupted ? "CANCEL" : "STATUS") {
+        redisReply *reply = redis_client_command(redis, "RF.COMPACT %s", action);
+        if (reply == NULL || reply->type != REDIS_REPLY_ARRAY) {
+            progress_clear(&progress);
+        }
+        if (!expect_array(reply, redis, label)) {
+            return false;
+        }
+        report_parse(reply, report);
+        freeReplyObject(reply);
+        if (strcmp(report->state, "running") != 0) {
+            progress_clear(&progress);
+            return true;
+        }
+        progress_update(&progress, label, 0, report->done_bytes, report->total_bytes);
+        process_sleep_ms(POLL_MS);
+    }
+}
+
+static const char *failure_of(const struct report *report)
+{
+    if (strcmp(report->state, "cancelled") == 0) {
+        return "the compaction was cancelled; the space that it has freed stays free";
+    }
+    if (strcmp(report->state, "no-space") == 0) {
+        return "the disk has too little free space; compaction needs 24 times write-buffer-bytes";
+    }
+    return "the compaction failed; see the node's log";
+}
+
+/* Compact one node. Return false after printing an error. */
+static bool compact_node(const struct target *target)
+{
+    struct redis_client *redis = target_connect(target);
+    uint64_t began_ms = process_now_ms();
+    char label[LABEL_SIZE];
+    struct report report;
+
+    if (redis == NULL) {
+        return false;
+    }
+    snprintf(label, sizeof(label), "%s:%d", target->host, target->port);
+    bool has_ended = follow(redis, label, &report);
+    redis_client_free(redis);
+    if (!has_ended) {
+        return false;
+    }
+    if (strcmp(report.state, "done") != 0) {
+        fprintf(stderr, "ringfort compact: %s: %s\n", label, failure_of(&report));
+        return false;
+    }
+    printf("%s: compacted in %llu s, %.1f MB freed\n", label,
+           (unsigned long long)(process_now_ms() - began_ms) / 1000,
+           (double)report.freed_bytes / MEGABYTE);
+    fflush(stdout);
+    return true;
+}
+
+/* Compact the member that an entry of RF.SNAPSHOT MEMBERS describes: its name, host, port, and
+ * whether it is `target`. Return false after printing an error. */
+static bool compact_member(struct target target, const redisReply *entry)
+{
+    redisReply *const *fields = entry->element;
+
+    if (entry->elements < 4 || fields[0]->str == NULL || fields[1]->str == NULL) {
+        fprintf(stderr, "ringfort compact: the list of members is malformed\n");
+        return false;
+    }
+    if (fields[3]->integer == 0) {
+        target.host = fields[1]->str;
+        target.port = (int)fields[2]->integer;
+    }
+    if (target.port == 0) {
+        fprintf(stderr, "ringfort compact: the client address of %s is unknown\n", fields[0]->str);
+        return false;
+    }
+    return compact_node(&target);
+}
+
+/* Compact every member, even if some fail. Return whether all were compacted. */
+static bool compact_all(const struct target *target)
+{
+    struct redis_client *redis = target_connect(target);
+    size_t compacted = 0;
+
+    if (redis == NULL) {
+        return false;
+    }
+    redisReply *members = redis_client_command(redis, "RF.SNAPSHOT MEMBERS");
+    bool is_listed = expect_array(members, redis, target->host);
+    redis_client_free(redis);
+    if (!is_listed) {
+        return false;
+    }
+    size_t count = members->elements;
+    for (size_t i = 0; i < count && !is_interrupted; i++) {
+        compacted += compact_member(*target, members->element[i]);
+    }
+    freeReplyObject(members);
+    printf("%zu of %zu nodes compacted\n", compacted, count);
+    return compacted == count;
+}
+
+int compact_main(int count, char **arguments)
+{
+    /* A second signal ends the process at once. */
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+    bool is_all = false;
+    const struct flag flags[] = {{"--all", .is_set = &is_all}, {0}};
+    struct target target = {0};
+
+    if (!target_parse(&target, &(struct syntax){"compact", .flags = flags}, &count, arguments)) {
+        return 2;
+    }
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    return (is_all ? compact_all(&target) : compact_node(&target)) ? 0 : 1;
+}

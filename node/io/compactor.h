@@ -1,0 +1,49 @@
+/* node/io/compactor.h - runs the compactions that remove deleted data, in a background thread.
+ *
+ * storage/rocks_compaction.h decides what to compact. This module calls it periodically and for
+ * RF.COMPACT, and runs one plan at a time. Every plan begins with a flush, which removes deleted
+ * data from the write-ahead log. A plan that no operator has asked for pauses after each step for
+ * as long as the step took. Only the event loop calls these functions. */
+#pragma once
+
+#include "config/options.h"
+#include "redis/host/process.h"
+#include "storage/rocks_compaction.h"
+
+#include <semaphore.h>
+#include <stdatomic.h>
+#include <uv.h> /* Last: it defines MIN and MAX unless base/ already has. */
+
+struct compactor {
+    struct storage *storage;
+    const struct options *options;
+    struct rocks_planner planner;
+    uint64_t ticks, flushed_tick;
+    bool is_requested;               /* RF.COMPACT waits for the thread. */
+    struct compaction_report report; /* Of the latest RF.COMPACT. */
+
+    /* The running plan. The thread writes only the last four fields. */
+    bool is_running; /* The thread has been started and not joined. */
+    bool is_forced;  /* The plan is that of RF.COMPACT. */
+    bool is_stopping;
+    struct rocks_plan plan;
+    uv_thread_t thread;
+    sem_t stop; /* Posted to end the plan after the current step. */
+    atomic_uint_least64_t done_bytes;
+    atomic_bool is_done;
+    enum err err; /* Valid once is_done is set, like freed_bytes. */
+    uint64_t freed_bytes;
+};
+
+/* Initialize an idle compactor. Both pointers are borrowed. */
+void compactor_init(struct compactor *compactor, struct storage *storage,
+                    const struct options *options);
+/* Start what is due, and update `report`. Call once a second. `shrinkage` is that of
+ * rocks_plan_shrunk. Without `has_space` on the disk nothing starts, and RF.COMPACT fails. */
+void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space);
+/* Compact the whole store from the next tick on, starting over if that is in progress. */
+void compactor_request(struct compactor *compactor);
+/* End the work of compactor_request after its current step. */
+void compactor_cancel(struct compactor *compactor);
+/* Abort the running step and wait for the thread. Call before closing the storage. */
+void compactor_release(struct compactor *compactor);

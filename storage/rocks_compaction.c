@@ -1,0 +1,268 @@
+#include "storage/rocks_compaction.h"
+
+#include <rocksdb/c.h>
+#include <string.h>
+
+#include "storage/rocks_db.h"
+
+enum {
+    BOTTOMMOST_SKIP = 0, /* rocksdb::BottommostLevelCompaction. */
+    BOTTOMMOST_FORCE_OPTIMIZED = 3,
+    STEPS_MIN = 16, /* Steps per family, if it has that many files. */
+    STEP_BUFFERS_MAX = 32,
+    /* Any step may rewrite level 0 and the next level, which hold this many write buffers. */
+    UPPER_BUFFERS = 24,
+    /* A range is compacted when it has shrunk by this part of its files. While deletions go on at
+     * more than 1/SHRINKING_PACE of their sum per call, waiting saves repeated work. */
+    SHRUNK_DIVISOR = 8,
+    SHRINKING_DIVISOR = 2,
+    SHRINKING_PACE = 100,
+    DELETED_DIVISOR = 4, /* The same for the entries of the other families. */
+    ARENA_SIZE = 4096,
+};
+
+static uint64_t property(const struct rocks_db *db, enum storage_family family, const char *name)
+{
+    uint64_t value = 0;
+
+    (void)rocksdb_property_int_cf(db->handle, db->families[family], name, &value);
+    return value;
+}
+
+static void plan_init(struct rocks_plan *plan)
+{
+    *plan = (struct rocks_plan){0};
+    arena_init(&plan->arena, ARENA_SIZE);
+}
+
+void rocks_plan_release(struct rocks_plan *plan)
+{
+    mem_free(plan->steps);
+    arena_release(&plan->arena);
+}
+
+static void plan_add(struct rocks_plan *plan, struct rocks_step step)
+{
+    plan->steps = mem_resize(plan->steps, (plan->count + 1) * sizeof(step));
+    plan->steps[plan->count++] = step;
+    plan->bytes += step.bytes;
+}
+
+/* End `step` with the last key of `file`, add it, and make it the start of the next step. */
+static void plan_cut(struct rocks_plan *plan, struct rocks_step *step,
+                     rocksdb_sst_file_metadata_t *file)
+{
+    size_t size = 0;
+    char *key = rocksdb_sst_file_metadata_get_largestkey(file, &size);
+    uint8_t *copy = arena_alloc(&plan->arena, size + 1);
+
+    memcpy(copy, key, size);
+    copy[size] = 0; /* The next possible key. */
+    rocksdb_free(key);
+    step->last = (struct bytes){copy, size};
+    plan_add(plan, *step);
+    *step = (struct rocks_step){.family = step->family, .first = {copy, size + 1}};
+}
+
+/* Add steps that cover a family. They end where files of the last level end, because that level has
+ * most of the data. The other levels are assumed to be spread like it. */
+static void plan_family(struct rocks_plan *plan, const struct rocks_db *db,
+                        enum storage_family family)
+{
+    rocksdb_column_family_metadata_t *all =
+        rocksdb_get_column_family_metadata_cf(db->handle, db->families[family]);
+    rocksdb_level_metadata_t *level = rocksdb_column_family_metadata_get_level_metadata(
+        all, rocksdb_column_family_metadata_get_level_count(all) - 1);
+    uint64_t total = rocksdb_column_family_metadata_get_size(all), planned = 0;
+    uint64_t step_bytes = MIN(total / STEPS_MIN, STEP_BUFFERS_MAX * db->write_buffer_bytes);
+    double scale = (double)total / (double)MAX(rocksdb_level_metadata_get_size(level), 1);
+    struct rocks_step step = {.family = family};
+
+    for (size_t i = 0; i + 1 < rocksdb_level_metadata_get_file_count(level); i++) {
+        rocksdb_sst_file_metadata_t *file = rocksdb_level_metadata_get_sst_file_metadata(level, i);
+        step.bytes += (uint64_t)(scale * (double)rocksdb_sst_file_metadata_get_size(file));
+        if (step.bytes >= step_bytes) {
+            planned += step.bytes;
+            plan_cut(plan, &step, file);
+        }
+        rocksdb_sst_file_metadata_destroy(file);
+    }
+    step.bytes = total - MIN(planned, total);
+    plan_add(plan, step);
+    rocksdb_level_metadata_destroy(level);
+    rocksdb_column_family_metadata_destroy(all);
+}
+
+void rocks_plan_all(struct storage *storage, struct rocks_plan *plan)
+{
+    plan_init(plan);
+    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
+        plan_family(plan, rocks_db_of(storage), family);
+    }
+    for (size_t i = 0; i < plan->count; i++) {
+        plan->steps[i].rewrites_all = true;
+    }
+}
+
+/* The ranges of STORAGE_RANGES_COUNT that a step overlaps, inclusive. */
+struct span {
+    size_t first, last;
+};
+
+static size_t range_of(struct bytes key, size_t if_open)
+{
+    if (key.size == 0) {
+        return if_open;
+    }
+    size_t prefix = (size_t)key.data[0] << 8 | (key.size > 1 ? key.data[1] : 0);
+    return MIN(prefix >> STORAGE_RANGE_SHIFT, (size_t)STORAGE_RANGES_COUNT - 1);
+}
+
+static struct span span_of(const struct rocks_step *step)
+{
+    return (struct span){range_of(step->first, 0), range_of(step->last, STORAGE_RANGES_COUNT - 1)};
+}
+
+/* Keep the steps that have shrunk by 1/divisor, and take their part out of `shrinkage`. A range
+ * that several steps overlap is divided equally among them. */
+static void keep_shrunk(struct rocks_plan *plan, uint64_t *shrinkage, uint64_t divisor)
+{
+    uint32_t sharers[STORAGE_RANGES_COUNT] = {0};
+    size_t count = plan->count;
+
+    for (size_t i = 0; i < count; i++) {
+        struct span span = span_of(&plan->steps[i]);
+        for (size_t range = span.first; range <= span.last; range++) {
+            sharers[range]++;
+        }
+    }
+    plan->count = plan->bytes = 0;
+    for (size_t i = 0; i < count; i++) {
+        struct rocks_step step = plan->steps[i];
+        struct span span = span_of(&step);
+        uint64_t shrunk = 0;
+        for (size_t range = span.first; range <= span.last; range++) {
+            shrunk += shrinkage[range] / sharers[range];
+        }
+        if (shrunk <= step.bytes / divisor) {
+            continue;
+        }
+        for (size_t range = span.first; range <= span.last; range++) {
+            shrinkage[range] -= shrinkage[range] / sharers[range];
+            sharers[range]--;
+        }
+        plan->steps[plan->count++] = step;
+        plan->bytes += step.bytes;
+    }
+}
+
+static uint64_t sum_of(const uint64_t *shrinkage)
+{
+    uint64_t sum = 0;
+
+    for (size_t range = 0; range < STORAGE_RANGES_COUNT; range++) {
+        sum += shrinkage[range];
+    }
+    return sum;
+}
+
+static void plan_data(struct rocks_plan *plan, const struct rocks_db *db,
+                      struct rocks_planner *planner, uint64_t *shrinkage)
+{
+    uint64_t sum = sum_of(shrinkage), left[STORAGE_RANGES_COUNT];
+    bool is_shrinking = sum > planner->shrinkage + sum / SHRINKING_PACE;
+    uint64_t divisor = is_shrinking ? SHRINKING_DIVISOR : SHRUNK_DIVISOR;
+    uint64_t size = property(db, STORAGE_DATA, "rocksdb.live-sst-files-size") +
+                    property(db, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables");
+    uint64_t least = MIN(size, UPPER_BUFFERS * db->write_buffer_bytes) / divisor;
+    bool is_unchanged = planner->is_settled && sum == planner->shrinkage;
+
+    planner->shrinkage = sum;
+    planner->is_settled = !is_shrinking;
+    if (is_unchanged || sum <= least) {
+        return;
+    }
+    memcpy(left, shrinkage, sizeof(left));
+    plan_family(plan, db, STORAGE_DATA);
+    keep_shrunk(plan, left, divisor);
+    if (sum - sum_of(left) <= least) {
+        plan->count = plan->bytes = 0;
+        return;
+    }
+    memcpy(shrinkage, left, sizeof(left));
+    planner->shrinkage = sum_of(left);
+}
+
+void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
+                       uint64_t shrinkage[STORAGE_RANGES_COUNT], struct rocks_plan *plan)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+
+    plan_init(plan);
+    plan_data(plan, db, planner, shrinkage);
+    for (enum storage_family family = STORAGE_DATA + 1; family < STORAGE_FAMILIES_COUNT; family++) {
+        uint64_t deletes = rocks_count_deletes(storage, family);
+        bool has_paused = deletes == planner->deletes_seen[family];
+        planner->deletes_seen[family] = deletes;
+        if (has_paused && rocks_count_bytes(storage, family) >= db->write_buffer_bytes &&
+            deletes - planner->deletes_planned[family] >
+                property(db, family, "rocksdb.estimate-num-keys") / DELETED_DIVISOR) {
+            planner->deletes_planned[family] = deletes;
+            plan_family(plan, db, family);
+        }
+    }
+}
+
+enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+    uint64_t errors = property(db, STORAGE_DATA, "rocksdb.background-errors");
+    rocksdb_compactoptions_t *options = rocksdb_compactoptions_create();
+
+    rocksdb_compactoptions_set_bottommost_level_compaction(
+        options, step->rewrites_all ? BOTTOMMOST_FORCE_OPTIMIZED : BOTTOMMOST_SKIP);
+    rocksdb_compactoptions_set_exclusive_manual_compaction(options, 0);
+    rocksdb_compact_range_cf_opt(db->handle, db->families[step->family], options,
+                                 (const char *)step->first.data, step->first.size,
+                                 (const char *)step->last.data, step->last.size);
+    rocksdb_compactoptions_destroy(options);
+    /* The C function returns no status, so only the error counter reveals a failure. */
+    return property(db, STORAGE_DATA, "rocksdb.background-errors") == errors ? OK : ERR_IO;
+}
+
+void rocks_compaction_abort(struct storage *storage)
+{
+    rocksdb_disable_manual_compaction(rocks_db_of(storage)->handle);
+}
+
+void rocks_compaction_wake(struct storage *storage)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+
+    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
+        char *status = NULL;
+        /* No key is empty, so this range marks no file, but all files are considered again. */
+        rocksdb_suggest_compact_range_cf(db->handle, db->families[i], "", 0, "", 0, &status);
+        rocksdb_free(status);
+    }
+    /* Releasing a snapshot makes RocksDB look for bottommost files with droppable tombstones. */
+    rocksdb_release_snapshot(db->handle, rocksdb_create_snapshot(db->handle));
+}
+
+void rocks_compaction_resume_flush(struct storage *storage)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+    char *status = NULL;
+
+    /* Only the data family lets full memtables wait for each other. */
+    if (property(db, STORAGE_DATA, "rocksdb.num-immutable-mem-table") == 0 ||
+        property(db, STORAGE_DATA, "rocksdb.num-running-flushes") > 0 ||
+        property(db, STORAGE_DATA, "rocksdb.num-running-compactions") > 0) {
+        return;
+    }
+    rocksdb_flushoptions_t *options = rocksdb_flushoptions_create();
+    rocksdb_flushoptions_set_wait(options, 0);
+    rocksdb_flush_cf(db->handle, options, db->families[STORAGE_DATA], &status);
+    rocksdb_flushoptions_destroy(options);
+    rocksdb_free(status); /* The next sync reports a failure. */
+}

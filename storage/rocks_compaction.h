@@ -1,0 +1,65 @@
+/* storage/rocks_compaction.h - plans and runs the compactions that remove deleted data.
+ *
+ * RocksDB compacts in response to writes, which suffices while the data grows or keeps its size.
+ * Two more rules cover deleted data:
+ *
+ *   Age.        RocksDB's `ttl` option pushes a file down to the last level when its oldest write
+ *               is three quarters of deleted_age_s old. It does not cover memtables, and an idle
+ *               store never checks it, so the owner calls rocks_flush and rocks_compaction_wake.
+ *   Shrinkage.  A key range is compacted once the bytes deleted from it are a fixed fraction of its
+ *               files, so the cost is proportional to what was deleted. RocksDB's own trigger
+ *               counts deletion markers, and knows neither how many bytes they hide nor how many
+ *               files they are spread over.
+ *
+ * A plan is a list of key ranges of at most about 32 write buffers each. RocksDB compacts a range a
+ * few files at a time, so the store needs no space for a second copy. */
+#pragma once
+
+#include "storage/rocks.h"
+
+/* One key range. Both ends are inclusive, and an empty one is open. */
+struct rocks_step {
+    enum storage_family family;
+    struct bytes first, last;
+    uint64_t bytes; /* The estimated size of its files. */
+    /* Also rewrite the files of the last level that no newer file overlaps. */
+    bool rewrites_all;
+};
+
+struct rocks_plan {
+    struct rocks_step *steps;
+    size_t count;
+    uint64_t bytes;     /* The sum over the steps. */
+    struct arena arena; /* Owns the keys. */
+};
+
+/* What rocks_plan_shrunk remembers between calls. It starts zeroed. */
+struct rocks_planner {
+    uint64_t shrinkage;                               /* The sum, as of the last call. */
+    bool is_settled;                                  /* That sum needs no compaction. */
+    uint64_t deletes_seen[STORAGE_FAMILIES_COUNT];    /* As of the last call. */
+    uint64_t deletes_planned[STORAGE_FAMILIES_COUNT]; /* As of the family's last compaction. */
+};
+
+/* Initialize `plan` with steps that cover all keys of all families. No file is read. */
+void rocks_plan_all(struct storage *storage, struct rocks_plan *plan);
+/* Initialize `plan` with the ranges that are worth compacting, if any. `shrinkage` has the bytes by
+ * which each range of STORAGE_DATA has shrunk (see STORAGE_RANGES_COUNT); the planned ranges are
+ * reset to 0. Another family is planned whole, once a quarter of its entries have been deleted and
+ * the deletions have paused. Call this every few seconds. No file is read. */
+void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
+                       uint64_t shrinkage[STORAGE_RANGES_COUNT], struct rocks_plan *plan);
+/* Free the contents of a plan. */
+void rocks_plan_release(struct rocks_plan *plan);
+
+/* Compact one range down to the last level, and wait. Any thread may call this. Return OK, also if
+ * the step was aborted, or ERR_IO, usually for lack of disk space. */
+MUST_CHECK enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step);
+/* Abort the running step and all later ones, until the store is closed. */
+void rocks_compaction_abort(struct storage *storage);
+/* Make RocksDB look for files that are due for compaction because of their age. Does not wait. */
+void rocks_compaction_wake(struct storage *storage);
+/* Restart a flush that rocks_flush or rocks_compaction_run may be waiting for. Call this
+ * periodically while another thread is in those functions. RocksDB 7.8.3 forgets a requested flush
+ * if an earlier one starts just afterwards, and then waits until more memtables are full. */
+void rocks_compaction_resume_flush(struct storage *storage);

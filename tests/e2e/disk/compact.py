@@ -1,0 +1,95 @@
+#!/usr/bin/python3 -B
+"""Checks `ringfort compact`, and that mass deletions free their space without it."""
+
+import contextlib
+import glob
+import os
+import random
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
+
+KEYS = 400
+VALUES = [random.Random(i).randbytes(10000) for i in range(KEYS)]  # They cannot be compressed.
+DELETED = 20  # Too few for an automatic compaction.
+
+
+def files_of(node):
+    """Return the contents of the table files and write-ahead logs."""
+    contents = []
+    for path in glob.glob(os.path.join(node.directory, "store", "[0-9]*")):
+        with contextlib.suppress(FileNotFoundError), open(path, "rb") as file:
+            contents.append(file.read())
+    return b"".join(contents)
+
+
+def holds(node, index):
+    return VALUES[index][5000:5032] in files_of(node)
+
+
+def state_of(connection, action):
+    reply = connection.call("RF.COMPACT", action)
+    return dict(zip(reply[::2], reply[1::2]))[b"state"].decode()
+
+
+def wait_for_keys(cluster, keys):
+    for node in cluster:
+        with node.connect() as connection:
+            wait_until(lambda c=connection: f"keys={keys}," in c.info("keyspace").get("db0", ""),
+                       f"{node.name} has {keys} keys")
+
+
+def compact_removes_deleted_values(cluster, given):
+    compact = [given.ringfort, "compact", "-p", str(cluster[0].port)]
+    with cluster[0].connect() as connection:
+        connection.pipeline([("SET", f"key:{i}", value) for i, value in enumerate(VALUES)])
+        wait_for_keys(cluster, KEYS)
+        check("3 of 3 nodes compacted" in run([*compact, "--all"]), "all nodes are compacted")
+        connection.pipeline([("DEL", f"key:{i}") for i in range(DELETED)])
+    wait_for_keys(cluster, KEYS - DELETED)
+    output = run(compact)
+    check(float(output.split(" MB freed")[0].split()[-1]) >= 0.1, output)
+    check_equal([holds(node, 0) for node in cluster], [False, True, True], "nodes with a deleted value")
+    check(holds(cluster[0], DELETED), "the other values remain")
+
+
+def compact_can_be_cancelled_and_does_not_delay_a_stop(cluster, _):
+    with cluster[1].connect() as connection:
+        check_equal([state_of(connection, action) for action in ("START", "CANCEL", "STATUS", "START")],
+                    ["running", "cancelled", "cancelled", "running"], "states")
+        check_equal(connection.call("RF.COMPACT", "NOW"), "ERR syntax error", "an unknown action")
+    cluster[1].terminate()
+    cluster[1].start()
+    cluster[1].wait_serving()
+    cluster.wait_all_live()
+
+
+def compact_is_for_administrators(cluster, given):
+    with cluster[0].connect() as connection:
+        check_equal(connection.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-@admin"), "OK", "SETUSER")
+    os.environ["REDISCLI_AUTH"] = "secret"
+    status, output = exit_of([given.ringfort, "compact", "-p", str(cluster[0].port), "--user", "app"])
+    del os.environ["REDISCLI_AUTH"]
+    check(status == 1 and "NOPERM" in output, output)
+
+
+def flushall_frees_the_space_by_itself(cluster, _):
+    with cluster[0].connect() as connection:
+        check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
+    for node in cluster:
+        wait_until(lambda node=node: len(files_of(node)) < KEYS * 1000, f"the files of {node.name} are small")
+
+
+def body():
+    given = arguments()
+    with Cluster(given.ringfort, options={"partitions": 16}) as cluster:
+        run_claims([
+            compact_removes_deleted_values,
+            compact_can_be_cancelled_and_does_not_delay_a_stop,
+            compact_is_for_administrators,
+            flushall_frees_the_space_by_itself,
+        ], cluster, given)
+
+
+main(body)

@@ -1,0 +1,226 @@
+/* tests/unit/storage/test_rocks_compaction.c - the space that compaction frees, and its cost. */
+#include "storage/rocks_compaction.h"
+
+#include <ftw.h>
+#include <stdlib.h>
+
+#include "base/prng.h"
+#include "tests/lib/unit.h"
+
+enum {
+    KEYS = 16384, /* One per slot. */
+    KEY_SIZE = 8,
+    VALUE_SIZE = 200,
+    LARGE_SIZE = 20000,
+    LOOKS_MAX = 3000,
+};
+
+static char parent[200], directory[256];
+static struct storage *storage;
+static struct rocks_planner planner;
+static uint64_t shrinkage[STORAGE_RANGES_COUNT];
+static struct prng prng;
+
+static struct bytes key_of(unsigned slot)
+{
+    static uint8_t key[KEY_SIZE] = "..a-key.";
+
+    be16_set(key, (uint16_t)slot);
+    return (struct bytes){key, sizeof(key)};
+}
+
+/* Write a value that cannot be compressed. */
+static void put(enum storage_family family, unsigned slot, size_t size)
+{
+    static uint8_t value[LARGE_SIZE];
+
+    for (size_t at = 0; at < size; at++) {
+        value[at] = (uint8_t)prng_below(&prng, 256);
+    }
+    storage_put(storage, family, key_of(slot), (struct bytes){value, size});
+    ck_assert_int_eq(storage_commit(storage), OK);
+}
+
+static void delete_data(unsigned slot, size_t size)
+{
+    storage_delete(storage, STORAGE_DATA, key_of(slot));
+    ck_assert_int_eq(storage_commit(storage), OK);
+    shrinkage[slot >> STORAGE_RANGE_SHIFT] += size;
+}
+
+static void open_store(uint32_t deleted_age_s)
+{
+    const char *temporary = getenv("TMPDIR");
+    struct rocks_options options = {.directory = directory,
+                                    .cache_bytes = 8 << 20,
+                                    .write_buffer_bytes = 2 * ROCKS_WRITE_BUFFER_BYTES_MIN,
+                                    .deleted_age_s = deleted_age_s,
+                                    .create = true};
+    struct buf message;
+
+    snprintf(parent, sizeof(parent), "%s/test_rocks.XXXXXX",
+             temporary != NULL ? temporary : "/tmp");
+    ck_assert_ptr_nonnull(mkdtemp(parent));
+    snprintf(directory, sizeof(directory), "%s/store", parent);
+    buf_init(&message, 2 * ROCKS_MESSAGE_SIZE_MIN);
+    ck_assert_int_eq(rocks_open(&options, &storage, &message), OK);
+    buf_release(&message);
+    prng_init(&prng, 1);
+    planner = (struct rocks_planner){0};
+    memset(shrinkage, 0, sizeof(shrinkage));
+}
+
+static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
+{
+    (void)status;
+    (void)type;
+    (void)at;
+    return remove(path);
+}
+
+static void close_store(void)
+{
+    storage_close(storage);
+    ck_assert_int_eq(nftw(parent, remove_one, 4, FTW_DEPTH | FTW_PHYS), 0);
+}
+
+/* Fill a family, with a large value in every `large_every`th slot, and return its size. */
+static uint64_t fill(enum storage_family family, unsigned large_every)
+{
+    for (unsigned i = 0; i < KEYS; i++) {
+        unsigned slot = i * 7919 % KEYS;
+        put(family, slot, large_every != 0 && slot % large_every == 0 ? LARGE_SIZE : VALUE_SIZE);
+    }
+    ck_assert_int_eq(rocks_compact(storage), OK);
+    return rocks_count_bytes(storage, family);
+}
+
+/* Return the bytes that this process has written so far. */
+static uint64_t written_bytes(void)
+{
+    unsigned long long bytes = 0;
+    FILE *file = fopen("/proc/self/io", "re");
+
+    ck_assert_ptr_nonnull(file);
+    ck_assert_int_eq(fscanf(file, "rchar: %*u wchar: %llu", &bytes), 1);
+    fclose(file);
+    return bytes;
+}
+
+static void run_plan(struct rocks_plan *plan)
+{
+    for (size_t i = 0; i < plan->count; i++) {
+        ck_assert_int_eq(rocks_compaction_run(storage, &plan->steps[i]), OK);
+    }
+    rocks_plan_release(plan);
+}
+
+/* Do what an idle node does, and return the bytes that this writes. */
+static uint64_t idle(void)
+{
+    uint64_t before = written_bytes();
+    struct rocks_plan plan;
+
+    for (int pass = 0; pass < 3; pass++) {
+        rocks_compaction_wake(storage);
+        rocks_plan_shrunk(storage, &planner, shrinkage, &plan);
+        run_plan(&plan);
+    }
+    return written_bytes() - before;
+}
+
+TEST(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced)
+{
+    struct rocks_plan plan;
+
+    open_store(3600);
+    uint64_t full = fill(STORAGE_DATA, 0);
+    for (unsigned i = 0; i < 100; i++) {
+        delete_data(i * (KEYS / 100), VALUE_SIZE);
+    }
+    ck_assert_uint_lt(idle(), full / 100);
+    rocks_plan_all(storage, &plan);
+    ck_assert_uint_eq(plan.bytes, full);
+    for (size_t i = 0; i < plan.count; i++) {
+        ck_assert_uint_lt(plan.steps[i].bytes, full / 4);
+    }
+    uint64_t before = written_bytes();
+    run_plan(&plan);
+    ck_assert_uint_lt(written_bytes() - before, 3 * full);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full - 90 * VALUE_SIZE);
+    close_store();
+}
+
+TEST(a_deleted_range_is_freed_without_rewriting_the_others)
+{
+    open_store(3600);
+    uint64_t full = fill(STORAGE_DATA, 0);
+    for (unsigned slot = KEYS / 2; slot < KEYS * 3 / 4; slot++) {
+        delete_data(slot, VALUE_SIZE);
+    }
+    ck_assert_uint_lt(idle(), full / 4);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full * 4 / 5);
+    ck_assert_uint_eq(idle(), 0);
+    close_store();
+}
+
+TEST(a_few_deleted_large_values_are_freed)
+{
+    enum { LARGE_EVERY = 128 };
+
+    open_store(3600);
+    uint64_t full = fill(STORAGE_DATA, LARGE_EVERY);
+    for (unsigned slot = 0; slot < KEYS; slot += LARGE_EVERY) {
+        delete_data(slot, LARGE_SIZE);
+    }
+    (void)idle();
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA),
+                      full - KEYS / LARGE_EVERY * LARGE_SIZE * 9 / 10);
+    close_store();
+}
+
+TEST(delivered_hints_are_freed)
+{
+    open_store(3600);
+    (void)fill(STORAGE_HINT, 0);
+    for (unsigned slot = 0; slot < KEYS; slot++) {
+        storage_delete(storage, STORAGE_HINT, key_of(slot));
+    }
+    ck_assert_int_eq(storage_commit(storage), OK);
+    (void)idle();
+    ck_assert_uint_eq(rocks_count_bytes(storage, STORAGE_HINT), 0);
+    close_store();
+}
+
+TEST(one_deleted_value_leaves_an_idle_store_by_its_age)
+{
+    open_store(2);
+    uint64_t full = fill(STORAGE_DATA, KEYS);
+    delete_data(0, 0);
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    for (int i = 0; i < LOOKS_MAX && rocks_count_bytes(storage, STORAGE_DATA) >= full; i++) {
+        rocks_compaction_wake(storage);
+        usleep(10000);
+    }
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full - LARGE_SIZE / 2);
+    close_store();
+}
+
+TEST(an_aborted_compaction_does_nothing_more)
+{
+    struct rocks_plan plan;
+
+    open_store(3600);
+    uint64_t full = fill(STORAGE_DATA, 0), before = written_bytes();
+    rocks_plan_all(storage, &plan);
+    rocks_compaction_abort(storage);
+    run_plan(&plan);
+    ck_assert_uint_lt(written_bytes() - before, full / 100);
+    close_store();
+}
+
+UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
+          a_deleted_range_is_freed_without_rewriting_the_others,
+          a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
+          one_deleted_value_leaves_an_idle_store_by_its_age,
+          an_aborted_compaction_does_nothing_more)
