@@ -109,6 +109,9 @@ static uint64_t written_bytes(void)
 
 static void run_plan(struct rocks_plan *plan)
 {
+    if (plan->count > 0) {
+        ck_assert_int_eq(rocks_flush(storage), OK);
+    }
     for (size_t i = 0; i < plan->count; i++) {
         ck_assert_int_eq(rocks_compaction_run(storage, &plan->steps[i]), OK);
     }
