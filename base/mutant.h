@@ -69,7 +69,6 @@
     X(page_not_removed, 0, "a page that leaves its tree is deleted")                               \
     X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
-    X(page_gc_no_retry, 0, "a reclaim that has failed or was interrupted is repeated")             \
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
     X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \
@@ -313,6 +312,7 @@
     X(page_gc_head_not_confirmed, 0,                                                               \
       "a linearizable read confirms the value that replaced a head")                               \
     X(page_gc_expired_head_kept, 0, "an expired head is deleted with its descriptor")              \
+    X(page_gc_no_retry, 0, "a reclaim that has failed or was interrupted is repeated")             \
     X(page_gc_jump_ignored, 0, "a head that a clock jump hides keeps its pages")                   \
     X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 

@@ -140,7 +140,6 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_page_not_removed] = PROFILE_COLLECTIONS,
     [MUTANT_page_descriptor_kept] = PROFILE_COLLECTIONS,
     [MUTANT_page_copy_shared] = PROFILE_COLLECTIONS,
-    [MUTANT_page_gc_no_retry] = PROFILE_COLLECTIONS,
     [MUTANT_due_only_for_new_keys] = PROFILE_EXPIRY,
     [MUTANT_page_gc_no_queue] = PROFILE_COLLECTIONS,
     [MUTANT_txn_join_drops_tombstone] = PROFILE_RECOVERY,

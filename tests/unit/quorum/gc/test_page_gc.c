@@ -645,6 +645,17 @@ static bool the_clocks_jump_and_are_corrected(struct txn_cluster *cluster)
     return stays_whole(cluster) && get(cluster, A, "a")->record.live;
 }
 
+static bool the_first_attempt_of_every_replica_fails(struct txn_cluster *cluster)
+{
+    create(cluster, "a", 2, 0);
+    txn_cluster_filter(cluster, drop_descriptor);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    txn_cluster_run(cluster, 180000);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, LATE_MS);
+    return pages_on(cluster, third) == 0;
+}
+
 static const struct {
     bool (*run)(struct txn_cluster *cluster);
     enum mutant mutant;
@@ -655,6 +666,7 @@ static const struct {
     {the_descriptor_is_not_yet_resolved, MUTANT_page_gc_absence_unvalidated},
     {a_replica_is_late_to_expire_the_head, MUTANT_page_gc_expired_head_kept},
     {the_clocks_jump_and_are_corrected, MUTANT_page_gc_jump_ignored},
+    {the_first_attempt_of_every_replica_fails, MUTANT_page_gc_no_retry},
 };
 
 #define X(name, guarantee, guard) +1
