@@ -22,8 +22,7 @@ from transactions import check_holds, check_ids, check_totals, total_of
 from workload import elements_of
 
 CONVERGE_S = 30
-# Twice the longest delay of the page collector, PASS_AFTER_FAILURE_MS in quorum/gc/page_gc.c. It normally needs a few
-# seconds, and must not need the periodic pass, which comes after 600 s.
+# The page collector normally needs a few seconds. This allows for several failed attempts, but not for the scrub.
 COLLECT_S = 60
 BATCH = 200
 READER = 1000  # First client number used for the audit's own register reads.
