@@ -314,13 +314,12 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
      * not tens of thousands. A compaction still reads about 25 write buffers at most. */
     rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
     rocksdb_options_set_target_file_size_multiplier(options, 2);
-    /* Prefer fewer, larger compactions: with 128 MB and four files they took a fifth of a write's
-     * CPU. The top levels are rewritten soon, so they are not compressed. */
-    rocksdb_options_set_max_bytes_for_level_base(options, 16 * write_buffer_bytes);
-    rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
-    rocksdb_options_set_level0_slowdown_writes_trigger(options, 24);
-    rocksdb_options_set_level0_stop_writes_trigger(options, 40);
-    rocksdb_options_set_min_level_to_compress(options, 2);
+    /* Prefer fewer, larger compactions, because each rewrites the whole level below level 0. Level
+     * 0 is compacted at 16 files or at the size of that level, whichever comes first. */
+    rocksdb_options_set_max_bytes_for_level_base(options, 12 * write_buffer_bytes);
+    rocksdb_options_set_level0_file_num_compaction_trigger(options, 16);
+    rocksdb_options_set_level0_slowdown_writes_trigger(options, 32);
+    rocksdb_options_set_level0_stop_writes_trigger(options, 48);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
     return options;
 }

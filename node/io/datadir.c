@@ -59,8 +59,8 @@ static uint64_t store_bytes(const char *store_path, uint64_t enough)
     return bytes < enough ? bytes + bytes_in(path, true, enough - bytes) : bytes;
 }
 
-/* During a compaction, input and output files coexist. The output is at most 24 write buffers: 8
- * new files and 16 older ones. */
+/* During a compaction, input and output files coexist. The output is at most 24 write buffers: 12
+ * from level 0 and 12 from the next level. */
 enum { COMPACTION_BUFFERS = 24 };
 
 /* Return the free space that compaction needs. With less, a compaction could fill the disk, and the

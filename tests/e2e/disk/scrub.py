@@ -182,15 +182,15 @@ def a_full_scrub_runs_on_request(cluster, given):
     check(status == 2 and "--slots must be SLOT or FIRST-LAST" in output, output)
 
 
-def corrupt_one_sst_file(node, text):
-    """Flip a byte of a value in an SST file of a running node. The dot log's files contain only
-    keys."""
-    for path in glob.glob(os.path.join(node.directory, "store", "*.sst")):
+def corrupt_one_sst_file(node):
+    """Flip a byte in the first block of the newest SST file with records. A file's properties name
+    its column family."""
+    for path in sorted(glob.glob(os.path.join(node.directory, "store", "*.sst")), reverse=True):
         with open(path, "r+b") as file:
-            at = file.read().find(text)
-            if at >= 0:
-                file.seek(at)
-                file.write(bytes([text[0] ^ 1]))
+            content = file.read()
+            if b"namedefault" in content:
+                file.seek(20)
+                file.write(bytes([content[20] ^ 1]))
                 return True
     return False
 
@@ -201,7 +201,7 @@ def a_corrupt_sst_file_is_found_and_replaced(cluster, _):
     node = cluster[1]
     node.terminate()  # A restart flushes the WAL into an SST file and empties the cache.
     restart(cluster, node)
-    wait_until(lambda: corrupt_one_sst_file(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file")
+    wait_until(lambda: corrupt_one_sst_file(node), "the values are in a table file")
     log_from, pid = len(read_text(node.log)), node.pid
     with node.connect() as connection:
         connection.call("RF.SCRUB")
@@ -226,7 +226,7 @@ def an_sst_file_corrupted_while_the_node_is_down_is_replaced(cluster, _):
     node.terminate()
     restart(cluster, node)  # Flush the WAL into an SST file.
     node.terminate()
-    check(corrupt_one_sst_file(node, f"{NAMES['stay'][0]}=".encode()), "the values are in a table file")
+    check(corrupt_one_sst_file(node), "the values are in a table file")
     log_from = len(read_text(node.log))
     node.start()
     begins_anew(cluster, node, log_from, node.pid)
