@@ -104,6 +104,22 @@ void rocks_plan_all(struct storage *storage, struct rocks_plan *plan)
     }
 }
 
+void rocks_plan_add_shallow(struct storage *storage, struct rocks_plan *plan)
+{
+    const struct rocks_db *db = rocks_db_of(storage);
+
+    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
+        uint64_t bytes = rocks_count_bytes(storage, family);
+        char *files = rocksdb_property_value_cf(db->handle, db->families[family],
+                                                "rocksdb.num-files-at-level6");
+        if (bytes > 0 && files != NULL && strcmp(files, "0") == 0) {
+            plan_add(plan,
+                     (struct rocks_step){.family = family, .bytes = bytes, .rewrites_all = true});
+        }
+        rocksdb_free(files);
+    }
+}
+
 /* The ranges of STORAGE_RANGES_COUNT that a step overlaps, inclusive. */
 struct span {
     size_t first, last;

@@ -6,6 +6,7 @@
  *   Age.        RocksDB's `ttl` option pushes a file down to the last level when its oldest write
  *               is three quarters of deleted_age_s old. It does not cover memtables, and an idle
  *               store never checks it, so the owner calls rocks_flush and rocks_compaction_wake.
+ *               It also skips a family whose last level is empty: see rocks_plan_add_shallow.
  *   Shrinkage.  A key range is compacted once the bytes deleted from it are a fixed fraction of its
  *               files, so the cost is proportional to what was deleted. RocksDB's own trigger
  *               counts deletion markers, and knows neither how many bytes they hide nor how many
@@ -49,6 +50,8 @@ void rocks_plan_all(struct storage *storage, struct rocks_plan *plan);
  * the deletions have paused. Call this every few seconds. No file is read. */
 void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
                        uint64_t shrinkage[STORAGE_RANGES_COUNT], struct rocks_plan *plan);
+/* Add to `plan` each family that has files, but none in the last level. Such a family is small. */
+void rocks_plan_add_shallow(struct storage *storage, struct rocks_plan *plan);
 /* Free the contents of a plan. */
 void rocks_plan_release(struct rocks_plan *plan);
 

@@ -67,7 +67,6 @@ static void start(struct compactor *compactor, bool is_forced)
     compactor->is_running = true;
     compactor->is_forced = is_forced;
     compactor->is_stopping = false;
-    compactor->flushed_tick = compactor->ticks;
     atomic_store(&compactor->done_bytes, 0);
     atomic_store(&compactor->is_done, false);
     (void)sem_init(&compactor->stop, 0, 0);
@@ -128,10 +127,25 @@ static void start_requested(struct compactor *compactor, bool has_space)
     start(compactor, true /* is_forced */);
 }
 
+/* Start a plan if ranges have shrunk, or if `is_aged`: then the memtables must be flushed. */
+static void start_due(struct compactor *compactor, uint64_t *shrinkage, bool is_aged)
+{
+    rocks_plan_shrunk(compactor->storage, &compactor->planner, shrinkage, &compactor->plan);
+    if (is_aged) {
+        compactor->aged_tick = compactor->ticks;
+        rocks_plan_add_shallow(compactor->storage, &compactor->plan);
+    }
+    if (is_aged || compactor->plan.count > 0) {
+        start(compactor, false /* is_forced */);
+    } else {
+        rocks_plan_release(&compactor->plan);
+    }
+}
+
 void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space)
 {
-    uint64_t flush_ticks = MAX(compactor->options->deleted_data_max_age_s / FLUSH_DIVISOR, 1U);
-    bool is_due = ++compactor->ticks % MIN(flush_ticks, (uint64_t)PLAN_TICKS) == 0 && has_space;
+    uint64_t age_ticks = MAX(compactor->options->deleted_data_max_age_s / FLUSH_DIVISOR, 1U);
+    bool is_due = ++compactor->ticks % MIN(age_ticks, (uint64_t)PLAN_TICKS) == 0 && has_space;
 
     if (compactor->is_running) {
         follow(compactor, has_space);
@@ -145,13 +159,7 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
     if (compactor->is_requested) {
         start_requested(compactor, has_space);
     } else if (is_due) {
-        rocks_plan_shrunk(compactor->storage, &compactor->planner, shrinkage, &compactor->plan);
-        if (compactor->plan.count > 0 ||
-            compactor->ticks - compactor->flushed_tick >= flush_ticks) {
-            start(compactor, false /* is_forced */);
-        } else {
-            rocks_plan_release(&compactor->plan);
-        }
+        start_due(compactor, shrinkage, compactor->ticks - compactor->aged_tick >= age_ticks);
     }
 }
 

@@ -18,8 +18,9 @@ struct compactor {
     struct storage *storage;
     const struct options *options;
     struct rocks_planner planner;
-    uint64_t ticks, flushed_tick;
-    bool is_requested;               /* RF.COMPACT waits for the thread. */
+    uint64_t ticks;
+    uint64_t aged_tick; /* When a plan last started because of deleted-data-max-age-s. */
+    bool is_requested;  /* RF.COMPACT waits for the thread. */
     struct compaction_report report; /* Of the latest RF.COMPACT. */
 
     /* The running plan. The thread writes only the last four fields. */

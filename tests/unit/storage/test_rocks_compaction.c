@@ -209,6 +209,25 @@ TEST(one_deleted_value_leaves_an_idle_store_by_its_age)
     close_store();
 }
 
+TEST(a_family_with_only_level_0_is_compacted_too)
+{
+    struct rocks_plan plan;
+
+    open_store(3600);
+    put(STORAGE_DATA, 0, LARGE_SIZE);
+    put(STORAGE_DATA, 1, VALUE_SIZE);
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    delete_data(0, 0);
+    for (int pass = 0; pass < 2; pass++) {
+        rocks_plan_shrunk(storage, &planner, shrinkage, &plan);
+        rocks_plan_add_shallow(storage, &plan);
+        ck_assert_uint_eq(plan.count, pass == 0 ? 1 : 0);
+        run_plan(&plan);
+    }
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), LARGE_SIZE);
+    close_store();
+}
+
 TEST(an_aborted_compaction_does_nothing_more)
 {
     struct rocks_plan plan;
@@ -226,4 +245,4 @@ UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
           one_deleted_value_leaves_an_idle_store_by_its_age,
-          an_aborted_compaction_does_nothing_more)
+          a_family_with_only_level_0_is_compacted_too, an_aborted_compaction_does_nothing_more)
