@@ -204,7 +204,18 @@ static const char *advice_for_down(struct collector *to, const char *name)
                         name);
 }
 
-/* `awaited` means that a handoff cannot finish without this member. */
+static bool host_is_live(const struct cluster_view *view, const char *name)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].live && host_is_same(view->members[i].name, name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* `awaited` means that a handoff cannot finish without this member. A host that is down has one
+ * alert, under its own name. */
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];
@@ -215,9 +226,16 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
                          to->view->members[member->duplicated ? index : to->view->self].name));
         return;
     }
-    const char *advice = advice_for_down(to, member->name);
-    add(to, ALERT_MEMBER_DOWN,
-        arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
+    char host[64];
+    host_member_name(member->name, 0, host);
+    bool is_partial = host_is_live(to->view, host);
+    const char *advice = is_partial
+                             ? "other members of its host are live, so see the log of its service"
+                             : advice_for_down(to, host);
+    if (is_partial || host_is_first(member->name)) {
+        add(to, ALERT_MEMBER_DOWN,
+            arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
+    }
     if (awaited) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena, "handoff is waiting for %s, which is down: %s", member->name,

@@ -220,18 +220,25 @@ static void put_table(const struct row *rows, unsigned count, unsigned columns_c
     }
 }
 
-/* List the members that have not left, with those of a host together. Return their number. */
+/* List the members that have not left, host by host and then by number. Return their number. */
 static unsigned order_by_host(const struct cluster_view *view, uint16_t *order)
 {
     bool is_listed[CONFIGURATION_MEMBERS_MAX] = {false};
     unsigned count = 0;
 
     for (uint16_t first = 0; first < view->members_count; first++) {
+        unsigned start = count;
         for (uint16_t i = first; i < view->members_count; i++) {
             if (!is_listed[i] && view->members[i].status != MEMBER_GONE &&
                 host_is_same(view->members[first].name, view->members[i].name)) {
+                unsigned at = count++;
+                for (; at > start && host_member_index(view->members[order[at - 1]].name) >
+                                         host_member_index(view->members[i].name);
+                     at--) {
+                    order[at] = order[at - 1];
+                }
+                order[at] = i;
                 is_listed[i] = true;
-                order[count++] = i;
             }
         }
     }
