@@ -42,6 +42,12 @@ static const uint64_t ROUND_STEP_NS = 1000000;
 
 static void on_timer(void *context, struct timer *timer);
 
+static void on_pull_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    pull_request(context);
+}
+
 static void on_replicas(void *context, uint16_t partition)
 {
     struct anti_entropy *anti_entropy = context;
@@ -90,6 +96,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .sweep = sweep,
         .orphan_scan = orphan_scan,
         .timer = {.fire = on_timer, .context = anti_entropy, .rank = TIMER_RANK_ANTI_ENTROPY},
+        .pull_timer = {.fire = on_pull_timer, .context = anti_entropy, .rank = TIMER_RANK_PULLS},
     };
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
@@ -365,7 +372,7 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
         vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
         round->tombstones_left -= tombstone_gc(anti_entropy->sweep, index, round->tombstones_left);
     }
-    pull_update_lag(anti_entropy, index);
+    round->missing += pull_update_lag(anti_entropy, index);
     readiness_update(anti_entropy->readiness, index);
     if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
         vnode_checkpoint(anti_entropy->vnodes, index);
@@ -452,6 +459,7 @@ static void on_timer(void *context, struct timer *timer)
         if (step < parts) {
             round_visit_part(anti_entropy, step, parts);
         } else if (step == parts) {
+            anti_entropy->missing = round->missing;
             pull_request(anti_entropy);
             orphan_resolve_due(anti_entropy->orphan_scan);
         } else {

@@ -17,6 +17,7 @@
 #pragma once
 
 #include "base/timers.h"
+#include "quorum/env/throttle.h"
 #include "quorum/gc/log_gc.h"
 #include "quorum/vnode/vnode.h"
 
@@ -42,6 +43,7 @@ struct anti_entropy_round {
     size_t log_left;          /* The remaining budget of log bytes. */
     uint32_t blocks_left;     /* The remaining budget of archive blocks to delete. */
     uint32_t tombstones_left; /* The remaining budget of tombstone keys. */
+    uint64_t missing;         /* The writes that the visited partitions lack. */
     bool is_split;            /* The round yields between its steps. */
     uint64_t sequence;        /* The open batch when the round began. */
     bool checkpointed;        /* The last checkpoint was durable when the round began. */
@@ -61,6 +63,9 @@ struct pull_state {
     uint64_t requested_ns; /* When the open request was sent; 0: there is none. */
     uint32_t truncated_by; /* The replica's log no longer has the missed writes. */
     uint32_t unverified;   /* The replica has a write's dot, but no trace of its version. */
+    uint64_t merged_bytes; /* Of the current response, with 1 KB more per key. */
+    bool is_paused;        /* The pull is open, and its next request to `source` has to wait. */
+    uint16_t source;
 };
 
 /* The anti-entropy rounds of this node. */
@@ -85,6 +90,10 @@ struct anti_entropy {
     struct pull_state *pulls;  /* By partition. */
     uint32_t pull_cursor;      /* The partition that is considered next. */
     uint32_t pulls_open;       /* The requests whose last response has not arrived. */
+    uint32_t pulls_paused;
+    uint64_t missing;              /* The writes that this node lacked in the last round. */
+    struct throttle_stream stream; /* Paces the pulls of a long catch-up. */
+    struct timer pull_timer;       /* Fires when the throttle permits another pull. */
 };
 
 /* Initialize the module. All arguments must outlive it. */

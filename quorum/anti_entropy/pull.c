@@ -4,7 +4,8 @@
  * If a replica reports dots that this node still lacks after a grace period, the node has missed
  * writes. It sends its dot set, and the replica responds with the keys of the missing dots from its
  * dot log, each key once (DottedDB, section 4.2). Many pulls are open at a time so that a returning
- * node catches up quickly, but fewer while clients keep the node busy. */
+ * node catches up quickly, but fewer while clients keep the node busy. A long catch-up is
+ * also paced by the latency of clients (env/throttle.h). */
 #include "quorum/anti_entropy/pull.h"
 
 #include "base/hash.h"
@@ -31,6 +32,7 @@ enum {
     PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
     BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
     PULL_TIMEOUT_MS = 3000,
+    PACED_WRITES_MIN = 4096, /* A node that lacks fewer writes ignores the throttle. */
     GAPS_MAX = 256, /* Dots are taken ahead of the log while the dot set has fewer intervals. */
     LOGGED_BUCKETS = 1024,
     PRELOAD_BYTES_MAX = 1024 * 1024,
@@ -70,7 +72,7 @@ static void begin_transfer_if_needed(struct anti_entropy *anti_entropy, uint16_t
     catchup_begin(anti_entropy->transfers, index, reason, unable);
 }
 
-void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
+uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
 {
     struct env *env = anti_entropy->env;
     struct vnode *partition = &anti_entropy->vnodes->partitions[index];
@@ -78,6 +80,7 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
     unsigned count;
     const uint16_t *replicas = replicas_of(env, index, &count);
     bool lacks = false;
+    uint64_t missing = 0;
 
     ASSERT(count <= VNODE_REPLICAS_MAX);
     for (unsigned i = 0; i < count; i++) {
@@ -90,12 +93,66 @@ void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
             continue;
         }
         lacks = true;
+        missing = MAX(missing, dotset_missing_count(&partition->reports[i], &partition->vector));
         if (pull->missing_since_ns[i] == 0) {
             pull->missing_since_ns[i] = env->now.ns;
         }
     }
     pull->unverified = lacks ? pull->unverified : 0;
     vnode_set_lags(partition, lacks);
+    return missing;
+}
+
+static bool is_paced(const struct anti_entropy *anti_entropy)
+{
+    return anti_entropy->missing >= PACED_WRITES_MIN;
+}
+
+/* Return true if a request may be sent now. Otherwise pull_request is called again later. */
+static bool may_pull(struct anti_entropy *anti_entropy)
+{
+    struct env *env = anti_entropy->env;
+    uint64_t retry_ns;
+
+    if (!disk_space_here(env, false)) {
+        return false;
+    }
+    if (!is_paced(anti_entropy) || throttle_permits(env, &anti_entropy->stream, &retry_ns)) {
+        return true;
+    }
+    timer_set_by(env->background, &anti_entropy->pull_timer, retry_ns);
+    return false;
+}
+
+/* Return false if the vnode is no replica, or a transfer is copying the whole partition. */
+static bool takes_pulls(const struct anti_entropy *anti_entropy, uint16_t index)
+{
+    return anti_entropy->env->replicas[index].self >= 0 &&
+           !vnode_is_untrusted(anti_entropy->vnodes, index) &&
+           !handoff_is_joining(anti_entropy->vnodes, index);
+}
+
+static void set_paused(struct anti_entropy *anti_entropy, struct pull_state *pull, bool is_paused)
+{
+    anti_entropy->pulls_paused -= pull->is_paused;
+    anti_entropy->pulls_paused += is_paused;
+    pull->is_paused = is_paused;
+}
+
+/* Open a pull, or restart its timeout. A continuation may be requested after it has timed out. */
+static void pull_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
+{
+    anti_entropy->pulls_open += pull->requested_ns == 0;
+    pull->requested_ns = anti_entropy->env->now.ns;
+}
+
+static void pull_close(struct anti_entropy *anti_entropy, struct pull_state *pull)
+{
+    ASSERT(pull->requested_ns != 0);
+    ASSERT(anti_entropy->pulls_open > 0);
+    set_paused(anti_entropy, pull, false);
+    pull->requested_ns = 0;
+    anti_entropy->pulls_open--;
 }
 
 static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_t replica)
@@ -105,9 +162,12 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     struct message message = {.type = MESSAGE_PULL, .partition = index, .pull.vector = &vector};
 
     ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
-    /* A continuation may be requested after its pull has timed out. */
-    anti_entropy->pulls_open += anti_entropy->pulls[index].requested_ns == 0;
-    anti_entropy->pulls[index].requested_ns = anti_entropy->env->now.ns;
+    set_paused(anti_entropy, &anti_entropy->pulls[index], false);
+    pull_open(anti_entropy, &anti_entropy->pulls[index]);
+    if (is_paced(anti_entropy)) {
+        throttle_begin(anti_entropy->env, &anti_entropy->stream);
+        message.pull.units_max = throttle_step_units(anti_entropy->env, UINT32_MAX);
+    }
     send_message(anti_entropy->env, replica, &message);
 }
 
@@ -121,10 +181,7 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
     const uint16_t *replicas = replicas_of(env, index, &count);
 
     ASSERT(pull->requested_ns == 0);
-    /* A transfer is copying the whole partition. */
-    if (replica_index(env, index, env->options.self) < 0 ||
-        vnode_is_untrusted(anti_entropy->vnodes, index) ||
-        handoff_is_joining(anti_entropy->vnodes, index)) {
+    if (!takes_pulls(anti_entropy, index)) {
         return;
     }
     for (unsigned step = 0; step < count; step++) {
@@ -150,21 +207,50 @@ static bool is_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
 {
     uint64_t timeout_ns = (uint64_t)PULL_TIMEOUT_MS * 1000000;
 
-    if (pull->requested_ns != 0 && anti_entropy->env->now.ns - pull->requested_ns >= timeout_ns) {
-        ASSERT(anti_entropy->pulls_open > 0);
-        pull->requested_ns = 0;
-        anti_entropy->pulls_open--;
+    if (pull->requested_ns != 0 && !pull->is_paused &&
+        anti_entropy->env->now.ns - pull->requested_ns >= timeout_ns) {
+        pull_close(anti_entropy, pull);
     }
     return pull->requested_ns != 0;
+}
+
+/* Ask `source` for more. A pull that has to wait stays open, so that few partitions are in progress
+ * at a time: each has gaps in its dot set, and log entries in the memory of its source. */
+static void pull_continue(struct anti_entropy *anti_entropy, uint16_t index, uint16_t source)
+{
+    struct pull_state *pull = &anti_entropy->pulls[index];
+
+    if (may_pull(anti_entropy)) {
+        send_pull(anti_entropy, index, source);
+        return;
+    }
+    pull_open(anti_entropy, pull);
+    set_paused(anti_entropy, pull, true);
+    pull->source = source;
+}
+
+static void resume_paused(struct anti_entropy *anti_entropy)
+{
+    struct env *env = anti_entropy->env;
+
+    for (uint32_t p = 0; p < env->options.partitions_count && anti_entropy->pulls_paused > 0; p++) {
+        struct pull_state *pull = &anti_entropy->pulls[p];
+        if (!pull->is_paused) {
+            continue;
+        }
+        if (takes_pulls(anti_entropy, (uint16_t)p) &&
+            replica_index(env, (uint16_t)p, pull->source) >= 0 &&
+            member_is_live(env, pull->source)) {
+            pull_continue(anti_entropy, (uint16_t)p, pull->source);
+        } else {
+            pull_close(anti_entropy, pull);
+        }
+    }
 }
 
 void pull_request(struct anti_entropy *anti_entropy)
 {
     struct env *env = anti_entropy->env;
-
-    if (!disk_space_here(env, false)) {
-        return;
-    }
     uint32_t partitions = env->options.partitions_count;
     bool busy = env->requests_in_flight >= BUSY_REQUESTS;
     uint32_t open_max = busy ? PULLS_OPEN_BUSY_MAX : PULLS_OPEN_MAX;
@@ -174,22 +260,22 @@ void pull_request(struct anti_entropy *anti_entropy)
     for (uint32_t p = 0; p < partitions && full; p++) {
         (void)is_open(anti_entropy, &anti_entropy->pulls[p]);
     }
-    for (uint32_t i = 0; i < partitions && anti_entropy->pulls_open < open_max; i++) {
+    for (uint32_t i = 0;
+         i < partitions && anti_entropy->pulls_open < open_max && may_pull(anti_entropy); i++) {
         uint32_t p = anti_entropy->pull_cursor;
         anti_entropy->pull_cursor = (p + 1) % partitions;
         if (!is_open(anti_entropy, &anti_entropy->pulls[p])) {
             pull_partition(anti_entropy, (uint16_t)p);
         }
     }
+    resume_paused(anti_entropy);
 }
 
 /* Close a pull after its last response, and start another. */
 static void pull_end(struct anti_entropy *anti_entropy, struct pull_state *pull)
 {
     if (pull->requested_ns != 0) {
-        pull->requested_ns = 0;
-        anti_entropy->pulls_open--;
-        ASSERT(anti_entropy->pulls_open < anti_entropy->env->options.partitions_count);
+        pull_close(anti_entropy, pull);
         pull_request(anti_entropy);
     }
 }
@@ -443,6 +529,41 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     }
 }
 
+/* Continue or end a pull whose response is merged. `progressed` means that it has added dots. */
+static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
+                      const struct message *response, bool progressed)
+{
+    struct env *env = anti_entropy->env;
+    const struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
+    struct pull_state *pull = &anti_entropy->pulls[response->partition];
+    int replica = replica_index(env, response->partition, from);
+
+    ASSERT(replica >= 0);
+    if (is_paced(anti_entropy)) {
+        throttle_end(&anti_entropy->stream, pull->merged_bytes / 1024);
+    }
+    pull->merged_bytes = 0;
+    if (response->pull_response.log_truncated && response->pull_response.complete &&
+        has_new_dots(partition, response)) {
+        pull->truncated_by |= 1U << replica;
+        begin_transfer_if_needed(anti_entropy, response->partition);
+    }
+    if (!progressed && (pull->unverified >> replica & 1) != 0 &&
+        has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
+        /* The other replicas lack the dots, or their logs do. */
+        begin_transfer_if_needed(anti_entropy, response->partition);
+    }
+    if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed) {
+        pull_continue(anti_entropy, response->partition, from);
+        return;
+    }
+    if (pull->missing_since_ns[replica] != 0) {
+        /* The sender has listed all that it can. Wait a grace period before pulling the rest. */
+        pull->missing_since_ns[replica] = env->now.ns;
+    }
+    pull_end(anti_entropy, pull);
+}
+
 void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
                       const struct message *response)
 {
@@ -483,28 +604,11 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
             pull->unverified |= 1U << replica;
         }
         rest.pull_response.keys_count = 1;
-        env->stats.anti_entropy_bytes_received += message_keys_bytes(&rest);
+        uint64_t bytes = message_keys_bytes(&rest);
+        env->stats.anti_entropy_bytes_received += bytes;
+        pull->merged_bytes += 1024 + bytes;
     }
     env->stats.anti_entropy_responses_applied++;
-    if (response->pull_response.log_truncated && response->pull_response.complete &&
-        has_new_dots(partition, response)) {
-        pull->truncated_by |= 1U << replica;
-        begin_transfer_if_needed(anti_entropy, response->partition);
-    }
     /* Without progress, a continuation would return the same keys. */
-    bool progressed = partition->vector_version != version;
-    if (!progressed && (pull->unverified >> replica & 1) != 0 &&
-        has_new_dots(partition, response) && all_have_reported(anti_entropy, response->partition)) {
-        /* The other replicas lack the dots, or their logs do. */
-        begin_transfer_if_needed(anti_entropy, response->partition);
-    }
-    if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed) {
-        send_pull(anti_entropy, response->partition, from);
-        return;
-    }
-    if (pull->missing_since_ns[replica] != 0) {
-        /* The sender has listed all that it can. Wait a grace period before pulling the rest. */
-        pull->missing_since_ns[replica] = env->now.ns;
-    }
-    pull_end(anti_entropy, pull);
+    on_merged(anti_entropy, from, response, partition->vector_version != version);
 }

@@ -11,8 +11,10 @@ struct message;
  * no longer has the missed writes and no other replica can help, begin a partition transfer. */
 void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
                       const struct message *response);
-/* Record, for each replica of a partition, since when it has had dots that this node lacks. */
-void pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
+/* Record, for each replica of a partition, since when it has had dots that this node lacks. Return
+ * the most writes that it lacks of any one replica. */
+uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index);
 /* Send pulls for the partitions that have lacked dots for the grace period, up to a limit of open
- * pulls. Nothing is sent while disk space is low. */
+ * pulls, and continue the paused ones, as far as the throttle permits. Nothing is sent while disk
+ * space is low. */
 void pull_request(struct anti_entropy *anti_entropy);

@@ -318,7 +318,9 @@ MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,
         missed_writes_on_request, &quorum->vnode.store, true,
-    FIELD_POINTER(1, message_vector, vector, .min = 1))
+    FIELD_POINTER(1, message_vector, vector, .min = 1)
+    /* The response should have at most this many keys, and about as many kilobytes. 0: any size. */
+    FIELD_NUMBER(2, uint32_t, units_max))
 
 /* Anti-entropy: the current state of the keys whose writes the receiver lacks. The response has at
  * most 512 keys or 256 KB, but at least one key, and at most 8,192 further dots. It omits the

@@ -31,7 +31,8 @@ struct missed_dot {
  * entry is passed over, the receiver's dot set grows without gaps. */
 struct key_set {
     struct message_key *keys;
-    uint32_t count;
+    uint32_t count, count_max;
+    size_t bytes_max;          /* Of the versions. */
     uint16_t table[KEY_TABLE]; /* Index + 1; 0: free. */
     struct missed_dot *dots;
     uint32_t dots_count;
@@ -64,7 +65,7 @@ static bool choose_entry(struct store *store, struct key_set *set, const struct 
     }
     uint32_t place = key_place(store, set, entry->key);
     if (set->dots_count == RESPONSE_DOTS_MAX || set->dots_bytes >= RESPONSE_BYTES_MAX ||
-        (set->table[place] == 0 && set->count == RESPONSE_KEYS_MAX)) {
+        (set->table[place] == 0 && set->count == set->count_max)) {
         return false;
     }
     if (set->table[place] == 0) {
@@ -164,12 +165,12 @@ static uint32_t fill_keys(struct store *store, uint16_t from, const struct messa
         uint64_t sequence;
         if (!store_peek(store, key->key, &object, &sequence)) {
             if (i == 0) {
-                preload_keys(store, set->keys, set->count, RESPONSE_BYTES_MAX, &waiter);
+                preload_keys(store, set->keys, set->count, set->bytes_max, &waiter);
             }
             return i;
         }
         bytes += omit_known_values(&object, &pull->pull.vector->vector);
-        if (i > 0 && bytes > RESPONSE_BYTES_MAX) {
+        if (i > 0 && bytes > set->bytes_max) {
             return i;
         }
         *key = (struct message_key){key->key, object.versions, object.versions_count,
@@ -228,6 +229,9 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
         return;
     }
     const struct dotset *theirs = &pull->pull.vector->vector;
+    uint32_t units = pull->pull.units_max != 0 ? pull->pull.units_max : UINT32_MAX;
+    set->count_max = MIN(units, (uint32_t)RESPONSE_KEYS_MAX);
+    set->bytes_max = (size_t)MIN((uint64_t)units * 1024, (uint64_t)RESPONSE_BYTES_MAX);
     set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
     set->dots = ARENA_ARRAY(&env->step, struct missed_dot, RESPONSE_DOTS_MAX);
     enum archive_result archived = choose_archived(store, from, pull, set);

@@ -49,6 +49,7 @@ struct run {
 struct archive_reader {
     struct dotset theirs; /* The dot set of the last pull, which needs no block before `block`. */
     uint16_t member;
+    uint32_t units_max;
     uint64_t epoch, pulled_ns;
     uint64_t block, end; /* The blocks in `entries`, or those that are being read. */
     struct buf entries;
@@ -541,7 +542,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     const struct message pull = {.type = MESSAGE_PULL,
                                  .partition = vector.partition,
                                  .epoch = reader->epoch,
-                                 .pull.vector = &vector};
+                                 .pull = {&vector, reader->units_max}};
     dotset_copy(&vector.vector, &reader->theirs);
     dispatch_again(env, reader->member, &pull);
     dotset_release(&vector.vector);
@@ -598,6 +599,7 @@ static bool reader_accept(const struct env *env, struct archive_reader *reader, 
     dotset_release(&reader->theirs);
     dotset_copy(&reader->theirs, theirs);
     reader->member = from;
+    reader->units_max = pull->pull.units_max;
     reader->epoch = pull->epoch;
     reader->pulled_ns = env->now.ns;
     return true;

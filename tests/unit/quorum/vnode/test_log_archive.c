@@ -233,7 +233,31 @@ TEST(a_nearly_full_disk_gives_up_the_archive)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_catch_up_reads_the_same_at_any_data_size, the_value_of_an_overwritten_key_is_sent_once,
+TEST(a_long_catch_up_yields_to_clients)
+{
+    enum { MISSED = 8000, RATE = 1000 };
+    struct cluster cluster;
+
+    start(&cluster, 3, 1, OPTIONS_AUTO);
+    stop(&cluster, ABSENT);
+    write_keys(&cluster, "k", MISSED, MISSED, 1);
+    cluster.options->background_min_rate = RATE;
+    cluster_start(&cluster, ABSENT);
+    cluster_run(&cluster, 500 * MS);
+    for (unsigned ms = 0; ms < 2500; ms += 5) {
+        (void)cluster_call(&cluster, ABSENT, 0, "GET other");
+        cluster_run(&cluster, 3 * MS);
+    }
+    uint64_t fetched = memory_keys(cluster.hosts[ABSENT].directory.storage, STORAGE_DATA);
+    ck_assert_uint_gt(fetched, RATE / 2);
+    ck_assert_uint_lt(fetched, MISSED);
+    cluster_run(&cluster, 5 * SECOND);
+    ck_assert_uint_eq(content_of(&cluster, ABSENT), content_of(&cluster, 0));
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_long_catch_up_yields_to_clients, a_catch_up_reads_the_same_at_any_data_size,
+          the_value_of_an_overwritten_key_is_sent_once,
           versions_ahead_of_the_log_leave_a_bounded_number_of_gaps,
           a_short_absence_does_not_read_the_log_of_a_long_one,
           at_the_limit_only_the_largest_log_is_given_up, a_nearly_full_disk_gives_up_the_archive)
