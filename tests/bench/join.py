@@ -10,6 +10,7 @@ scenarios are:
     rebuild    A node restarts with an empty store.
     load       A fourth node joins while clients use half of the measured capacity (half reads).
                The load is open-loop, and its p99 is measured before, during and after the join.
+    absence    A node returns after a fifth of the keys were overwritten, and pulls them from the logs.
     one-slot   A node restarts with an empty store, and all keys have the same hash tag.
 
 The time runs from the start of the node until it holds all of its partitions. The CPU time is that
@@ -145,6 +146,24 @@ def rebuild(cluster, given, tag=""):
     return figures(cluster.nodes, given.keys, tag, seconds, eta_error, cpu)
 
 
+def absence(cluster, given):
+    node, peers, missed = cluster[2], cluster.nodes[:2], given.keys // 5
+    node.kill()
+    with cluster[0].connect(60) as connection:
+        wait_until(lambda: connection.call("SET", key("", 0), "x") == "OK", "writes continue")
+        for first in range(0, missed, BATCH):
+            replies = connection.pipeline([("SET", key("", number), os.urandom(VALUE_SIZE // 2).hex())
+                                           for number in range(first, min(first + BATCH, missed))])
+            check_equal(set(replies), {"OK"}, "replies to SET")
+    wait_until(lambda: total(peers, "log_entries") == 0, "the logs are on disk", LIMIT_S)
+    cpu, began = cpu_seconds(other.pid for other in peers), time.monotonic()
+    node.start()
+    seconds, _ = follow(began, lambda: (total(peers, "log_archive_entries") == 0, None))
+    result = figures([], missed, "", seconds, None, cpu_seconds(other.pid for other in cluster) - cpu)
+    check_equal(total([node], "transfers_started"), 0, "partition transfers")
+    return {**result, "bytes_ratio": None}
+
+
 def start_load(cluster, given, seconds, rate):
     """Start the load generator, which reads and writes equally often."""
     words = (seconds, rate, CONNECTIONS, given.keys, 50, VALUE_SIZE, *(node.port for node in cluster))
@@ -193,7 +212,7 @@ def join_under_load(cluster, given):
             "p99_after_ms": p99_ms(samples, ended, ended + STEADY_S)}
 
 
-SCENARIOS = {"join": idle_join, "rebuild": rebuild, "load": join_under_load,
+SCENARIOS = {"join": idle_join, "rebuild": rebuild, "load": join_under_load, "absence": absence,
              "one-slot": lambda cluster, given: rebuild(cluster, given, "{tag}")}
 
 
