@@ -168,7 +168,7 @@
         "ringfort_dot_log_archive_bytes", "Size of the dot log on disk.") \
     SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&quorum->vnode.vnodes), GAUGE, RINGFORT, \
         "ringfort_dot_log_archive_limit_bytes", \
-        "Limit of the dot log on disk: log-max-bytes, or 0 while the disk is nearly full.") \
+        "Limit of the dot log on disk: log-max-bytes, or less while the disk is nearly full.") \
     STORED(log_archive_written, COUNTER, RINGFORT, NULL, \
         "Entries of the dot log that were moved from memory to disk.") \
     STORED(log_archive_bytes_read, COUNTER, RINGFORT, NULL, \

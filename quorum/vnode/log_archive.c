@@ -32,7 +32,10 @@ enum {
     /* The limits that log-max-bytes implies. */
     AUTO_DISK_DIVISOR = 20,
     AUTO_UNKNOWN_DISK_BYTES = 1024 * 1024 * 1024,
+    /* This part of disk-reserve stays on a nearly full disk. It is not worth a transfer. */
+    RESERVE_DIVISOR = 128,
     TAIL_DIVISOR = 16,
+    TAIL_MEMORY_DIVISOR = 128, /* Of memory-bytes. The buffers take up to twice their contents. */
     TAIL_BYTES_MIN = 64 * 1024,
     TAIL_BYTES_MAX = 16 * 1024 * 1024,
 };
@@ -109,8 +112,9 @@ static uint64_t configured_bytes(const struct options *config)
     if (config->log_max_bytes != OPTIONS_AUTO) {
         return config->log_max_bytes;
     }
-    return config->disk_bytes != 0 ? config->disk_bytes / AUTO_DISK_DIVISOR
-                                   : AUTO_UNKNOWN_DISK_BYTES;
+    return config->disk_bytes != 0
+               ? config->disk_bytes / AUTO_DISK_DIVISOR / MAX(config->instances, 1U)
+               : AUTO_UNKNOWN_DISK_BYTES;
 }
 
 uint64_t log_tail_bytes_max(const struct vnodes *vnodes)
@@ -118,13 +122,19 @@ uint64_t log_tail_bytes_max(const struct vnodes *vnodes)
     const struct options *config = vnodes->env->config;
     uint64_t share = MIN(configured_bytes(config) / TAIL_DIVISOR, (uint64_t)TAIL_BYTES_MAX);
 
+    share = MIN(share, config->memory_bytes / TAIL_MEMORY_DIVISOR);
     return config->log_tail_bytes != 0 ? config->log_tail_bytes
                                        : MAX(share, (uint64_t)TAIL_BYTES_MIN);
 }
 
 uint64_t log_archive_bytes_max(const struct vnodes *vnodes)
 {
-    return disk_space_here(vnodes->env, false) ? configured_bytes(vnodes->env->config) : 0;
+    const struct options *config = vnodes->env->config;
+    uint64_t bytes = configured_bytes(config);
+
+    return disk_space_here(vnodes->env, false)
+               ? bytes
+               : MIN(bytes, config->disk_reserve_bytes / RESERVE_DIVISOR);
 }
 
 static size_t block_bytes(const struct vnodes *vnodes)

@@ -48,7 +48,7 @@ MUST_CHECK enum err log_archive_recover(struct vnodes *vnodes, uint16_t index, s
 
 /* Return the limit in bytes of all tails together. */
 uint64_t log_tail_bytes_max(const struct vnodes *vnodes);
-/* Return the limit in bytes of the archive, which is 0 while the disk is nearly full. */
+/* Return the limit in bytes of the archive, which is small while the disk is nearly full. */
 uint64_t log_archive_bytes_max(const struct vnodes *vnodes);
 
 /* Move the synced entries of a partition's tail into the archive, in the open batch. The caller

@@ -307,11 +307,7 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
     for (uint32_t p = 0; p < sim->swarm.partitions; p++) {
         closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
-    bool was_short = false; /* A node gives up its log archive when its disk is nearly full. */
-    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        was_short = was_short || sim->nodes[i].disk_short_until_ns != 0;
-    }
-    bool logs_whole = !sim->swarm.log_small && !was_short && !sim->swarm.faults[FAULT_DATA_LOSS] &&
+    bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
                       !sim->swarm.faults[FAULT_CORRUPTION] &&
                       !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
                       !members_replicas_change(sim);

@@ -9,7 +9,7 @@
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/unit.h"
 
-enum { TAIL_BYTES = 4096, PIPELINE = 100, ABSENT = 2 };
+enum { TAIL_BYTES = 4096, RESERVE_BYTES = 128 * 1024, PIPELINE = 100, ABSENT = 2 };
 
 static struct quorum_stats stats_of(struct cluster *cluster, unsigned index)
 {
@@ -28,6 +28,7 @@ static void start(struct cluster *cluster, unsigned nodes, uint32_t partitions, 
     cluster->options->r = cluster->options->w = nodes / 2 + 1;
     cluster->options->anti_entropy_interval_ms = 100;
     cluster->options->log_tail_bytes = TAIL_BYTES;
+    cluster->options->disk_reserve_bytes = RESERVE_BYTES;
     cluster->options->log_max_bytes = log_bytes;
     for (unsigned i = 0; i < nodes; i++) {
         cluster_start(cluster, i);
@@ -216,17 +217,17 @@ TEST(at_the_limit_only_the_largest_log_is_given_up)
 
 TEST(a_nearly_full_disk_gives_up_the_archive)
 {
-    static const struct shell_stats LOW = {.disk_free_bytes = 1 << 30};
+    static const struct shell_stats LOW = {.disk_free_bytes = RESERVE_BYTES / 2};
     struct cluster cluster;
 
     start(&cluster, 3, 1, OPTIONS_AUTO);
     cluster.stats_ns = 0;
     stop(&cluster, ABSENT);
     write_keys(&cluster, "k", 500, 500, 1);
-    ck_assert_uint_gt(memory_keys(cluster.hosts[0].directory.storage, STORAGE_LOG), 0);
+    ck_assert_uint_gt(memory_bytes(cluster.hosts[0].directory.storage, STORAGE_LOG), 10000);
     cluster_deliver(&cluster, 0, &(struct event){.type = EVENT_STATS, .stats = &LOW});
     cluster_run(&cluster, SECOND);
-    ck_assert_uint_eq(memory_keys(cluster.hosts[0].directory.storage, STORAGE_LOG), 0);
+    ck_assert_uint_le(memory_bytes(cluster.hosts[0].directory.storage, STORAGE_LOG), 1024);
     /* The other replica's log is enough. */
     (void)catch_up(&cluster, ABSENT);
     ck_assert_uint_eq(stats_of(&cluster, ABSENT).transfers_started, 0);
