@@ -52,6 +52,7 @@ static const struct limits {
     unsigned long long min, max;
 } NUMBERS[] = {
     {"weight", "1", 0, 1000},
+    {"background-min-rate", "5000", 100, 100000000},
     {"n", "3", 1, 7},
     {"r", "2", 1, 7},
     {"w", "2", 1, 7},
@@ -232,6 +233,7 @@ TEST(every_key_has_its_default)
         {"replace", ""},
         {"cluster-name", "ringfort"},
         {"node-name", ""},
+        {"instances", "1"},
         {"rack", ""},
         {"partitions", "1024"},
         {"consistency", "linearizable"},

@@ -38,7 +38,7 @@ TEST(a_joining_node_receives_the_configuration)
     expect(fake, "RF.JOIN n4 127.0.0.1 r1 2", wrong);
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 -1", wrong);
     expect(fake, "RF.JOIN n/4 127.0.0.1:8004 r1 1",
-           "-ERR the name may contain only letters, digits and any of ._-\r\n");
+           "-ERR the name may contain only letters, digits and any of ._-+\r\n");
     expect(fake, "RF.JOIN n4 127.0.0.1:8004 <b>\033 1",
            "-ERR the rack may contain only letters, digits and any of ._-/\r\n");
     fake_free(fake);
