@@ -151,6 +151,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         .r = op->r,
         .w = op->w,
         .may_lower = op->one_round,
+        .w_includes_r = op->kind == OP_BULK_WRITE,
     };
     round_init(&request->round, coordinator->rounds, &options,
                env->now.ns + (uint64_t)op->timeout_ms * 1000000);

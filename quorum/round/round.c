@@ -49,6 +49,9 @@ static void set_quorum_sizes(struct round *round, unsigned index, const struct r
     }
     round->r.needed[index] = r == 0 || below_n ? set->r : MIN(r, set->count);
     round->w.needed[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
+    if (round->options.w_includes_r) {
+        round->w.needed[index] = MAX(round->w.needed[index], round->r.needed[index]);
+    }
 }
 
 static void take_placement(struct round *round)

@@ -26,7 +26,7 @@ struct builder {
     struct invocation *in;
     struct buf batch;
     struct bytes first, last; /* Stored keys; empty before the first entry is taken. */
-    unsigned w;
+    unsigned r, w;            /* The highest that a database of the entries sets; 0: none does. */
     struct arena scratch;
     struct prng prng;
 };
@@ -78,16 +78,6 @@ static bool convert(struct builder *builder, struct bulk_entry *entry)
            dump_build_head(&context, &builder->prng, type_byte, &entry->value);
 }
 
-/* Return the acknowledgements that a write of `database` needs. Without a query phase, they must
- * also form a read quorum if the database is linearizable. */
-static unsigned acknowledgements_needed(const struct options *options, uint8_t database)
-{
-    const struct options_database *own = &options->databases[database];
-    unsigned r = own->r != 0 ? own->r : options->r, w = own->w != 0 ? own->w : options->w;
-
-    return options_has_transactions(options, database) ? MAX(r, w) : w;
-}
-
 /* Add an entry to the operation, and return true, if it can be part of it. */
 static bool take(struct builder *builder, struct bulk_entry entry)
 {
@@ -106,7 +96,8 @@ static bool take(struct builder *builder, struct bulk_entry entry)
     bulk_entry_put(&builder->batch, &entry);
     builder->first = first;
     builder->last = key;
-    builder->w = MAX(builder->w, acknowledgements_needed(clients->options, entry.database));
+    builder->r = MAX(builder->r, clients->options->databases[entry.database].r);
+    builder->w = MAX(builder->w, clients->options->databases[entry.database].w);
     return true;
 }
 
@@ -153,6 +144,7 @@ static enum run start(struct invocation *in, const struct builder *builder)
 {
     const struct op op = {
         .kind = OP_BULK_WRITE,
+        .r = (uint8_t)builder->r,
         .w = (uint8_t)builder->w,
         .timeout_ms = MAX(in->call->consistency.timeout_ms, (uint32_t)TIMEOUT_MIN_MS),
         .key = builder->first,
