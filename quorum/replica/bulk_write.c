@@ -138,7 +138,8 @@ static void scan_all(struct bulk_write *write)
     }
 }
 
-/* Keep the records of the keys that a scan has passed. Return false if one is unreadable. */
+/* Keep the records of the keys that a scan has passed. Return false if one is unreadable, or if
+ * the batches have used up their memory. */
 static bool take_records(struct bulk_write *write, const struct quorum_scanned *entries,
                          size_t count, bool more)
 {
@@ -154,7 +155,8 @@ static bool take_records(struct bulk_write *write, const struct quorum_scanned *
         }
         write->records[write->known] = (struct bytes){NULL, 0};
         if (at < count && bytes_equal(entries[at].key, key)) {
-            if (object_decode(entries[at].value, key, &write->writes->env->step, &object) != OK) {
+            if (write->writes->size >= WRITES_SIZE_MAX ||
+                object_decode(entries[at].value, key, &write->writes->env->step, &object) != OK) {
                 return false;
             }
             write->records[write->known] = arena_copy_bytes(&write->arena, entries[at].value);

@@ -23,7 +23,7 @@ struct vnode_layer;
 struct bulk_write;
 
 /* `on_read` is called once, in a later step. `write` is valid during the call. It is NULL if the
- * records are unreadable, keep changing, or lie among too many other keys. */
+ * records are unreadable or too large, keep changing, or lie among too many other keys. */
 struct bulk_waiter {
     void (*on_read)(void *context, uint64_t id, struct bulk_write *write);
     void *context;

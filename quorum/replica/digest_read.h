@@ -11,8 +11,7 @@
  *   - The record is one plain value. A missing record may have been silently lost, and so may a
  *     counter, sibling or intent beside others.
  *   - The request has waited for the coordinator's disk. If that disk has returned a replaced
- *     value, the next read finds it cached and compares the records. Either read costs one disk
- * read.
+ *     value, the next read finds it cached and compares the records. Each costs one disk read.
  *   - The request only reads. A write would make a wrong result permanent, and would save nothing,
  *     because every replica loads the record to apply it.
  *
