@@ -21,7 +21,7 @@ enum {
     WINDOW_SIZE_MAX = 16 << 20,
     BULK_BATCH_SIZE = 128 << 10,
     BULK_WINDOW_PER_NODE = 1 << 20, /* In bytes. */
-    BULK_ATTEMPTS_MAX = 3,          /* After so many, -UNCERTAIN declines a batch. */
+    BULK_ATTEMPTS_MAX = 3,          /* Then the keys take ordinary commands. */
     TICK_MS = 50,
     PAUSE_MS = 100, /* Before a retry, for each attempt so far. */
     PAUSE_MAX_MS = 1000,
@@ -355,11 +355,12 @@ static void on_batch_written(struct request *request, const redisReply *reply)
     }
 }
 
-/* Return whether a batch keeps failing for a reason that may not affect ordinary writes. */
+/* Return whether a batch keeps failing for a reason that may not affect ordinary writes. These
+ * query first, and need fewer replicas in a database with a low W or a sloppy quorum. */
 static bool keeps_failing(const struct request *request, const char *error)
 {
     return request->batch_size > 0 && request->attempts + 1 >= BULK_ATTEMPTS_MAX &&
-           has_code(error, "UNCERTAIN");
+           has_code(error, "UNCERTAIN TRYAGAIN");
 }
 
 static void on_error(struct loader *loader, struct link *link, struct request *request,
@@ -377,8 +378,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         }
     } else if (has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
-    } else if (has_code(error, "MISCONF NOAUTH")) {
-        loader_stop(loader, "%s", error);
+    } else if (has_code(error, "MISCONF NOAUTH") && request->batch_size == 0) {
+        loader_stop(loader, "%s", error); /* A batch leaves that to the ordinary commands. */
     } else if (request->must_repeat && has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
     } else if (request->refused != NULL) {

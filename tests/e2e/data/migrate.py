@@ -187,6 +187,21 @@ def a_node_that_is_killed_between_batches_catches_up(world):
                     [b"%d" % i for i in range(count)], "the values on the killed node")
 
 
+def keys_are_imported_while_too_few_replicas_are_up_for_a_batch(world):
+    """A write of database 9 needs only one replica."""
+    first, *others = world.cluster.nodes
+    for node in others:
+        node.kill()
+    world.expect(0, ["Imported 1 key"], world.file(rdb.file(b"\xfe\x09\x00" + rdb.string(b"alone", b"1"))))
+    for node in others:
+        node.start()
+    for node in others:
+        node.wait_serving()
+    with first.connect(60) as client:
+        client.call("SELECT", 9)
+        check_equal(served(client, "GET", "alone"), b"1", "the value")
+
+
 def a_batch_writes_only_the_keys_of_its_user(world):
     world.clear()
     data = rdb.file(b"\x00" + rdb.string(b"own:1", b"1") + b"\x00" + rdb.string(b"other", b"2"))
@@ -333,12 +348,13 @@ def late_writes_of_a_suspended_node_stop_the_import(world):
 
 def body():
     is_long = "--long" in sys.argv and not sys.argv.remove("--long")
-    with Cluster(arguments().ringfort, options={"partitions": 16}) as cluster:
+    with Cluster(arguments().ringfort, options={"partitions": 16, "db.9.consistency": "quorum", "db.9.r": 1, "db.9.w": 1}) as cluster:
         redis, port = start_redis(os.path.join(cluster.root, "redis"), "--repl-diskless-sync-delay", "0",
                                   "--enable-debug-command", "yes")
         try:
             run_claims([a_file_is_imported_only_if_it_is_intact, an_export_of_the_imported_keys_equals_the_source,
                         unsupported_keys_are_reported_by_name, a_node_that_is_killed_between_batches_catches_up,
+                        keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
                         a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
