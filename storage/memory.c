@@ -376,39 +376,6 @@ static void undo_newest(struct memory *memory)
     memory_drop(revert_newest(memory));
 }
 
-/* Split the unsynced commits between two WAL files and lose a suffix of each. Return false if there
- * are too few commits. */
-static bool lose_wal_tails(struct memory *memory, uint64_t random, struct memory_loss *loss)
-{
-    uint64_t unsynced = memory->unsynced_count;
-    struct list later;
-
-    if (unsynced < 2) {
-        return false;
-    }
-    uint64_t first = 1 + random % (unsynced - 1); /* Commits in the first file. */
-    uint64_t first_kept = (random >> 16) % first;
-    uint64_t second_kept = 1 + (random >> 32) % (unsynced - first);
-    list_init(&later);
-    for (uint64_t i = unsynced; i-- > first_kept;) {
-        struct memory_commit *commit = revert_newest(memory);
-        if (i >= first && i < first + second_kept) {
-            list_push_front(&later, &commit->link);
-        } else {
-            memory_drop(commit);
-        }
-    }
-    LIST_FOR_SAFE (item, after, &later) {
-        list_remove(item);
-        memory_apply(memory, CONTAINER_OF(item, struct memory_commit, link));
-        list_push_back(&memory->journal, item);
-    }
-    memory->unsynced_count = loss->kept = first_kept + second_kept;
-    loss->lost = unsynced - loss->kept;
-    loss->behind_hole = second_kept;
-    return true;
-}
-
 /* Apply the batch whose commit failed, as if it had reached the disk anyway. */
 static void keep_failed(struct memory *memory)
 {
@@ -424,7 +391,6 @@ static uint64_t commits_to_keep(const struct memory *memory, enum memory_crash h
     case MEMORY_CRASH_PROCESS:
         return memory->unsynced_count;
     case MEMORY_CRASH_PREFIX:
-    case MEMORY_CRASH_HOLE: /* Too few commits for a hole. */
         return random % (memory->unsynced_count + (memory->failed != NULL ? 1 : 0) + 1);
     case MEMORY_CRASH_POWER:
     case MEMORY_CRASH_LOST_SYNC:
@@ -440,12 +406,6 @@ struct memory_loss memory_crash(struct storage *storage, enum memory_crash how, 
 
     memory_drop(memory->batch);
     memory->batch = NULL;
-    if (how == MEMORY_CRASH_HOLE && lose_wal_tails(memory, random, &loss)) {
-        memory_drop(memory->failed);
-        memory->failed = NULL;
-        memory->is_down = true;
-        return loss;
-    }
     loss.kept = commits_to_keep(memory, how, random);
     if (loss.kept > memory->unsynced_count) {
         keep_failed(memory);

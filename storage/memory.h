@@ -2,7 +2,7 @@
  *
  * The store models a node's disk, so it outlives the simulated process: memory_crash ends a process
  * and memory_reopen starts the next. A commit is visible at once and durable after a sync. A crash
- * can lose unsynced commits, either the newest ones or some in the middle (see storage.h).
+ * can lose the newest unsynced commits.
  *
  * The store is single-threaded and has no clock or random source. The caller supplies the numbers
  * that select each fault, and simulates latency. */
@@ -22,9 +22,6 @@ enum memory_crash {
     /* Power failure: a random prefix of the unsynced commits survives, possibly ending with a
      * commit that failed. */
     MEMORY_CRASH_PREFIX,
-    /* Power failure with unsynced commits in two WAL files, each of which loses a random suffix.
-     * With fewer than two such commits, this equals MEMORY_CRASH_PREFIX. */
-    MEMORY_CRASH_HOLE,
     /* The disk ignored fsync: all unsynced commits, and a random number of the synced ones retained
      * by memory_keep_history. */
     MEMORY_CRASH_LOST_SYNC,
@@ -33,7 +30,6 @@ enum memory_crash {
 struct memory_loss {
     uint64_t kept;        /* Unsynced commits that survived. */
     uint64_t lost;        /* Unsynced commits that were lost. */
-    uint64_t behind_hole; /* Surviving commits that follow a lost one. */
     uint64_t lost_synced; /* Synced commits that were lost (MEMORY_CRASH_LOST_SYNC only). */
 };
 

@@ -11,6 +11,7 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/rocks_wal.h"
 
 enum {
     MEGABYTE = 1 << 20,
@@ -213,6 +214,44 @@ static enum err open_failed(const char *directory, const char *status, struct bu
     return ERR_IO;
 }
 
+/* Take the lock that RocksDB uses for the store. Return its descriptor, or -1. */
+static int lock_store(const char *directory)
+{
+    char path[PATH_MAX];
+    struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+
+    (void)snprintf(path, sizeof(path), "%s/LOCK", directory);
+    int fd = open(path, O_RDWR | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0 && fcntl(fd, F_SETLK, &lock) != 0) {
+        close(fd);
+        return -1;
+    }
+    return fd;
+}
+
+/* Remove the commits behind a gap in the WAL files, or return ERR_CORRUPT if it is not the result
+ * of a power failure. */
+static enum err close_wal_gap(const char *directory, struct buf *message)
+{
+    if (rocks_wal_find_gap(directory).state == ROCKS_WAL_COMPLETE) {
+        return OK;
+    }
+    /* The files may have changed while they were read, if another process is using the store. */
+    int lock = lock_store(directory);
+    if (lock < 0) {
+        bool is_held = errno == EAGAIN || lock_holder(directory) != 0;
+        return open_failed(directory, is_held ? "While lock file" : strerror(errno), message);
+    }
+    struct rocks_wal_gap gap = rocks_wal_find_gap(directory);
+    int error = gap.state == ROCKS_WAL_UNSYNCED_GAP ? rocks_wal_cut(directory, gap) : 0;
+    close(lock);
+    if (gap.state == ROCKS_WAL_SYNCED_GAP) {
+        return open_failed(directory, "Corruption: a write-ahead log is missing or truncated",
+                           message);
+    }
+    return error != 0 ? directory_failed(directory, error, message) : OK;
+}
+
 static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *from,
                              size_t write_buffer_bytes)
 {
@@ -360,6 +399,7 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
                        struct buf *message)
 {
     enum err err = prepare_directory(options, message);
+    err = err != OK ? err : close_wal_gap(options->directory, message);
     if (err != OK) {
         return err;
     }

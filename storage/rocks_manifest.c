@@ -11,94 +11,12 @@
 #include <unistd.h>
 
 #include "storage/directory.h"
+#include "storage/rocks_log.h"
 
 enum {
-    BLOCK_SIZE = 32768,
-    HEADER_SIZE = 7, /* Masked CRC-32C u32, length u16 (both little-endian), type u8. */
-    TYPE_FULL = 1,
-    TYPE_FIRST = 2,
-    TYPE_MIDDLE = 3,
-    TYPE_LAST = 4,
-    FILE_SIZE_MAX = 256 * 1024 * 1024,
     COPY_SIZE = 64 * 1024,
     FILE_MODE = 0600,
 };
-
-static uint32_t crc32c(const uint8_t *data, size_t size)
-{
-    uint32_t crc = UINT32_MAX;
-    for (size_t i = 0; i < size; i++) {
-        crc ^= data[i];
-        for (unsigned bit = 0; bit < 8; bit++) {
-            crc = crc >> 1 ^ (0x82f63b78U & (0U - (crc & 1)));
-        }
-    }
-    return ~crc;
-}
-
-/* Return a record's checksum as RocksDB stores it: the CRC of type and payload, rotated and
- * offset. */
-static uint32_t masked_checksum(const uint8_t *record, size_t length)
-{
-    uint32_t crc = crc32c(record + HEADER_SIZE - 1, length + 1);
-    return (crc >> 15 | crc << 17) + 0xa282ead8U;
-}
-
-static uint32_t le32_at(const uint8_t *at)
-{
-    return at[0] | (uint32_t)at[1] << 8 | (uint32_t)at[2] << 16 | (uint32_t)at[3] << 24;
-}
-
-/* Return the offset after the last complete logical record. Set *torn if the bytes that follow
- * would make RocksDB report corruption. */
-static uint64_t complete_until(const uint8_t *data, uint64_t size, bool *torn)
-{
-    uint64_t at = 0, complete = 0;
-    bool inside = false; /* Between a FIRST fragment and its LAST. */
-
-    *torn = false;
-    while (at + HEADER_SIZE <= size) {
-        uint64_t left = BLOCK_SIZE - at % BLOCK_SIZE;
-        if (left < HEADER_SIZE) {
-            at += left; /* Skip the block's zero padding. */
-            continue;
-        }
-        size_t length = data[at + 4] | (size_t)data[at + 5] << 8;
-        uint8_t type = data[at + 6];
-        if (HEADER_SIZE + length > size - at) {
-            return complete; /* RocksDB tolerates a truncated record. */
-        }
-        bool begins = type == TYPE_FULL || type == TYPE_FIRST;
-        bool continues = type == TYPE_MIDDLE || type == TYPE_LAST;
-        if (HEADER_SIZE + length > left || (!begins && !continues) || begins == inside ||
-            le32_at(data + at) != masked_checksum(data + at, length)) {
-            *torn = true;
-            return complete;
-        }
-        at += HEADER_SIZE + length;
-        inside = type == TYPE_FIRST || type == TYPE_MIDDLE;
-        complete = inside ? complete : at;
-    }
-    return complete;
-}
-
-static bool read_file(const char *path, struct buf *out)
-{
-    FILE *file = fopen(path, "rbe");
-    uint8_t part[4096];
-    size_t size = 0;
-
-    if (file == NULL) {
-        return false;
-    }
-    do {
-        size = fread(part, 1, sizeof(part), file);
-        buf_put(out, part, size);
-    } while (size == sizeof(part) && out->size < FILE_SIZE_MAX);
-    bool complete = ferror(file) == 0 && out->size < FILE_SIZE_MAX;
-    (void)fclose(file); /* Closing a read-only file cannot lose data. */
-    return complete;
-}
 
 /* Build the path of the current MANIFEST. CURRENT contains its name and a newline. */
 static bool manifest_path(const char *directory, char *path, size_t path_size)
@@ -106,7 +24,7 @@ static bool manifest_path(const char *directory, char *path, size_t path_size)
     struct buf name;
     buf_init(&name, SIZE_MAX);
     int size = snprintf(path, path_size, "%s/CURRENT", directory);
-    bool found = size > 0 && (size_t)size < path_size && read_file(path, &name) && name.size > 10 &&
+    bool found = size > 0 && (size_t)size < path_size && rocks_log_read_file(path, &name) && name.size > 10 &&
                  name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
                  name.data[name.size - 1] == '\n' && memchr(name.data, '/', name.size) == NULL;
     if (found) {
@@ -124,10 +42,13 @@ bool rocks_manifest_is_torn(const char *directory, char *path, size_t path_size,
     bool torn = false;
 
     buf_init(&data, SIZE_MAX);
-    if (manifest_path(directory, path, path_size) && read_file(path, &data)) {
-        uint64_t complete = complete_until(data.data, data.size, &torn);
-        torn = torn && complete > 0;
-        *at = torn ? complete : *at;
+    if (manifest_path(directory, path, path_size) && rocks_log_read_file(path, &data)) {
+        struct rocks_log log = {.file = buf_bytes(&data), .verifies = true};
+        struct bytes head;
+        while (rocks_log_next(&log, &head)) {
+        }
+        torn = log.is_torn && log.end > 0;
+        *at = torn ? log.end : *at;
     }
     buf_release(&data);
     return torn;
@@ -147,6 +68,53 @@ int rocks_manifest_truncate(const char *path, uint64_t at)
 static unsigned long long number_of(const char *name)
 {
     return strncmp(name, "MANIFEST-", 9) == 0 ? strtoull(name + 9, NULL, 10) : 0;
+}
+
+/* Apply one record. It is a series of tagged fields, of which those about table files come last
+ * ("MANIFEST" in the RocksDB wiki). */
+static void apply_record(struct bytes head, struct rocks_manifest_state *state)
+{
+    enum { COMPARATOR = 1, LOG = 2, NEXT_FILE = 3, LAST_SEQUENCE = 4 };
+    enum { PREVIOUS_LOG = 9, WAL_MIN = 10, FAMILY_MAX = 203, DATABASE_ID = 8193 };
+    struct reader in = reader_of(head);
+
+    for (;;) {
+        uint64_t tag = reader_varint(&in), value = reader_varint(&in);
+        if (in.failed) {
+            return;
+        }
+        if (tag == COMPARATOR || tag == DATABASE_ID) {
+            (void)reader_bytes(&in, (size_t)value);
+        } else if (tag == WAL_MIN) {
+            state->wal_min = MAX(state->wal_min, value);
+        } else if (tag == LAST_SEQUENCE) {
+            state->last_sequence = MAX(state->last_sequence, value);
+        } else if (tag != LOG && tag != NEXT_FILE && tag != PREVIOUS_LOG && tag != FAMILY_MAX) {
+            return;
+        }
+    }
+}
+
+bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out)
+{
+    char path[PATH_MAX];
+    struct buf data;
+
+    buf_init(&data, SIZE_MAX);
+    bool is_valid =
+        manifest_path(directory, path, sizeof(path)) && rocks_log_read_file(path, &data);
+    if (is_valid) {
+        struct rocks_log log = {.file = buf_bytes(&data), .verifies = true};
+        struct rocks_manifest_state state = {.number = number_of(strrchr(path, '/') + 1)};
+        struct bytes head;
+        while (rocks_log_next(&log, &head)) {
+            apply_record(head, &state);
+        }
+        is_valid = !log.is_torn && log.end > 0;
+        *out = is_valid ? state : *out;
+    }
+    buf_release(&data);
+    return is_valid;
 }
 
 bool rocks_manifest_has_previous(const char *directory, char *path, size_t path_size)

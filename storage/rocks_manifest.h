@@ -15,6 +15,15 @@
 #include "base/base.h"
 #include "base/bytes.h"
 
+/* What the current MANIFEST says about the WAL. */
+struct rocks_manifest_state {
+    uint64_t number;        /* The file number of the MANIFEST. */
+    uint64_t wal_min;       /* WAL files with a lower number are obsolete. */
+    uint64_t last_sequence; /* The highest sequence number in a table file. */
+};
+
+/* Read the current MANIFEST. Return false if it is missing, unreadable or torn. */
+bool rocks_manifest_read(const char *directory, struct rocks_manifest_state *out);
 /* Return whether the current MANIFEST ends in a torn record. If so, `path` (of `path_size` bytes)
  * is the file and *at is the offset to truncate to. Return false if the file is intact, is
  * unreadable or has no complete record. */

@@ -8,9 +8,8 @@
  *
  * Durability: a commit is atomic, and visible to every get and scan that starts after it returns.
  * It is durable once a sync that started after it returns OK. A killed process loses no commit. A
- * power failure can lose some unsynced commits and keep later ones, because RocksDB replays a WAL
- * file even if the previous file lost its tail. A record must therefore not vouch for an earlier
- * commit until that commit is synced. Everything present when the store opens is durable.
+ * power failure can lose the newest unsynced commits, but never keeps a commit without all earlier
+ * ones (rocks_wal.h). Everything present when the store opens is durable.
  *
  * Failures: the next sync reports a failed flush or compaction as ERR_IO. After the first ERR_IO
  * from a commit or sync, all later commits and syncs fail too. The caller must acknowledge nothing

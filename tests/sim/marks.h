@@ -11,7 +11,6 @@
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \
     X(COMMITS_LOST, "crash lost commits")                                                          \
-    X(HOLE, "power failure lost a commit but kept later ones")                                     \
     X(CRASH_IN_START, "crash before the node served")                                              \
     X(CRASH_IN_STOP, "crash during a graceful shutdown")                                           \
     X(STOP, "graceful shutdown")                                                                   \

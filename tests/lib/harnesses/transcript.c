@@ -250,14 +250,6 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         world_kill(world, node, false);
         return true;
     }
-    if (line_is(line, "crash", 3) && bytes_equal(line->words[2], BYTES_LITERAL("hole")) && up) {
-        uint64_t later = memory_unsynced(host->directory.storage) - 1;
-        print_line(world, "%s loses power, and of %llu commits that were not synced the first one",
-                   it->name, (unsigned long long)later + 1);
-        world_kill(world, node, false);
-        (void)memory_crash(host->directory.storage, MEMORY_CRASH_HOLE, (later - 1) << 32);
-        return true;
-    }
     if (line_is(line, "deaf", 2)) {
         it->deaf = true;
         return true;

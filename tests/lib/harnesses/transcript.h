@@ -29,7 +29,6 @@
  *     kill n2                   kill -9
  *     kill n2 noted             kill -9, and keep the shared-memory commit marker
  *     crash n2                  lose power
- *     crash n2 hole             lose power; lose the first unsynced commit but keep later ones
  *     wipe n2                   lose power and the whole disk
  *     pause n2 3000             pause the process, as with SIGSTOP
  *     busy n2 7                 set the duration of each event loop iteration

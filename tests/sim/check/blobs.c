@@ -98,40 +98,6 @@ void blobs_on_version(struct sim *sim, unsigned node, const struct version *vers
     }
 }
 
-struct unknown {
-    struct storage *storage;
-    struct buf record;
-};
-
-static void delete_unknown(void *context, struct bytes key, struct bytes value)
-{
-    struct unknown *unknown = context;
-    uint8_t name[BLOB_NAME_SIZE] = {'b'};
-
-    (void)value;
-    memcpy(name + 1, key.data, BLOB_ID_SIZE);
-    buf_clear(&unknown->record);
-    enum err err = storage_get(unknown->storage, STORAGE_META, (struct bytes){name, sizeof(name)},
-                               STORAGE_TIER_ALL, &unknown->record);
-    ASSERT(err == OK || err == ERR_NOT_FOUND);
-    if (err == ERR_NOT_FOUND) {
-        storage_delete(unknown->storage, STORAGE_BLOB, key);
-    }
-}
-
-void blobs_on_start(struct sim *sim, unsigned node)
-{
-    struct unknown unknown = {.storage = sim->nodes[node].storage};
-
-    buf_init(&unknown.record, 1024);
-    memory_for_each(unknown.storage, STORAGE_BLOB, delete_unknown, &unknown);
-    buf_release(&unknown.record);
-    enum err err = storage_commit(unknown.storage);
-    ASSERT(err == OK);
-    err = storage_sync(unknown.storage);
-    ASSERT(err == OK);
-}
-
 bool blobs_are_referenced(struct sim *sim, char *detail, size_t detail_size)
 {
     struct arena *scratch = &sim->invariants.scratch;

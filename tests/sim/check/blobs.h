@@ -13,8 +13,6 @@ struct sim;
 uint64_t blobs_value_id(struct sim *sim, unsigned node, const struct version *version);
 /* Fail the run if `node` stores `version` without all of its chunks. */
 void blobs_on_version(struct sim *sim, unsigned node, const struct version *version);
-/* Delete the chunks that have no metadata record, as node/io/blob_files.h does at startup. */
-void blobs_on_start(struct sim *sim, unsigned node);
 /* Return whether every node holds exactly the chunks that its records refer to. If not, describe
  * the difference in `detail`. */
 bool blobs_are_referenced(struct sim *sim, char *detail, size_t detail_size);

@@ -821,16 +821,7 @@ void disk_node_gone(struct sim *sim, unsigned index, bool power)
         how = prng_chance(&sim->prng, 2) ? MEMORY_CRASH_POWER : MEMORY_CRASH_PREFIX;
     }
     uint64_t random = prng_next(&sim->prng);
-    if (how == MEMORY_CRASH_PREFIX && random >> 63 == 0) {
-        how = MEMORY_CRASH_HOLE;
-    }
     struct memory_loss loss = memory_crash(node->storage, how, random);
-    if (loss.behind_hole > 0) {
-        sim_mark(sim, MARK_HOLE);
-        node->hole = true;
-        node->disk->last_commit =
-            (struct last_commit){0}; /* A power failure clears shared memory. */
-    }
     if (loss.lost > 0) {
         sim_mark(sim, MARK_COMMITS_LOST);
     }
@@ -968,9 +959,6 @@ void disk_end_faults(struct sim *sim, unsigned index)
 void disk_start(struct sim *sim, unsigned index)
 {
     memory_reopen(sim->nodes[index].storage);
-    if (sim->nodes[index].hole) {
-        blobs_on_start(sim, index);
-    }
     hints_on_start(sim, index);
 }
 

@@ -72,7 +72,6 @@ KILLED_BY = {
     "transfer_waits_for_lost": "a_transfer_does_not_wait_for_a_discarded_write",
     "flush_skips_corrupt": "a_flush_reaches_a_corrupt_record",
     "rebuild_deadlock": "two_corrupt_replicas_rebuild_each_other",
-    "checkpoint_unsynced": "a_hole_in_the_log_after_a_power_failure",
     "startup_checksum_ignored": "a_transfer_beside_a_silently_lost_record",
     "digest_not_compared": "a_replica_with_another_digest_reads_its_record",
     "digest_unsynced": "a_digest_confirms_only_what_is_durable",

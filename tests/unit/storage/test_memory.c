@@ -139,57 +139,6 @@ START_TEST(power_failure_after_a_kill_loses_unsynced_commits)
 }
 END_TEST
 
-START_TEST(a_wal_hole_loses_commits_and_keeps_later_ones)
-{
-    enum { COMMITS = 6 };
-    struct prng prng;
-    unsigned holes = 0;
-
-    prng_init(&prng, 1);
-    for (unsigned run = 0; run < 300; run++) {
-        struct storage *storage = memory_new();
-        char last[2] = "a";
-        contract_put(storage, "all", last);
-        contract_commit(storage);
-        ck_assert_int_eq(storage_sync(storage), OK);
-        for (unsigned i = 0; i < COMMITS; i++) {
-            const char name[2] = {(char)('b' + i), '\0'};
-            contract_put(storage, name, "1");
-            contract_put(storage, "all", name);
-            contract_commit(storage);
-        }
-        struct memory_loss loss = memory_crash(storage, MEMORY_CRASH_HOLE, prng_next(&prng));
-        ck_assert_uint_eq(loss.kept + loss.lost, COMMITS);
-        ck_assert_uint_gt(loss.lost, 0);
-        ck_assert_uint_gt(loss.behind_hole, 0);
-        memory_reopen(storage);
-        unsigned first = (unsigned)(loss.kept - loss.behind_hole), kept = 0, changes = 0;
-        bool before = true;
-        for (unsigned i = 0; i < COMMITS; i++) {
-            const uint8_t name = (uint8_t)('b' + i);
-            struct buf value;
-            buf_init(&value, 8);
-            bool is = storage_get(storage, STORAGE_DATA, (struct bytes){&name, 1}, STORAGE_TIER_ALL,
-                                  &value) == OK;
-            buf_release(&value);
-            ck_assert(is || i >= first);
-            ck_assert(!is || i != first);
-            changes += is != before;
-            before = is;
-            kept += is;
-            last[0] = is ? (char)name : last[0];
-        }
-        ck_assert_uint_eq(kept, loss.kept);
-        ck_assert_uint_le(changes, 3); /* Kept, lost, kept, lost. */
-        contract_expect(storage, bytes_of("all"), last);
-        holes += changes >= 2;
-        storage_close(storage);
-    }
-    ck_assert_uint_eq(holes, 300);
-    ck_assert_uint_eq(mem_used(), 0);
-}
-END_TEST
-
 START_TEST(a_lost_sync_undoes_synced_commits_within_the_history)
 {
     for (uint64_t random = 0; random < 6; random++) {
@@ -410,7 +359,6 @@ int main(void)
 #undef X
     tcase_add_loop_test(faults, crash_leaves_exactly_a_prefix_of_commits, 0, 4);
     tcase_add_test(faults, power_failure_after_a_kill_loses_unsynced_commits);
-    tcase_add_test(faults, a_wal_hole_loses_commits_and_keeps_later_ones);
     tcase_add_test(faults, a_lost_sync_undoes_synced_commits_within_the_history);
     tcase_add_test(faults, failed_commit_is_sticky_and_may_turn_up_after_a_crash);
     tcase_add_test(faults, failed_sync_is_sticky_and_makes_nothing_durable);

@@ -1,0 +1,143 @@
+#include "storage/rocks_wal.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <inttypes.h>
+#include <limits.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <string.h>
+
+#include "storage/directory.h"
+#include "storage/rocks_log.h"
+#include "storage/rocks_manifest.h"
+
+enum { BATCH_HEADER_SIZE = 12 }; /* Sequence number u64, count u32; both little-endian. */
+
+/* The numbers of WAL files, in ascending order. */
+struct wal_files {
+    uint64_t *numbers;
+    size_t count;
+};
+
+static int compare_numbers(const void *a, const void *b)
+{
+    uint64_t left = *(const uint64_t *)a, right = *(const uint64_t *)b;
+
+    return (left > right) - (left < right);
+}
+
+/* List the WAL files from number `first` on. The caller frees `numbers`, even after an error.
+ * Return 0 or an errno value. */
+static int list_files(const char *directory, uint64_t first, struct wal_files *files)
+{
+    DIR *dir = opendir(directory);
+
+    *files = (struct wal_files){0};
+    if (dir == NULL) {
+        return errno;
+    }
+    errno = 0;
+    for (struct dirent *entry; (entry = readdir(dir)) != NULL; errno = 0) {
+        char *end;
+        uint64_t number = strtoull(entry->d_name, &end, 10);
+        if (end != entry->d_name && strcmp(end, ".log") == 0 && number >= first) {
+            files->numbers = mem_resize(files->numbers, (files->count + 1) * sizeof(number));
+            files->numbers[files->count++] = number;
+        }
+    }
+    int error = errno;
+    closedir(dir);
+    if (files->count > 1) {
+        qsort(files->numbers, files->count, sizeof(files->numbers[0]), compare_numbers);
+    }
+    return error;
+}
+
+static void path_of(const char *directory, uint64_t number, char path[PATH_MAX])
+{
+    (void)snprintf(path, PATH_MAX, "%s/%06" PRIu64 ".log", directory, number);
+}
+
+static uint64_t little_endian(const uint8_t *at, unsigned size)
+{
+    uint64_t value = 0;
+
+    while (size-- > 0) {
+        value = value << 8 | at[size];
+    }
+    return value;
+}
+
+/* Follow the batches of one file. *next is the sequence number that must come next, or 0 before
+ * the first batch. RocksDB itself stops at a record with a wrong checksum. */
+static struct rocks_wal_gap follow_file(const struct rocks_manifest_state *manifest,
+                                        uint64_t number, struct bytes file, uint64_t *next)
+{
+    struct rocks_log log = {.file = file};
+    struct bytes head;
+
+    for (uint64_t offset = 0; rocks_log_next(&log, &head) && head.size >= BATCH_HEADER_SIZE;
+         offset = log.end) {
+        uint64_t sequence = little_endian(head.data, 8);
+        bool is_flushed = sequence <= manifest->last_sequence;
+        /* A start sets `wal_min` to a number without a file, and then creates a WAL and a MANIFEST
+         * in this order. A flush sets it to the number of a WAL. */
+        bool follows = *next != 0   ? sequence <= *next
+                       : is_flushed ? number <= MAX(manifest->wal_min, manifest->number)
+                                    : sequence == manifest->last_sequence + 1;
+        if (!follows) {
+            bool is_synced = *next != 0 ? *next <= manifest->last_sequence : is_flushed;
+            return (struct rocks_wal_gap){is_synced ? ROCKS_WAL_SYNCED_GAP : ROCKS_WAL_UNSYNCED_GAP,
+                                          number, offset};
+        }
+        *next = MAX(*next, sequence + little_endian(head.data + 8, 4));
+    }
+    return (struct rocks_wal_gap){ROCKS_WAL_COMPLETE, 0, 0};
+}
+
+struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
+{
+    struct rocks_wal_gap gap = {ROCKS_WAL_COMPLETE, 0, 0};
+    struct rocks_manifest_state manifest;
+    struct wal_files files = {0};
+    struct buf contents;
+    uint64_t next = 0;
+    bool is_readable = rocks_manifest_read(directory, &manifest) &&
+                       list_files(directory, manifest.wal_min, &files) == 0;
+
+    buf_init(&contents, SIZE_MAX);
+    for (size_t i = 0; is_readable && i < files.count && gap.state == ROCKS_WAL_COMPLETE; i++) {
+        char path[PATH_MAX];
+        path_of(directory, files.numbers[i], path);
+        buf_clear(&contents);
+        is_readable = rocks_log_read_file(path, &contents);
+        if (is_readable) {
+            gap = follow_file(&manifest, files.numbers[i], buf_bytes(&contents), &next);
+        }
+    }
+    buf_release(&contents);
+    mem_free(files.numbers);
+    return gap;
+}
+
+int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap)
+{
+    char path[PATH_MAX], aside[PATH_MAX];
+    struct wal_files files;
+    int error = list_files(directory, gap.number + (gap.offset > 0), &files);
+
+    ASSERT(gap.state == ROCKS_WAL_UNSYNCED_GAP);
+    /* Any part of this work leaves either no gap or one that the next start finds. */
+    for (size_t i = 0; i < files.count && error == 0; i++) {
+        path_of(directory, files.numbers[i], path);
+        (void)snprintf(aside, sizeof(aside), "%s/after-gap.%zu", directory, i);
+        error = rename(path, aside) != 0 ? errno : 0;
+    }
+    mem_free(files.numbers);
+    path_of(directory, gap.number, path);
+    if (error == 0 && gap.offset > 0) {
+        error = rocks_manifest_truncate(path, gap.offset);
+    }
+    return error != 0 ? error : directory_sync_parent(path);
+}

@@ -1,0 +1,31 @@
+/* storage/rocks_wal.h - makes RocksDB recover a prefix of the commits, and detects missing WALs.
+ *
+ * RocksDB replays a WAL file even if the previous file has lost its end or does not exist. Each
+ * batch in a WAL begins with its sequence number and its number of operations, so such a gap shows
+ * before the store is opened. RocksDB syncs all closed WAL files before it installs a table file,
+ * so the position of a gap tells its cause:
+ *
+ *   - After all flushed data: a power failure, and the commits behind the gap were never synced.
+ *     They are removed. If the disk has lost synced commits instead, the commit marker reports that
+ *     (node/io/commit_marker.h).
+ *   - Before flushed data: a synced file is missing or truncated, and the store is corrupt.
+ *
+ * All writes must go through the WAL, or their sequence numbers would look like a gap. */
+#pragma once
+
+#include "base/base.h"
+
+enum rocks_wal_state { ROCKS_WAL_COMPLETE, ROCKS_WAL_UNSYNCED_GAP, ROCKS_WAL_SYNCED_GAP };
+
+struct rocks_wal_gap {
+    enum rocks_wal_state state;
+    uint64_t number; /* The WAL file with the first commit behind the gap. */
+    uint64_t offset; /* Where that commit begins. */
+};
+
+/* Read the WAL files that opening the store would replay, and return the first gap. The result is
+ * ROCKS_WAL_COMPLETE if a file cannot be read, which RocksDB then reports. */
+struct rocks_wal_gap rocks_wal_find_gap(const char *directory);
+/* Durably remove the commits behind `gap`. Whole files are renamed to `after-gap.N`, and replace
+ * those of an earlier call. The caller must hold the store's lock. Return 0 or an errno value. */
+MUST_CHECK int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap);
