@@ -127,10 +127,8 @@
     X(archive_deleted_early, 1, "the log archive is kept for a replica that has not reported")     \
     X(reports_ignored, 1, "a new report from a replica triggers log truncation")                   \
     X(checkpoint_missing, 1, "log truncation first checkpoints the version vector")                \
-    X(checkpoint_unsynced, 1, "a checkpoint contains only durable dots")                           \
     X(recovered_vector_too_high, 1, "a recovered version vector has only stored dots")             \
     X(no_log_after_restart, 1, "a restart reloads the dot log")                                    \
-    X(count_open_batch, 1, "the first key count waits until the open batch is committed")          \
     /* Actors and actor GC. */                                                                     \
     X(reuse_actor, 1, "a node takes a new actor after an unclean shutdown")                        \
     X(dot_counter_restarts, 1, "a clean restart continues the actor's dot counters")               \
@@ -217,9 +215,14 @@
     /* Corruption and silent loss. */                                                              \
     X(checksum_ignored, 6, "every record's checksum is verified when the record is read")          \
     X(scrub_checks_nothing, 6, "the scrub reports corrupt records and checksum mismatches")        \
+    X(journal_omits_intents, 1, "the journal names each key that gets an intent")                  \
+    X(checkpoint_omits_intents, 1, "a checkpoint names the keys that have intents")                \
+    X(journal_omits_stored_dots, 1, "the journal keeps the dots that only records name")           \
+    X(replayed_page_not_written, 1, "a checkpoint includes what a start has replayed")             \
+    X(recovered_keys_dropped, 1, "a start visits the keys that the journal names")                 \
+    X(recount_ignores_writes, 1, "the disk scan follows writes behind its position")               \
+    X(mismatch_not_recorded, 1, "a loss that the disk scan has found survives a restart")          \
     X(comparison_ignored, 6, "a replica that differs from the majority is rebuilt")                \
-    X(startup_checksum_ignored, 6, "startup compares the records with the stored checksum")        \
-    X(power_loss_as_corruption, 1, "unsynced commits lost in a power failure are no corruption")   \
     X(flush_skips_corrupt, 6, "a range tombstone also applies to a corrupt record")                \
     X(silent_loss_as_delete, 6, "a missing version needs a replacement to count as deleted")       \
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \

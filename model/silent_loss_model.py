@@ -11,7 +11,7 @@ looks the same after tombstone GC. The coordinator classifies such a denial as f
 
 Likewise, anti-entropy keeps a plain version whose absence at the sender is unexplained.
 
-In half of the runs, the startup integrity check reveals that something was lost, but not what. Until the replica has
+In half of the runs, the scrub reveals at once that something was lost, but not what. Until the replica has
 been compared with another at equal version vectors, and rebuilt if necessary:
   - It counts in no quorum for a key that it does not hold, and forwards such requests.
   - It is not a source for partition transfer, because its version vector would imply deletions. Anti-entropy takes
@@ -26,13 +26,13 @@ return the earlier value, and is left out of the history. No other operation may
 that finds the record cached.
 
 Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
-version vectors differ. Messages are late or lost. One record is lost: at any time if the check detects it, otherwise
+version vectors differ. Messages are late or lost. One record is lost: at any time if the scrub detects it, otherwise
 once all replicas have it. The history must be linearizable, and the intact replicas must converge.
 
 Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
 denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
-digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the integrity
-check: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
+digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the
+scrub: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
 
 Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -145,7 +145,7 @@ class Sim:
         self.names = list("abcdefg"[:N])
         self.reps = {n: Replica(n, self.rnd.randint(0, 20)) for n in self.names}
         for r in self.reps.values():
-            r.lost = False                                   # the integrity check found a loss
+            r.lost = False                                   # the scrub found a loss
             r.drift = collections.Counter()                  # the digest minus the contents of the disk
         self.caching = random.Random(seed + 0.5)
         self.reverts = not self.noticed and self.caching.random() < 0.3
@@ -420,7 +420,7 @@ def first_failure(runs, base, noticed=None):
     return None
 
 
-# Mutant -> whether the integrity check detects the loss.
+# Mutant -> whether the scrub detects the loss.
 DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
           "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
           "content_alone": True, "digest_not_compared": False, "digest_for_absent": False, "digest_for_counters": False,

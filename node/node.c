@@ -143,7 +143,9 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 
 static void on_read(struct node *node, const struct event_disk_read *read)
 {
-    if (!snapshots_on_read(node, read)) {
+    if (startup_is_loading(node)) {
+        startup_on_read(node, read);
+    } else if (!snapshots_on_read(node, read)) {
         quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
     }
 }

@@ -143,6 +143,12 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 'a') {
         suspect_corruption(node, quorum_recover_log_archive(quorum, number, value),
                            "the log archive of a partition");
+    } else if (kind == 'i') {
+        suspect_corruption(node, quorum_recover_summary(quorum, value),
+                           "the checkpoint of the key counts");
+    } else if (kind == 'j') {
+        suspect_corruption(node, quorum_recover_journal(quorum, number, value),
+                           "the journal of the key counts");
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
@@ -226,6 +232,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     } else if (is_named(name, USER_REPLICATION_RECORD)) {
         suspect_corruption(node, user_replication_load(&node->user_replication, value),
                            "the record of the users");
+    } else if (is_named(name, "scrub")) {
+        quorum_recover_scrub(quorum, value);
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");
@@ -405,6 +413,20 @@ static struct bytes key_after(struct arena *arena, const struct event_disk_scan 
     return (struct bytes){key, last.size + 1};
 }
 
+static void read_intents(struct node *node)
+{
+    if (!quorum_read_intents(node->env.quorum)) {
+        identify(node);
+    }
+}
+
+void startup_on_read(struct node *node, const struct event_disk_read *read)
+{
+    ASSERT(node->env.state == NODE_LOADING_HINTS);
+    quorum_recover_intents(node->env.quorum, node->env.now, read->id, read->err, read->value);
+    read_intents(node);
+}
+
 void startup_on_scan(struct node *node, const struct event_disk_scan *page)
 {
     struct node_env *env = &node->env;
@@ -428,7 +450,7 @@ void startup_on_scan(struct node *node, const struct event_disk_scan *page)
     } else if (node->startup.corrupt != NULL) {
         report_corruption(node, node->startup.corrupt);
     } else if (env->state == NODE_LOADING_HINTS) {
-        identify(node);
+        read_intents(node);
     } else {
         node_env_move(env, env->state == NODE_LOADING_META ? NODE_LOADING_LOG : NODE_LOADING_HINTS);
         request_page(node, (struct bytes){NULL, 0});

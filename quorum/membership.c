@@ -23,7 +23,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         /* The epochs must precede any response or acknowledgement. */
         store_epochs_send(&quorum->store_epochs, member);
         blobs_on_member(&quorum->blobs, member, fresh);
-        scrub_on_member_live(&quorum->scrub, member, fresh);
+        scrub_on_member_live(&quorum->scrub, member);
         readiness_on_live(&quorum->vnode.readiness, member);
         notifier_on_member_live(&quorum->notifier, member);
         subscriber_on_member_live(&quorum->subscriber, member, fresh);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "quorum/anti_entropy/exchange.h"
-#include "quorum/anti_entropy/orphan.h"
 #include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
@@ -50,7 +49,6 @@ struct quorum {
     struct page_gc page_gc;
     struct sweep sweep;
     struct flush_sweep flush_sweep;
-    struct orphan_scan orphan_scan;
     struct anti_entropy anti_entropy;
     struct disk_scan disk_scan;
     struct scrub scrub;

@@ -41,12 +41,11 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
-    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->blobs, &quorum->coordinator);
+    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator);
     flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
-    orphan_scan_init(&quorum->orphan_scan, &quorum->vnode, &quorum->coordinator);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
-                      &quorum->orphan_scan);
-    disk_scan_init(&quorum->disk_scan, &quorum->vnode);
+                      &quorum->coordinator);
+    disk_scan_init(&quorum->disk_scan, &quorum->vnode, &quorum->blobs);
     scrub_init(&quorum->scrub, &quorum->vnode, &quorum->anti_entropy, &quorum->disk_scan);
     actor_gc_init(&quorum->actor_gc, &quorum->vnode, &quorum->hints, &quorum->scrub);
     return quorum;
@@ -60,9 +59,7 @@ void quorum_free(struct quorum *quorum)
     scrub_release(&quorum->scrub);
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
-    orphan_scan_release(&quorum->orphan_scan);
     flush_sweep_release(&quorum->flush_sweep);
-    sweep_release(&quorum->sweep);
     page_gc_release(&quorum->page_gc);
     transfers_release(&quorum->transfers);
     dbsize_release(&quorum->dbsize);
@@ -132,6 +129,8 @@ void quorum_serve(struct quorum *quorum, struct now now)
     env_enter(&quorum->env, now);
     if (!quorum->env.serving) {
         txn_absences_serve(&quorum->txn.absences);
+        checkpoint_serve(&quorum->vnode.checkpoint);
+        disk_scan_serve(&quorum->disk_scan);
     }
     env_serve(&quorum->env);
     sweep_serve(&quorum->sweep);
@@ -235,6 +234,7 @@ bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
+    checkpoint_on_batch_end(&quorum->vnode.checkpoint);
     uint64_t sequence = group_commit_close(&quorum->vnode.commit);
     if (sequence != 0) {
         transfer_on_batch_closed(&quorum->transfers);

@@ -3,14 +3,12 @@
 #include "quorum/recovery.h"
 
 #include "quorum/modules.h"
-#include "quorum/scrub/compare.h"
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
 enum err quorum_recover_checkpoint(struct quorum *quorum, uint16_t partition, struct bytes value)
@@ -91,25 +89,39 @@ void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
 {
     ASSERT(!quorum->vnode.commit.batch_open);
     group_commit_recover_sequence(&quorum->vnode.commit, last);
-    due_index_end_recovery(&quorum->vnode.due);
 }
 
-void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum)
+enum err quorum_recover_summary(struct quorum *quorum, struct bytes value)
 {
     ASSERT(!quorum->env.serving);
-    summary_recover_total(&quorum->vnode.summary, checksum);
+    return checkpoint_recover_page(&quorum->vnode.checkpoint, value);
 }
 
-void quorum_recover_unsynced(struct quorum *quorum)
+enum err quorum_recover_journal(struct quorum *quorum, uint16_t index, struct bytes value)
 {
     ASSERT(!quorum->env.serving);
-    due_index_recover_unsynced(&quorum->vnode.due);
-    startup_check_on_power_failure(&quorum->scrub);
+    return checkpoint_recover_journal(&quorum->vnode.checkpoint, index, value);
 }
 
-bool quorum_checksum(const struct quorum *quorum, uint64_t *checksum)
+void quorum_recover_scrub(struct quorum *quorum, struct bytes value)
 {
-    return summary_total(&quorum->vnode.summary, checksum);
+    ASSERT(!quorum->env.serving);
+    disk_scan_recover(&quorum->disk_scan, value);
+}
+
+bool quorum_read_intents(struct quorum *quorum)
+{
+    ASSERT(!quorum->env.serving);
+    return checkpoint_read_intents(&quorum->vnode.checkpoint);
+}
+
+void quorum_recover_intents(struct quorum *quorum, struct now now, uint64_t id, enum err err,
+                            struct bytes record)
+{
+    ASSERT(!quorum->env.serving);
+    env_enter(&quorum->env, now);
+    checkpoint_on_read(&quorum->vnode.checkpoint, id, err, record);
+    env_leave(&quorum->env);
 }
 
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)

@@ -46,14 +46,19 @@ MUST_CHECK enum err quorum_recover_blob(struct quorum *quorum, struct bytes name
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last);
 /* Restore the cursor of a queue of the due index. */
 void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value);
-/* Restore the value that quorum_checksum had at the last commit. */
-void quorum_recover_checksum(struct quorum *quorum, uint64_t checksum);
-/* Record that the machine may have failed before the last commits were synced. Some of them may be
- * missing although later ones are present. */
-void quorum_recover_unsynced(struct quorum *quorum);
-/* Set `checksum` to the checksum of all stored records, or return false if it is unknown. The node
- * stores it with every commit, so that the next start can detect lost records. */
-bool quorum_checksum(const struct quorum *quorum, uint64_t *checksum);
+/* Restore a page of the slot checksums and key counts (meta key "i" + page). */
+MUST_CHECK enum err quorum_recover_summary(struct quorum *quorum, struct bytes value);
+/* Replay a record of the journal (meta key "j" + index), after all pages and range tombstones. */
+MUST_CHECK enum err quorum_recover_journal(struct quorum *quorum, uint16_t index,
+                                           struct bytes value);
+/* Restore the position of the scrub (meta key "scrub"). An invalid one starts a new pass. */
+void quorum_recover_scrub(struct quorum *quorum, struct bytes value);
+/* After the journal, start to read the next records that hold intents or decisions. Return false if
+ * all have been read. Otherwise pass the next result to quorum_recover_intents, and call again. */
+bool quorum_read_intents(struct quorum *quorum);
+/* Handle the result of a read that quorum_read_intents has started. */
+void quorum_recover_intents(struct quorum *quorum, struct now now, uint64_t id, enum err err,
+                            struct bytes record);
 /* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must
  * be durable before the first operation. */
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);

@@ -83,7 +83,7 @@ static uint64_t writes_missing(const struct vnode *vnode, const struct replica_l
 
 void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
 {
-    *out = (struct replica_stats){.counted = summary_is_complete(&quorum->vnode.summary)};
+    *out = (struct replica_stats){0};
     for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {
         const struct replica_list *replicas = &quorum->env.replicas[p];
         const struct vnode *vnode = &quorum->vnode.vnodes.partitions[p];

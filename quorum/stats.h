@@ -14,7 +14,6 @@ struct partition_state {
 
 /* What the replicas on this node hold, and what anti-entropy has yet to repair. */
 struct replica_stats {
-    bool counted; /* The scan after the start has ended, so the key counts are complete. */
     uint64_t keys[QUORUM_DATABASES], expiring[QUORUM_DATABASES];
     uint64_t writes_missing;          /* Writes that other replicas have and this node lacks. */
     uint64_t writes_missing_at_peers; /* Writes that other replicas lacked in their last report. */

@@ -24,8 +24,8 @@ static bool manifest_path(const char *directory, char *path, size_t path_size)
     struct buf name;
     buf_init(&name, SIZE_MAX);
     int size = snprintf(path, path_size, "%s/CURRENT", directory);
-    bool found = size > 0 && (size_t)size < path_size && rocks_log_read_file(path, &name) && name.size > 10 &&
-                 name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
+    bool found = size > 0 && (size_t)size < path_size && rocks_log_read_file(path, &name) &&
+                 name.size > 10 && name.size < NAME_MAX && memcmp(name.data, "MANIFEST-", 9) == 0 &&
                  name.data[name.size - 1] == '\n' && memchr(name.data, '/', name.size) == NULL;
     if (found) {
         size = snprintf(path, path_size, "%s/%.*s", directory, (int)name.size - 1,

@@ -18,7 +18,7 @@ struct refbuf;
 
 enum {
     MEMBER_NONE = 0xffff,
-    NODE_FORMAT_VERSION = 3, /* Of the data directory. */
+    NODE_FORMAT_VERSION = 4, /* Of the data directory. */
     /* Accepted peer connections that have not authenticated yet. Above this limit the core closes
      * the oldest one. The shell reserves file descriptors for all of them. */
     PEER_UNAUTHENTICATED_MAX = 64,

@@ -8,10 +8,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum {
-    COMMIT_RECORD_SIZE = 24,
-    COMMIT_RECORD_SHORT_SIZE = 16, /* Without the content checksum, while that is unknown. */
-};
+enum { COMMIT_RECORD_SIZE = 16 };
 
 /* -- Comparing the store with its marker. */
 
@@ -128,8 +125,8 @@ void durability_commit(struct durability *durability, uint64_t sequence)
 {
     struct node_env *env = durability->env;
     uint8_t record[COMMIT_RECORD_SIZE];
-    struct bytes value = {record, COMMIT_RECORD_SHORT_SIZE};
-    uint64_t hash = durability->hash, content;
+    const struct bytes value = {record, sizeof(record)};
+    uint64_t hash = durability->hash;
 
     ASSERT(sequence > durability->marker.commit);
     if (durability->batch_is_significant) {
@@ -139,10 +136,6 @@ void durability_commit(struct durability *durability, uint64_t sequence)
     durability->marker.hash = hash;
     be64_set(record, sequence);
     be64_set(record + 8, hash);
-    if (quorum_checksum(env->quorum, &content)) {
-        be64_set(record + 16, content);
-        value.size = sizeof(record);
-    }
     durability_put(durability, STORAGE_META, BYTES_LITERAL("commit"), &value);
     /* The record itself belongs to neither the hash nor the next batch. */
     durability->hash = hash;
@@ -303,11 +296,8 @@ void durability_start(struct durability *durability, const struct event_start *e
 enum err durability_load(struct durability *durability, struct bytes record)
 {
     ASSERT(durability->env->state == NODE_LOADING_META);
-    if (record.size != COMMIT_RECORD_SIZE && record.size != COMMIT_RECORD_SHORT_SIZE) {
+    if (record.size != COMMIT_RECORD_SIZE) {
         return ERR_MALFORMED;
-    }
-    if (record.size == COMMIT_RECORD_SIZE) {
-        quorum_recover_checksum(durability->env->quorum, be64_at(record.data + 16));
     }
     durability->store.commit = be64_at(record.data);
     durability->store.hash = be64_at(record.data + 8);
@@ -387,9 +377,6 @@ bool durability_check(struct durability *durability)
             identity_set_node_id(identity, found->node_id);
         }
         identity_raise_boot(identity, found->boot);
-        if (store->commit > found->commit && !durability_lost_nothing(durability)) {
-            quorum_recover_unsynced(env->quorum);
-        }
     }
     durability->hash = store->hash;
     quorum_recover_sequence(env->quorum, MAX(store->commit, found != NULL ? found->commit : 0));

@@ -499,26 +499,35 @@ static off_t size_of(const struct blob_ref *ref)
            (off_t)blob_chunk_size(ref, last);
 }
 
-/* Return whether the store records the value as complete but its file is short or missing. */
-static bool is_truncated(const struct blob_files *files, const struct storage_entry *head)
+/* If the store records the value as complete but its file is short or missing, mark it as
+ * incomplete in the open batch and return true. */
+static bool mark_if_truncated(const struct blob_files *files, struct storage *storage,
+                              const struct storage_entry *stored)
 {
     char path[PATH_SIZE];
+    uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
     struct blob_ref ref;
     struct stat status;
     uint16_t partition;
     uint64_t key;
-    bool whole;
+    enum blob_state state;
 
-    if (!blob_head_decode(head->key, head->value, &ref, &partition, &whole, &key) || !whole) {
+    if (!blob_head_decode(stored->key, stored->value, &ref, &partition, &state, &key) ||
+        state != BLOB_COMPLETE) {
         return false;
     }
     path_of(files, ref.id, path);
-    return stat(path, &status) == 0 ? status.st_size < size_of(&ref) : errno == ENOENT;
+    if (stat(path, &status) == 0 ? status.st_size >= size_of(&ref) : errno != ENOENT) {
+        return false;
+    }
+    blob_head_encode(&ref, partition, BLOB_INCOMPLETE, key, name, head);
+    storage_put(storage, STORAGE_META, stored->key, (struct bytes){head, sizeof(head)});
+    return true;
 }
 
-/* A faulty disk can lose a file but keep its records. Delete the metadata of
- * such values, so that the core fetches them from the other replicas. */
-static void forget_truncated(struct blob_files *files, struct storage *storage)
+/* A faulty disk can lose a file but keep its records. Mark such values, so that the core fetches
+ * them from the other replicas. */
+static void mark_truncated(struct blob_files *files, struct storage *storage)
 {
     struct storage_range range = {.family = STORAGE_META,
                                   .from = BYTES_LITERAL("b"),
@@ -526,7 +535,7 @@ static void forget_truncated(struct blob_files *files, struct storage *storage)
                                   .entries_max = 10000,
                                   .bytes_max = 1024 * 1024};
     struct storage_entry *heads;
-    size_t count, forgotten = 0;
+    size_t count, marked = 0;
     struct buf from;
     struct arena arena;
     bool more = true;
@@ -535,10 +544,7 @@ static void forget_truncated(struct blob_files *files, struct storage *storage)
     buf_init(&from, SIZE_MAX);
     while (more && storage_scan(storage, &range, &arena, &heads, &count, &more) == OK) {
         for (size_t i = 0; i < count; i++) {
-            if (is_truncated(files, &heads[i])) {
-                storage_delete(storage, STORAGE_META, heads[i].key);
-                forgotten++;
-            }
+            marked += mark_if_truncated(files, storage, &heads[i]);
         }
         if (more) { /* Continue after the last key. */
             buf_clear(&from);
@@ -550,10 +556,10 @@ static void forget_truncated(struct blob_files *files, struct storage *storage)
     }
     buf_release(&from);
     arena_release(&arena);
-    if (forgotten > 0) {
+    if (marked > 0) {
         log_line(files->log, LOG_WARNING,
                  "%zu large values have lost their files in %s: fetching them from other replicas",
-                 forgotten, files->options->data_dir);
+                 marked, files->options->data_dir);
         if (storage_commit(storage) != OK) {
             return; /* The next commit reports the failure. */
         }
@@ -596,7 +602,7 @@ void blob_files_init(struct blob_files *files, struct log *log, const struct opt
         files->open[i].fd = -1;
     }
     list_init(&files->pool);
-    forget_truncated(files, storage);
+    mark_truncated(files, storage);
     remove_orphan_files(files, storage);
     uv_mutex_init(&files->pool_lock);
     (void)sem_init(&files->work, 0, 0);

@@ -9,7 +9,7 @@
  * The files are not part of the store's commits. A record may refer to a value only after
  * blob_files_sync(), and the file is deleted only after the commit that removes the last reference
  * is durable. At startup, files that the store does not know are deleted, and values whose file is
- * incomplete are dropped from the store so that the core fetches them again.
+ * incomplete are marked in the store so that the core fetches them again.
  *
  * A failed write or sync ends the process, as it does for the store. Unless noted otherwise, the
  * functions must be called from the event loop. */

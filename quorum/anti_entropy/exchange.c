@@ -81,7 +81,7 @@ static void on_rebuild(void *context)
 
 void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *layer,
                        struct transfers *transfers, struct sweep *sweep,
-                       struct orphan_scan *orphan_scan)
+                       struct coordinator *coordinator)
 {
     *anti_entropy = (struct anti_entropy){
         .env = layer->env,
@@ -91,10 +91,9 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
         .health = &layer->health,
         .store = &layer->store,
         .readiness = &layer->readiness,
-        .coordinator = orphan_scan->coordinator,
+        .coordinator = coordinator,
         .transfers = transfers,
         .sweep = sweep,
-        .orphan_scan = orphan_scan,
         .timer = {.fire = on_timer, .context = anti_entropy, .rank = TIMER_RANK_ANTI_ENTROPY},
         .pull_timer = {.fire = on_pull_timer, .context = anti_entropy, .rank = TIMER_RANK_PULLS},
     };
@@ -399,8 +398,7 @@ static void round_begin(struct anti_entropy *anti_entropy)
         .is_split = env->options.partitions_count >= SPLIT_PARTITIONS_MIN &&
                     anti_entropy->commit->sequence != round->sequence,
         .sequence = anti_entropy->commit->sequence,
-        .checkpointed = anti_entropy->vnodes->checkpointed <= anti_entropy->commit->durable ||
-                        MUTANT(checkpoint_unsynced),
+        .checkpointed = anti_entropy->vnodes->checkpointed <= anti_entropy->commit->durable,
     };
     counter_compact_prune(anti_entropy->coordinator);
 }
@@ -461,7 +459,7 @@ static void on_timer(void *context, struct timer *timer)
         } else if (step == parts) {
             anti_entropy->missing = round->missing;
             pull_request(anti_entropy);
-            orphan_resolve_due(anti_entropy->orphan_scan);
+            orphan_resolve_due(anti_entropy->store->orphans, anti_entropy->coordinator);
         } else {
             more = round_report_to(anti_entropy, step - parts - 1);
         }

@@ -26,7 +26,6 @@ struct coordinator;
 struct env;
 struct health;
 struct message;
-struct orphan_scan;
 struct orphan_set;
 struct readiness;
 struct store;
@@ -80,7 +79,6 @@ struct anti_entropy {
     struct coordinator *coordinator;
     struct transfers *transfers;
     struct sweep *sweep;
-    struct orphan_scan *orphan_scan;
 
     struct anti_entropy_round round; /* The round in progress. */
     struct log_gc log_gc;
@@ -99,7 +97,7 @@ struct anti_entropy {
 /* Initialize the module. All arguments must outlive it. */
 void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *layer,
                        struct transfers *transfers, struct sweep *sweep,
-                       struct orphan_scan *orphan_scan);
+                       struct coordinator *coordinator);
 /* Free the module's memory. */
 void anti_entropy_release(struct anti_entropy *anti_entropy);
 /* Handle a MESSAGE_REPORT: record the sender's dot sets and vnode states, and check its digests.

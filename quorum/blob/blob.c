@@ -61,9 +61,10 @@ static void blob_save_metadata(struct blobs *blobs, struct blob *blob)
     uint8_t name[BLOB_NAME_SIZE], head[BLOB_HEAD_SIZE];
 
     ASSERT(blob_find(blobs, &blob->ref) == blob);
-    /* Unless the value is complete and stored, the next start fetches or deletes it. */
-    blob_head_encode(&blob->ref, blob->partition, blob->stored && blob->complete, blob->key, name,
-                     head);
+    enum blob_state state = !blob->stored    ? BLOB_UNREFERENCED
+                            : blob->complete ? BLOB_COMPLETE
+                                             : BLOB_INCOMPLETE;
+    blob_head_encode(&blob->ref, blob->partition, state, blob->key, name, head);
     group_commit_set_meta(blobs->commit, (struct bytes){name, sizeof(name)},
                           (struct bytes){head, sizeof(head)});
     blob->saved_sequence = blobs->commit->sequence;
@@ -280,18 +281,21 @@ enum err blob_recover(struct blobs *blobs, struct bytes name, struct bytes value
     struct blob_ref ref;
     uint16_t partition;
     uint64_t key;
-    bool complete;
+    enum blob_state state;
 
-    if (!blob_head_decode(name, value, &ref, &partition, &complete, &key) ||
+    if (!blob_head_decode(name, value, &ref, &partition, &state, &key) ||
         partition >= blobs->env->options.partitions_count) {
         return ERR_MALFORMED;
     }
     struct blob *blob = blob_new(blobs, &ref, partition);
-    blob->stored = blob->complete = complete;
+    blob->stored = state != BLOB_UNREFERENCED;
+    blob->complete = state == BLOB_COMPLETE;
     blob->key = key;
     blob->written_end = blob->chunks_count;
-    if (blob->stored) {
+    if (blob->complete) {
         blob->have_count = blob->chunks_count;
+    } else if (blob->stored) {
+        blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
     } else {
         blob_wake(blobs, blob, 0); /* Delete what the previous process left unfinished. */
     }
@@ -1165,8 +1169,8 @@ static void blob_fetch_end(struct blobs *blobs, struct blob *blob, bool complete
 /* -- References from records and requests.
  *
  * The chunks of a value stay while a record or request refers to it, and a little longer for reads
- * in progress. This file observes every change of a record. The first pass of the sweep finds the
- * records that the disk has lost or corrupted. */
+ * in progress. This file observes every change of a record. The scrub finds the records
+ * that the disk has lost or corrupted. */
 
 static bool refers_to(const struct object *object, const struct blob_ref *ref)
 {
@@ -1238,11 +1242,11 @@ void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct obje
     }
 }
 
-void blob_on_all_found(struct blobs *blobs)
+void blob_on_all_found(struct blobs *blobs, uint16_t partition)
 {
     MAP_FOR (i, &blobs->all) {
         struct blob *blob = blobs->all.slots[i].value;
-        if (blob->stored && !blob->found) {
+        if (blob->partition == partition && blob->stored && !blob->found) {
             set_stored(blobs, blob, false);
         }
     }
@@ -1270,11 +1274,6 @@ void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *
             blob->key = hash_xxh3(key);
             blob->found = true;
             set_stored(blobs, blob, true);
-            /* A power failure could drop the batch with the metadata and keep this one. */
-            if (blob->saved_sequence > blobs->commit->durable &&
-                blob->saved_sequence < blobs->commit->sequence) {
-                blob_save_metadata(blobs, blob);
-            }
             if (!blob->complete) { /* The chunks were lost or corrupted. */
                 blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
             }
@@ -1320,19 +1319,17 @@ static void on_load(void *context, struct bytes key, const struct object *object
 {
     struct blobs *blobs = context;
 
-    blob_on_referenced(blobs, key, object); /* The sweep may not have reached the record yet. */
+    blob_on_referenced(blobs, key, object);
 }
 
-/* A rewritten record repeats the metadata of its large values. That metadata may be in an earlier
- * batch, which a power failure can drop while it keeps this one. */
 static void on_discard(void *context, struct bytes key, const struct object *cached)
 {
     struct blobs *blobs = context;
 
     if (cached == NULL) {
         blob_on_lost(blobs, key);
-    } else if (blobs->all.count > 0) {
-        blob_on_change(blobs, key, cached, cached);
+    } else { /* The scrub may have found the record missing. */
+        blob_on_referenced(blobs, key, cached);
     }
 }
 
@@ -1358,8 +1355,8 @@ static void on_timer(void *context, struct timer *timer)
         bool needed =
             blob->stored || blob->users > 0 || blob->replicate_token != 0 || blob->fetching;
         if (!needed && blob->saved_sequence > blobs->commit->durable) {
-            /* Wait for the metadata: a power failure could drop it and keep the deletes
-             * (storage/storage.h). */
+            /* Wait for the metadata: a power failure could drop it and keep the deletes of the
+             * files. */
             at_ns = MIN(at_ns, MAX(blob->keep_until_ns, env->now.ns + SECOND));
         } else if (!needed && blob->keep_until_ns <= env->now.ns) {
             if (blob_delete_some(blobs, blob)) {

@@ -221,10 +221,11 @@ void blob_on_change(struct blobs *blobs, struct bytes key, const struct object *
                     const struct object *after);
 /* Drop the references of an unreadable record that is being discarded. */
 void blob_on_lost(struct blobs *blobs, struct bytes key);
-/* Record that the first pass of the sweep has read a record. `object` is NULL if it is corrupt. */
+/* Record that the scrub has read a record. `object` is NULL if it is corrupt. */
 void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *object);
-/* After the first pass, release the values whose records the disk has silently lost. */
-void blob_on_all_found(struct blobs *blobs);
+/* After the scrub has read a whole partition, release the values whose records the disk has
+ * silently lost. */
+void blob_on_all_found(struct blobs *blobs, uint16_t partition);
 /* Check the references of a record that predates the start. If the metadata of a value was lost,
  * the value is fetched again. */
 void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct object *object);

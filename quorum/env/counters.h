@@ -350,8 +350,8 @@
         "Time since the least recently verified local partition was scanned.") \
     SAMPLED(scrub_oldest_unverified_s, stats->scrub_oldest_unverified_ms / 1000, GAUGE, REPAIR, \
         NULL, "Age of the oldest unverified data.") \
-    STORED(startup_check_failures, COUNTER, REPAIR, NULL, \
-        "1 if the startup integrity check found missing records.")
+    STORED(scrub_slots_lost, COUNTER, REPAIR, NULL, \
+        "Slots in which a disk scan found that records are missing or outdated.")
 /* clang-format on */
 
 /* What a form of row can expand to. */

@@ -2,7 +2,6 @@
 #include "quorum/gc/flush_sweep.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -107,7 +106,6 @@ static void on_corrupt(struct flush_sweep *flush, struct bytes key)
          !key_is_range_tombstone(key))) {
         return;
     }
-    blob_on_found(sweep->blobs, key, NULL);
     bool cached = store_peek(sweep->store, key, &object, &sequence);
     if (!cached) {
         health_on_unreadable(sweep->health, key);
@@ -247,7 +245,7 @@ static bool begin_pass(struct flush_sweep *flush)
 {
     struct sweep *sweep = flush->sweep;
     uint32_t count = flush->env->options.partitions_count;
-    bool any = sweep->schedule->unswept_count > 0 && summary_is_complete(sweep->summary);
+    bool any = sweep->schedule->unswept_count > 0;
 
     for (uint32_t i = 1; any && i <= count; i++) {
         uint16_t index = (uint16_t)((flush->partition + i) % count);

@@ -1,13 +1,11 @@
-/* quorum/gc/sweep.c - counts the local records, expires values and collects tombstones. */
+/* quorum/gc/sweep.c - expires values and collects tombstones. */
 #include "quorum/gc/sweep.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
-#include "quorum/env/range_scan.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
@@ -19,21 +17,17 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
 
 enum {
-    SWEEP_BYTES_MAX = 4 * 1024 * 1024,
     SWEEP_PERIOD_MS = 10,   /* The pause between scans while there is work. */
     SWEEP_LATE_MS = 1,      /* The pause once work is overdue by SWEEP_IDLE_MS. */
     DELETES_PER_MS = 2,     /* The rate of quorum deletes while work is overdue. */
     SWEEP_FAILED_MS = 1000, /* The pause after a failed scan. */
-    SWEEP_WRITTEN_MS = 1,   /* The wait for the open batch to close. */
     SWEEP_IDLE_MS = 250,    /* The polling interval while nothing is due. */
 };
 
 enum {
     DELETE_TIMEOUT_MS = 5000,
-    KEYS_MAX = 1000,
     KEYS_DUE = 128,      /* The keys per batch. Each may cause a read and a write. */
     KEYS_DUE_BUSY = 32,  /* The keys per batch while clients are active. */
     DOUBLE_MS = 300,     /* That limit doubles each time the sweep has been busy for this long. */
@@ -42,7 +36,6 @@ enum {
     BUSY_MS = 200,       /* Clients count as active for this long after a request. */
 };
 
-static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing);
 static void on_timer(void *context, struct timer *timer);
 static void on_entry(void *context, const struct due_entry *entry);
 static void on_batch_end(void *context, enum err err);
@@ -56,12 +49,10 @@ static void on_scrubbed(void *context, struct bytes key, const struct object *ob
 
 static void set_next(struct sweep *sweep, uint64_t at_ns)
 {
-    sweep_schedule_set_next(sweep->schedule, at_ns);
     timer_set(sweep->env->background, &sweep->timer, at_ns);
 }
 
-void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
-                struct coordinator *coordinator)
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator)
 {
     *sweep = (struct sweep){
         .env = layer->env,
@@ -73,7 +64,6 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
         .health = &layer->health,
         .store = &layer->store,
         .intents = &layer->intents,
-        .blobs = blobs,
         .coordinator = coordinator,
         .timer = {.fire = on_timer, .context = sweep, .rank = TIMER_RANK_SWEEP},
         .reader = {.index = &layer->due,
@@ -83,13 +73,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *bl
     };
     vnodes_observe(sweep->vnodes,
                    (struct vnode_observer){.context = sweep, .on_scrubbed = on_scrubbed});
-    buf_init(&sweep->from_key, SIZE_MAX);
     set_next(sweep, 0);
-}
-
-void sweep_release(struct sweep *sweep)
-{
-    buf_release(&sweep->from_key);
 }
 
 /* -- One record. */
@@ -205,118 +189,6 @@ static void retry_load(struct sweep *sweep, struct bytes key)
     }
 }
 
-/* -- The first pass. */
-
-static void count_entry(struct sweep *sweep, const struct quorum_scanned *entry)
-{
-    struct env *env = sweep->env;
-    struct object object;
-
-    if (entry->key.size <= KEY_PREFIX_SIZE ||
-        object_decode(entry->value, entry->key, &env->step, &object) != OK) {
-        env->stats.corrupt_records++;
-        if (key_has_slot(entry->key) && !store_restore_range_tombstone(sweep->store, entry->key)) {
-            blob_on_found(sweep->blobs, entry->key, NULL);
-            health_on_unreadable(sweep->health, entry->key);
-        }
-        return;
-    }
-    store_observe_timestamps(sweep->store, &object);
-    orphan_set_note(sweep->orphans, entry->key, &object, NULL);
-    blob_on_found(sweep->blobs, entry->key, &object);
-    bool hidden = false, stale = false;
-    if (sweep->vnodes->range_tombstones_count > 0) {
-        struct object seen = object_clone(&object, &env->step);
-        range_tombstone_apply(sweep->vnodes, entry->key, &seen, false);
-        hidden = summary_is_live(entry->key, &object) && !summary_is_live(entry->key, &seen);
-        stale = !object_same(&object, &seen);
-    }
-    /* The intent index needs these records. */
-    bool is_transactional = intent_is_present(&object) || key_is_decision(entry->key);
-    if (stale || object_has_tombstone(&object) || object.residual_count > 0 || is_transactional) {
-        load_key(sweep, entry->key, is_transactional);
-    }
-    if (summary_count_scanned(sweep->summary, entry->key, &object, hidden)) {
-        blob_on_referenced(sweep->blobs, entry->key, &object);
-    }
-}
-
-/* Repeat the range after a failed scan. */
-static void scan_failed(struct sweep *sweep, enum err err)
-{
-    ASSERT(err != OK);
-    ASSERT(sweep->scan_id != 0);
-    if (!sweep->health->file_corrupt) {
-        env_log(sweep->env, 3, "the sweep cannot read slots %u to %u: %s",
-                sweep->summary->first_pass, SLOTS_COUNT - 1, err_text(err));
-    }
-    /* The scrub does not run before the first pass ends. */
-    vnodes_notify_scan_failed(sweep->vnodes, err);
-    summary_forget_changes(sweep->summary);
-    sweep->scan_id = 0;
-    set_next(sweep, sweep->env->now.ns + (uint64_t)SWEEP_FAILED_MS * 1000000);
-}
-
-static void check_indexed(struct sweep *sweep)
-{
-    if (sweep->indexing == 0 && summary_is_complete(sweep->summary)) {
-        intent_index_set_complete(sweep->intents);
-    }
-}
-
-static void sweep_on_scan(void *context, uint64_t id, enum err err,
-                          const struct quorum_scanned *entries, size_t entries_count, bool more)
-{
-    struct sweep *sweep = context;
-
-    if (id != sweep->scan_id) {
-        return;
-    }
-    if (err != OK) {
-        scan_failed(sweep, err);
-        return;
-    }
-    for (size_t i = 0; i < entries_count; i++) {
-        count_entry(sweep, &entries[i]);
-    }
-    struct bytes covered = {NULL, 0}; /* Empty: the whole range. */
-    buf_clear(&sweep->from_key);
-    if (more && entries_count > 0) {
-        covered = entries[entries_count - 1].key;
-        buf_put_bytes(&sweep->from_key, covered);
-        buf_put_u8(&sweep->from_key, 0); /* The zero byte gives the next possible key. */
-    }
-    summary_advance(sweep->summary, covered);
-    if (summary_is_complete(sweep->summary)) {
-        blob_on_all_found(sweep->blobs);
-        vnodes_notify_counted(sweep->vnodes);
-        check_indexed(sweep);
-    }
-    sweep->scan_id = 0;
-    set_next(sweep, sweep->env->now.ns + (uint64_t)SWEEP_PERIOD_MS * 1000000);
-}
-
-static void continue_first_pass(struct sweep *sweep)
-{
-    struct env *env = sweep->env;
-    struct bytes from = buf_bytes(&sweep->from_key);
-
-    ASSERT(sweep->scan_id == 0);
-    summary_begin_pass(sweep->summary);
-    if (sweep->commit->batch_open && !MUTANT(count_open_batch)) {
-        /* The scan must see all earlier writes, so wait for the open batch to close. */
-        set_next(sweep, env->now.ns + (uint64_t)SWEEP_WRITTEN_MS * 1000000);
-        return;
-    }
-    sweep->scan_id = ++sweep->scan_next;
-    set_next(sweep, UINT64_MAX);
-    range_scan(env, (struct scan_waiter){sweep_on_scan, sweep, sweep->scan_id},
-               (struct scan_range){from.size > 0 ? from : key_at_slot(&env->step, 0),
-                                   {NULL, 0},
-                                   KEYS_MAX,
-                                   SWEEP_BYTES_MAX});
-}
-
 /* -- The due index. */
 
 /* Visit the record of an entry with this time. The record should be in the cache. */
@@ -330,9 +202,11 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
         retry_load(sweep, key);
         return;
     }
-    /* A power failure could undo the write that has made the entry stale, and keep its removal. */
-    if (sequence > sweep->commit->durable) {
-        sweep_schedule_retry_key(sweep->schedule, key);
+    if (journal_kind_of(key, &object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
+        journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);
+    }
+    if (sweep->reader.queue == DUE_RETRY) { /* A start passes on the keys of orphans in this way. */
+        orphan_set_note(sweep->orphans, key, &object, NULL);
     }
     sweep_schedule_expiry(sweep->schedule, key, &object); /* The clock may have been set back. */
     clean_key(sweep, key, &object);
@@ -443,10 +317,6 @@ static void on_timer(void *context, struct timer *timer)
     struct sweep *sweep = context;
 
     (void)timer;
-    if (!summary_is_complete(sweep->summary)) {
-        continue_first_pass(sweep);
-        return;
-    }
     for (size_t i = 0; i < ARRAY_COUNT(READERS); i++) {
         if (READERS[sweep->turn++ % ARRAY_COUNT(READERS)](sweep)) {
             return;
@@ -459,38 +329,25 @@ static void on_timer(void *context, struct timer *timer)
 void sweep_serve(struct sweep *sweep)
 {
     sweep->idle_ns = sweep->env->now.ns;
-    intent_index_serve(sweep->intents);
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
 {
     struct sweep *sweep = context;
 
+    (void)waiter;
     if (err != OK || !sweep_cached_key(sweep, key)) {
         retry_load(sweep, key);
-    }
-    if (waiter->id != 0) {
-        ASSERT(sweep->indexing > 0);
-        sweep->indexing--;
-        check_indexed(sweep);
-    }
-}
-
-/* `is_indexing` means that the intent index is not complete without this record. */
-static void load_key(struct sweep *sweep, struct bytes key, bool is_indexing)
-{
-    const struct load_waiter waiter = {.on_load = on_load, .context = sweep, .id = is_indexing};
-    struct object object;
-    uint64_t sequence;
-
-    if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
-        clean_key(sweep, key, &object);
-    } else {
-        sweep->indexing += is_indexing;
     }
 }
 
 void sweep_key(struct sweep *sweep, struct bytes key)
 {
-    load_key(sweep, key, false /* is_indexing */);
+    const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
+    struct object object;
+    uint64_t sequence;
+
+    if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
+        clean_key(sweep, key, &object);
+    }
 }

@@ -1,8 +1,6 @@
-/* quorum/gc/sweep.h - the sweep: the first pass after a start, active expiry and the backlog of
- * tombstones.
+/* quorum/gc/sweep.h - the sweep: active expiry and the backlog of tombstones.
  *
- * The first pass reads every record, to count the keys and compute the checksums. Afterwards the
- * sweep loads only the records that the due index names (vnode/sweep_schedule.h), a batch at a
+ * The sweep loads only the records that the due index names (vnode/sweep_schedule.h), a batch at a
  * time. */
 #pragma once
 
@@ -10,7 +8,6 @@
 #include "base/timers.h"
 #include "quorum/vnode/due_index.h"
 
-struct blobs;
 struct group_commit;
 struct coordinator;
 struct env;
@@ -34,18 +31,10 @@ struct sweep {
     struct health *health;
     struct store *store;
     struct intent_index *intents;
-    struct blobs *blobs;
     struct coordinator *coordinator;
 
     struct timer timer; /* Starts the next scan. */
 
-    /* The first pass. */
-    uint64_t scan_id; /* The scan in flight; 0: there is none. */
-    uint64_t scan_next;
-    struct buf from_key; /* Where the next scan begins. */
-    uint32_t indexing;   /* The intents and decisions that are still being loaded. */
-
-    /* The due index. */
     struct due_reader reader;
     uint32_t turn;      /* Which kind of queue is tried first for the next batch. */
     uint16_t partition; /* The partition whose backlog was read last. */
@@ -54,10 +43,7 @@ struct sweep {
 };
 
 /* Initialize the sweep. All arguments must outlive it. */
-void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct blobs *blobs,
-                struct coordinator *coordinator);
-/* Free the sweep's memory. */
-void sweep_release(struct sweep *sweep);
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded. */

@@ -59,8 +59,8 @@ uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index)
     return (uint32_t)MIN((uint64_t)ref->chunk_size, ref->size - begin);
 }
 
-void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,
-                      uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE])
+void blob_head_encode(const struct blob_ref *ref, uint16_t partition, enum blob_state state,
+                      uint64_t key, uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE])
 {
     ASSERT(ref->size > 0);
     ASSERT(ref->chunk_size <= BLOB_CHUNK_MAX);
@@ -69,12 +69,12 @@ void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole
     be64_set(head, ref->size);
     be32_set(head + 8, ref->chunk_size);
     be16_set(head + 12, partition);
-    head[14] = whole;
+    head[14] = (uint8_t)state;
     be64_set(head + 15, key);
 }
 
 bool blob_head_decode(struct bytes name, struct bytes head, struct blob_ref *ref,
-                      uint16_t *partition, bool *whole, uint64_t *key)
+                      uint16_t *partition, enum blob_state *state, uint64_t *key)
 {
     struct reader in = reader_of(head);
 
@@ -85,8 +85,8 @@ bool blob_head_decode(struct bytes name, struct bytes head, struct blob_ref *ref
     memcpy(ref->id, name.data + 1, BLOB_ID_SIZE);
     ref->chunk_size = reader_be32(&in);
     *partition = reader_be16(&in);
-    *whole = reader_u8(&in) != 0;
+    *state = (enum blob_state)reader_u8(&in);
     *key = reader_be64(&in);
-    return ref->size > 0 && ref->chunk_size > 0 && ref->chunk_size <= BLOB_CHUNK_MAX &&
-           (ref->size - 1) / ref->chunk_size < UINT32_MAX;
+    return *state <= BLOB_INCOMPLETE && ref->size > 0 && ref->chunk_size > 0 &&
+           ref->chunk_size <= BLOB_CHUNK_MAX && (ref->size - 1) / ref->chunk_size < UINT32_MAX;
 }

@@ -32,13 +32,15 @@ bool blob_ref_is_valid(bool large, struct bytes payload);
 /* Return true if `type` is an enum value_type, and a `large` value is a string with a valid
  * reference. */
 bool blob_value_is_valid(uint8_t type, bool large, struct bytes payload);
-/* Encode the key (`name`) and value (`head`) of a large value's record in the meta family. `whole`
- * means that all chunks are stored. `key` is the hash of the key that refers to the value. */
-void blob_head_encode(const struct blob_ref *ref, uint16_t partition, bool whole, uint64_t key,
-                      uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE]);
+/* What a start does with a large value: delete it, keep it, or fetch its chunks again. */
+enum blob_state { BLOB_UNREFERENCED, BLOB_COMPLETE, BLOB_INCOMPLETE };
+/* Encode the key (`name`) and value (`head`) of a large value's record in the meta family. `key` is
+ * the hash of the key that refers to the value. */
+void blob_head_encode(const struct blob_ref *ref, uint16_t partition, enum blob_state state,
+                      uint64_t key, uint8_t name[BLOB_NAME_SIZE], uint8_t head[BLOB_HEAD_SIZE]);
 /* Decode the output of blob_head_encode. Return false if the record is malformed. */
 MUST_CHECK bool blob_head_decode(struct bytes name, struct bytes head, struct blob_ref *ref,
-                                 uint16_t *partition, bool *whole, uint64_t *key);
+                                 uint16_t *partition, enum blob_state *state, uint64_t *key);
 /* Return the size in bytes of chunk `index`, which must exist. */
 uint32_t blob_chunk_size(const struct blob_ref *ref, uint32_t index);
 /* Encode a reference as the payload of a version. */

@@ -260,7 +260,6 @@ static struct object current_object(const struct bulk_write *write, uint32_t ind
     if (write->records[index].size > 0) {
         enum err err = object_decode(write->records[index], key, &layer->env->step, &object);
         ASSERT(err == OK);
-        store_observe_timestamps(&layer->store, &object);
     }
     range_tombstone_apply(&layer->vnodes, key, &object, true);
     return object;

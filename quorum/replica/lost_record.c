@@ -9,19 +9,6 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
-
-#include <string.h>
-
-/* Return true if the scrub could confirm a loss. After a rebuild, the checksums are unreliable
- * until the partition has been read once. */
-static bool checksums_can_confirm(const struct health *health, uint16_t partition)
-{
-    uint32_t slots = SLOTS_COUNT / health->env->options.partitions_count;
-
-    ASSERT(partition < health->env->options.partitions_count);
-    return memchr(health->summary->unreliable + partition * slots, true, slots) == NULL;
-}
 
 /* Return true if the record is empty although the dot set says that `dot` was applied. */
 static bool was_here(const struct health *health, uint16_t partition, const struct object *object,
@@ -46,10 +33,11 @@ void lost_record_on_write(struct health *health, uint16_t from, const struct mes
 {
     const struct vnode *partition = &health->vnodes->partitions[write->partition];
     /* A coordinator that lacks a write may still hold the sibling that the write replaced. The
-     * scrub can tell the cases apart, unless the record was lost before this process read it. */
+     * scrub can tell the cases apart, unless a rebuild has made the checksums unreliable. */
     bool sure = !dotset_has(&partition->vector, write->write.versions[0].dot) &&
                 partition->range_tombstones_held == 0 &&
-                (write->write.beside_lasting || !checksums_can_confirm(health, write->partition)) &&
+                (write->write.beside_lasting ||
+                 summary_has_unreliable(health->summary, write->partition)) &&
                 (health_is_unverified(health, write->partition) ||
                  has_all_of_ours(health, write->partition, from));
 

@@ -10,13 +10,11 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
-#include "ring/slot.h"
 
 #include <string.h>
 
 enum {
     RETRY_DELAY_NS = 10000000, /* The delay before a retry. */
-    SAMPLE_PARTITIONS_MIN = 2, /* An estimate needs this many fully counted partitions. */
 };
 
 struct count_request {
@@ -29,15 +27,6 @@ struct count_request {
     struct count_result result;
 };
 
-/* The key counts of the partitions that one member is responsible for. */
-struct subtotal {
-    struct count_result counts;     /* Of all partitions, as far as they have been scanned. */
-    struct count_result of_counted; /* Of the partitions that the startup scan has finished. */
-    uint32_t partitions;
-    uint32_t counted;  /* The number of finished partitions. */
-    uint32_t nonempty; /* The number of finished partitions that have a key. */
-};
-
 void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
 {
     *dbsize = (struct dbsize){
@@ -48,51 +37,14 @@ void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
     };
 }
 
-static void subtotal_add(const struct dbsize *dbsize, struct subtotal *subtotal, uint16_t partition)
+static void add_partition(const struct dbsize *dbsize, struct count_result *sum, uint16_t partition)
 {
-    uint32_t partitions = dbsize->env->options.partitions_count;
-    uint32_t end = slot_partition_first(partition, partitions) + SLOTS_COUNT / partitions;
     struct key_counts local;
-    bool any = false;
 
-    ASSERT(partition < partitions);
-    bool counted = end <= summary_counted_slots(dbsize->summary);
     summary_counts(dbsize->summary, partition, &local);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        subtotal->counts.keys[d] += local.keys[d];
-        subtotal->counts.expires[d] += local.expires[d];
-        subtotal->of_counted.keys[d] += counted ? local.keys[d] : 0;
-        subtotal->of_counted.expires[d] += counted ? local.expires[d] : 0;
-        any = any || local.keys[d] > 0;
-    }
-    subtotal->partitions++;
-    if (counted) {
-        subtotal->counted++;
-        subtotal->nonempty += any;
-    }
-}
-
-/* Return true if the startup scan has not yet counted enough for an estimate. */
-static bool subtotal_is_premature(const struct dbsize *dbsize, const struct subtotal *subtotal)
-{
-    return subtotal->counted < MIN(subtotal->partitions, SAMPLE_PARTITIONS_MIN) &&
-           !summary_is_usable(dbsize->summary);
-}
-
-/* While the startup scan runs, extrapolate from the finished partitions, because hashing spreads
- * keys evenly. That is skipped if most of them are empty, as with hash tags. */
-static void subtotal_extrapolate(struct subtotal *subtotal)
-{
-    ASSERT(subtotal->counted <= subtotal->partitions);
-    ASSERT(subtotal->nonempty <= subtotal->counted);
-    if (subtotal->counted < SAMPLE_PARTITIONS_MIN || subtotal->nonempty <= subtotal->counted / 2) {
-        return;
-    }
-    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        subtotal->counts.keys[d] =
-            subtotal->of_counted.keys[d] * subtotal->partitions / subtotal->counted;
-        subtotal->counts.expires[d] =
-            subtotal->of_counted.expires[d] * subtotal->partitions / subtotal->counted;
+        sum->keys[d] += local.keys[d];
+        sum->expires[d] += local.expires[d];
     }
 }
 
@@ -120,21 +72,6 @@ static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partitio
     return current != 0 ? current : ready;
 }
 
-/* Choose the member that counts a partition. Other replicas are preferred while the local startup
- * scan runs. Return false if no replica is ready. */
-static bool choose_replica(const struct dbsize *dbsize, uint16_t partition, uint16_t *member)
-{
-    const struct env *env = dbsize->env;
-    const struct replica_list *replicas = &env->replicas[partition];
-    uint32_t usable = counting_replicas(dbsize, partition);
-    uint32_t others = replicas->self >= 0 ? usable & ~(1U << replicas->self) : usable;
-
-    if (!summary_is_complete(dbsize->summary) && others != 0) {
-        usable = others;
-    }
-    return snitch_choose(env, partition, usable, 1, member) == 1;
-}
-
 /* Start an attempt. The request ends at once if a partition has no quorum, or if all are local. */
 static void start_attempt(struct dbsize *dbsize, struct count_request *request)
 {
@@ -145,27 +82,25 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
 
     pending_renumber(env, &request->pending);
     request->awaited_count = 0;
-    struct subtotal local = {0};
+    request->result = (struct count_result){0};
     memset(request->awaited, 0, members * sizeof(request->awaited[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
         if (!vnode_has_quorum(dbsize->vnodes, (uint16_t)p) ||
-            !choose_replica(dbsize, (uint16_t)p, &target)) {
+            snitch_choose(env, (uint16_t)p, counting_replicas(dbsize, (uint16_t)p), 1, &target) !=
+                1) {
             reachable = false;
         } else if (target == env->options.self) {
-            subtotal_add(dbsize, &local, (uint16_t)p);
+            add_partition(dbsize, &request->result, (uint16_t)p);
         } else {
             assigned[target].size_max = SIZE_MAX;
             buf_put(&assigned[target], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
         }
     }
     /* A transaction that has already replied may not have resolved its intents here yet. */
-    bool awaits_intents = env->now.ns < request->intent_deadline_ns &&
-                          intent_index_has_older(dbsize->intents, request->intent_serial);
-    bool waits = awaits_intents || subtotal_is_premature(dbsize, &local);
+    bool waits = env->now.ns < request->intent_deadline_ns &&
+                 intent_index_has_older(dbsize->intents, request->intent_serial);
     pending_wake_at(env, &request->pending, waits ? env->now.ns + RETRY_DELAY_NS : UINT64_MAX);
-    subtotal_extrapolate(&local);
-    request->result = local.counts;
     for (uint16_t m = 0; m < members; m++) {
         if (assigned[m].size == 0) {
             continue;
@@ -199,7 +134,7 @@ static bool can_count(const struct dbsize *dbsize, uint16_t partition)
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
 {
     struct env *env = dbsize->env;
-    struct subtotal subtotal = {0};
+    struct count_result subtotal = {0};
     struct message_key_count counts[QUORUM_DATABASES];
     struct message response = {
         .type = MESSAGE_COUNT_RESPONSE, .request = message->request, .count_response = {0}};
@@ -212,16 +147,10 @@ void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct messag
             send_message(env, from, &response);
             return;
         }
-        subtotal_add(dbsize, &subtotal, partition);
+        add_partition(dbsize, &subtotal, partition);
     }
-    if (subtotal_is_premature(dbsize, &subtotal)) {
-        response.count_response.reason = REFUSE_BUSY;
-        send_message(env, from, &response);
-        return;
-    }
-    subtotal_extrapolate(&subtotal);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        counts[d] = (struct message_key_count){subtotal.counts.keys[d], subtotal.counts.expires[d]};
+        counts[d] = (struct message_key_count){subtotal.keys[d], subtotal.expires[d]};
     }
     response.count_response.counts = counts;
     response.count_response.counts_count = QUORUM_DATABASES;

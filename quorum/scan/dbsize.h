@@ -3,7 +3,7 @@
  * Each partition is counted by one ready replica, preferably the local one. A member refuses if it
  * no longer replicates one of the requested partitions, or may lack keys. After a refusal or the
  * loss of a member, the count starts again. It therefore survives partition moves and node
- * failures, and omits no partition. Shortly after a start, the result is an estimate. */
+ * failures, and omits no partition. */
 #pragma once
 
 #include "base/base.h"

@@ -68,7 +68,7 @@ bool actor_gc_is_ready(struct actor_gc *actor_gc, unsigned generation)
                           actor_gc->vnodes->partitions[p].transfer != NULL) {
             return false;
         }
-        bool identical = !health->corrupt && !health->unverified &&
+        bool identical = !health->corrupt &&
                          ((comparison->persistent_identical && comparison->compared_ns != 0) ||
                           env->replicas[p].count == 1 || MUTANT(actor_gc_with_orphans));
         first_unverified = replica && !identical ? MIN(first_unverified, i) : first_unverified;

@@ -15,7 +15,6 @@
 
 #include "base/mutant.h"
 #include "quorum/anti_entropy/exchange.h"
-#include "quorum/anti_entropy/orphan.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
@@ -56,8 +55,8 @@ static int64_t expiry_margin_ms(const struct scrub *scrub)
     return 2 * (int64_t)scrub->env->config->max_clock_drift_ms + SWEEP_SETTLED_MS;
 }
 
-/* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that is not
- * counted yet, or has flushed records, is not comparable. If a value of this node may expire around
+/* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that
+ * has flushed records is not comparable. If a value of this node may expire around
  * `latest_ms`, or if the slot holds a decision, only its persistent values are. */
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
                              int64_t latest_ms, uint8_t *out)
@@ -72,12 +71,11 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     ASSERT(first < end);
     ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
-        bool known = slot < scrub->summary->first_pass && swept;
         const struct content *sum = &scrub->summary->sums[slot];
         /* Decisions are in the first slot of their partition. */
         bool settled = (!expires || sum->all == sum->lasting) &&
                        (slot > first || !intent_index_has_decision(scrub->sweep->intents, slot));
-        *out++ = !known ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
+        *out++ = !swept ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
     }
 }
 
@@ -279,207 +277,6 @@ bool rebuild_request(struct scrub *scrub, uint16_t partition)
     return true;
 }
 
-/* -- The startup check for records that were lost while the node was down.
- *
- * A silently lost record looks like a deleted one, because its dots remain in the dot set. A
- * running node detects the loss with its slot checksums, but a starting node computes those from
- * what it finds. So each commit stores the sum of all slot checksums. If the first pass computes a
- * different sum, every partition is unverified until it has been compared with another replica. A
- * partition that differs is rebuilt.
- *
- * An unverified vnode serves the values that it has, but is not trusted when it lacks a key: a read
- * asks one more replica (record/merge.c), and a transfer uses another source. If no replica is
- * available, the vnode is trusted again after UNVERIFIED_MS, so that one lost record does not block
- * the others forever. If all other replicas are waiting to copy from this vnode, it is rebuilt,
- * which pushes its writes to them.
- *
- * After a power failure the sum proves nothing, because RocksDB replays a log even if the unsynced
- * end of the previous one is lost. Those writes were not acknowledged and are in no dot set
- * (vnode/dotlog.h), so anti-entropy restores them. Many nodes may lose power together, and some may
- * not return. So nothing is marked unverified then, but all partitions are compared immediately. */
-
-enum {
-    UNVERIFIED_MS = 600000,
-    WAIT_MS = 10000, /* How long the other replicas wait before an unverified vnode is rebuilt. */
-};
-
-void startup_check_on_power_failure(struct scrub *scrub)
-{
-    ASSERT(!scrub->env->serving);
-    scrub->unsynced = true;
-    if (!MUTANT(power_loss_as_corruption)) {
-        summary_forget_total(scrub->summary);
-    }
-}
-
-static void compare_all(struct scrub *scrub)
-{
-    timer_set(scrub->env->background, &scrub->timer, MAX(scrub->env->now.ns, (uint64_t)1));
-    scrub->expedited_count = scrub->env->options.partitions_count;
-}
-
-/* Return true if each partition has been compared with all its other replicas since the start. */
-static bool all_are_compared(const struct scrub *scrub)
-{
-    const struct env *env = scrub->env;
-
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        if (scrub->comparisons[p].compared_ns == 0 && env->replicas[p].self >= 0 &&
-            placement_has_other_copy(env, (uint16_t)p)) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* After a power failure, compare all partitions again now that a member has reconnected. */
-static void startup_check_on_member(struct scrub *scrub)
-{
-    if (!scrub->unsynced || !summary_is_complete(scrub->summary)) {
-        return;
-    }
-    if (all_are_compared(scrub)) {
-        scrub->unsynced = false;
-        return;
-    }
-    compare_all(scrub);
-}
-
-/* After the sweep's first pass, compare the checksum of all records with the stored one. On a
- * mismatch, mark all replicated partitions unverified. `context` is the struct scrub. */
-static void startup_check_run(void *context)
-{
-    struct scrub *scrub = context;
-    struct env *env = scrub->env;
-    bool same = summary_verify_total(scrub->summary, scrub->unsynced);
-
-    if (!same || scrub->unsynced) {
-        compare_all(scrub);
-    }
-    if (same || !health_checksums_reliable(scrub->health) || MUTANT(startup_checksum_ignored)) {
-        health_update_total(scrub->health);
-        return;
-    }
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        bool replica = replica_index(env, (uint16_t)p, env->options.self) >= 0;
-        if (replica && placement_has_other_copy(env, (uint16_t)p)) {
-            health_set_unverified(scrub->health, (uint16_t)p);
-        }
-    }
-    env->stats.startup_check_failures++;
-    env_log(env, 3, "startup checksum mismatch: records are missing; %s",
-            scrub->health->unverified_count > 0 ? "comparing all partitions with the other replicas"
-                                                : "there is no other copy");
-    scrub->unverified_until_ns = env->now.ns + (uint64_t)UNVERIFIED_MS * 1000000;
-    health_update_total(scrub->health);
-}
-
-/* Return a mask with bit i set if replica i, which may be this node, is ready for a comparison.
- * During a handoff only the old replicas qualify. */
-static uint32_t startup_check_comparable_replicas(const struct scrub *scrub, uint16_t partition)
-{
-    const struct replica_list *replicas = &scrub->env->replicas[partition];
-    uint32_t present = 0;
-
-    for (unsigned i = 0; i < replicas->count; i++) {
-        present |= (uint32_t)replica_is_current(scrub->vnodes, partition, i) << i;
-    }
-    return replicas->old != 0 ? present & replicas->old : present;
-}
-
-/* Return true if other replicas are available, and all of them last reported this vnode's dot
- * set. */
-static bool has_equal_replicas(const struct scrub *scrub, uint16_t index)
-{
-    const struct vnode *partition = &scrub->vnodes->partitions[index];
-    const struct replica_list *replicas = &scrub->env->replicas[index];
-
-    ASSERT(health_is_unverified(scrub->health, index));
-    if (replicas->self < 0) {
-        return false; /* This node is no longer a replica. */
-    }
-    uint32_t others = startup_check_comparable_replicas(scrub, index) & ~(1U << replicas->self);
-    for (unsigned i = 0; i < replicas->count; i++) {
-        if ((others >> i & 1) != 0 && (!partition->report_valid[i] ||
-                                       !dotset_equal(&partition->reports[i], &partition->vector))) {
-            return false;
-        }
-    }
-    return others != 0;
-}
-
-/* Return the first unverified partition from scrub->next on that can be compared now, or
- * UINT32_MAX. */
-static uint32_t startup_check_next(const struct scrub *scrub)
-{
-    uint32_t partitions = scrub->env->options.partitions_count;
-
-    ASSERT(scrub->health->unverified_count > 0);
-    for (uint32_t i = 0; i < partitions; i++) {
-        uint32_t p = (scrub->next + i) % partitions;
-        if (health_is_unverified(scrub->health, (uint16_t)p) &&
-            !scrub->health->partitions[p].corrupt && has_equal_replicas(scrub, (uint16_t)p)) {
-            return p;
-        }
-    }
-    return UINT32_MAX;
-}
-
-/* Return true if all other replicas are live and waiting for a transfer. An unverified vnode does
- * not send, and excluded replicas cannot be compared, so neither side would make progress. */
-static bool others_are_excluded(const struct scrub *scrub, uint16_t index)
-{
-    const struct env *env = scrub->env;
-    const struct vnode *partition = &scrub->vnodes->partitions[index];
-    uint32_t waiting = partition->peers_excluded | partition->peers_behind;
-    unsigned count;
-    const uint16_t *replicas = replicas_of(env, index, &count);
-
-    for (unsigned i = 0; i < count; i++) {
-        if (replicas[i] != env->options.self &&
-            (!member_is_live(env, replicas[i]) || (waiting >> i & 1) == 0)) {
-            return false;
-        }
-    }
-    return count > 1 && partition->peers_rebuilding == 0;
-}
-
-/* Resolve the unverified partitions that cannot be compared: rebuild those that other replicas are
- * waiting for, and trust the rest after ten minutes. */
-static void startup_check_on_timer(struct scrub *scrub)
-{
-    struct env *env = scrub->env;
-    uint64_t began_ns = scrub->unverified_until_ns - (uint64_t)UNVERIFIED_MS * 1000000;
-
-    for (uint32_t p = 0; p < env->options.partitions_count && scrub->health->unverified_count > 0;
-         p++) {
-        if (health_is_unverified(scrub->health, (uint16_t)p) &&
-            others_are_excluded(scrub, (uint16_t)p) &&
-            env->now.ns - began_ns > (uint64_t)WAIT_MS * 1000000) {
-            health_mark_corrupt(
-                scrub->health, (uint16_t)p,
-                "records may be missing, and the other replicas are waiting to copy it");
-        }
-    }
-    if (scrub->health->unverified_count == 0 || env->now.ns < scrub->unverified_until_ns) {
-        return;
-    }
-    uint32_t before = scrub->health->unverified_count;
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        /* A corrupt vnode stays unverified until it is rebuilt. */
-        if (!scrub->health->partitions[p].corrupt) {
-            health_set_verified(scrub->health, (uint16_t)p);
-        }
-    }
-    scrub->unverified_until_ns = UINT64_MAX;
-    if (scrub->health->unverified_count < before) {
-        env_log(env, 2,
-                "%u partitions could not be compared with another replica, and are trusted again "
-                "without verification",
-                before - scrub->health->unverified_count);
-    }
-}
-
 /* -- Comparing. */
 
 /* Return the latest time that any wall clock is known to have shown, in Unix ms. */
@@ -507,18 +304,14 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
     scrub->requested_ns = env->now.ns;
     scrub->latest_ms = latest_wall_ms(scrub, 0);
     scrub->digest = dotset_digest(&scrub->vnodes->partitions[partition].vector);
-    scrub->requested_mask = startup_check_comparable_replicas(scrub, partition);
-    int self = env->replicas[partition].self;
-    unsigned present = (unsigned)__builtin_popcount(scrub->requested_mask);
-    bool all = present == count && env->replicas[partition].old == 0;
-    bool some = present > 1 && self >= 0 && (scrub->requested_mask >> self & 1) != 0 &&
-                health_is_unverified(scrub->health, partition);
-    if (!all && !some) {
-        return; /* The comparison must wait for the other replicas. */
+    for (unsigned i = 0; i < count; i++) {
+        if (!replica_is_current(scrub->vnodes, partition, i) || env->replicas[partition].old != 0) {
+            return; /* The comparison must wait for the other replicas, or for the handoff. */
+        }
     }
     pending_add(env, &scrub->request, &COMPARISON, scrub, UINT64_MAX);
     for (unsigned i = 0; i < count; i++) {
-        if (replicas[i] != env->options.self && (scrub->requested_mask >> i & 1) != 0) {
+        if (replicas[i] != env->options.self) {
             struct message request = {.type = MESSAGE_SCRUB,
                                       .partition = partition,
                                       .request = scrub->request.id,
@@ -618,36 +411,6 @@ static void store_checksums(struct scrub *scrub, unsigned replica, struct messag
     scrub->responded_mask |= 1U << replica;
 }
 
-/* Compare an unverified vnode with the replicas that are available. The result applies only to this
- * vnode: if it differs from a replica with the same dot set, it has lost a record. */
-static void compare_partial(struct scrub *scrub, unsigned count, unsigned self)
-{
-    uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
-    struct message_checksums checksums[QUORUM_REPLICAS_MAX];
-    unsigned present = 0, own = 0;
-    bool identical = true, differs = false;
-    struct verdicts verdicts;
-
-    ASSERT((scrub->requested_mask >> self & 1) != 0);
-    for (unsigned i = 0; i < count; i++) {
-        own = i == self ? present : own;
-        if ((scrub->requested_mask >> i & 1) != 0) {
-            checksums[present++] = scrub->checksums[i];
-        }
-    }
-    verdicts_init(&verdicts, checksums, present);
-    for (uint32_t slot = 0; slot < slots; slot++) {
-        enum verdict verdict = verdicts_judge_slot(&verdicts, slot);
-        identical = identical && verdict == VERDICT_SAME;
-        differs = differs || verdict == VERDICT_DIFFERS;
-    }
-    if (identical) {
-        health_set_verified(scrub->health, scrub->partition);
-    } else if (differs && (present == 2 || verdicts_is_corrupt(&verdicts, own))) {
-        health_mark_corrupt(scrub->health, scrub->partition, "a record is missing");
-    }
-}
-
 /* Evaluate a comparison once all replicas have responded with the same dot set as this node's. */
 static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
 {
@@ -657,35 +420,21 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     struct verdicts verdicts;
 
     ASSERT(self < count);
-    ASSERT(scrub->responded_mask == scrub->requested_mask);
     store_checksums(scrub, self, checksums_of(scrub, scrub->partition, scrub->latest_ms));
-    if ((unsigned)__builtin_popcount(scrub->requested_mask) < count ||
-        env->replicas[scrub->partition].old != 0) {
-        compare_partial(scrub, count, self);
-        return;
-    }
     bool differs = compare_slots(scrub, count, &verdicts);
 
     comparison->compared_ns = env->now.ns;
     env->stats.scrub_comparisons++;
     env->stats.scrub_mismatches += differs;
-    if (differs) {
-        orphan_scan_request(scrub->orphan_scan, scrub->partition);
+    if (differs) { /* The disk scan finds any orphans that have been missed. */
+        vnodes_notify_suspect(scrub->vnodes, scrub->partition);
     } else {
         health_reset_backoff(scrub->health, scrub->partition);
     }
     uint64_t waited_ns = env->now.ns - health->since_ns;
     comparison->no_majority = verdicts_has_no_majority(&verdicts);
     comparison->undecided = differs && count == 2;
-    if (comparison->identical) {
-        health_set_verified(scrub->health, scrub->partition);
-    }
-    bool outvoted = verdicts_is_corrupt(&verdicts, self) && !comparison->no_majority;
-    if (health->unverified && (outvoted || (differs && count == 2)) &&
-        !MUTANT(comparison_ignored)) {
-        /* The startup check has shown a loss here, so no confirmation or majority is needed. */
-        health_mark_corrupt(scrub->health, scrub->partition, "a record is missing");
-    } else if (!verdicts_is_corrupt(&verdicts, self) || MUTANT(comparison_ignored)) {
+    if (!verdicts_is_corrupt(&verdicts, self) || MUTANT(comparison_ignored)) {
         health_set_outlier(scrub->health, scrub->partition, 0);
     } else if (health->since_ns == 0) {
         health_set_outlier(scrub->health, scrub->partition, env->now.ns);
@@ -727,7 +476,7 @@ static void on_response(struct pending_request *request, uint16_t from,
     scrub->responded_mask |= 1U << self;
     scrub->latest_ms =
         MAX(scrub->latest_ms, latest_wall_ms(scrub, response->scrub_response.wall_ms));
-    if (scrub->responded_mask == scrub->requested_mask) {
+    if ((unsigned)__builtin_popcount(scrub->responded_mask) == count) {
         pending_remove(scrub->env, &scrub->request);
         /* A write during the comparison invalidates it. */
         if (dotset_digest(&scrub->vnodes->partitions[response->partition].vector) ==
@@ -776,15 +525,12 @@ static void compare_next(struct scrub *scrub)
     }
 }
 
-/* Start the next comparison, and advance the startup check, rebuild requests and orphan search. */
+/* Start the next comparison, and advance the rebuild requests. */
 static void on_timer(void *context, struct timer *timer)
 {
     struct scrub *scrub = context;
     struct env *env = scrub->env;
-    bool has_unverified = scrub->health->unverified_count > 0 && scrub->expedited_count == 0;
-    uint32_t unverified = has_unverified ? startup_check_next(scrub) : UINT32_MAX;
-    uint64_t wait_ms =
-        scrub->expedited_count > 0 || unverified != UINT32_MAX ? EXPEDITED_MS : COMPARE_MS;
+    uint64_t wait_ms = scrub->expedited_count > 0 ? EXPEDITED_MS : COMPARE_MS;
 
     if (timer->at_ns == 0) {
         timer_set(env->background, timer, env->now.ns + (uint64_t)START_DELAY_MS * 1000000);
@@ -795,9 +541,7 @@ static void on_timer(void *context, struct timer *timer)
         scrub->expedited_count = 0; /* There is no other replica. */
         return;
     }
-    startup_check_on_timer(scrub);
     rebuild_turn_next(scrub);
-    orphan_scan_step(scrub->orphan_scan);
     bool is_recent = scrub->requested_ns != 0 &&
                      env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000;
     if (is_recent && scrub->request.id != 0) {
@@ -806,11 +550,6 @@ static void on_timer(void *context, struct timer *timer)
     /* While a vnode is corrupt, on_recheck runs this timer whenever a full send queue drains.
      * Routine comparisons keep their pace, or their large responses could refill it forever. */
     if (is_recent && wait_ms == COMPARE_MS && scrub->health->corrupt_count > 0) {
-        return;
-    }
-    if (unverified != UINT32_MAX) {
-        scrub->next = (unverified + 1) % env->options.partitions_count;
-        compare_begin(scrub, (uint16_t)unverified);
         return;
     }
     compare_next(scrub);
@@ -901,7 +640,6 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
         .store = &layer->store,
         .transfers = anti_entropy->transfers,
         .sweep = anti_entropy->sweep,
-        .orphan_scan = anti_entropy->orphan_scan,
         .disk_scan = disk_scan,
         .timer = {.fire = on_timer, .context = scrub, .rank = TIMER_RANK_SCRUB},
     };
@@ -911,8 +649,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
     scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
     vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
                                                           .on_replicas = on_replicas,
-                                                          .on_recheck = on_recheck,
-                                                          .on_counted = startup_check_run});
+                                                          .on_recheck = on_recheck});
 }
 
 void scrub_release(struct scrub *scrub)
@@ -924,15 +661,12 @@ void scrub_release(struct scrub *scrub)
     mem_free(scrub->verdicts);
 }
 
-void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh)
+void scrub_on_member_live(struct scrub *scrub, uint16_t member)
 {
     for (uint32_t p = 0; p < scrub->env->options.partitions_count; p++) {
         if (replica_index(scrub->env, (uint16_t)p, member) >= 0) {
             health_allow_rebuild(scrub->health, (uint16_t)p);
         }
-    }
-    if (fresh) {
-        startup_check_on_member(scrub);
     }
     health_recheck(scrub->health);
 }

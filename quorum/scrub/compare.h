@@ -12,7 +12,6 @@ struct env;
 struct group_commit;
 struct health;
 struct message;
-struct orphan_scan;
 struct quarantine;
 struct store;
 struct summary;
@@ -53,7 +52,6 @@ struct scrub {
     struct store *store;
     struct transfers *transfers;
     struct sweep *sweep;
-    struct orphan_scan *orphan_scan;
     struct disk_scan *disk_scan;
 
     struct comparison *comparisons; /* By partition. */
@@ -68,14 +66,10 @@ struct scrub {
     uint16_t partition;
     uint64_t digest;   /* Of our dot set when it began. */
     int64_t latest_ms; /* The latest wall clock of the replicas. */
-    uint32_t requested_mask, responded_mask;
+    uint32_t responded_mask;
     struct message_checksums checksums[QUORUM_REPLICAS_MAX]; /* By replica. The slots are owned. */
 
     struct rebuild_turn turn;
-
-    /* The startup check. */
-    bool unsynced;                /* A power failure may have dropped the last commits. */
-    uint64_t unverified_until_ns; /* When partitions without a comparison are trusted again. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -89,9 +83,8 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
 /* Compare `count` partitions from `partition` on without the usual pause, unless an earlier such
  * request is still in progress. */
 void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count);
-/* Retry the rebuilds that waited for a member. A `fresh` connection also resumes the startup check;
- * a member whose queue was merely full becomes live many times a second. */
-void scrub_on_member_live(struct scrub *scrub, uint16_t member, bool fresh);
+/* Retry the rebuilds that waited for a member. */
+void scrub_on_member_live(struct scrub *scrub, uint16_t member);
 /* Handle a MESSAGE_SCRUB: respond with the partition's checksums, or with REFUSE_NOT_REPLICA or
  * REFUSE_CATCHING_UP. Grant or refuse a request for permission to rebuild. */
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request);
@@ -99,6 +92,3 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
  * not a replica. On the only replica, discard the unreadable records instead, unless a leaving
  * member may still have them, and return whether any were discarded. */
 bool rebuild_request(struct scrub *scrub, uint16_t partition);
-/* Record that the machine may have failed before the last commits were synced. The stored checksum
- * then proves nothing, and all partitions are compared instead. */
-void startup_check_on_power_failure(struct scrub *scrub);

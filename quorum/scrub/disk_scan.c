@@ -2,15 +2,17 @@
  * does.
  *
  * The scan reads one partition after another at up to `scrub-bytes-per-second`, and more slowly
- * under load. A pass begins every `scrub-period-s`. The scan verifies each record's checksum. It
- * also recomputes each slot's checksum and compares it with the one in memory, which reflects every
- * write since the start. A mismatch proves local corruption without the help of another replica.
+ * under load. A pass begins every `scrub-period-s`, and a restart continues it with the partition
+ * that was being read. The scan verifies each record's checksum. It also recomputes each slot's
+ * checksum and compares it with the stored one, which reflects every write. A mismatch proves that
+ * the disk has lost a record, without the help of another replica.
  *
  * A partition in which a read has failed is scanned next. It counts as corrupt only if the scan
  * fails too, because the first error may have been transient. */
 #include "quorum/scrub/disk_scan.h"
 
 #include "base/mutant.h"
+#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -18,10 +20,9 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/store.h"
+#include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
-
-#include <string.h>
 
 enum {
     SCAN_ENTRIES_MAX = 512,
@@ -35,6 +36,8 @@ enum {
     FAILURES_MAX = 3, /* After this many failures in a row, a table file counts as corrupt. */
     /* Members take turns of this length, and may discard their store in the first half. */
     TURN_MS = 4000,
+    SAVE_BYTES = 1024 * 1024, /* The position is stored only after reading this much. */
+    POSITION_SIZE = 12,
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -57,14 +60,6 @@ static void disk_scan_request(void *context, uint16_t partition)
     ASSERT(disk_scan->due_count <= disk_scan->env->options.partitions_count);
 }
 
-/* Publish whether the partition that is being read has shown a mismatch, so that it is not sent. */
-static void publish_mismatch(struct disk_scan *disk_scan)
-{
-    bool found = disk_scan->reading && disk_scan->differs;
-
-    health_set_mismatch(disk_scan->health, found ? disk_scan->partition : UINT32_MAX);
-}
-
 /* Handle a failed scan. A corrupt block in a table file cannot be repaired record by record,
  * because it breaks every scan and compaction of that file. The node serves its other records until
  * the store can be discarded. */
@@ -79,8 +74,7 @@ static void disk_scan_on_failure(void *context, enum err err)
         return;
     }
     disk_scan->failures = 0;
-    disk_scan->reading = false;
-    publish_mismatch(disk_scan);
+    disk_scan->reading = disk_scan->scan_id != 0; /* The failure may be that of another module. */
     if (!disk_scan->health->file_corrupt) {
         env_log(env, 3, "a table file of the store is corrupt; %s",
                 env->n == 1
@@ -90,28 +84,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     health_set_file_corrupt(disk_scan->health, true);
 }
 
-static void mark_changed(struct disk_scan *disk_scan, struct bytes key)
-{
-    disk_scan->changed[key_slot(key)] = 1;
-    disk_scan->any_changed =
-        disk_scan->any_changed || partition_of_key(disk_scan->env, key) == disk_scan->partition;
-}
-
-static void on_change(void *context, struct bytes key, const struct object *before,
-                      const struct object *after)
-{
-    (void)before;
-    (void)after;
-    mark_changed(context, key);
-}
-
-static void on_discard(void *context, struct bytes key, const struct object *cached)
-{
-    (void)cached;
-    mark_changed(context, key);
-}
-
-void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
+void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, struct blobs *blobs)
 {
     uint32_t partitions = layer->env->options.partitions_count;
 
@@ -122,18 +95,15 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
         .summary = &layer->summary,
         .health = &layer->health,
         .store = &layer->store,
+        .blobs = blobs,
         .timer = {.fire = on_timer, .context = disk_scan, .rank = TIMER_RANK_DISK_SCAN},
     };
     timer_set(layer->env->background, &disk_scan->timer, 0);
     disk_scan->read_ns = mem_alloc_zero(partitions, sizeof(disk_scan->read_ns[0]));
     disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
-    disk_scan->changed = mem_alloc_zero(SLOTS_COUNT, 1);
     disk_scan->next = partitions;
-    buf_init(&disk_scan->cursor, SIZE_MAX);
     vnodes_observe(disk_scan->vnodes,
                    (struct vnode_observer){.context = disk_scan,
-                                           .on_change = on_change,
-                                           .on_discard = on_discard,
                                            .on_suspect = disk_scan_request,
                                            .on_scan_failed = disk_scan_on_failure});
 }
@@ -142,8 +112,6 @@ void disk_scan_release(struct disk_scan *disk_scan)
 {
     mem_free(disk_scan->read_ns);
     mem_free(disk_scan->due);
-    mem_free(disk_scan->changed);
-    buf_release(&disk_scan->cursor);
 }
 
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
@@ -153,31 +121,59 @@ bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
 
 uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
 {
-    uint64_t read_ns = MAX(disk_scan->read_ns[partition], disk_scan->counted_ns);
+    int64_t age_ns = (int64_t)disk_scan->env->now.ns - disk_scan->read_ns[partition];
 
-    if (disk_scan->counted_ns == 0) {
-        return 0; /* The sweep's first pass is still reading. */
+    return disk_scan->env->serving ? (uint64_t)MAX(age_ns, (int64_t)0) / 1000000 : 0;
+}
+
+/* -- The stored position: the next partition (u32), and when the pass began (Unix ms, i64). */
+
+static void save_position(struct disk_scan *disk_scan)
+{
+    struct env *env = disk_scan->env;
+    uint8_t record[POSITION_SIZE];
+
+    be32_set(record, disk_scan->next);
+    be64_set(record + 4,
+             (uint64_t)(env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / 1000000));
+    group_commit_set_meta(disk_scan->commit, BYTES_LITERAL("scrub"),
+                          (struct bytes){record, sizeof(record)});
+    disk_scan->unsaved_bytes = 0;
+}
+
+void disk_scan_recover(struct disk_scan *disk_scan, struct bytes record)
+{
+    bool is_valid = record.size == POSITION_SIZE && (int64_t)be64_at(record.data + 4) > 0 &&
+                    be32_at(record.data) <= disk_scan->env->options.partitions_count;
+
+    disk_scan->next = is_valid ? be32_at(record.data) : 0;
+    disk_scan->stored_pass_ms = is_valid ? (int64_t)be64_at(record.data + 4) : 0;
+}
+
+void disk_scan_serve(struct disk_scan *disk_scan)
+{
+    const int64_t age_max_ms = (int64_t)1 << 40;
+    struct env *env = disk_scan->env;
+    int64_t age_ms = env->now.wall_ms - disk_scan->stored_pass_ms;
+    bool is_known = disk_scan->stored_pass_ms != 0 && age_ms >= 0;
+
+    disk_scan->pass_ns = (int64_t)env->now.ns - (is_known ? MIN(age_ms, age_max_ms) * 1000000 : 0);
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        disk_scan->read_ns[p] = disk_scan->pass_ns;
     }
-    return (disk_scan->env->now.ns - MIN(read_ns, disk_scan->env->now.ns)) / 1000000;
+    if (!is_known) {
+        save_position(disk_scan);
+    }
 }
 
 /* -- Checking records. */
 
-/* Check the slot that has been read completely, and advance to the next. */
-static void slot_end(struct disk_scan *disk_scan)
+/* Handle a record that the scan has decoded and that has not changed since. */
+static void check_object(struct disk_scan *disk_scan, struct bytes key, const struct object *object)
 {
-    const struct content *sum = &disk_scan->summary->sums[disk_scan->slot];
-    bool unreliable = disk_scan->summary->unreliable[disk_scan->slot];
-
-    ASSERT(disk_scan->slot < SLOTS_COUNT);
-    if (disk_scan->changed[disk_scan->slot] == 0 && !MUTANT(scrub_checks_nothing)) {
-        disk_scan->differs = disk_scan->differs || (sum->all != disk_scan->sum.all && !unreliable);
-        summary_set_slot(disk_scan->summary, disk_scan->slot, disk_scan->sum);
-    } else {
-        disk_scan->skipped_slot = true;
-    }
-    disk_scan->slot++;
-    disk_scan->sum = (struct content){0};
+    blob_on_found(disk_scan->blobs, key, object);
+    orphan_set_note(disk_scan->store->orphans, key, object, NULL);
+    vnodes_notify_scrubbed(disk_scan->vnodes, key, object);
 }
 
 static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned *entry)
@@ -187,57 +183,68 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
     if (!key_has_slot(entry->key)) {
         return;
     }
-    while (disk_scan->slot < key_slot(entry->key)) {
-        slot_end(disk_scan);
-    }
-    if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) != OK) {
-        if (MUTANT(scrub_checks_nothing)) {
-            return;
-        }
-        disk_scan->env->stats.corrupt_records++;
-        if (!store_restore_range_tombstone(disk_scan->store, entry->key)) {
-            health_on_unreadable(disk_scan->health, entry->key);
-            disk_scan->differs = true;
+    if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) == OK) {
+        if (summary_recount_record(disk_scan->summary, entry->key, &object)) {
+            check_object(disk_scan, entry->key, &object);
         }
         return;
     }
-    content_add(&disk_scan->sum, summary_checksum(entry->key, &object), 1);
-    key_counts_add(&disk_scan->counts, entry->key, &object);
-    vnodes_notify_scrubbed(disk_scan->vnodes, entry->key, &object);
+    if (MUTANT(scrub_checks_nothing)) {
+        return;
+    }
+    disk_scan->env->stats.corrupt_records++;
+    blob_on_found(disk_scan->blobs, entry->key, NULL);
+    (void)store_restore_range_tombstone(disk_scan->store, entry->key); /* This changes the key. */
+    if (summary_recount_record(disk_scan->summary, entry->key, NULL)) {
+        health_on_unreadable(disk_scan->health, entry->key);
+        disk_scan->has_unreadable = true;
+    }
+}
+
+/* Check the slots that a scan has completed. `last` is as for summary_recount_advance. */
+static void check_slots(struct disk_scan *disk_scan, struct bytes last)
+{
+    struct env *env = disk_scan->env;
+    uint16_t partition = disk_scan->partition;
+    bool is_only_copy = !placement_has_other_copy(env, partition);
+
+    if (vnode_transfer_reason(disk_scan->vnodes, partition) == TRANSFER_CORRUPT) {
+        /* The rebuild may still rewrite lost records from the cache. Its end requests a scan. */
+        summary_invalidate(disk_scan->summary, partition);
+    }
+    uint32_t lost = summary_recount_advance(disk_scan->summary, last, is_only_copy);
+    if (lost == 0) {
+        return;
+    }
+    if (is_only_copy && !disk_scan->has_mismatch) {
+        env_log(env, 3, "records of partition %u are missing from the disk; there is no other copy",
+                partition);
+    }
+    env->stats.scrub_slots_lost += lost;
+    disk_scan->has_mismatch = true;
+    health_on_mismatch(disk_scan->health, partition);
 }
 
 static void partition_end(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
-    uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
-    uint32_t first = slot_partition_first(disk_scan->partition, env->options.partitions_count);
+    uint16_t partition = disk_scan->partition;
 
     ASSERT(disk_scan->scan_id == 0);
-    while (disk_scan->slot < end) {
-        slot_end(disk_scan);
-    }
-    if (memchr(disk_scan->summary->unreliable + first, true, end - first) != NULL) {
-        /* A slot was written to while it was read, so read the partition again. */
-        disk_scan_request(disk_scan, disk_scan->partition);
-    }
-    /* Correct the counts, which may include a record that has become corrupt. */
-    if (!disk_scan->any_changed) {
-        summary_set_counts(disk_scan->summary, disk_scan->partition, &disk_scan->counts);
-    }
-    if (disk_scan->differs) {
+    blob_on_all_found(disk_scan->blobs, partition);
+    if (disk_scan->has_unreadable || disk_scan->has_mismatch) {
         env->stats.scrub_scan_mismatches++;
-        health_mark_corrupt(disk_scan->health, disk_scan->partition,
-                            "its records do not match their checksums");
-    } else if (disk_scan->skipped_slot &&
-               disk_scan->health->partitions[disk_scan->partition].loss != LOSS_NONE) {
-        disk_scan_request(disk_scan, disk_scan->partition);
-    } else {
-        health_on_intact(disk_scan->health, disk_scan->partition);
-        health_update_total(disk_scan->health);
+    } else if (!summary_has_unreliable(disk_scan->summary, partition)) {
+        health_on_intact(disk_scan->health, partition);
+    } else if (vnode_transfer_reason(disk_scan->vnodes, partition) != TRANSFER_CORRUPT) {
+        disk_scan_request(disk_scan, partition); /* A record was discarded during the scan. */
     }
     env->stats.scrub_scanned_partitions++;
-    disk_scan->read_ns[disk_scan->partition] = env->now.ns;
+    disk_scan->read_ns[partition] = (int64_t)env->now.ns;
     disk_scan->reading = false;
+    if (disk_scan->is_regular && disk_scan->unsaved_bytes >= SAVE_BYTES) {
+        save_position(disk_scan);
+    }
 }
 
 static void disk_scan_on_result(void *context, uint64_t id, enum err err,
@@ -252,6 +259,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     disk_scan->scan_id = 0;
     if (err != OK) {
+        summary_recount_cancel_scan(disk_scan->summary);
         disk_scan_on_failure(disk_scan, err);
         return;
     }
@@ -261,14 +269,13 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         bytes += ENTRY_COST + entries[i].key.size + entries[i].value.size;
     }
     env->stats.scrub_scanned_bytes += bytes;
+    disk_scan->unsaved_bytes += bytes;
     if (more && count > 0) {
-        buf_clear(&disk_scan->cursor);
-        buf_put_bytes(&disk_scan->cursor, entries[count - 1].key);
-        buf_put_u8(&disk_scan->cursor, 0); /* The next possible key. */
+        check_slots(disk_scan, entries[count - 1].key);
     } else {
+        check_slots(disk_scan, (struct bytes){NULL, 0});
         partition_end(disk_scan);
     }
-    publish_mismatch(disk_scan);
     uint64_t wait_ns = bytes * 1000000000 / env->config->scrub_bytes_per_second;
     wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
     timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
@@ -280,37 +287,28 @@ static void scan_next(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
-    struct bytes from = buf_bytes(&disk_scan->cursor);
+    struct bytes from = buf_bytes(&disk_scan->summary->recount.next_key);
     struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
 
     ASSERT(disk_scan->reading);
     ASSERT(disk_scan->scan_id == 0);
-    ASSERT(!disk_scan->commit->batch_open);
-    /* For the slots that begin in this scan, only later writes matter. */
-    uint32_t fresh = disk_scan->slot + (from.size > 0);
-    memset(disk_scan->changed + fresh, 0, end - MIN(fresh, end));
-    if (from.size == 0) {
-        from = key_at_slot(&env->step, disk_scan->slot);
-    }
+    summary_recount_scan(disk_scan->summary);
     disk_scan->scan_id = ++disk_scan->scan_next;
     timer_cancel(env->background, &disk_scan->timer);
     range_scan(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
                (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
 }
 
-static void read_begin(struct disk_scan *disk_scan, uint16_t partition)
+static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_regular)
 {
     ASSERT(!disk_scan->reading);
-    ASSERT(summary_is_complete(disk_scan->summary));
     disk_scan->reading = true;
     disk_scan->partition = partition;
+    disk_scan->is_regular = is_regular;
     disk_scan->due_count -= disk_scan->due[partition];
     disk_scan->due[partition] = false;
-    disk_scan->slot = slot_partition_first(partition, disk_scan->env->options.partitions_count);
-    disk_scan->sum = (struct content){0};
-    disk_scan->differs = disk_scan->any_changed = disk_scan->skipped_slot = false;
-    disk_scan->counts = (struct key_counts){0};
-    buf_clear(&disk_scan->cursor);
+    disk_scan->has_unreadable = disk_scan->has_mismatch = false;
+    summary_recount_begin(disk_scan->summary, partition);
     scan_next(disk_scan);
 }
 
@@ -324,24 +322,24 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t partitions = env->options.partitions_count;
-    uint64_t period_ns = (uint64_t)env->config->scrub_period_s * 1000000000;
+    int64_t period_ns = (int64_t)env->config->scrub_period_s * 1000000000;
 
     ASSERT(disk_scan->next <= partitions);
     for (uint32_t i = 1; i <= partitions && disk_scan->due_count > 0; i++) {
         uint32_t p = (disk_scan->partition + i) % partitions;
         if (disk_scan->due[p] && may_read(disk_scan, p)) {
-            read_begin(disk_scan, (uint16_t)p);
+            read_begin(disk_scan, (uint16_t)p, false /* is_regular */);
             return true;
         }
     }
-    if (disk_scan->next == partitions && env->now.ns - disk_scan->pass_ns >= period_ns) {
+    if (disk_scan->next == partitions && (int64_t)env->now.ns - disk_scan->pass_ns >= period_ns) {
         disk_scan->next = 0;
-        disk_scan->pass_ns = env->now.ns;
+        disk_scan->pass_ns = (int64_t)env->now.ns;
     }
     while (disk_scan->next < partitions) {
         uint32_t p = disk_scan->next++;
         if (may_read(disk_scan, p)) {
-            read_begin(disk_scan, (uint16_t)p);
+            read_begin(disk_scan, (uint16_t)p, true /* is_regular */);
             return true;
         }
     }
@@ -385,12 +383,6 @@ static void on_timer(void *context, struct timer *timer)
         health_set_file_corrupt(disk_scan->health, false);
         env->options.io.discard_store(env->options.io.context);
         return;
-    }
-    if (!summary_is_complete(disk_scan->summary)) {
-        return; /* The sweep's first pass reads every record too. */
-    }
-    if (disk_scan->counted_ns == 0) {
-        disk_scan->counted_ns = disk_scan->pass_ns = env->now.ns;
     }
     if (disk_scan->commit->batch_open) { /* The scan must see all earlier writes. */
         timer_set(env->background, timer, env->now.ns + (uint64_t)WRITTEN_MS * 1000000);

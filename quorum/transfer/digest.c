@@ -17,12 +17,11 @@ enum {
     GAP_DIVISOR = 16,
 };
 
-/* Return true if the digests describe what a scan would return: all records are counted and
+/* Return true if the digests describe what a scan would return: all records are
  * readable, and no range tombstone hides any. */
 static bool digests_are_usable(const struct transfers *transfers, uint16_t partition)
 {
-    return summary_is_complete(transfers->summary) && transfers->quarantine->records.count == 0 &&
-           !transfers->health->file_corrupt &&
+    return transfers->quarantine->records.count == 0 && !transfers->health->file_corrupt &&
            transfers->vnodes->partitions[partition].range_tombstones_held == 0;
 }
 

@@ -143,7 +143,7 @@ static bool transfer_chunk_is_intact(struct transfers *transfers, const struct s
     bool intact = transfer_copy_is_intact(transfers, job->partition);
 
     ASSERT(end <= count);
-    if (!summary_is_complete(transfers->summary) || MUTANT(transfer_trusts_disk)) {
+    if (MUTANT(transfer_trusts_disk)) {
         return true;
     }
     slot = job->from.size > 0 ? key_slot(buf_bytes(&job->from)) : slot;
@@ -691,10 +691,8 @@ void transfer_send_step(struct transfers *transfers)
         return;
     }
     fill_tokens(transfers);
-    if (!summary_check_pending(transfers->summary)) {
-        answer_comparisons(transfers);
-        start_scans(transfers);
-    }
+    answer_comparisons(transfers);
+    start_scans(transfers);
     wake(transfers);
 }
 

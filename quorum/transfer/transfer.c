@@ -341,8 +341,7 @@ bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partiti
 {
     const struct partition_health *health = &transfers->health->partitions[partition];
 
-    return !health->corrupt && !health->unverified && health->loss == LOSS_NONE &&
-           health->since_ns == 0 && transfers->health->mismatch != partition;
+    return !health->corrupt && health->loss == LOSS_NONE && health->since_ns == 0;
 }
 
 /* The catch-up of a vnode. In TRANSFER_TRUNCATED the
@@ -576,7 +575,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
         buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
     } else if (err == OK && !transfer->retry) {
         store_drop_range_tombstones(transfers->store, partition);
-        health_on_emptied(transfers->health, partition);
+        summary_on_emptied(transfers->summary, partition);
         catchup_end(transfers, partition);
     } else {
         transfer->retry = false; /* Start another pass. */
@@ -1409,8 +1408,7 @@ static bool transfer_has_unsynced_keys(const struct transfers *transfers,
 {
     bool open = transfer->saved == transfers->commit->sequence;
 
-    return transfers->commit->durable < (open ? transfer->saved_before : transfer->saved) &&
-           !MUTANT(checkpoint_unsynced);
+    return transfers->commit->durable < (open ? transfer->saved_before : transfer->saved);
 }
 
 /* Log a lost record: the last source lists the key but cannot read it, and this node has nothing
@@ -2262,8 +2260,7 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
     if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
         transfer->refused = 0;
     }
-    if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor &&
-        !MUTANT(checkpoint_unsynced)) {
+    if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor) {
         /* A power failure could still restore the discarded dot set. */
         transfers->waits_for_sync = true;
     } else if (transfer->progress.reason == TRANSFER_DROPPING) {

@@ -80,23 +80,6 @@ void due_index_recover(struct due_index *index, uint16_t id, struct bytes value)
     queue->latest = DUE_TIME_MAX;
 }
 
-void due_index_recover_unsynced(struct due_index *index)
-{
-    index->must_rewind = true;
-}
-
-void due_index_end_recovery(struct due_index *index)
-{
-    for (uint32_t i = 0; i < index->queues_count && index->must_rewind; i++) {
-        if (i <= DUE_START || i >= DUE_TOMBSTONES) {
-            set_cursor(&index->queues[i], 0);
-            index->queues[i].latest = DUE_TIME_MAX;
-            store_bound(index, (uint16_t)i, 0);
-        }
-    }
-    index->must_rewind = false;
-}
-
 int64_t due_index_cursor(const struct due_index *index, uint16_t queue)
 {
     return queue_of(index, queue)->cursor;

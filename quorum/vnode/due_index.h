@@ -24,7 +24,6 @@ enum due_queue_id {
     DUE_EXPIRY, /* A version expires. The time is its expiry time in Unix ms. */
     DUE_RETRY,  /* A visit has left work undone. The time is that of the next attempt. */
     DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. */
-    DUE_START,  /* The next start must load the record before the node is ready. */
     /* Plus the partition: a tombstone waits for the other replicas. The time is only an order. */
     DUE_TOMBSTONES = 16,
 };
@@ -55,7 +54,6 @@ struct due_index {
     struct group_commit *commit;
     struct due_queue *queues;
     uint32_t queues_count;
-    bool must_rewind; /* The stored bounds cannot be trusted. */
     struct buf scratch;
 };
 
@@ -85,10 +83,6 @@ void due_index_release(struct due_index *index);
 /* Restore the cursor of a queue from its meta record, whose name is "q" and the queue (be16). A
  * malformed value gives the lowest cursor, and an unknown queue is ignored. */
 void due_index_recover(struct due_index *index, uint16_t queue, struct bytes value);
-/* Record that a power failure may have kept a cursor and lost an earlier commit. */
-void due_index_recover_unsynced(struct due_index *index);
-/* End the recovery. After due_index_recover_unsynced, rewind all cursors in the open batch. */
-void due_index_end_recovery(struct due_index *index);
 
 /* Add an entry in the open batch. Adding an entry twice has no effect. */
 void due_index_add(struct due_index *index, struct due_entry entry);

@@ -19,21 +19,10 @@ static void write_watermark(struct vnodes *vnodes, uint16_t index)
     struct vnode *partition = &vnodes->partitions[index];
     uint8_t name[3] = {'w'}, value[RANK_SIZE];
 
-    partition->gc_watermark_written = vnodes->commit->sequence;
     be16_set(name + 1, index);
     rank_encode(partition->gc_watermark, value);
     group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)},
                           (struct bytes){value, sizeof(value)});
-}
-
-void gc_watermark_repeat(struct vnodes *vnodes, uint16_t index)
-{
-    const struct vnode *partition = &vnodes->partitions[index];
-
-    if (partition->gc_watermark_raised > vnodes->commit->durable &&
-        partition->gc_watermark_written < vnodes->commit->sequence) {
-        write_watermark(vnodes, index);
-    }
 }
 
 void gc_watermark_raise(struct vnodes *vnodes, uint16_t index, struct rank rank)
@@ -41,11 +30,9 @@ void gc_watermark_raise(struct vnodes *vnodes, uint16_t index, struct rank rank)
     struct vnode *partition = &vnodes->partitions[index];
 
     if (rank_compare(rank, gc_watermark_of(vnodes, index)) <= 0) {
-        gc_watermark_repeat(vnodes, index);
         return;
     }
     partition->gc_watermark = rank;
-    partition->gc_watermark_raised = vnodes->commit->sequence;
     write_watermark(vnodes, index);
 }
 

@@ -14,10 +14,6 @@ struct vnodes;
 struct rank gc_watermark_of(const struct vnodes *vnodes, uint16_t partition);
 /* Raise the watermark to at least `rank`, and write it into the open batch. */
 void gc_watermark_raise(struct vnodes *vnodes, uint16_t partition, struct rank rank);
-/* Write the watermark into the open batch again if it is not durable yet. Call this whenever a
- * record of the partition is written: a power failure can drop the batch that collected the key's
- * tombstone and raised the watermark, and keep a later one that overwrites the tombstone. */
-void gc_watermark_repeat(struct vnodes *vnodes, uint16_t partition);
 /* Raise the watermark over the versions of `key` that tombstone GC has removed from `before`,
  * and notify the observers. */
 void gc_watermark_on_collected(struct vnodes *vnodes, struct bytes key, const struct object *before,

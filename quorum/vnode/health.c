@@ -1,6 +1,7 @@
 /* quorum/vnode/health.c - which local partitions are corrupt or may have lost records. */
 #include "quorum/vnode/health.h"
 
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
@@ -9,8 +10,6 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
-
-#include <string.h>
 
 enum {
     REBUILD_BACKOFF_MS = 4000, /* Doubles with each rebuild that does not fix the partition. */
@@ -29,7 +28,6 @@ void health_init(struct health *health, struct quarantine *quarantine, struct or
     };
     health->partitions =
         mem_alloc_zero(health->env->options.partitions_count, sizeof(struct partition_health));
-    health->mismatch = UINT32_MAX;
 }
 
 void health_release(struct health *health)
@@ -65,11 +63,7 @@ void health_on_unreadable(struct health *health, struct bytes key)
     uint16_t partition = partition_of_key(health->env, key);
     if (vnode_transfer_reason(health->vnodes, partition) == TRANSFER_DROPPING ||
         (health->env->replicas[partition].self < 0 && !health->vnodes->handoffs[partition].keeps)) {
-        /* The partition is being deleted, so nothing would ever release the key from quarantine.
-         * The first pass cannot count the record. */
-        if (!summary_is_complete(health->summary)) {
-            summary_forget_total(health->summary);
-        }
+        /* The partition is being deleted, so nothing would ever release the key from quarantine. */
         return;
     }
     quarantine_add(health->quarantine, key);
@@ -78,7 +72,7 @@ void health_on_unreadable(struct health *health, struct bytes key)
 
 void health_recheck(struct health *health)
 {
-    if (health->corrupt_count + health->unverified_count > 0) {
+    if (health->corrupt_count > 0) {
         vnodes_notify_recheck(health->vnodes);
     }
 }
@@ -126,17 +120,14 @@ void health_on_replicas(struct health *health, uint16_t partition)
 
     state->since_ns = 0;
     bool is_replica = env->replicas[partition].self >= 0;
-    if (!is_replica) {
+    if (!is_replica ||
+        (state->loss == LOSS_MISMATCH && !placement_has_other_copy(env, partition))) {
         health_clear_loss(health, partition);
     }
     if (state->corrupt && !is_replica) {
         state->corrupt = false;
         ASSERT(health->corrupt_count > 0);
         health->corrupt_count--;
-    }
-    if ((!is_replica && !health->vnodes->handoffs[partition].keeps) ||
-        !placement_has_other_copy(env, partition)) {
-        health_set_verified(health, partition); /* No comparison is possible or needed any more. */
     }
     if (state->discarded && (!is_replica || placement_has_other_copy(env, partition))) {
         state->discarded = false;
@@ -153,8 +144,6 @@ void health_on_rebuild(struct health *health, uint16_t partition)
     ASSERT(state->tries <= BACKOFF_DOUBLINGS_MAX);
     /* The cache may hold records that the disk has lost, so saves would distort the checksums. */
     summary_invalidate(health->summary, partition);
-
-    health_set_verified(health, partition);
     health_clear_loss(health, partition);
     if (state->corrupt) { /* A rebuild that merely restarts does not extend the backoff. */
         state->tries = (uint8_t)MIN(state->tries + 1, (int)BACKOFF_DOUBLINGS_MAX);
@@ -166,19 +155,25 @@ void health_on_rebuild(struct health *health, uint16_t partition)
     }
 }
 
+static void raise_loss(struct health *health, uint16_t partition, enum loss loss)
+{
+    const uint8_t digit = (uint8_t)('0' + loss);
+
+    health->partitions[partition].loss = loss;
+    group_commit_set_meta(health->commit, record_name(health, partition),
+                          (struct bytes){&digit, 1});
+}
+
 void health_suspect_loss(struct health *health, uint16_t partition, bool sure)
 {
-    struct partition_health *state = &health->partitions[partition];
     enum loss loss = sure ? LOSS_CERTAIN : LOSS_SUSPECTED;
 
     ASSERT(partition < health->env->options.partitions_count);
     if (!placement_has_other_copy(health->env, partition)) {
         return;
     }
-    if (loss > state->loss) {
-        state->loss = loss;
-        group_commit_set_meta(health->commit, record_name(health, partition),
-                              sure ? BYTES_LITERAL("2") : BYTES_LITERAL("1"));
+    if (loss > health->partitions[partition].loss) {
+        raise_loss(health, partition, loss);
         vnodes_notify_suspect(health->vnodes, partition);
     }
     if (sure) {
@@ -186,12 +181,22 @@ void health_suspect_loss(struct health *health, uint16_t partition, bool sure)
     }
 }
 
+void health_on_mismatch(struct health *health, uint16_t partition)
+{
+    health_mark_corrupt(health, partition, "its records do not match their checksums");
+    if (health->partitions[partition].corrupt && !health_is_unverified(health, partition) &&
+        placement_has_other_copy(health->env, partition) && !MUTANT(mismatch_not_recorded)) {
+        raise_loss(health, partition, LOSS_MISMATCH);
+    }
+}
+
 enum err health_recover(struct health *health, uint16_t partition, struct bytes value)
 {
-    if (partition >= health->env->options.partitions_count || value.size != 1) {
+    if (partition >= health->env->options.partitions_count || value.size != 1 ||
+        value.data[0] <= '0' || value.data[0] > '0' + LOSS_MISMATCH) {
         return ERR_MALFORMED;
     }
-    health->partitions[partition].loss = value.data[0] == '2' ? LOSS_CERTAIN : LOSS_SUSPECTED;
+    health->partitions[partition].loss = (enum loss)(value.data[0] - '0');
     return OK;
 }
 
@@ -199,43 +204,22 @@ void health_on_start(struct health *health, uint16_t partition)
 {
     enum loss loss = health->partitions[partition].loss;
 
-    if (loss == LOSS_CERTAIN) {
+    if (loss >= LOSS_CERTAIN) {
         health_suspect_loss(health, partition, true);
-    } else if (loss == LOSS_SUSPECTED) { /* The startup check decides: scrub/compare.c. */
+    }
+    if (loss == LOSS_SUSPECTED || summary_has_unreliable(health->summary, partition)) {
         vnodes_notify_suspect(health->vnodes, partition);
     }
 }
 
-bool health_checksums_reliable(const struct health *health)
-{
-    return health->quarantine->records.count == 0 && health->corrupt_count == 0 &&
-           memchr(health->summary->unreliable, true, SLOTS_COUNT) == NULL;
-}
-
-void health_update_total(struct health *health)
-{
-    if (health->unverified_count == 0 && summary_is_complete(health->summary) &&
-        health_checksums_reliable(health)) {
-        summary_accept_total(health->summary);
-    }
-}
-
-void health_on_emptied(struct health *health, uint16_t partition)
-{
-    summary_on_emptied(health->summary, partition);
-    health_set_verified(health, partition);
-    health_update_total(health);
-}
-
 bool health_is_unverified(const struct health *health, uint16_t partition)
 {
-    return health->partitions[partition].unverified;
+    return health->partitions[partition].loss == LOSS_MISMATCH;
 }
 
 bool health_may_lack_siblings(const struct health *health, uint16_t partition)
 {
-    return health_is_unverified(health, partition) ||
-           health->partitions[partition].loss != LOSS_NONE;
+    return health->partitions[partition].loss != LOSS_NONE;
 }
 
 bool health_is_sound(const struct health *health, uint16_t partition)
@@ -257,18 +241,6 @@ bool health_may_lack(const struct health *health, uint16_t partition, const stru
     }
     return health_is_unverified(health, partition) &&
            (object->versions_count != 1 || only->kind > VERSION_VALUE);
-}
-
-void health_set_verified(struct health *health, uint16_t partition)
-{
-    struct partition_health *state = &health->partitions[partition];
-
-    if (state->unverified) {
-        state->unverified = false;
-        ASSERT(health->unverified_count > 0);
-        health->unverified_count--;
-        health_update_total(health);
-    }
 }
 
 /* Return the replica index of `member`, or -1 unless this node is a replica too. Only replicas are
@@ -317,13 +289,6 @@ void health_note_peer_rebuilding(struct health *health, uint16_t partition, uint
     }
 }
 
-void health_set_unverified(struct health *health, uint16_t partition)
-{
-    health->unverified_count += !health->partitions[partition].unverified;
-    health->partitions[partition].unverified = true;
-    ASSERT(health->unverified_count <= health->env->options.partitions_count);
-}
-
 void health_set_outlier(struct health *health, uint16_t partition, uint64_t since_ns)
 {
     ASSERT(since_ns <= health->env->now.ns);
@@ -343,12 +308,6 @@ void health_allow_rebuild(struct health *health, uint16_t partition)
 void health_reset_backoff(struct health *health, uint16_t partition)
 {
     health->partitions[partition].tries = 0;
-}
-
-void health_set_mismatch(struct health *health, uint32_t partition)
-{
-    ASSERT(partition == UINT32_MAX || partition < health->env->options.partitions_count);
-    health->mismatch = partition;
 }
 
 void health_set_file_corrupt(struct health *health, bool corrupt)

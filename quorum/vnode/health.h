@@ -15,8 +15,9 @@ struct quarantine;
 struct summary;
 struct vnodes;
 
-/* Whether a partition has silently lost a record since it was last verified. */
-enum loss { LOSS_NONE, LOSS_SUSPECTED, LOSS_CERTAIN };
+/* Whether a partition has silently lost a record since it was last verified. A certain loss
+ * concerns one key that a request has met. After a mismatch, any record may be missing. */
+enum loss { LOSS_NONE, LOSS_SUSPECTED, LOSS_CERTAIN, LOSS_MISMATCH };
 
 /* The integrity of one local partition. */
 struct partition_health {
@@ -24,7 +25,6 @@ struct partition_health {
     uint64_t not_before_ns; /* No further rebuild starts before this time. */
     uint8_t tries;          /* The exponent of the rebuild backoff. */
     bool corrupt;           /* Marked for rebuild, which starts once all replicas permit it. */
-    bool unverified;        /* The startup check failed: scrub/compare.c. */
     bool discarded;         /* New replicas may have records that were discarded here. */
     enum loss loss;         /* Stored durably: coordinator/query.c explains why. */
 };
@@ -39,8 +39,7 @@ struct health {
     struct orphan_set *orphans;
 
     struct partition_health *partitions; /* By partition. */
-    uint32_t corrupt_count, unverified_count;
-    uint32_t mismatch; /* The partition with a mismatch in the running scrub, or UINT32_MAX. */
+    uint32_t corrupt_count;
     bool file_corrupt; /* A table file cannot be read. */
 };
 
@@ -51,8 +50,10 @@ void health_release(struct health *health);
 /* Record durably that the partition may have lost a record; `sure` means that it has. A suspicion
  * makes the scrub read the partition, and a certainty marks it for rebuild. */
 void health_suspect_loss(struct health *health, uint16_t partition, bool sure);
-/* Return false while a record is quarantined or a rebuild may have distorted the checksums. */
-bool health_checksums_reliable(const struct health *health);
+/* Record durably that the records of a partition differ from its checksums, and mark it for
+ * rebuild. It is unverified until then. The call has no effect during a rebuild, or unless this
+ * node is one of several replicas. */
+void health_on_mismatch(struct health *health, uint16_t partition);
 /* Restore the loss state of a partition from its meta record. Return ERR_MALFORMED for an unknown
  * partition or an invalid value. */
 MUST_CHECK enum err health_recover(struct health *health, uint16_t partition, struct bytes value);
@@ -77,8 +78,6 @@ void health_recheck(struct health *health);
 void health_on_intact(struct health *health, uint16_t partition);
 /* Quarantine a record that a scan could not decode, and mark its partition for rebuild. */
 void health_on_unreadable(struct health *health, struct bytes key);
-/* Clear the checksums and the unverified mark of a partition whose keys have all been deleted. */
-void health_on_emptied(struct health *health, uint16_t partition);
 /* Return true if any record of the partition may be missing, so that absence proves nothing. */
 bool health_is_unverified(const struct health *health, uint16_t partition);
 /* Return true if a record of the partition may lack a sibling that was silently lost. */
@@ -87,14 +86,8 @@ bool health_may_lack_siblings(const struct health *health, uint16_t partition);
 bool health_is_sound(const struct health *health, uint16_t partition);
 /* Return true if `object`, a local record, may lack versions that were silently lost. */
 bool health_may_lack(const struct health *health, uint16_t partition, const struct object *object);
-/* Clear the unverified mark, because the partition matches other replicas or is being rebuilt. */
-void health_set_verified(struct health *health, uint16_t partition);
-/* Accept the current checksums as the expected total, unless a finding is open. */
-void health_update_total(struct health *health);
-/* Act on a loss that the previous process had recorded for the partition. */
+/* Act on a loss or an unreliable checksum that the previous process had recorded. */
 void health_on_start(struct health *health, uint16_t partition);
-/* Mark a partition as possibly lacking records, until it has been compared with another replica. */
-void health_set_unverified(struct health *health, uint16_t partition);
 /* Record since when our copy has differed from the majority; 0: it does not. */
 void health_set_outlier(struct health *health, uint16_t partition, uint64_t since_ns);
 /* Record that the only replica discarded records which its new replicas may still have. */
@@ -103,7 +96,5 @@ void health_note_discarded(struct health *health, uint16_t partition);
 void health_allow_rebuild(struct health *health, uint16_t partition);
 /* Make the next wait between two rebuilds of a partition the shortest one. */
 void health_reset_backoff(struct health *health, uint16_t partition);
-/* Publish the partition in which the running scrub has found a mismatch; UINT32_MAX: none. */
-void health_set_mismatch(struct health *health, uint32_t partition);
 /* Record whether a table file is corrupt. */
 void health_set_file_corrupt(struct health *health, bool corrupt);

@@ -11,11 +11,6 @@
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
-/* The first sweep of a large store takes minutes, and FLUSHALL must not time out meanwhile. An
- * intent from before the start matters only while its transaction is being prepared, which is
- * normally over after this time. */
-enum { COMPLETE_WAIT_NS = 900000000 };
-
 /* The coordinator may still resolve a younger intent without the replicas of the decision. Replicas
  * that are only silent may be paused, and are given longer. */
 enum { BLOCKED_AFTER_MS = 500, BLOCKED_BY_SILENT_AFTER_MS = 5000 };
@@ -227,31 +222,6 @@ void intent_index_observe(struct intent_index *index, void (*on_entry)(void *con
     index->context = context;
 }
 
-void intent_index_serve(struct intent_index *index)
-{
-    if (!index->complete) {
-        timer_set(index->env->timers, &index->start_timer, index->env->now.ns + COMPLETE_WAIT_NS);
-    }
-}
-
-void intent_index_set_complete(struct intent_index *index)
-{
-    index->complete = true;
-    timer_cancel(index->env->timers, &index->start_timer);
-    LIST_FOR_SAFE (link, after, &index->early) {
-        CONTAINER_OF(link, struct wait, link)->filter.serial_max = index->serial;
-        list_remove(link);
-        list_push_back(&index->ready, link);
-        timer_set(index->env->timers, &index->timer, index->env->now.ns);
-    }
-}
-
-static void on_start_timer(void *context, struct timer *timer)
-{
-    (void)timer;
-    intent_index_set_complete(context);
-}
-
 bool intent_index_has_decision(const struct intent_index *index, uint32_t slot)
 {
     for (struct list *link = index->decisions.next; link != &index->decisions; link = link->next) {
@@ -281,20 +251,18 @@ void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns)
 static bool wait_for(struct intent_index *index, const struct filter *filter,
                      struct intent_waiter waiter)
 {
-    bool is_early = !index->complete && key_is_range_tombstone(filter->key);
-    struct intent_entry *entry = is_early ? NULL : find(index, filter);
-    struct list *waits = is_early ? &index->early : entry != NULL ? &entry->waits : NULL;
+    struct intent_entry *entry = find(index, filter);
 
     ASSERT(waiter.on_resolved != NULL);
-    if (waits != NULL && index->waits_count < 4 * (size_t)index->env->config->requests_max) {
+    if (entry != NULL && index->waits_count < 4 * (size_t)index->env->config->requests_max) {
         struct wait *wait = mem_alloc(sizeof(*wait) + filter->key.size);
         wait->waiter = waiter;
         wait->filter = *filter;
         wait->filter.key.data = memcpy(wait->key, filter->key.data, filter->key.size);
-        list_push_back(waits, &wait->link);
+        list_push_back(&entry->waits, &wait->link);
         index->waits_count++;
     }
-    return waits != NULL;
+    return entry != NULL;
 }
 
 bool intent_index_wait(struct intent_index *index, struct bytes key, struct intent_waiter waiter)
@@ -309,7 +277,7 @@ bool intent_index_wait_below(struct intent_index *index, const struct message *w
 {
     uint32_t count;
 
-    if ((index->intents_count == 0 && index->complete) || MUTANT(txn_write_no_wait)) {
+    if (index->intents_count == 0 || MUTANT(txn_write_no_wait)) {
         return false;
     }
     const struct version *versions = message_versions(write, &count);
@@ -430,11 +398,8 @@ static void on_discard(void *context, struct bytes key, const struct object *cac
 
 void intent_index_init(struct intent_index *index, struct vnodes *vnodes)
 {
-    *index = (struct intent_index){.env = vnodes->env,
-                                   .vnodes = vnodes,
-                                   .timer = {.fire = on_timer, .context = index},
-                                   .start_timer = {.fire = on_start_timer, .context = index}};
-    list_init(&index->early);
+    *index = (struct intent_index){
+        .env = vnodes->env, .vnodes = vnodes, .timer = {.fire = on_timer, .context = index}};
     map_init(&index->by_key);
     map_init(&index->by_decision);
     list_init(&index->groups);
@@ -469,6 +434,5 @@ void intent_index_release(struct intent_index *index)
     }
     waits_free(&index->ready);
     map_release(&index->by_decision);
-    waits_free(&index->early);
     map_release(&index->by_key);
 }

@@ -1,8 +1,9 @@
 /* quorum/vnode/intent_index.h - the unresolved intents and open decisions that this node stores.
  *
- * The index is in memory only. Every load and save of a record updates it, and the first sweep
- * after a start finds the rest. Requests wait here for intents to be resolved (rules 5 and 6 of
- * model/txn_model.py), and txn/recovery.c looks here for abandoned transactions. */
+ * The index is in memory only. Every load and save of a record updates it, and a start reads
+ * the records that the journal names (checkpoint.h). Requests wait here for intents to be resolved
+ * (rules 5 and 6 of model/txn_model.py), and txn/recovery.c looks here for abandoned transactions.
+ */
 #pragma once
 
 #include "base/list.h"
@@ -61,9 +62,6 @@ struct intent_index {
     struct list ready; /* Waits that have ended, and whose waiters `timer` will call. */
     size_t waits_count;
     struct timer timer;
-    bool complete;     /* The first sweep has ended, or is no longer waited for. */
-    struct list early; /* The waits of range tombstones from before then. */
-    struct timer start_timer;
     void (*on_entry)(void *context); /* May be NULL. */
     void *context;
 };
@@ -75,10 +73,6 @@ void intent_index_observe(struct intent_index *index, void (*on_entry)(void *con
                           void *context);
 /* Free all memory. Waiters are dropped without a callback. */
 void intent_index_release(struct intent_index *index);
-/* Record that the first sweep begins. Range tombstones wait for it for a limited time. */
-void intent_index_serve(struct intent_index *index);
-/* Record that the first sweep has noted all stored intents. */
-void intent_index_set_complete(struct intent_index *index);
 /* Return true if a decision in `slot` is open. */
 bool intent_index_has_decision(const struct intent_index *index, uint32_t slot);
 /* Bring the entries of `key` up to date with `object`, its current record. */
@@ -92,8 +86,7 @@ void intent_index_postpone(struct intent_entry *entry, uint64_t until_ns);
  * already, the waiter is never called and its request times out. */
 bool intent_index_wait(struct intent_index *index, struct bytes key, struct intent_waiter waiter);
 /* Rule 5. As intent_index_wait, for the intents of multi-key transactions that rank below the
- * versions of `write`, a replicated write or a read repair. A range tombstone first waits until
- * the index is complete. */
+ * versions of `write`, a replicated write or a read repair. */
 bool intent_index_wait_below(struct intent_index *index, const struct message *write,
                              struct intent_waiter waiter);
 /* Return true if a key that the range tombstone `key` covers has an intent below `rank`. */

@@ -4,6 +4,7 @@
  * modules that they use. */
 #pragma once
 
+#include "quorum/vnode/checkpoint.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -32,6 +33,7 @@ struct vnode_layer {
     struct health health;
     struct store store;
     struct intent_index intents;
+    struct checkpoint checkpoint;
 };
 
 /* Initialize all modules, empty. `env` must outlive the layer. */

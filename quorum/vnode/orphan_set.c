@@ -87,7 +87,7 @@ static void note_dot(struct orphan_set *orphans, uint16_t partition, struct byte
         return;
     }
     if (orphans->by_dot.count >= NOTES_MAX || orphans->bytes + key.size > NOTES_BYTES_MAX) {
-        return; /* Tombstone GC, a replica comparison or a restart finds the dot again. */
+        return; /* Tombstone GC, a replica comparison or the scrub finds the dot again. */
     }
     struct note *note = mem_alloc_zero(1, sizeof(*note) + key.size);
     *note = (struct note){.due_ns = due_ns(orphans, partition),
@@ -99,6 +99,7 @@ static void note_dot(struct orphan_set *orphans, uint16_t partition, struct byte
     list_push_back(&orphans->notes, &note->link);
     (void)map_set(&orphans->by_dot, hash, note);
     orphans->bytes += key.size;
+    journal_add_key(&orphans->vnodes->journal, JOURNAL_ORPHAN, key);
     orphans->env->stats.orphan_writes_pending++;
     ASSERT(orphans->by_dot.count <= NOTES_MAX);
 }
@@ -124,6 +125,17 @@ static bool needs_compaction(const struct orphan_set *orphans, const struct obje
     return counts && counted;
 }
 
+static void note_stored(struct orphan_set *orphans, struct vnode *vnode, struct bytes key,
+                        struct dot dot)
+{
+    struct dotset_interval dots = {dot.actor, 1, dot.counter};
+
+    if (vnode_note_stored(vnode, dot) && !MUTANT(journal_omits_stored_dots)) {
+        journal_add_stored(&orphans->vnodes->journal, key_slot(key),
+                           &(struct dotset){.intervals = &dots, .count = 1});
+    }
+}
+
 /* Record one dot of a stored record, unless the vnode has applied it. */
 static void note_if_unknown(struct orphan_set *orphans, uint16_t index, struct bytes key,
                             struct dot dot, const struct dotset *theirs)
@@ -133,7 +145,7 @@ static void note_if_unknown(struct orphan_set *orphans, uint16_t index, struct b
     if (dotset_has(&vnode->vector, dot)) {
         return;
     }
-    vnode_note_stored(vnode, dot);
+    note_stored(orphans, vnode, key, dot);
     /* During a transfer the dot set is incomplete. The transfer records orphans itself. */
     if (theirs != NULL ? !dotset_has(theirs, dot) : vnode->transfer == NULL) {
         note_dot(orphans, index, key, dot, false);
@@ -151,7 +163,7 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
         if ((object->versions[i].flags & VERSION_IMPLIED) == 0) {
             note_if_unknown(orphans, index, key, object->versions[i].dot, theirs);
         } else {
-            vnode_note_stored(vnode, object->versions[i].dot);
+            note_stored(orphans, vnode, key, object->versions[i].dot);
         }
     }
     for (uint32_t i = 0; i < object->residual_count; i++) {
@@ -160,6 +172,15 @@ void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct 
     if ((theirs != NULL || vnode->transfer == NULL) &&
         needs_compaction(orphans, object, &earlier)) {
         note_dot(orphans, index, key, earlier, true);
+    }
+}
+
+void orphan_set_add_to_journal(const struct orphan_set *orphans)
+{
+    LIST_FOR (link, &orphans->notes) {
+        const struct note *note = CONTAINER_OF(link, struct note, link);
+        journal_add_key(&orphans->vnodes->journal, JOURNAL_ORPHAN,
+                        (struct bytes){note->key, note->key_size});
     }
 }
 

@@ -12,7 +12,7 @@
  * write was never acknowledged.
  *
  * No dot is resolved while its issuer is a replica and is down, because the issuer may return with
- * the write. The set is bounded and is not stored. */
+ * the write. The set is bounded. Its keys are in the journal, so that a start finds them. */
 #pragma once
 
 #include "base/bytes.h"
@@ -52,6 +52,8 @@ void orphan_set_release(struct orphan_set *orphans);
  * any case, dots outside the dot set are passed to vnode_note_stored. */
 void orphan_set_note(struct orphan_set *orphans, struct bytes key, const struct object *object,
                      const struct dotset *theirs);
+/* Add all keys to the journal again, for a checkpoint. */
+void orphan_set_add_to_journal(const struct orphan_set *orphans);
 /* Reset the backoff of all entries, because the available replicas have changed. */
 void orphan_set_retry(struct orphan_set *orphans);
 /* Return true if a recorded dot is still missing from its vnode's dot set, or if the set is

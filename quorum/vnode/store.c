@@ -4,10 +4,8 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/message.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/orphan_set.h"
@@ -77,6 +75,15 @@ static struct load *load_find(struct store *store, struct bytes key, uint64_t ha
         load = load->hash_next;
     }
     return load;
+}
+
+void store_for_each_loading(const struct store *store,
+                            void (*visit)(void *context, struct bytes key), void *context)
+{
+    MAP_FOR (i, &store->loads_by_id) {
+        const struct load *load = store->loads_by_id.slots[i].value;
+        visit(context, (struct bytes){load->key, load->key_size});
+    }
 }
 
 bool store_is_loading(struct store *store, struct bytes key)
@@ -208,13 +215,6 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
     return true;
 }
 
-void store_observe_timestamps(struct store *store, const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count && !MUTANT(hlc_reset_on_restart); i++) {
-        hlc_observe(store->env, object->versions[i].timestamp);
-    }
-}
-
 bool store_is_stale(struct store *store, struct bytes key)
 {
     const struct cache_entry *entry = cache_find(&store->cache, key);
@@ -334,7 +334,6 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
     if (key_is_range_tombstone(key)) { /* Before cache_put, which may free the payloads. */
         save_range_tombstone(store, key, object, record);
     }
-    gc_watermark_repeat(store->vnodes, partition_of_key(store->env, key));
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
     return record;
 }
@@ -384,7 +383,6 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     if (err == OK) {
         (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
         if (record.size > 0) {
-            store_observe_timestamps(store, &object);
             vnodes_notify_load(store->vnodes, key, &object);
         }
     } else {

@@ -75,9 +75,6 @@ void store_init(struct store *store, struct health *health);
 /* Handle the result of disk read `id`: cache the record and call its waiters in order. An unknown
  * id is ignored. */
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record);
-/* Advance the hybrid clock past the versions of an object that was read from the disk. The stored
- * bound on the clock is not enough, because a power failure can lose it and keep later batches. */
-void store_observe_timestamps(struct store *store, const struct object *object);
 /* Decode the object of `key`, with range tombstones applied, if its record is cached. Otherwise
  * start a disk read and register `waiter`. With LOAD_READY, `sequence` is the batch that must be
  * durable before the object is revealed. */
@@ -93,6 +90,9 @@ bool store_is_stale(struct store *store, struct bytes key);
 /* Return true if a disk read of `key` is in flight. The key must not be changed until then, because
  * the read would restore the old record. */
 bool store_is_loading(struct store *store, struct bytes key);
+/* Call `visit` for the key of each disk read in flight. It must not load a record. */
+void store_for_each_loading(const struct store *store,
+                            void (*visit)(void *context, struct bytes key), void *context);
 /* Write `object` to the cache and the open batch; an empty object deletes the record. `before` is
  * the object as it was loaded. The call updates checksums and counts, notifies observers, and may
  * remove implied tombstones from `object`. */

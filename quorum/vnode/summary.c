@@ -14,13 +14,7 @@
 
 #include <string.h>
 
-enum {
-    PASS_PAUSE_MAX_NS = 100000000, /* A healthy first pass pauses for less than this. */
-};
-
-enum {
-    DBSIZE_WAIT_MS = 900, /* DBSIZE waits this long for the first pass. */
-};
+enum { PAGE_SLOTS = SLOTS_COUNT / SUMMARY_PAGES };
 
 /* A record's contribution to the summary. */
 struct key_state {
@@ -29,7 +23,7 @@ struct key_state {
     struct content content;
 };
 
-/* A key that changed during a scan of the first pass. The scan may have seen either version, so the
+/* A key that changed during a scan of a recount. The scan may have seen either version, so the
  * latest state is counted instead. */
 struct changed {
     struct bytes key;
@@ -51,9 +45,11 @@ void summary_init(struct summary *summary, struct sweep_schedule *schedule)
     summary->unreliable = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->unreliable[0]));
     summary->counts = mem_alloc_zero(partitions, sizeof(summary->counts[0]));
     summary->hidden = mem_alloc_zero(partitions, sizeof(summary->hidden[0]));
-    buf_init(&summary->next_key, SIZE_MAX);
-    map_init(&summary->changed);
-    arena_init(&summary->arena, 4096);
+    summary->recount.partition = UINT32_MAX;
+    summary->recount.slots = mem_alloc(SLOTS_COUNT / partitions * sizeof(struct recounted_slot));
+    buf_init(&summary->recount.next_key, SIZE_MAX);
+    map_init(&summary->recount.changed);
+    arena_init(&summary->recount.arena, 4096);
 }
 
 void summary_release(struct summary *summary)
@@ -63,9 +59,10 @@ void summary_release(struct summary *summary)
     mem_free(summary->unreliable);
     mem_free(summary->counts);
     mem_free(summary->hidden);
-    buf_release(&summary->next_key);
-    map_release(&summary->changed);
-    arena_release(&summary->arena);
+    mem_free(summary->recount.slots);
+    buf_release(&summary->recount.next_key);
+    map_release(&summary->recount.changed);
+    arena_release(&summary->recount.arena);
 }
 
 /* Cap an expiry time at the year 2248, so that a million of them fit into the sum. */
@@ -127,14 +124,6 @@ void content_add(struct content *sum, struct content content, int sign)
     sum->cost += factor * content.cost;
 }
 
-static void add_checksum(struct summary *summary, struct bytes key, struct content content,
-                         int sign)
-{
-    ASSERT(key_slot(key) < SLOTS_COUNT);
-    content_add(&summary->sums[key_slot(key)], content, sign);
-    summary->sums_all += (uint64_t)sign * content.all;
-}
-
 uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot)
 {
     ASSERT(slot < SLOTS_COUNT);
@@ -146,7 +135,7 @@ uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot)
 uint64_t summary_durable_digest(const struct summary *summary, uint32_t slot)
 {
     ASSERT(slot < SLOTS_COUNT);
-    bool is_known = summary_is_complete(summary) && !summary->unreliable[slot];
+    bool is_known = !summary->unreliable[slot];
     bool is_durable = summary->written[slot] <= summary->commit->durable || MUTANT(digest_unsynced);
 
     return is_known && is_durable ? summary->sums[slot].all : 0;
@@ -169,7 +158,7 @@ bool summary_slot_is_empty(const struct summary *summary, struct bytes key)
 {
     uint16_t slot = key_slot(key);
 
-    return summary->verified && summary->sums[slot].all == 0 && !summary->unreliable[slot];
+    return summary->sums[slot].all == 0 && !summary->unreliable[slot];
 }
 
 void summary_prefetch(const struct summary *summary, struct bytes key)
@@ -193,152 +182,229 @@ static struct key_state state_of(struct bytes key, const struct object *object)
     return state;
 }
 
-static void counts_add(struct key_counts *counts, struct bytes key, struct key_state state,
-                       int sign)
-{
-    uint8_t database = key_database(key) % QUORUM_DATABASES;
+/* -- Changes. Each one goes into the journal and marks its page. */
 
-    counts->keys[database] += state.live ? (uint64_t)sign : 0;
-    counts->expires[database] += state.live && state.end_ms != 0 ? (uint64_t)sign : 0;
-    counts->ends_ms[database] += state.live ? (uint64_t)sign * state.end_ms : 0;
+static uint32_t first_slot(const struct summary *summary, uint16_t partition)
+{
+    return slot_partition_first(partition, summary->env->options.partitions_count);
 }
 
-static void count(struct summary *summary, struct bytes key, struct key_state state, int sign)
+static void change_content(struct summary *summary, uint32_t slot, struct content change)
 {
-    add_checksum(summary, key, state.content, sign);
-    counts_add(&summary->counts[partition_of_key(summary->env, key)], key, state, sign);
+    ASSERT(slot < SLOTS_COUNT);
+    content_add(&summary->sums[slot], change, 1);
+    summary->is_dirty[slot / PAGE_SLOTS] = true;
+    journal_add_content(&summary->vnodes->journal, slot, &change);
 }
 
-void key_counts_add(struct key_counts *counts, struct bytes key, const struct object *object)
+static void set_content(struct summary *summary, uint32_t slot, struct content content)
 {
-    counts_add(counts, key, state_of(key, object), 1);
+    content_add(&content, summary->sums[slot], -1);
+    change_content(summary, slot, content);
 }
 
-void summary_set_counts(struct summary *summary, uint16_t partition,
-                        const struct key_counts *counts)
+static void set_unreliable(struct summary *summary, uint32_t slot, bool is_unreliable)
 {
-    ASSERT(partition < summary->env->options.partitions_count);
-    summary->counts[partition] = *counts;
-}
-
-bool summary_is_complete(const struct summary *summary)
-{
-    return summary->first_pass == SLOTS_COUNT;
-}
-
-uint32_t summary_counted_slots(const struct summary *summary)
-{
-    return summary->first_pass;
-}
-
-bool summary_is_usable(const struct summary *summary)
-{
-    return summary_is_complete(summary) ||
-           (summary->began_ns != 0 &&
-            summary->env->now.ns - summary->began_ns >= (uint64_t)DBSIZE_WAIT_MS * 1000000);
-}
-
-/* Return true if the first pass has already counted `key`. */
-static bool is_counted(const struct summary *summary, struct bytes key)
-{
-    if (summary->next_key.size > 0 && summary->first_pass < SLOTS_COUNT) {
-        return bytes_compare(key, buf_bytes(&summary->next_key)) < 0;
+    if (summary->unreliable[slot] != is_unreliable) {
+        summary->unreliable[slot] = is_unreliable;
+        summary->is_dirty[slot / PAGE_SLOTS] = true;
+        journal_add_slot(&summary->vnodes->journal,
+                         is_unreliable ? JOURNAL_UNRELIABLE : JOURNAL_RELIABLE, slot);
     }
-    return key_slot(key) < summary->first_pass;
 }
 
-static void note_changed(struct summary *summary, struct bytes key, struct key_state state)
+static void counts_add(struct key_counts *counts, struct count_change change)
 {
-    uint64_t hash = hash_seeded(key, summary->env->options.hash_seed);
-    struct changed *changed = map_get(&summary->changed, hash);
+    counts->keys[change.database] += change.keys;
+    counts->expires[change.database] += change.expires;
+    counts->ends_ms[change.database] += change.ends_ms;
+}
 
-    ASSERT(!summary_is_complete(summary));
-    if (changed == NULL) {
-        changed = arena_alloc(&summary->arena, sizeof(*changed));
-        changed->key = arena_copy_bytes(&summary->arena, key);
-        (void)map_set(&summary->changed, hash, changed);
+static void change_counts(struct summary *summary, uint16_t partition, struct count_change change)
+{
+    if ((change.keys | change.expires | change.ends_ms | change.hidden) == 0) {
+        return;
     }
-    changed->state = state;
+    uint32_t slot = first_slot(summary, partition);
+    counts_add(&summary->counts[partition], change);
+    summary->hidden[partition][change.database] += change.hidden;
+    summary->is_dirty[slot / PAGE_SLOTS] = true;
+    journal_add_counts(&summary->vnodes->journal, slot, &change);
 }
 
-static uint64_t *hidden_of(const struct summary *summary, struct bytes key)
+static void set_counts(struct summary *summary, uint16_t partition, const struct key_counts *counts)
 {
-    return &summary
-                ->hidden[partition_of_key(summary->env, key)][key_database(key) % QUORUM_DATABASES];
+    const struct key_counts *old = &summary->counts[partition];
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        change_counts(summary, partition,
+                      (struct count_change){.database = d,
+                                            .keys = counts->keys[d] - old->keys[d],
+                                            .expires = counts->expires[d] - old->expires[d],
+                                            .ends_ms = counts->ends_ms[d] - old->ends_ms[d]});
+    }
+}
+
+static void set_hidden(struct summary *summary, uint16_t partition, uint8_t database,
+                       uint64_t count)
+{
+    change_counts(summary, partition,
+                  (struct count_change){.database = database,
+                                        .hidden = count - summary->hidden[partition][database]});
+}
+
+static struct count_change count_change_of(struct bytes key, const struct key_state *was,
+                                           const struct key_state *is)
+{
+    uint64_t ended_ms = was->live ? was->end_ms : 0, ends_ms = is->live ? is->end_ms : 0;
+
+    return (struct count_change){.database = key_database(key) % QUORUM_DATABASES,
+                                 .keys = (uint64_t)is->live - was->live,
+                                 .expires = (uint64_t)(ends_ms != 0) - (ended_ms != 0),
+                                 .ends_ms = ends_ms - ended_ms};
+}
+
+static void recount_change(struct recount *recount, struct bytes key, const struct key_state *was,
+                           const struct key_state *is)
+{
+    struct content *sum = &recount->slots[key_slot(key) - recount->first_slot].sum;
+
+    content_add(sum, was->content, -1);
+    content_add(sum, is->content, 1);
+    counts_add(&recount->counts, count_change_of(key, was, is));
+}
+
+static void recount_on_change(struct summary *summary, struct bytes key,
+                              const struct key_state *was, const struct key_state *is)
+{
+    struct recount *recount = &summary->recount;
+
+    if (bytes_compare(key, buf_bytes(&recount->next_key)) < 0) {
+        if (!MUTANT(recount_ignores_writes)) {
+            recount_change(recount, key, was, is);
+        }
+    } else if (recount->is_scanning) { /* Otherwise a later scan will read the new state. */
+        uint64_t hash = hash_seeded(key, summary->env->options.hash_seed);
+        struct changed *changed = map_get(&recount->changed, hash);
+        if (changed == NULL) {
+            changed = arena_alloc(&recount->arena, sizeof(*changed));
+            changed->key = arena_copy_bytes(&recount->arena, key);
+            (void)map_set(&recount->changed, hash, changed);
+        }
+        changed->state = *is;
+    }
 }
 
 void summary_unhide(struct summary *summary, struct bytes key, const struct object *stored,
                     const struct object *visible)
 {
-    uint64_t *hidden = hidden_of(summary, key);
-    bool counted = is_counted(summary, key);
+    uint16_t partition = partition_of_key(summary->env, key);
+    uint8_t database = key_database(key) % QUORUM_DATABASES;
+    uint64_t hidden = summary->hidden[partition][database];
 
-    if (counted && state_of(key, stored).live && !state_of(key, visible).live && *hidden > 0) {
-        (*hidden)--;
+    if (state_of(key, stored).live && !state_of(key, visible).live && hidden > 0) {
+        set_hidden(summary, partition, database, hidden - 1);
     }
 }
 
 void summary_on_change(struct summary *summary, struct bytes key, const struct object *before,
                        const struct object *after)
 {
-    struct key_state was = state_of(key, before), is = state_of(key, after);
+    const struct key_state was = state_of(key, before), is = state_of(key, after);
+    uint16_t partition = partition_of_key(summary->env, key);
+    struct content change = is.content;
 
-    summary->content += is.content.all - was.content.all;
-    if (is_counted(summary, key)) {
-        count(summary, key, was, -1);
-        count(summary, key, is, 1);
-    } else if (summary->schedule->next_ns == UINT64_MAX) {
-        note_changed(summary, key, is);
-    } /* Otherwise the first pass will read the new state. */
+    content_add(&change, was.content, -1);
+    change_content(summary, key_slot(key), change);
+    change_counts(summary, partition, count_change_of(key, &was, &is));
+    if (partition == summary->recount.partition) {
+        recount_on_change(summary, key, &was, &is);
+    }
     sweep_schedule_on_change(summary->schedule, key, before, after);
 }
 
 void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database)
 {
-    struct key_counts *counts = &summary->counts[partition];
-
     ASSERT(partition < summary->env->options.partitions_count);
     ASSERT(database <= KEY_DATABASE_ALL);
     sweep_schedule_on_range_tombstone(summary->schedule, partition);
-    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
-        if (database == KEY_DATABASE_ALL || database == i) {
-            summary->hidden[partition][i] = counts->keys[i];
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (database == KEY_DATABASE_ALL || database == d) {
+            set_hidden(summary, partition, d, summary->counts[partition].keys[d]);
         }
     }
+}
+
+/* Keep a recount from using what it has found in a slot. */
+static void recount_spoil(struct summary *summary, uint32_t slot)
+{
+    struct recount *recount = &summary->recount;
+
+    if (slot_partition((uint16_t)slot, summary->env->options.partitions_count) ==
+        recount->partition) {
+        recount->slots[slot - recount->first_slot].is_spoiled = recount->is_spoiled = true;
+    }
+}
+
+void summary_on_lost(struct summary *summary, struct bytes key)
+{
+    ASSERT(key_has_slot(key));
+    set_unreliable(summary, key_slot(key), true);
+    recount_spoil(summary, key_slot(key));
+}
+
+void summary_invalidate(struct summary *summary, uint16_t partition)
+{
+    uint32_t slot, end;
+
+    ASSERT(partition < summary->env->options.partitions_count);
+    for (partition_slots(summary->env, partition, &slot, &end); slot < end; slot++) {
+        set_unreliable(summary, slot, true);
+        recount_spoil(summary, slot);
+    }
+}
+
+void summary_on_emptied(struct summary *summary, uint16_t partition)
+{
+    uint32_t slot, end;
+
+    ASSERT(partition < summary->env->options.partitions_count);
+    for (partition_slots(summary->env, partition, &slot, &end); slot < end; slot++) {
+        set_content(summary, slot, (struct content){0});
+        set_unreliable(summary, slot, false);
+        recount_spoil(summary, slot);
+    }
+    set_counts(summary, partition, &(struct key_counts){0});
+}
+
+bool summary_has_unreliable(const struct summary *summary, uint16_t partition)
+{
+    uint32_t first, end;
+
+    ASSERT(partition < summary->env->options.partitions_count);
+    partition_slots(summary->env, partition, &first, &end);
+    return memchr(summary->unreliable + first, true, end - first) != NULL;
 }
 
 bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database)
 {
     const struct key_counts *counts = &summary->counts[partition];
-    uint32_t slot, end;
     uint64_t keys = 0;
 
     ASSERT(partition < summary->env->options.partitions_count);
-    partition_slots(summary->env, partition, &slot, &end);
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         keys += database == KEY_DATABASE_ALL || database == i ? counts->keys[i] : 0;
     }
-    return keys == 0 && summary->first_pass >= end &&
-           sweep_schedule_is_swept(summary->schedule, partition);
+    return keys == 0 && sweep_schedule_is_swept(summary->schedule, partition);
 }
 
 void summary_on_swept(struct summary *summary, uint16_t partition)
 {
     ASSERT(sweep_schedule_is_swept(summary->schedule, partition));
-    memset(summary->hidden[partition], 0, sizeof(summary->hidden[partition]));
-    vnode_recheck_tombstones(&summary->vnodes->partitions[partition]);
-}
-
-/* Count the keys that changed during the scan, up to `covered`; empty means all of them. */
-static void count_changed(struct summary *summary, struct bytes covered)
-{
-    MAP_FOR (i, &summary->changed) {
-        const struct changed *changed = summary->changed.slots[i].value;
-        if (covered.size == 0 || bytes_compare(changed->key, covered) <= 0) {
-            count(summary, changed->key, changed->state, 1);
-        }
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        set_hidden(summary, partition, d, 0);
     }
-    summary_forget_changes(summary);
+    vnode_recheck_tombstones(&summary->vnodes->partitions[partition]);
 }
 
 void summary_counts(const struct summary *summary, uint16_t partition, struct key_counts *out)
@@ -352,45 +418,6 @@ void summary_counts(const struct summary *summary, uint16_t partition, struct ke
     }
 }
 
-void summary_recover_total(struct summary *summary, uint64_t content)
-{
-    summary->content = content;
-    summary->content_known = true;
-}
-
-bool summary_total(const struct summary *summary, uint64_t *content)
-{
-    *content = summary->content;
-    return summary->content_known;
-}
-
-static uint64_t sum_of(const struct summary *summary, uint32_t first, uint32_t slots)
-{
-    uint64_t sum = 0;
-
-    ASSERT(first + slots <= SLOTS_COUNT);
-    for (uint32_t slot = first; slot < first + slots; slot++) {
-        sum += summary->sums[slot].all;
-    }
-    return sum;
-}
-
-void summary_on_lost(struct summary *summary, struct bytes key)
-{
-    ASSERT(key_has_slot(key));
-    summary->content_known = false;
-    summary->unreliable[key_slot(key)] = true;
-}
-
-bool summary_check_pending(const struct summary *summary)
-{
-    uint64_t scan_ns = summary->schedule->next_ns; /* Postponed after a read error. */
-    bool counts = scan_ns == UINT64_MAX || scan_ns <= summary->env->now.ns + PASS_PAUSE_MAX_NS;
-
-    return summary->content_known && !summary_is_complete(summary) && counts &&
-           !MUTANT(startup_checksum_ignored);
-}
-
 void summary_note_written(struct summary *summary, struct bytes key)
 {
     ASSERT(summary->written[key_slot(key)] <= summary->commit->sequence);
@@ -402,90 +429,154 @@ bool summary_is_live(struct bytes key, const struct object *object)
     return state_of(key, object).live;
 }
 
-void summary_begin_pass(struct summary *summary)
+/* -- Checkpoints. A page holds the journal entries that lead from zero to its slots, and to the
+ * counts of the partitions that begin in it. */
+
+static void add_slot_entries(struct summary *summary, uint32_t slot)
 {
-    if (summary->began_ns == 0) {
-        summary->began_ns = summary->env->now.ns;
+    struct journal *journal = &summary->vnodes->journal;
+    uint16_t partition = slot_partition((uint16_t)slot, summary->env->options.partitions_count);
+    const struct key_counts *counts = &summary->counts[partition];
+
+    journal_add_content(journal, slot, &summary->sums[slot]);
+    if (summary->unreliable[slot]) {
+        journal_add_slot(journal, JOURNAL_UNRELIABLE, slot);
+    }
+    for (uint8_t d = 0; slot == first_slot(summary, partition) && d < QUORUM_DATABASES; d++) {
+        journal_add_counts(journal, slot,
+                           &(struct count_change){d, counts->keys[d], counts->expires[d],
+                                                  counts->ends_ms[d],
+                                                  summary->hidden[partition][d]});
     }
 }
 
-bool summary_count_scanned(struct summary *summary, struct bytes key, const struct object *object,
-                           bool hidden)
+void summary_write_pages(struct summary *summary)
 {
-    ASSERT(!summary_is_complete(summary));
-    if (map_get(&summary->changed, hash_seeded(key, summary->env->options.hash_seed)) != NULL) {
+    for (uint32_t page = 0; page < SUMMARY_PAGES; page++) {
+        if (!summary->is_dirty[page]) {
+            continue;
+        }
+        uint8_t name[3] = {'i'};
+        be16_set(name + 1, (uint16_t)page);
+        for (uint32_t i = 0; i < PAGE_SLOTS; i++) {
+            add_slot_entries(summary, page * PAGE_SLOTS + i);
+        }
+        journal_write_as(&summary->vnodes->journal, (struct bytes){name, sizeof(name)});
+        summary->is_dirty[page] = false;
+    }
+}
+
+void summary_replay(struct summary *summary, const struct journal_entry *entry, bool is_page)
+{
+    uint16_t partition = slot_partition(entry->slot, summary->env->options.partitions_count);
+
+    if (entry->kind == JOURNAL_CONTENT) {
+        content_add(&summary->sums[entry->slot], entry->content, 1);
+    } else if (entry->kind == JOURNAL_COUNTS) {
+        counts_add(&summary->counts[partition], entry->counts);
+        summary->hidden[partition][entry->counts.database] += entry->counts.hidden;
+    } else {
+        summary->unreliable[entry->slot] = entry->kind == JOURNAL_UNRELIABLE;
+    }
+    summary->is_dirty[entry->slot / PAGE_SLOTS] |= !is_page && !MUTANT(replayed_page_not_written);
+}
+
+/* -- Recounting. */
+
+void summary_recount_begin(struct summary *summary, uint16_t partition)
+{
+    struct recount *recount = &summary->recount;
+    uint32_t end;
+
+    ASSERT(!recount->is_scanning);
+    partition_slots(summary->env, partition, &recount->first_slot, &end);
+    recount->partition = partition;
+    recount->checked_slot = recount->first_slot;
+    memset(recount->slots, 0, (end - recount->first_slot) * sizeof(recount->slots[0]));
+    recount->counts = (struct key_counts){0};
+    recount->is_spoiled = false;
+    buf_clear(&recount->next_key);
+    buf_put_bytes(&recount->next_key, key_at_slot(&summary->env->step, recount->first_slot));
+}
+
+void summary_recount_scan(struct summary *summary)
+{
+    ASSERT(summary->recount.partition != UINT32_MAX);
+    ASSERT(!summary->commit->batch_open);
+    summary->recount.is_scanning = true;
+}
+
+bool summary_recount_record(struct summary *summary, struct bytes key, const struct object *object)
+{
+    struct recount *recount = &summary->recount;
+
+    ASSERT(partition_of_key(summary->env, key) == recount->partition);
+    if (map_get(&recount->changed, hash_seeded(key, summary->env->options.hash_seed)) != NULL) {
         return false;
     }
-    count(summary, key, state_of(key, object), 1);
-    *hidden_of(summary, key) += hidden;
+    if (object == NULL) {
+        recount->slots[key_slot(key) - recount->first_slot].has_unreadable = true;
+        return true;
+    }
+    const struct key_state state = state_of(key, object);
+    recount_change(recount, key, &(struct key_state){0}, &state);
     return true;
 }
 
-void summary_advance(struct summary *summary, struct bytes last)
+void summary_recount_cancel_scan(struct summary *summary)
 {
-    ASSERT(!summary_is_complete(summary));
-    count_changed(summary, last);
-    buf_clear(&summary->next_key);
-    summary->first_pass = last.size > 0 ? key_slot(last) : SLOTS_COUNT;
+    summary->recount.is_scanning = false;
+    map_release(&summary->recount.changed);
+    arena_reset(&summary->recount.arena);
+}
+
+/* Compare a slot that has been read completely. Return true if it differs. */
+static bool recount_check_slot(struct summary *summary, uint32_t slot, bool accepts_loss)
+{
+    const struct recount *recount = &summary->recount;
+    const struct recounted_slot *found = &recount->slots[slot - recount->first_slot];
+
+    if (found->has_unreadable) { /* The mark makes the next start read the partition again. */
+        set_unreliable(summary, slot, true);
+        return false;
+    }
+    if (found->is_spoiled || MUTANT(scrub_checks_nothing)) {
+        return false;
+    }
+    bool differs = !summary->unreliable[slot] && summary->sums[slot].all != found->sum.all;
+    if (!differs || accepts_loss) {
+        set_content(summary, slot, found->sum);
+        set_unreliable(summary, slot, false);
+    }
+    return differs;
+}
+
+uint32_t summary_recount_advance(struct summary *summary, struct bytes last, bool accepts_loss)
+{
+    struct recount *recount = &summary->recount;
+    uint32_t slots = SLOTS_COUNT / summary->env->options.partitions_count, differing = 0;
+
+    ASSERT(recount->is_scanning);
+    MAP_FOR (i, &recount->changed) {
+        const struct changed *changed = recount->changed.slots[i].value;
+        if (last.size == 0 || bytes_compare(changed->key, last) <= 0) {
+            recount_change(recount, changed->key, &(struct key_state){0}, &changed->state);
+        }
+    }
+    summary_recount_cancel_scan(summary);
+    uint32_t end = last.size > 0 ? key_slot(last) : recount->first_slot + slots;
+    for (; recount->checked_slot < end; recount->checked_slot++) {
+        differing += recount_check_slot(summary, recount->checked_slot, accepts_loss);
+    }
     if (last.size > 0) {
-        buf_put_bytes(&summary->next_key, last);
-        buf_put_u8(&summary->next_key, 0);
+        buf_clear(&recount->next_key);
+        buf_put_bytes(&recount->next_key, last);
+        buf_put_u8(&recount->next_key, 0); /* The next possible key. */
+        return differing;
     }
-}
-
-void summary_forget_changes(struct summary *summary)
-{
-    map_release(&summary->changed);
-    arena_reset(&summary->arena);
-}
-
-bool summary_verify_total(struct summary *summary, bool unsynced)
-{
-    bool same = !summary->content_known || summary->content == summary->sums_all;
-
-    ASSERT(summary_is_complete(summary));
-    ASSERT(summary->sums_all == sum_of(summary, 0, SLOTS_COUNT));
-    summary->verified = same && (summary->content_known || summary->sums_all == 0) && !unsynced;
-    return same;
-}
-
-void summary_accept_total(struct summary *summary)
-{
-    ASSERT(summary_is_complete(summary));
-    summary->content = summary->sums_all;
-    summary->content_known = true;
-}
-
-void summary_forget_total(struct summary *summary)
-{
-    summary->content_known = false;
-}
-
-void summary_set_slot(struct summary *summary, uint32_t slot, struct content content)
-{
-    ASSERT(slot < SLOTS_COUNT);
-    summary->sums_all += content.all - summary->sums[slot].all;
-    summary->sums[slot] = content;
-    summary->unreliable[slot] = false;
-}
-
-void summary_invalidate(struct summary *summary, uint16_t partition)
-{
-    uint32_t first, end;
-
-    ASSERT(partition < summary->env->options.partitions_count);
-    partition_slots(summary->env, partition, &first, &end);
-    memset(summary->unreliable + first, true, end - first);
-}
-
-void summary_on_emptied(struct summary *summary, uint16_t partition)
-{
-    uint32_t slot, end;
-
-    ASSERT(partition < summary->env->options.partitions_count);
-    partition_slots(summary->env, partition, &slot, &end);
-    for (; slot < end; slot++) {
-        summary_set_slot(summary, slot, (struct content){0});
+    if (!recount->is_spoiled) {
+        set_counts(summary, (uint16_t)recount->partition, &recount->counts);
     }
-    summary->counts[partition] = (struct key_counts){0};
+    recount->partition = UINT32_MAX;
+    return differing;
 }

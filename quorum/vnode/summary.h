@@ -1,14 +1,16 @@
 /* quorum/vnode/summary.h - per-slot checksums and per-partition key counts, kept current by every
  * write.
  *
- * The first pass of the sweep builds them after a start. DBSIZE, partition transfer and the scrub
- * read them. */
+ * DBSIZE, partition transfer and the scrub read them. Every change goes into the journal
+ * (journal.h), and a checkpoint stores them in pages of 64 slots. They therefore describe what was
+ * written, even if the disk has lost some of it, and even after a restart. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/map.h"
 #include "quorum/record/key.h"
+#include "quorum/vnode/journal.h"
 
 struct group_commit;
 struct env;
@@ -17,26 +19,38 @@ struct sweep_schedule;
 struct version;
 struct vnodes;
 
-/* An order-independent checksum: the sum of the hashes of values and counters. `lasting` omits the
- * versions with a TTL, on which replicas with different wall clocks may disagree. It also omits
- * decisions: a late ballot stays on a replica that has collected the decision's tombstone, and not
- * on the others. The remaining fields serve partition transfers. */
-struct content {
-    uint64_t all, lasting;
-    uint64_t tombstones; /* The sum of the hashes of tombstones. */
-    uint64_t residual;   /* The sum of the hashes of the keys that have residual dots. */
-    uint64_t cost;       /* The sum of version_cost. */
-};
-
 /* The digests of a slot without a reliable checksum, and of a slot without versions. */
 enum { DIGEST_UNKNOWN = 0, DIGEST_EMPTY = 2 };
 /* Copying a version takes about as long as copying this many more bytes. */
 enum { VERSION_COST = 1024 };
+enum { SUMMARY_PAGES = 256 };
 
 /* Live keys of one partition. */
 struct key_counts {
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
     uint64_t ends_ms[QUORUM_DATABASES]; /* The sum of the expiry times, for the mean TTL. */
+};
+
+/* What a recount has found in one slot. */
+struct recounted_slot {
+    struct content sum;
+    bool has_unreadable;
+    bool is_spoiled; /* A record has changed in an unknown way. */
+};
+
+/* The summary of one partition, computed from the disk while writes continue. A write to a key that
+ * has been read updates the result, so the recount succeeds however busy the partition is. */
+struct recount {
+    uint32_t partition; /* UINT32_MAX: there is no recount. */
+    uint32_t first_slot;
+    uint32_t checked_slot; /* The slots below this one are finished. */
+    struct recounted_slot *slots;
+    struct key_counts counts;
+    bool is_spoiled;     /* As for a slot, for `counts`. */
+    struct buf next_key; /* The keys below this one have been read. */
+    bool is_scanning;
+    struct map changed; /* The later keys that have changed during the scan, by hash. */
+    struct arena arena; /* The memory of `changed`. */
 };
 
 /* Checksums and key counts of the stored records. */
@@ -51,42 +65,23 @@ struct summary {
     uint64_t *written; /* The sequence of the last batch that changed the slot. */
     bool *unreliable;  /* The checksum is unreliable until the scrub has recomputed it. */
 
-    uint64_t sums_all;  /* The total of `sums`. */
-    uint64_t content;   /* The total that the disk should have; stored with every commit. */
-    bool content_known; /* `content` is valid. */
-    bool verified;      /* The first pass found everything that was written before the start. */
-
     /* By partition. */
     struct key_counts *counts;
     uint64_t (*hidden)[QUORUM_DATABASES]; /* Counted keys that a range tombstone has deleted. */
 
-    /* The first pass after the start, which builds all of the above. */
-    uint64_t began_ns;   /* 0: it has not begun. */
-    uint32_t first_pass; /* The slots below this one are counted. */
-    struct buf next_key; /* The keys below this one are counted; empty: see `first_pass`. */
-    struct map changed;  /* Keys that changed while its scan was in flight, by hash. */
-    struct arena arena;  /* The memory of `changed`. */
+    bool is_dirty[SUMMARY_PAGES]; /* By page: it has changed since the last checkpoint. */
+    struct recount recount;
 };
 
-/* Initialize with no slot counted. */
+/* Initialize for an empty store. */
 void summary_init(struct summary *summary, struct sweep_schedule *schedule);
 /* Free all memory. */
 void summary_release(struct summary *summary);
-/* Restore the total checksum that the last commit stored. */
-void summary_recover_total(struct summary *summary, uint64_t content);
-/* Get the checksum of all records. Each commit stores it, so that the next start can detect lost
- * records. Return false if it is unknown. */
-bool summary_total(const struct summary *summary, uint64_t *content);
 /* Update the checksums, the counts and the sweep schedule for a changed record. */
 void summary_on_change(struct summary *summary, struct bytes key, const struct object *before,
                        const struct object *after);
 /* Get the key counts of a partition, without the keys that range tombstones have deleted. */
 void summary_counts(const struct summary *summary, uint16_t partition, struct key_counts *out);
-/* Return the number of slots, from slot 0, that the first pass has counted. */
-uint32_t summary_counted_slots(const struct summary *summary);
-/* Return true if the first pass has ended, or has run so long that DBSIZE should not wait for it.
- */
-bool summary_is_usable(const struct summary *summary);
 /* Hide the counted keys of `database` (or KEY_DATABASE_ALL) after a new range tombstone, and
  * schedule the partition for the sweep. */
 void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database);
@@ -105,7 +100,7 @@ struct content summary_checksum(struct bytes key, const struct object *object);
 void content_add(struct content *sum, struct content content, int sign);
 /* Return the work of copying a version, in bytes: its value, even a large one, and VERSION_COST. */
 uint64_t version_cost(const struct version *version);
-/* Return a hash of all stored versions of a counted slot, including tombstones, or DIGEST_EMPTY or
+/* Return a hash of all stored versions of a slot, including tombstones, or DIGEST_EMPTY or
  * DIGEST_UNKNOWN. */
 uint64_t summary_slot_digest(const struct summary *summary, uint32_t slot);
 /* Return a hash of the stored versions of a slot, without tombstones. Return 0 if there are none,
@@ -120,43 +115,39 @@ uint64_t summary_slot_cost(const struct summary *summary, uint32_t slot);
 void summary_prefetch(const struct summary *summary, struct bytes key);
 /* Return true if the key's slot has no values and is known not to have lost any. */
 bool summary_slot_is_empty(const struct summary *summary, struct bytes key);
-/* Return true if the first pass after the start has ended. */
-bool summary_is_complete(const struct summary *summary);
-/* Add one record to `counts`. */
-void key_counts_add(struct key_counts *counts, struct bytes key, const struct object *object);
-/* Replace the counts of a partition with ones that were computed from the disk. */
-void summary_set_counts(struct summary *summary, uint16_t partition,
-                        const struct key_counts *counts);
-/* Record that an unreadable record was replaced, which makes its slot's checksum unreliable and the
- * total unknown. */
+/* Record that an unreadable record was replaced, which makes its slot's checksum unreliable. */
 void summary_on_lost(struct summary *summary, struct bytes key);
-/* Return true while the first pass is making progress and will verify the stored total. */
-bool summary_check_pending(const struct summary *summary);
 /* Record that the open batch writes to the slot of `key`. */
 void summary_note_written(struct summary *summary, struct bytes key);
 /* Return true if the object counts as a key for DBSIZE. */
 bool summary_is_live(struct bytes key, const struct object *object);
-/* Record when the first pass began. Later calls change nothing. */
-void summary_begin_pass(struct summary *summary);
-/* Count a record that the first pass has read; `hidden` means that a range tombstone deletes it.
- * Return false if the key changed during the scan: summary_advance counts it then. */
-bool summary_count_scanned(struct summary *summary, struct bytes key, const struct object *object,
-                           bool hidden);
-/* End a scan of the first pass. `last` is the last key that it read, or empty if it reached the end
- * of the store. */
-void summary_advance(struct summary *summary, struct bytes last);
-/* Forget the keys that changed during a scan of the first pass. */
-void summary_forget_changes(struct summary *summary);
-/* Compare the first pass's total with the one of the last commit. Return false if they differ.
- * `unsynced` means that a power failure may have dropped commits, so a match proves nothing. */
-bool summary_verify_total(struct summary *summary, bool unsynced);
-/* Take the total of the slot checksums as what the disk should have. */
-void summary_accept_total(struct summary *summary);
-/* Stop storing a total with each commit, until summary_accept_total is called. */
-void summary_forget_total(struct summary *summary);
-/* Replace the checksum of a slot with one that was computed from the disk. */
-void summary_set_slot(struct summary *summary, uint32_t slot, struct content content);
 /* Mark the checksums of all slots of a partition as unreliable. */
 void summary_invalidate(struct summary *summary, uint16_t partition);
 /* Zero the checksums and counts of a partition whose keys have all been deleted. */
 void summary_on_emptied(struct summary *summary, uint16_t partition);
+/* Return true if a slot of the partition has an unreliable checksum. */
+bool summary_has_unreliable(const struct summary *summary, uint16_t partition);
+
+/* Checkpoints. */
+
+/* Write the pages that have changed, in the open batch. The journal must have no pending entry. */
+void summary_write_pages(struct summary *summary);
+/* Apply an entry about a slot or about key counts, from a page or else from the journal. */
+void summary_replay(struct summary *summary, const struct journal_entry *entry, bool is_page);
+
+/* Recounting a partition with a series of scans in key order. */
+
+/* Begin a recount, and abandon any other. */
+void summary_recount_begin(struct summary *summary, uint16_t partition);
+/* Record that a scan from `recount.next_key` starts now. No batch may be open. */
+void summary_recount_scan(struct summary *summary);
+/* Count a record that the scan has returned; `object` is NULL if it is unreadable. Return false if
+ * the key has changed during the scan, so that the record may be out of date. */
+bool summary_recount_record(struct summary *summary, struct bytes key, const struct object *object);
+/* End the scan. `last` is its last key, or empty if it has reached the end of the partition, which
+ * ends the recount and corrects the key counts. Each slot that is now complete gets its new
+ * checksum if the old one was unreliable. Return the number of other slots whose checksums differ.
+ * These keep the old one as evidence, unless `accepts_loss`. */
+uint32_t summary_recount_advance(struct summary *summary, struct bytes last, bool accepts_loss);
+/* Record that the scan has failed. It can be repeated. */
+void summary_recount_cancel_scan(struct summary *summary);

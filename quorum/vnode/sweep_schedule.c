@@ -39,11 +39,6 @@ void sweep_schedule_release(struct sweep_schedule *schedule)
     mem_free(schedule->partitions);
 }
 
-void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns)
-{
-    schedule->next_ns = at_ns;
-}
-
 static struct sweep_partition *partition_of(const struct sweep_schedule *schedule, uint16_t index)
 {
     ASSERT(index < schedule->env->options.partitions_count);

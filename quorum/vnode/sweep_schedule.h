@@ -49,7 +49,6 @@ struct sweep_schedule {
 
     struct sweep_partition *partitions;
     uint32_t unswept_count; /* The partitions that are not SWEPT. */
-    uint64_t next_ns;       /* When the sweep runs next; UINT64_MAX while its scan is in flight. */
 };
 
 /* Initialize with nothing due. `vnodes` and `due` must outlive the schedule. */
@@ -57,8 +56,6 @@ void sweep_schedule_init(struct sweep_schedule *schedule, struct vnodes *vnodes,
                          struct due_index *due);
 /* Free the schedule. */
 void sweep_schedule_release(struct sweep_schedule *schedule);
-/* Set when the sweep runs next. UINT64_MAX means that its scan is in flight. */
-void sweep_schedule_set_next(struct sweep_schedule *schedule, uint64_t at_ns);
 
 /* -- Records. */
 

@@ -377,12 +377,14 @@ void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh)
 }
 
 /* All earlier dots of the actor are added too, which keeps the set at one interval per actor. */
-void vnode_note_stored(struct vnode *vnode, struct dot dot)
+bool vnode_note_stored(struct vnode *vnode, struct dot dot)
 {
     ASSERT(dot.counter > 0);
-    if (!dotset_has(&vnode->stored, dot) && !MUTANT(drain_ignores_orphans)) {
-        dotset_add_interval(&vnode->stored, (struct dotset_interval){dot.actor, 1, dot.counter});
+    if (dotset_has(&vnode->stored, dot) || MUTANT(drain_ignores_orphans)) {
+        return false;
     }
+    dotset_add_interval(&vnode->stored, (struct dotset_interval){dot.actor, 1, dot.counter});
+    return true;
 }
 
 void vnode_mark_changed(struct vnode *vnode)

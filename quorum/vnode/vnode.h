@@ -37,8 +37,7 @@ struct range_tombstone {
 struct vnode {
     struct dotset vector; /* The version vector: all writes applied here. */
     struct dot issued;    /* Our last dot before `vector` was reset. */
-    /* With `vector`, a superset of the dots that stored records name. It is complete once the first
-     * pass after the start has ended. */
+    /* With `vector`, a superset of the dots that stored records name. The journal keeps it. */
     struct dotset stored;
     struct dotlog log;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
@@ -63,8 +62,6 @@ struct vnode {
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
     struct rank gc_watermark;           /* See quorum/vnode/gc_watermark.h. */
-    uint64_t gc_watermark_raised;       /* The batch in which it was last raised. */
-    uint64_t gc_watermark_written;      /* The batch in which it was last written. */
 };
 
 /* Initialize an empty vnode. */
@@ -128,8 +125,9 @@ bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
 /* Queue a key for tombstone GC. `fresh` means that GC has not examined it since the last report. */
 void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh);
 
-/* Record that a stored record names `dot`, which the dot set lacks. */
-void vnode_note_stored(struct vnode *vnode, struct dot dot);
+/* Record that a stored record names `dot`, which the dot set lacks. Return false if that was
+ * already known. */
+bool vnode_note_stored(struct vnode *vnode, struct dot dot);
 /* Record that the dot set or the status has changed, so that the other replicas are sent it. */
 void vnode_mark_changed(struct vnode *vnode);
 /* Add `dots` to the dot set, without scheduling a checkpoint or tombstone GC. */

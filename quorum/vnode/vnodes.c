@@ -9,6 +9,7 @@
 #include "quorum/record/tally.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/range_tombstone.h"
+#include "ring/slot.h"
 
 enum {
     CLOCK_INTERVALS_MAX = 65536,
@@ -25,6 +26,7 @@ void vnodes_init(struct vnodes *vnodes, struct group_commit *commit)
     for (uint32_t i = 0; i < count; i++) {
         vnode_init(&vnodes->partitions[i]);
     }
+    journal_init(&vnodes->journal, commit);
     segments_init(&vnodes->segments);
     log_archive_init(vnodes);
 }
@@ -36,6 +38,7 @@ void vnodes_release(struct vnodes *vnodes)
     }
     mem_free(vnodes->partitions);
     mem_free(vnodes->handoffs);
+    journal_release(&vnodes->journal);
     segments_release(&vnodes->segments);
     log_archive_release(vnodes);
 }
@@ -109,7 +112,7 @@ static bool synced_vector(struct vnodes *vnodes, struct vnode *partition, struct
 {
     size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
     struct dotlog_entry entry;
-    bool all = at == partition->log.entries.size || MUTANT(checkpoint_unsynced);
+    bool all = at == partition->log.entries.size;
 
     dotset_init(synced);
     dotset_copy(synced, &partition->vector);
@@ -240,6 +243,9 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
     struct vnode *partition = &vnodes->partitions[index];
 
     dotset_join(&partition->stored, &partition->vector); /* The records stay. */
+    journal_add_stored(&vnodes->journal,
+                       slot_partition_first(index, vnodes->env->options.partitions_count),
+                       &partition->stored);
     dotset_release(&partition->vector);
     dotlog_clear(&partition->log, &vnodes->segments);
     ASSERT(partition->log.count == 0);
@@ -253,8 +259,7 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
 void vnodes_begin_round(struct vnodes *vnodes)
 {
     vnodes->round++;
-    vnodes->segments.unsynced =
-        MUTANT(checkpoint_unsynced) ? UINT64_MAX : vnodes->commit->durable + 1;
+    vnodes->segments.unsynced = vnodes->commit->durable + 1;
 }
 
 /* -- Events for the layers above. */
@@ -414,16 +419,6 @@ void vnodes_notify_recheck(const struct vnodes *vnodes)
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_recheck != NULL) {
             observer->on_recheck(observer->context);
-        }
-    }
-}
-
-void vnodes_notify_counted(const struct vnodes *vnodes)
-{
-    for (unsigned i = 0; i < vnodes->observers_count; i++) {
-        const struct vnode_observer *observer = &vnodes->observers[i];
-        if (observer->on_counted != NULL) {
-            observer->on_counted(observer->context);
         }
     }
 }

@@ -7,6 +7,7 @@
 #include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/journal.h"
 #include "quorum/vnode/log_archive.h"
 #include "quorum/vnode/vnode.h"
 
@@ -55,8 +56,6 @@ struct vnode_observer {
     void (*on_scan_failed)(void *context, enum err err);
     /* A partition that waits for a comparison or a rebuild may be able to proceed. */
     void (*on_recheck)(void *context);
-    /* The first pass after the start has read all records. */
-    void (*on_counted)(void *context);
 };
 
 /* Add an observer, for as long as `vnodes` exists. */
@@ -80,7 +79,6 @@ void vnodes_notify_rebuild(const struct vnodes *vnodes);
 void vnodes_notify_suspect(const struct vnodes *vnodes, uint16_t partition);
 void vnodes_notify_scan_failed(const struct vnodes *vnodes, enum err err);
 void vnodes_notify_recheck(const struct vnodes *vnodes);
-void vnodes_notify_counted(const struct vnodes *vnodes);
 
 /* -- The vnodes. */
 
@@ -89,8 +87,9 @@ struct vnodes {
     struct env *env;
     struct group_commit *commit;
 
-    struct vnode *partitions;        /* By partition. */
-    struct handoff_state *handoffs;  /* By partition: handoff_state.h. */
+    struct vnode *partitions;       /* By partition. */
+    struct handoff_state *handoffs; /* By partition: handoff_state.h. */
+    struct journal journal;
     struct segments segments;        /* The dot log segments on the disk. */
     struct log_archive archive;      /* The older entries of the dot logs. */
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */

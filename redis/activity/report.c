@@ -46,7 +46,6 @@ static void put_figures(struct clients *clients, struct buf *out)
     uint64_t values[REPORT_FIGURES] = {
         [REPORT_READY] = figures->ready,
         [REPORT_UPTIME_MS] = figures->uptime_ms,
-        [REPORT_KEYS] = figures->replicas.counted ? 0 : FIGURE_UNKNOWN,
         [REPORT_DISK_USED_BYTES] = figures->disk_used_bytes,
         [REPORT_DISK_FREE_BYTES] = figures->disk_free_bytes,
         [REPORT_CONNECTIONS] = figures->connections,
@@ -56,7 +55,7 @@ static void put_figures(struct clients *clients, struct buf *out)
         [REPORT_MEMORY_BYTES] = figures->shell.resident_bytes,
     };
 
-    for (unsigned i = 0; i < QUORUM_DATABASES && figures->replicas.counted; i++) {
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         values[REPORT_KEYS] += figures->replicas.keys[i];
     }
     for (unsigned kind = 0; kind < ALERT_KINDS_COUNT; kind++) {

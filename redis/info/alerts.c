@@ -143,9 +143,9 @@ static void check_local_data(struct collector *to)
                 "on the node that is corrupt",
                 (ull)stats.scrub_undecided));
     }
-    if (stats.startup_check_failures > 0 && view->n == 1) {
+    if (stats.scrub_slots_lost > 0 && view->n == 1) {
         add(to, ALERT_CORRUPTION,
-            "records were missing at startup, and no other replica exists: restore a backup");
+            "records are missing from the disk, and no other replica exists: restore a backup");
     }
 }
 

@@ -156,8 +156,7 @@
     \
     TITLE("Keys and storage") \
     VARYING(keys, SOURCE_KEYS, GAUGE, "ringfort_keys", "db", \
-        "Keys of which this node is a replica. Absent until the node has counted them after a " \
-        "start. Empty databases other than 0 are omitted.") \
+        "Keys of which this node is a replica. Empty databases other than 0 are omitted.") \
     VARYING(keys_expiring, SOURCE_KEYS_EXPIRING, GAUGE, "ringfort_keys_expiring", "db", \
         "Keys with a TTL of which this node is a replica.") \
     SAMPLED(disk_bytes, shell->storage.disk_bytes, GAUGE, RINGFORT, NULL, \

@@ -160,7 +160,7 @@ static void put_databases(const struct writer *writer)
     const struct replica_stats *stats = &writer->figures->replicas;
     const uint64_t *counts = writer->metric->source == SOURCE_KEYS ? stats->keys : stats->expiring;
 
-    for (unsigned d = 0; stats->counted && d < QUORUM_DATABASES; d++) {
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         if (d == 0 || stats->keys[d] > 0) {
             const char *number = arena_printf(&writer->clients->arena, "%u", d);
             put_sample(writer, (struct label_values){.first = number}, counts[d]);

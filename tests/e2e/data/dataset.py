@@ -101,12 +101,7 @@ def all_data_survives_a_graceful_restart(cluster, words):
     cluster.start()
     # While it recounts its keys, the node reports an estimate.
     with cluster[0].connect() as connection:
-        def size_told():
-            told = connection.call("DBSIZE")
-            # There is no estimate from the first few partitions.
-            return isinstance(told, int) and told > len(words) / 50 and told
-        size = wait_until(size_told, "the nodes have begun to count")
-        check(len(words) / 4 < size < len(words) * 4, f"DBSIZE after a start is {size}")
+        check_equal(connection.call("DBSIZE"), len(words), "DBSIZE after a start")
     for node in cluster:
         some = random.Random(node.name).sample(words, 3000)
         with node.connect(30) as connection:

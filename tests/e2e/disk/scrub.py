@@ -54,9 +54,11 @@ def restart(cluster, node):
     cluster.wait_all_live()
 
 
-def is_healed_at_once(node):
-    """A node that finds records missing at startup compares its replicas and repairs them."""
-    check_equal(repair_info(node, "startup_check_failures"), 1, "starts that missed something")
+def is_healed_by_a_scrub(node):
+    """A scrub finds that the records differ from the stored checksums, and the node repairs them."""
+    with node.connect() as connection:
+        connection.call("RF.SCRUB")
+    wait_until(lambda: repair_info(node, "scrub_slots_lost") > 0, "the scrub has found the damaged slot")
     wait_until(lambda: repair_info(node, "scrub_rebuilds_completed") > 0, "the damaged node has healed itself")
 
 
@@ -100,7 +102,7 @@ def silently_lost_records_are_found_and_repaired(cluster, given):
     node.terminate()
     check_equal(corrupt(given, node, "vanish", "vanish:"), KEYS, "records that vanish")
     restart(cluster, node)
-    is_healed_at_once(node)
+    is_healed_by_a_scrub(node)
     wait_state(cluster[0], "identical", slot)
     check_equal(repair_info(cluster[0], "scrub_rebuilds_completed"), 0, "partitions that a whole node healed")
     values_are_served(cluster, NAMES["vanish"], "=1")
@@ -137,7 +139,7 @@ def old_records_do_not_come_back(cluster, given):
     node.terminate()
     check_equal(corrupt(given, node, "back", "old:", kept), KEYS, "records that come back")
     restart(cluster, node)
-    is_healed_at_once(node)
+    is_healed_by_a_scrub(node)
     wait_state(cluster[1], "identical", slot)
     values_are_served(cluster, names[:KEYS // 2], "=2")
     values_are_served(cluster, names[KEYS // 2:], None)
@@ -221,14 +223,16 @@ def begins_anew(cluster, node, log_from, pid):
 
 
 def an_sst_file_corrupted_while_the_node_is_down_is_replaced(cluster, _):
-    """The store opens, and the first scan reaches the corrupt block."""
+    """The store opens, and a scrub reaches the corrupt block."""
     node = cluster[0]
     node.terminate()
     restart(cluster, node)  # Flush the WAL into an SST file.
     node.terminate()
     check(corrupt_one_sst_file(node), "the values are in a table file")
     log_from = len(read_text(node.log))
-    node.start()
+    restart(cluster, node)
+    with node.connect() as connection:
+        connection.call("RF.SCRUB")
     begins_anew(cluster, node, log_from, node.pid)
 
 
@@ -271,7 +275,7 @@ def a_store_of_another_format_is_left_alone(cluster, given):
     check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
-    check("has a format that this version (format 3) cannot read: use the version that wrote it" in text, text)
+    check("has a format that this version (format 4) cannot read: use the version that wrote it" in text, text)
     check_equal(os.listdir(os.path.join(node.directory, "store", "blobs")), blobs, "files of large values")
 
 

@@ -233,6 +233,12 @@ static bool do_node(struct world *world, const struct line *line, unsigned node)
         world_start(world, node);
         return true;
     }
+    if (line_is(line, "start", 3) && bytes_equal(line->words[2], bytes_of("scrubbing")) && !up) {
+        print_line(world, "%s starts, and continues a scrub", it->name);
+        bool is_stored = world_disk_begin_scrub(host->directory.storage);
+        world_start(world, node);
+        return is_stored;
+    }
     if (line_is(line, "stop", 2) && up) {
         cluster_deliver(&world->cluster, node, &stop);
         return true;
@@ -381,8 +387,8 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
         return true;
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("sums"))) {
-        print_line(world, "%s is of an older version, which kept no sums", it->name);
-        return host->core == NULL && world_disk_age(host->directory.storage);
+        print_line(world, "%s must recompute its slot checksums", it->name);
+        return host->core == NULL && world_disk_invalidate_sums(host->directory.storage);
     }
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("chunks"))) {
         print_line(world, "%s loses the chunks of its large values", it->name);

@@ -26,6 +26,7 @@
  *     delay n1 n2 20            set the one-way delay (default 1)
  *
  *     start n2 | stop n2        start a node, or shut it down gracefully
+ *     start n2 scrubbing        start a node that stopped at the beginning of a scrub
  *     kill n2                   kill -9
  *     kill n2 noted             kill -9, and keep the shared-memory commit marker
  *     crash n2                  lose power
@@ -41,7 +42,7 @@
  *     restore n2 store          restore only the store
  *     restore n2 commit-marker  restore only the commit marker file
  *     lose n2 commit-marker     delete the commit marker file
- *     lose n2 sums              remove the checksum that the startup integrity check uses
+ *     lose n2 sums              mark the slot checksums as unreliable, so that they hide a loss
  *     lose n2 chunks            delete the chunks of all large values
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k

@@ -4,6 +4,8 @@
 
 #include "node/peer/wire.h"
 #include "quorum/record/bulk.h"
+#include "quorum/vnode/journal.h"
+#include "ring/slot.h"
 #include "storage/memory.h"
 
 #include <stdio.h>
@@ -183,16 +185,32 @@ void world_disk_restore(struct host *host, const struct world_node *from)
     host->directory.has_marker = true;
 }
 
-bool world_disk_age(struct storage *storage)
+bool world_disk_invalidate_sums(struct storage *storage)
 {
-    const struct bytes name = BYTES_LITERAL("commit");
+    struct buf page;
+
+    buf_init(&page, SIZE_MAX);
+    for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
+        buf_put_u8(&page, JOURNAL_UNRELIABLE);
+        buf_put_be16(&page, (uint16_t)slot);
+    }
+    memory_reopen(storage);
+    storage_put(storage, STORAGE_META, BYTES_LITERAL("i\xff\xff"), buf_bytes(&page));
+    buf_release(&page);
+    return storage_commit(storage) == OK && storage_sync(storage) == OK;
+}
+
+bool world_disk_begin_scrub(struct storage *storage)
+{
+    const struct bytes name = BYTES_LITERAL("scrub");
     struct buf value;
 
     buf_init(&value, SIZE_MAX);
     memory_reopen(storage);
     enum err err = storage_get(storage, STORAGE_META, name, STORAGE_TIER_ALL, &value);
     if (err == OK) {
-        storage_put(storage, STORAGE_META, name, (struct bytes){value.data, 16});
+        be32_set(value.data, 0);
+        storage_put(storage, STORAGE_META, name, buf_bytes(&value));
         err = storage_commit(storage);
         err = err == OK ? storage_sync(storage) : err;
     }

@@ -76,9 +76,10 @@ void world_command(struct world *world, unsigned node, enum listener_mode listen
 void world_disk_copy(struct world *world, unsigned node);
 /* Restore the backup of `from` onto an idle host. */
 void world_disk_restore(struct host *host, const struct world_node *from);
-/* Remove the content checksum from the last commit record. Return false if there is no such
- * record. */
-bool world_disk_age(struct storage *storage);
+/* Add a page to the checkpoint that marks all slots as unreliable. Return false on failure. */
+bool world_disk_invalidate_sums(struct storage *storage);
+/* Make the stored position of the scrub the first partition. Return false if there is none. */
+bool world_disk_begin_scrub(struct storage *storage);
 
 /* -- transcript_load.c */
 /* Send `count` requests, one every `step_ns`, round-robin over `nodes`, and print their

@@ -130,7 +130,7 @@ bool blobs_are_referenced(struct sim *sim, char *detail, size_t detail_size)
             }
         }
         size_t kept = memory_keys(sim->nodes[i].storage, STORAGE_BLOB);
-        /* The chunks of a silently lost record remain until the next start. */
+        /* The chunks of a silently lost record remain until a scrub after the next start. */
         if (kept != named && (kept < named || !sim->nodes[i].silently_lost)) {
             (void)snprintf(detail, detail_size,
                            "n%u stores %zu chunks of large values, but its records refer to %zu",

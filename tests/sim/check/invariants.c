@@ -371,7 +371,7 @@ void invariants_on_end(struct sim *sim, unsigned node)
         sim_fail(sim, CHECK_HEDGES, "n%u hedged %" PRIu64 " of %" PRIu64 " requests", node + 1,
                  stats.hedges_sent, stats.hedgeable_requests);
     }
-    if (stats.startup_check_failures > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
+    if (stats.scrub_slots_lost > 0 && !sim->swarm.faults[FAULT_CORRUPTION] &&
         !sim->swarm.faults[FAULT_SILENT_LOSS]) {
         sim_fail(sim, CHECK_CONVERGENCE, "n%u reports missing records although no disk lost any",
                  node + 1);
@@ -629,7 +629,7 @@ static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t deta
         }
         quorum_stats(node_quorum(sim->nodes[i].core), &stats);
         bool noticed = stats.corrupt_records > 0 ||
-                       (sim->swarm.faults[FAULT_CORRUPTION] && stats.startup_check_failures > 0);
+                       (sim->swarm.faults[FAULT_CORRUPTION] && stats.scrub_slots_lost > 0);
         if (stats.scrub_corrupt_vnodes > 0 && !noticed) {
             (void)snprintf(detail, detail_size,
                            "the replica comparison on n%u found a difference without a fault",
@@ -640,19 +640,13 @@ static bool nothing_was_rebuilt(const struct sim *sim, char *detail, size_t deta
     return true;
 }
 
-/* Return whether actor GC has removed all unused actors beyond the allowed number. A startup
- * integrity check can delay actor GC by ten minutes, so runs with one are exempt. */
+/* Return whether actor GC has removed all unused actors beyond the allowed number. */
 static bool clocks_are_short(const struct sim *sim, char *detail, size_t detail_size)
 {
     unsigned there = 0, most = sim->swarm.actor_gc_threshold;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        struct quorum_stats stats = {0};
-        if (!member_has_left(sim, i)) {
-            there++;
-            quorum_stats(node_quorum(sim->nodes[i].core), &stats);
-        }
-        most = stats.startup_check_failures > 0 ? 0 : most;
+        there += !member_has_left(sim, i);
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes && most > 0 && members_agree(sim); i++) {
         unsigned actors =

@@ -8,6 +8,7 @@
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/sim/check/blobs.h"
 #include "tests/sim/check/catch_up.h"
+#include "tests/sim/check/restart.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
@@ -127,6 +128,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
         options->scrub_period_s = 1;
     }
     options->cache_bytes = swarm->cache_bytes;
+    if (swarm->seed % 3 != 0) { /* A checkpoint follows 8 or 64 commits. */
+        options->write_buffer_bytes = swarm->seed % 3 == 1 ? 16 * 1024 : 128 * 1024;
+    }
     options->hint_bytes_max = swarm->hint_bytes_max;
     options->large_value_bytes = swarm->large_value_bytes;
     if (swarm->secret) {
@@ -222,6 +226,7 @@ static void process_end(struct sim *sim, struct sim_node *node, bool power)
     invariants_on_end(sim, node->index);
     node_free(node->core);
     node->core = NULL;
+    node->has_recovered = false;
     node->state = MACHINE_DOWN;
     /* The real I/O layer sends nothing before the iteration's commit, but the simulator does. The
      * shared-memory commit marker is therefore invalid after an exit within an iteration. */
@@ -271,6 +276,13 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         break;
     }
     node_start_after(sim, node->index, around(&sim->prng, sim->swarm.outage_ns));
+}
+
+bool node_has_read_store(const struct sim *sim, unsigned index)
+{
+    enum node_state state = sim->nodes[index].core->env.state;
+
+    return state >= NODE_IDENTIFYING && state != NODE_STOPPED;
 }
 
 void node_disk_failed(struct sim *sim, unsigned index)
@@ -342,6 +354,7 @@ static void after_step(struct sim *sim, unsigned index, const struct event *even
 {
     struct sim_node *node = &sim->nodes[index];
     trace_effects(&sim->trace, sim->now_ns, index, effects);
+    restart_check(sim, index);
     uint64_t deadline_ns = effects->deadline_ns;
     bool writes = effects->batch_pending;
     for (size_t i = 0; i < effects->count; i++) {

@@ -54,6 +54,7 @@ struct sim_node {
     uint64_t disk_short_until_ns, disk_free;
     uint64_t read_error_until_ns, read_corrupt_until_ns;
     bool reads_failed;  /* A disk read has failed or may have failed. */
+    bool has_recovered; /* The running process has read its store. */
     bool silently_lost; /* A record was silently lost since the last start. */
     bool damaged;       /* The disk lost synced data, and the rebuild has not finished. */
     bool rebuilding;    /* The node reported data loss in its last step. */
@@ -96,6 +97,8 @@ void node_set_replicas(struct sim *sim, unsigned index, unsigned partition,
 
 /* Return whether the process is running. */
 bool node_is_up(const struct sim *sim, unsigned index);
+/* Return whether the process of a node, which must exist, has finished its recovery. */
+bool node_has_read_store(const struct sim *sim, unsigned index);
 /* Return the virtual time at which the node can handle an event: now, or when its pause ends. */
 uint64_t node_ready_ns(const struct sim *sim, unsigned index);
 

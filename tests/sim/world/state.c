@@ -44,8 +44,7 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     const struct handoff_state *move = &quorum->vnode.vnodes.handoffs[index];
 
     if (quorum->transfers.by_partition[index] == NULL && !suspect->corrupt &&
-        !suspect->unverified && replicas->old.count + replicas->leaving_count == 0 &&
-        !move->keeps) {
+        replicas->old.count + replicas->leaving_count == 0 && !move->keeps) {
         return;
     }
     (void)fprintf(out, "n%u partition %u, epoch %u", node + 1, index, (unsigned)replicas->epoch);
@@ -57,7 +56,7 @@ static void print_partition(const struct quorum *quorum, unsigned node, uint16_t
     }
     (void)fprintf(out, "%s%s%s; others catching up %x, of which empty %x\n",
                   suspect->corrupt ? "; corrupt" : "",
-                  suspect->unverified ? "; may lack records" : "",
+                  suspect->loss == LOSS_MISMATCH ? "; may lack records" : "",
                   move->keeps ? "; retains data" : "", partition->peers_excluded,
                   partition->peers_rebuilding);
 }

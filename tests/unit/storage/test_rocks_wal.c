@@ -106,9 +106,9 @@ static void damage_file(const char *suffix, size_t index, enum damage damage)
 
     ck_assert_uint_gt(find_files(suffix, index, path), index);
     ck_assert_int_eq(stat(path, &status), 0);
-    ck_assert_int_eq(
-        damage == DELETED ? unlink(path) : truncate(path, damage == HALVED ? status.st_size / 2 : 0),
-        0);
+    ck_assert_int_eq(damage == DELETED ? unlink(path)
+                                       : truncate(path, damage == HALVED ? status.st_size / 2 : 0),
+                     0);
 }
 
 /* Open the store, and return how many commits it has. They must be the first ones. */

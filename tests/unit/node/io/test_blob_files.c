@@ -205,7 +205,7 @@ static void note(uint8_t number)
     struct blob_ref ref = {.size = CHUNK - 8, .chunk_size = CHUNK};
 
     memset(ref.id, number, sizeof(ref.id));
-    blob_head_encode(&ref, 0, true, 0, name, head);
+    blob_head_encode(&ref, 0, BLOB_COMPLETE, 0, name, head);
     storage_put(storage, STORAGE_META, (struct bytes){name, sizeof(name)},
                 (struct bytes){head, sizeof(head)});
     ck_assert_int_eq(storage_commit(storage), OK);

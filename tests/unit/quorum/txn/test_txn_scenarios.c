@@ -825,29 +825,6 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
     txn_cluster_free(cluster);
 }
 
-TEST(a_flush_waits_until_the_first_sweep_has_found_the_intents)
-{
-    struct txn_cluster *cluster = txn_cluster_new(1, 1, 1, 1);
-    struct quorum *quorum = cluster->nodes[A].quorum;
-    uint32_t slot, end;
-
-    partition_slots(&quorum->env, partition_of_key(&quorum->env, txn_cluster_key(cluster, "x")),
-                    &slot, &end);
-    ck_assert(set(cluster, A, "x", "1")->ok);
-    ck_assert(quorum->vnode.intents.complete);
-    quorum->vnode.intents.complete = false; /* As after a start. */
-    struct bytes all = key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot);
-    const struct outcome_of *flush =
-        txn_cluster_start(cluster, A, (struct op){.kind = OP_DEL, .key = all});
-    txn_cluster_run(cluster, 100);
-    ck_assert(!flush->done);
-    intent_index_set_complete(&quorum->vnode.intents);
-    txn_cluster_run(cluster, 0);
-
-    ck_assert(flush->ok);
-    txn_cluster_free(cluster);
-}
-
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -874,5 +851,4 @@ UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_watch_sees_a_key_that_came_and_went_also_after_tombstone_gc,
           a_watch_ignores_tombstone_gc_and_deletes_of_other_keys,
           a_watch_fails_at_a_replica_that_has_forgotten_its_tombstones,
-          a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed,
-          a_flush_waits_until_the_first_sweep_has_found_the_intents)
+          a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)

@@ -158,7 +158,6 @@ TEST(saving_an_empty_object_deletes_the_record)
     uint64_t sequence;
 
     begin();
-    summary_advance(store->summary, (struct bytes){NULL, 0}); /* The disk is empty. */
     save(fixture.key, peer_write(3, "value"));
     summary_counts(store->summary, fixture.partition, &counts);
     ck_assert_uint_eq(counts.keys[0], 1);
@@ -167,7 +166,7 @@ TEST(saving_an_empty_object_deletes_the_record)
     store_save(store, fixture.key, &(struct object){0}, &before);
     summary_counts(store->summary, fixture.partition, &counts);
     ck_assert_uint_eq(counts.keys[0], 0);
-    ck_assert_uint_eq(store->summary->sums_all, 0);
+    ck_assert_uint_eq(summary_slot_digest(store->summary, key_slot(fixture.key)), DIGEST_EMPTY);
     ck_assert_uint_eq(fixture.puts_count, 2);
     ck_assert_uint_eq(fixture.record.size, 0);
     fixture_release(&fixture);

@@ -1,0 +1,266 @@
+/* quorum/vnode/checkpoint.c - checkpoints of the summary, and the recovery from them and from the
+ * journal. */
+#include "quorum/vnode/checkpoint.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/layer.h"
+#include "ring/slot.h"
+
+#include <string.h>
+
+enum { READS_MAX = 64 }; /* The reads in flight at a start. */
+
+struct recovered_key {
+    struct list link;
+    enum journal_kind kind; /* As journal_kind_of returns it. */
+    bool is_orphan;
+    bool is_read; /* The intent index has seen the record. */
+    size_t size;
+    uint8_t key[];
+};
+
+static void free_key(struct checkpoint *checkpoint, struct recovered_key *key)
+{
+    (void)map_remove(&checkpoint->by_hash, hash_xxh3((struct bytes){key->key, key->size}));
+    list_remove(&key->link);
+    mem_free(key);
+}
+
+/* -- Writing. */
+
+/* Forget a key that the start could not read, because the intent index is seeing its record. */
+static void on_load(void *context, struct bytes key, const struct object *object)
+{
+    struct checkpoint *checkpoint = context;
+
+    (void)object;
+    if (checkpoint->by_hash.count > 0 && checkpoint->has_ended) {
+        struct recovered_key *unread = map_get(&checkpoint->by_hash, hash_xxh3(key));
+        if (unread != NULL) {
+            free_key(checkpoint, unread);
+        }
+    }
+}
+
+static void on_change(void *context, struct bytes key, const struct object *before,
+                      const struct object *after)
+{
+    struct checkpoint *checkpoint = context;
+    enum journal_kind kind = journal_kind_of(key, after);
+
+    on_load(checkpoint, key, after);
+    /* A checkpoint has the keys of all intents, but only those of the queued tombstones. */
+    bool is_news = kind == JOURNAL_TOMBSTONE || kind != journal_kind_of(key, before);
+    if (is_news && !(kind == JOURNAL_TRANSACTION && MUTANT(journal_omits_intents))) {
+        journal_add_key(&checkpoint->layer->vnodes.journal, kind, key);
+    }
+}
+
+static void add_index_entries(struct journal *journal, const struct list *entries)
+{
+    LIST_FOR (link, entries) {
+        journal_add_key(journal, JOURNAL_TRANSACTION,
+                        CONTAINER_OF(link, struct intent_entry, link)->key);
+    }
+}
+
+static void add_vnode(struct vnode_layer *layer, uint16_t partition)
+{
+    const struct vnode *vnode = &layer->vnodes.partitions[partition];
+    struct journal *journal = &layer->vnodes.journal;
+
+    for (size_t at = 0; at < vnode->tombstones.size;) {
+        struct bytes key = {vnode->tombstones.data + at + 4, be32_at(vnode->tombstones.data + at)};
+        journal_add_key(journal, JOURNAL_TOMBSTONE, key);
+        at += 4 + key.size;
+    }
+    if (vnode->checkpoint_due || !dotset_covers(&vnode->vector, &vnode->stored)) {
+        journal_add_stored(journal,
+                           slot_partition_first(partition, layer->env->options.partitions_count),
+                           &vnode->stored);
+    }
+}
+
+/* Tombstone GC takes a key out of its queue before it loads the record. */
+static void add_loading(void *context, struct bytes key)
+{
+    struct vnode_layer *layer = context;
+    const struct content *sum = &layer->summary.sums[key_slot(key)];
+
+    if (sum->tombstones != 0 || sum->residual != 0) {
+        journal_add_key(&layer->vnodes.journal, JOURNAL_TOMBSTONE, key);
+    }
+}
+
+static void write_checkpoint(const struct checkpoint *checkpoint)
+{
+    struct vnode_layer *layer = checkpoint->layer;
+    struct journal *journal = &layer->vnodes.journal;
+
+    journal_restart(journal);
+    summary_write_pages(&layer->summary);
+    for (uint32_t p = 0; p < layer->env->options.partitions_count; p++) {
+        add_vnode(layer, (uint16_t)p);
+    }
+    store_for_each_loading(&layer->store, add_loading, layer);
+    orphan_set_add_to_journal(&layer->orphans);
+    if (!MUTANT(checkpoint_omits_intents)) { /* These come last, to override a queued tombstone. */
+        add_index_entries(journal, &layer->intents.intents);
+        add_index_entries(journal, &layer->intents.decisions);
+    }
+    LIST_FOR (link, &checkpoint->keys) {
+        const struct recovered_key *unread = CONTAINER_OF(link, struct recovered_key, link);
+        journal_add_key(journal, JOURNAL_TRANSACTION, (struct bytes){unread->key, unread->size});
+    }
+}
+
+void checkpoint_on_batch_end(struct checkpoint *checkpoint)
+{
+    struct vnode_layer *layer = checkpoint->layer;
+
+    /* Until the node serves, the recovered keys are only in the journal. */
+    if (journal_is_full(&layer->vnodes.journal) && checkpoint->has_ended) {
+        write_checkpoint(checkpoint);
+    }
+    journal_write(&layer->vnodes.journal);
+}
+
+/* -- Recovery. */
+
+static void recover_key(struct checkpoint *checkpoint, const struct journal_entry *entry)
+{
+    struct recovered_key *key = map_get(&checkpoint->by_hash, entry->key_hash);
+
+    if (key == NULL && entry->kind == JOURNAL_SETTLED) {
+        return;
+    }
+    if (key == NULL) {
+        key = mem_alloc(sizeof(*key) + entry->key.size);
+        *key = (struct recovered_key){.kind = JOURNAL_SETTLED, .size = entry->key.size};
+        memcpy(key->key, entry->key.data, entry->key.size);
+        list_push_back(&checkpoint->keys, &key->link);
+        (void)map_set(&checkpoint->by_hash, entry->key_hash, key);
+    }
+    if (entry->kind == JOURNAL_ORPHAN) {
+        key->is_orphan = true;
+    } else {
+        key->kind = entry->kind;
+    }
+    if (key->kind == JOURNAL_SETTLED && !key->is_orphan) {
+        free_key(checkpoint, key);
+    }
+}
+
+static enum err replay(struct checkpoint *checkpoint, struct bytes entries, bool is_page)
+{
+    struct vnode_layer *layer = checkpoint->layer;
+    struct reader in = reader_of(entries);
+    bool is_valid = true;
+
+    while (is_valid && reader_left(&in) > 0) {
+        struct journal_entry entry;
+        is_valid = journal_decode(&in, &entry);
+        if (is_valid && entry.kind == JOURNAL_STORED) {
+            uint16_t partition = slot_partition(entry.slot, layer->env->options.partitions_count);
+            dotset_join(&layer->vnodes.partitions[partition].stored, &entry.dots);
+        } else if (is_valid && entry.kind >= JOURNAL_TRANSACTION && entry.kind <= JOURNAL_ORPHAN) {
+            recover_key(checkpoint, &entry);
+        } else if (is_valid) {
+            summary_replay(&layer->summary, &entry, is_page);
+        }
+        dotset_release(&entry.dots);
+    }
+    return is_valid ? OK : ERR_MALFORMED;
+}
+
+enum err checkpoint_recover_page(struct checkpoint *checkpoint, struct bytes record)
+{
+    return replay(checkpoint, record, true /* is_page */);
+}
+
+enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t index,
+                                    struct bytes record)
+{
+    struct bytes entries;
+    enum err err = journal_recover(&checkpoint->layer->vnodes.journal, index, record, &entries);
+
+    return err != OK ? err : replay(checkpoint, entries, false /* is_page */);
+}
+
+bool checkpoint_read_intents(struct checkpoint *checkpoint)
+{
+    const struct quorum_io *io = &checkpoint->layer->env->options.io;
+
+    while (checkpoint->reads.count < READS_MAX &&
+           checkpoint->last_read->next != &checkpoint->keys) {
+        checkpoint->last_read = checkpoint->last_read->next;
+        struct recovered_key *key = CONTAINER_OF(checkpoint->last_read, struct recovered_key, link);
+        if (key->kind == JOURNAL_TRANSACTION) {
+            (void)map_set(&checkpoint->reads, ++checkpoint->read_next, key);
+            io->read(io->context, checkpoint->read_next, QUORUM_FAMILY_DATA,
+                     (struct bytes){key->key, key->size});
+        }
+    }
+    return checkpoint->reads.count > 0;
+}
+
+void checkpoint_on_read(struct checkpoint *checkpoint, uint64_t id, enum err err,
+                        struct bytes record)
+{
+    struct vnode_layer *layer = checkpoint->layer;
+    struct recovered_key *read = map_remove(&checkpoint->reads, id);
+    struct object object;
+
+    ASSERT(read != NULL);
+    const struct bytes key = {read->key, read->size};
+    read->is_read = err == ERR_NOT_FOUND;
+    if (err == OK && object_decode(record, key, &layer->env->step, &object) == OK) {
+        intent_index_note(&layer->intents, key, &object);
+        read->is_read = true;
+    }
+}
+
+void checkpoint_serve(struct checkpoint *checkpoint)
+{
+    struct vnode_layer *layer = checkpoint->layer;
+    int64_t now_ms = MAX(wall_clock_ms(layer->env), (int64_t)0);
+
+    checkpoint->has_ended = true;
+    LIST_FOR_SAFE (link, after, &checkpoint->keys) {
+        struct recovered_key *key = CONTAINER_OF(link, struct recovered_key, link);
+        if (!MUTANT(recovered_keys_dropped)) {
+            due_index_add(&layer->due,
+                          (struct due_entry){DUE_RETRY, now_ms, {key->key, key->size}});
+        }
+        if (key->kind != JOURNAL_TRANSACTION || key->is_read) {
+            free_key(checkpoint, key);
+        }
+    }
+    if (checkpoint->by_hash.count == 0) {
+        map_release(&checkpoint->by_hash);
+    }
+}
+
+void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer)
+{
+    *checkpoint = (struct checkpoint){.layer = layer, .last_read = &checkpoint->keys};
+    list_init(&checkpoint->keys);
+    map_init(&checkpoint->by_hash);
+    map_init(&checkpoint->reads);
+    vnodes_observe(
+        &layer->vnodes,
+        (struct vnode_observer){.context = checkpoint, .on_change = on_change, .on_load = on_load});
+}
+
+void checkpoint_release(struct checkpoint *checkpoint)
+{
+    LIST_FOR_SAFE (link, after, &checkpoint->keys) {
+        mem_free(CONTAINER_OF(link, struct recovered_key, link));
+    }
+    map_release(&checkpoint->by_hash);
+    map_release(&checkpoint->reads);
+}

@@ -1,0 +1,53 @@
+/* quorum/vnode/checkpoint.h - checkpoints of the summary, and the recovery from them and from the
+ * journal.
+ *
+ * When the journal (journal.h) is full, the commit writes a checkpoint instead of a journal record.
+ * It consists of the pages of the summary that have changed (summary.h), and of a first journal
+ * record with the keys that only memory knows to need attention: intents, open decisions, queued
+ * tombstones and orphans.
+ *
+ * A start adds up the pages and the journal. It reads the records with intents and decisions before
+ * it serves, and leaves the other keys to the sweep. None of this depends on the amount of data. */
+#pragma once
+
+#include "base/bytes.h"
+#include "base/err.h"
+#include "base/list.h"
+#include "base/map.h"
+
+struct vnode_layer;
+
+struct checkpoint {
+    struct vnode_layer *layer;
+
+    bool has_ended; /* The recovery is over, and the node serves. */
+    /* The keys that the recovery has found. Afterwards, those with intents that it could not read.
+     */
+    struct list keys;
+    struct map by_hash;
+    struct list *last_read; /* The last key that checkpoint_next_read has passed. */
+    struct map reads;       /* The keys that are being read, by the id of the read. */
+    uint64_t read_next;
+};
+
+/* Initialize the module, which observes the vnodes of `layer` from now on. */
+void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer);
+/* Free all memory. */
+void checkpoint_release(struct checkpoint *checkpoint);
+/* Write the journal record or the checkpoint of the open batch, just before it is closed. */
+void checkpoint_on_batch_end(struct checkpoint *checkpoint);
+
+/* Recover a page of the summary. Return ERR_MALFORMED if it is invalid. */
+MUST_CHECK enum err checkpoint_recover_page(struct checkpoint *checkpoint, struct bytes record);
+/* Replay a record of the journal, after all pages. Return ERR_MALFORMED if it is invalid or an
+ * earlier one is missing. */
+MUST_CHECK enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t index,
+                                               struct bytes record);
+/* Start to read the next records that hold intents or decisions, with io.read. Return false if all
+ * have been read. */
+bool checkpoint_read_intents(struct checkpoint *checkpoint);
+/* Pass the result of such a read to the intent index. The sweep retries a read that has failed. */
+void checkpoint_on_read(struct checkpoint *checkpoint, uint64_t id, enum err err,
+                        struct bytes record);
+/* End the recovery: add the recovered keys to the due index, in the open batch. */
+void checkpoint_serve(struct checkpoint *checkpoint);

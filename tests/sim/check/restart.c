@@ -1,0 +1,107 @@
+#include "tests/sim/check/restart.h"
+
+#include <string.h>
+
+#include "quorum/env/placement.h"
+#include "quorum/modules.h"
+#include "ring/slot.h"
+#include "storage/memory.h"
+#include "tests/sim/sim.h"
+
+/* What the stored records give. */
+struct expected {
+    const struct vnode_layer *layer;
+    struct arena arena;
+    struct content *sums;      /* By slot. */
+    struct key_counts *counts; /* By partition. */
+    size_t intents_count, decisions_count, unknown_dots_count;
+    bool has_unreadable;
+};
+
+static void add_record(void *context, struct bytes key, struct bytes value)
+{
+    struct expected *expected = context;
+    uint16_t partition = partition_of_key(expected->layer->env, key);
+    const struct vnode *vnode = &expected->layer->vnodes.partitions[partition];
+    struct decision_name name;
+    struct object object;
+    bool expires = false;
+
+    if (object_decode(value, key, &expected->arena, &object) != OK) {
+        expected->has_unreadable = true;
+        return;
+    }
+    content_add(&expected->sums[key_slot(key)], summary_checksum(key, &object), 1);
+    expected->decisions_count += decision_is_open(key, &object, &name);
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        const struct version *version = &object.versions[i];
+        expires = expires || version->expiry_ms != 0;
+        expected->intents_count += version->kind == VERSION_INTENT;
+        expected->unknown_dots_count +=
+            !dotset_has(&vnode->vector, version->dot) && !dotset_has(&vnode->stored, version->dot);
+    }
+    if (summary_is_live(key, &object)) {
+        expected->counts[partition].keys[key_database(key)]++;
+        expected->counts[partition].expires[key_database(key)] += expires;
+    }
+}
+
+/* Return what the node has recovered wrongly, or NULL. */
+static const char *find_difference(const struct expected *expected, bool reads_failed)
+{
+    const struct summary *summary = &expected->layer->summary;
+    const struct intent_index *intents = &expected->layer->intents;
+    size_t decisions_count = 0;
+
+    for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
+        if (!summary->unreliable[slot] &&
+            memcmp(&summary->sums[slot], &expected->sums[slot], sizeof(struct content)) != 0) {
+            return "slot checksums";
+        }
+    }
+    for (uint32_t p = 0; p < summary->env->options.partitions_count; p++) {
+        const struct key_counts *is = &summary->counts[p], *wanted = &expected->counts[p];
+        if (!summary_has_unreliable(summary, (uint16_t)p) &&
+            (memcmp(is->keys, wanted->keys, sizeof(is->keys)) != 0 ||
+             memcmp(is->expires, wanted->expires, sizeof(is->expires)) != 0)) {
+            return "key counts";
+        }
+    }
+    LIST_FOR (link, &intents->decisions) {
+        decisions_count++;
+    }
+    if (!reads_failed && (intents->intents_count != expected->intents_count ||
+                          decisions_count != expected->decisions_count)) {
+        return "intents and decisions";
+    }
+    return expected->unknown_dots_count > 0 ? "dots" : NULL;
+}
+
+void restart_check(struct sim *sim, unsigned index)
+{
+    struct sim_node *node = &sim->nodes[index];
+
+    if (node->has_recovered || !node_has_read_store(sim, index)) {
+        return;
+    }
+    node->has_recovered = true;
+    if (sim->swarm.faults[FAULT_SILENT_LOSS] || memory_keys(node->storage, STORAGE_META) == 0) {
+        return; /* After a loss, the checksums are meant to differ from the disk. */
+    }
+    struct expected expected = {
+        .layer = &node_quorum(node->core)->vnode,
+        .sums = mem_alloc_zero(SLOTS_COUNT, sizeof(struct content)),
+        .counts = mem_alloc_zero(sim->swarm.partitions, sizeof(struct key_counts)),
+    };
+    arena_init(&expected.arena, 4096);
+    memory_for_each(node->storage, STORAGE_DATA, add_record, &expected);
+    const char *wrong =
+        expected.has_unreadable ? NULL : find_difference(&expected, node->reads_failed);
+    if (wrong != NULL) {
+        sim_fail(sim, CHECK_CONVERGENCE, "the %s that %s has recovered differ from its records",
+                 wrong, node->name);
+    }
+    arena_release(&expected.arena);
+    mem_free(expected.sums);
+    mem_free(expected.counts);
+}
