@@ -520,6 +520,7 @@ static bool mark_if_truncated(const struct blob_files *files, struct storage *st
     if (stat(path, &status) == 0 ? status.st_size >= size_of(&ref) : errno != ENOENT) {
         return false;
     }
+    (void)unlink(path); /* Otherwise the fetch overwrites the file. */
     blob_head_encode(&ref, partition, BLOB_INCOMPLETE, key, name, head);
     storage_put(storage, STORAGE_META, stored->key, (struct bytes){head, sizeof(head)});
     return true;

@@ -211,7 +211,7 @@ static void note(uint8_t number)
     ck_assert_int_eq(storage_commit(storage), OK);
 }
 
-static bool is_noted(uint8_t number)
+static enum blob_state state_of(uint8_t number)
 {
     uint8_t name[BLOB_NAME_SIZE];
     struct buf head;
@@ -221,8 +221,10 @@ static bool is_noted(uint8_t number)
     buf_init(&head, SIZE_MAX);
     enum err err = storage_get(storage, STORAGE_META, (struct bytes){name, sizeof(name)},
                                STORAGE_TIER_ALL, &head);
+    ck_assert_int_eq(err, OK);
+    enum blob_state state = (enum blob_state)head.data[14];
     buf_release(&head);
-    return err == OK;
+    return state;
 }
 
 static void path_of_value(uint8_t number, char *path, size_t size)
@@ -235,7 +237,7 @@ static void path_of_value(uint8_t number, char *path, size_t size)
 }
 
 /* Simulate a disk that loses synced data. */
-TEST(a_start_forgets_values_whose_files_are_gone_or_short)
+TEST(a_start_marks_values_whose_files_are_gone_or_short)
 {
     char path[OPTIONS_TEXT_MAX + 64];
 
@@ -250,9 +252,9 @@ TEST(a_start_forgets_values_whose_files_are_gone_or_short)
     path_of_value(2, path, sizeof(path));
     ck_assert_int_eq(truncate(path, CHUNK - 1), 0);
     begin();
-    ck_assert(is_noted(1));
-    ck_assert(!is_noted(2));
-    ck_assert(!is_noted(3));
+    ck_assert_int_eq(state_of(1), BLOB_COMPLETE);
+    ck_assert_int_eq(state_of(2), BLOB_INCOMPLETE);
+    ck_assert_int_eq(state_of(3), BLOB_INCOMPLETE);
     expect_chunk(1, 0, OK);
     expect_chunk(2, 0, ERR_NOT_FOUND);
     remove_value(1);
@@ -372,7 +374,7 @@ int main(void)
     const TTest *const tests[] = {
         chunks_are_read_back_whatever_the_write_order,
         a_start_deletes_values_that_the_store_does_not_know,
-        a_start_forgets_values_whose_files_are_gone_or_short,
+        a_start_marks_values_whose_files_are_gone_or_short,
         a_restart_after_a_full_disk_keeps_the_priority_and_frees_space,
         only_a_deleted_value_skips_its_sync,
         a_write_that_failed_is_noticed_though_its_file_was_closed,

@@ -95,6 +95,7 @@ TEST(dot_sets_of_any_size_fit_into_frames)
         ck_assert_int_eq(quorum_recover_checkpoint(quorum, i, buf_bytes(&value)), OK);
     }
     quorum_serve(quorum, now);
+    quorum_on_durable(quorum, now, quorum_close_batch(quorum, now));
     quorum_on_member(quorum, now, 1, REACH_LIVE, true);
     now.ns += 2000000000;
     for (unsigned steps = 0; steps < STEPS; steps++, now.ns += 1000000) {

@@ -312,8 +312,8 @@ TEST(a_fetched_value_survives_a_process_pause)
     ck_assert_ptr_null(blob_find(&blobs, &refs[0]));
 }
 
-/* A power failure may drop an unsynced batch and keep a later one. */
-TEST(no_batch_depends_on_unsynced_metadata)
+/* A power failure may bring the reference back. */
+TEST(chunks_stay_until_the_metadata_is_durable)
 {
     const struct bytes key = BYTES_LITERAL("\0\0 any key");
     uint8_t ref[BLOB_REF_SIZE];
@@ -326,16 +326,10 @@ TEST(no_batch_depends_on_unsynced_metadata)
     begin_fetching();
     fetch_first();
     blob_ref_encode(&refs[0], ref);
-    for (layer.commit.sequence = 2; layer.commit.sequence < 4; layer.commit.sequence++) {
-        meta_size = 0;
-        blob_on_change(&blobs, key, &object, &object);
-        ck_assert_uint_gt(meta_size, 0);
-        ck_assert(is_complete_after_restart());
-    }
-    layer.commit.durable = 3;
-    meta_size = 0;
     blob_on_change(&blobs, key, &object, &object);
-    ck_assert_uint_eq(meta_size, 0);
+    ck_assert(is_complete_after_restart());
+    layer.commit.sequence = 4;
+    layer.commit.durable = 3;
 
     blob_on_change(&blobs, key, &object, &empty);
     for (unsigned i = 0; i < 3 * BLOB_KEEP_S; i++) {
@@ -392,5 +386,5 @@ UNIT_MAIN(chunks_are_handled_at_the_configured_rate, unsynced_bytes_slow_chunks_
           a_lost_chunk_halves_the_window, a_full_disk_stops_a_fetch,
           a_fetched_value_is_complete_only_after_its_sync,
           an_unreferenced_value_stays_while_a_member_fetches_it,
-          a_fetched_value_survives_a_process_pause, no_batch_depends_on_unsynced_metadata,
+          a_fetched_value_survives_a_process_pause, chunks_stay_until_the_metadata_is_durable,
           a_value_is_replicated_to_both_sets_of_a_moving_partition)

@@ -455,6 +455,8 @@ TEST(a_causal_write_that_cannot_confirm_an_absence_suspects_a_lost_record)
     uint16_t partition = partition_of_key(&f.env, key_encode(&f.arena, 0, bytes_of("key")));
     f.config.siblings_max = 8;
     set_reach(&f, 2, REACH_DOWN);
+    /* An empty slot would prove that nothing is lost. */
+    f.layer.summary.sums[key_slot(key_encode(&f.arena, 0, bytes_of("key")))].all = 1;
     ck_assert(!health_may_lack_siblings(&f.layer.health, partition));
     start(&f, OP_CAUSAL_SET, "value");
     ck_assert_int_eq(f.sent[1]->type, MESSAGE_WRITE);

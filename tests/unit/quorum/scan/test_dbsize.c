@@ -41,7 +41,8 @@ static void on_counted(void *context, uint64_t token, const void *answer)
     f->result = *result;
 }
 
-/* Create two replicas with R = W = 2, and start a count. */
+/* Create two replicas with R = W = 2, and start a count. This one is behind, so the other counts.
+ */
 static void fixture_init(struct fixture *f)
 {
     static const struct ring_member members[] = {{.name = "n1", .weight = 1},
@@ -64,6 +65,10 @@ static void fixture_init(struct fixture *f)
     };
     env_init(&f->env, &config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
+    static const struct transfer_progress behind = {.reason = TRANSFER_TRUNCATED};
+    for (uint16_t p = 0; p < PARTITIONS; p++) {
+        vnode_set_transfer(&f->layer.vnodes, p, &behind);
+    }
     dbsize_init(&f->dbsize, &f->layer);
     member_set_reach(&f->env, PEER, REACH_LIVE, true /* new connection */);
     env_set_now(&f->env, (struct now){1000000000, 1750000000000});

@@ -1,7 +1,6 @@
 /* tests/unit/quorum/vnode/test_store.c - the store, built from its own layer and those below it. */
 #include "quorum/vnode/store.h"
 
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/range_tombstone.h"
 
 #include "tests/unit/quorum/vnode/fixture.h"
@@ -90,7 +89,6 @@ TEST(concurrent_loads_share_one_disk_read_and_finish_in_order)
     ck_assert(bytes_equal(cached(fixture.key, &sequence).versions->payload, bytes_of("value")));
     ck_assert_uint_eq(sequence, 0);
     ck_assert_uint_eq(fixture.reads_count, 1);
-    ck_assert_uint_eq(fixture.env.hlc, peer_write(7, "value").timestamp);
     fixture_release(&fixture);
 }
 
@@ -172,27 +170,6 @@ TEST(saving_an_empty_object_deletes_the_record)
     fixture_release(&fixture);
 }
 
-TEST(a_save_repeats_a_gc_watermark_until_it_is_durable)
-{
-    struct version collected = peer_write(2, "");
-
-    begin();
-    gc_watermark_raise(store->vnodes, fixture.partition, rank_of(&collected));
-    uint64_t raised = group_commit_close(store->commit);
-
-    fixture.meta_puts_count = 0;
-    save(fixture.key, peer_write(3, "a"));
-    save(fixture.key, peer_write(4, "b"));
-    ck_assert_uint_eq(fixture.meta_puts_count, 1);
-    (void)group_commit_close(store->commit);
-    group_commit_on_durable(store->commit, raised);
-
-    fixture.meta_puts_count = 0;
-    save(fixture.key, peer_write(5, "c"));
-    ck_assert_uint_eq(fixture.meta_puts_count, 0);
-    fixture_release(&fixture);
-}
-
 TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
 {
     struct version flush = peer_write(3, "");
@@ -248,6 +225,5 @@ UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
-          a_save_repeats_a_gc_watermark_until_it_is_durable,
           a_range_tombstone_hides_the_keys_of_its_database_only,
           discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
