@@ -25,6 +25,19 @@ enum {
     CREDIT_MS = 5,        /* A stream may make up for a timer that is this late. */
 };
 
+enum {
+    WINDOW_SHARE = 1000000, /* One window, as noise or allowance. */
+    NOISE_WINDOWS = 64,     /* The noise is a moving average over about this many windows. */
+    NOISE_TIMES = 2,        /* The allowance grows by this multiple of the noise per window. */
+    ALLOWANCE_MAX = 4,
+    BURST_WINDOWS = 3, /* More slow windows in a row are never noise. */
+    /* Probes begin at multiples of this period, so that those of all members coincide. */
+    PROBE_PERIOD_MS = 300000,
+    PROBE_AFTER_WINDOWS = 600, /* Shorter work is not interrupted. */
+    PROBE_WINDOWS = 60,
+    PROBE_MEASURED_WINDOWS = 50, /* The windows before these let the rate fall. */
+};
+
 /* Return true if `at_ns`, which is 0 for never, lies within the last `ms` milliseconds. */
 static bool is_recent(const struct env *env, uint64_t at_ns, uint64_t ms)
 {
@@ -39,6 +52,9 @@ static void note_work(struct env *env, uint16_t member)
     if (timer_at_ns(&throttle->timer) == UINT64_MAX) {
         throttle->window = (struct latency_sum){0};
         throttle->window_late = 0;
+        throttle->window_end_ns = UINT64_MAX;
+        throttle->probe_left = throttle->worked_windows = 0;
+        throttle->has_reported = false;
         timer_set(env->background, &throttle->timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
     }
     throttle->working_until_ns = env->now.ns + WORKING_MS * MS;
@@ -197,10 +213,52 @@ static void end_period(struct env *env)
     throttle->period_windows = throttle->period_slow_windows = 0;
 }
 
+static bool window_is_slow(const struct throttle *throttle)
+{
+    uint64_t count = throttle->window.count;
+
+    if (throttle->mean_us == 0) {
+        /* The work pauses for the first baseline, if that takes no longer than one period. */
+        return count * PERIOD_MS >= (uint64_t)PERIOD_SAMPLES * THROTTLE_WINDOW_MS;
+    }
+    /* A single late request is to be expected in any window. */
+    return throttle->window.total_us > count * slow_above_us(throttle->mean_us) ||
+           throttle->window_late > 1 + count / 100;
+}
+
+/* End the window, and return true if it was slow and is not taken for noise. `is_undisturbed` means
+ * that there was no work, or the minimum. */
+static bool judge_window(struct throttle *throttle, bool is_undisturbed)
+{
+    if (throttle->window.count == 0) {
+        return false;
+    }
+    bool is_slow = window_is_slow(throttle);
+    throttle->window = (struct latency_sum){0};
+    throttle->window_late = 0;
+    throttle->slow_in_row = is_slow ? MIN(throttle->slow_in_row, (uint32_t)BURST_WINDOWS) + 1 : 0;
+    bool is_burst = is_slow && throttle->slow_in_row <= BURST_WINDOWS && throttle->mean_us != 0;
+    if (is_undisturbed) {
+        throttle->noise =
+            (throttle->noise * (NOISE_WINDOWS - 1) + (is_burst ? WINDOW_SHARE : 0)) / NOISE_WINDOWS;
+    }
+    throttle->allowance = MIN(throttle->allowance + NOISE_TIMES * throttle->noise,
+                              (uint32_t)ALLOWANCE_MAX * WINDOW_SHARE);
+    if (is_burst && throttle->allowance >= WINDOW_SHARE) {
+        throttle->allowance -= WINDOW_SHARE;
+        return false;
+    }
+    return is_slow;
+}
+
 void throttle_on_latency(struct env *env, uint64_t took_us)
 {
     struct throttle *throttle = &env->throttle;
 
+    if (env->now.ns >= throttle->window_end_ns) {
+        (void)judge_window(throttle, true /* is_undisturbed */);
+        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * MS;
+    }
     if (throttle->period.count == 0) {
         throttle->period_end_ns = env->now.ns + PERIOD_MS * MS;
     }
@@ -213,19 +271,6 @@ void throttle_on_latency(struct env *env, uint64_t took_us)
     if (env->now.ns >= throttle->period_end_ns && throttle->period.count >= PERIOD_SAMPLES) {
         end_period(env);
     }
-}
-
-static bool window_is_slow(const struct throttle *throttle)
-{
-    uint64_t count = throttle->window.count;
-
-    if (throttle->mean_us == 0) {
-        /* The work pauses for the first baseline, if that takes no longer than one period. */
-        return count * PERIOD_MS >= (uint64_t)PERIOD_SAMPLES * THROTTLE_WINDOW_MS;
-    }
-    /* A single late request is to be expected in any window. */
-    return throttle->window.total_us > count * slow_above_us(throttle->mean_us) ||
-           throttle->window_late > 1 + count / 100;
 }
 
 static void report_slow(struct env *env)
@@ -243,22 +288,46 @@ static void report_slow(struct env *env)
     }
 }
 
+/* Count a window with work. Begin a probe if it is time, and slow windows have limited the work. */
+static void schedule_probe(struct env *env, bool is_slow)
+{
+    struct throttle *throttle = &env->throttle;
+    int64_t period = env->now.wall_ms / PROBE_PERIOD_MS;
+
+    throttle->worked_windows++;
+    throttle->has_reported = throttle->has_reported || is_slow;
+    if (period != throttle->probe_period && throttle->has_reported &&
+        throttle->worked_windows >= PROBE_AFTER_WINDOWS) {
+        throttle->probe_left = PROBE_WINDOWS;
+        throttle->worked_windows = 0;
+        throttle->has_reported = false;
+    }
+    throttle->probe_period = period;
+}
+
 static void end_window(void *context, struct timer *timer)
 {
     struct env *env = context;
     struct throttle *throttle = &env->throttle;
-    bool is_slow = window_is_slow(throttle);
+    bool is_probing = throttle->probe_left > 0;
+    bool is_undisturbed = is_probing && throttle->probe_left <= PROBE_MEASURED_WINDOWS;
 
-    throttle->period_windows += throttle->window.count > 0;
-    throttle->period_slow_windows += is_slow;
-    throttle->window = (struct latency_sum){0};
-    throttle->window_late = 0;
-    if (is_slow) {
+    throttle->period_windows += throttle->window.count > 0 && !is_undisturbed;
+    bool is_slow = judge_window(throttle, is_undisturbed);
+    throttle->period_slow_windows += is_slow && !is_undisturbed;
+    if (is_slow || is_probing) {
         report_slow(env);
+    }
+    if (is_probing) {
+        throttle->probe_left--;
+    } else {
+        schedule_probe(env, is_slow);
     }
     end_work_window(env);
     if (env->now.ns < throttle->working_until_ns) {
         timer_set(env->background, timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
+    } else {
+        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * MS;
     }
 }
 

@@ -15,6 +15,11 @@
  * latency. During work it follows a higher one only slowly, and only while most windows are slow:
  * the rate is then at its minimum, so the work is not the cause.
  *
+ * Some windows are slow without any work, and each would halve the rate. So a node measures the
+ * share of such windows, and ignores twice as many, unless many come in a row. During long work it
+ * repeats the measurement every few minutes, and holds the work at its minimum meanwhile (compare
+ * the periodic slowdown of LEDBAT++).
+ *
  * A unit of work is one key or one kilobyte. Each stream of work gets the whole rate, so that none
  * can starve another. Pure. */
 #pragma once
@@ -63,6 +68,16 @@ struct throttle {
     struct histogram *histogram; /* Of `period`. */
     uint64_t period_end_ns;
     uint32_t period_windows, period_slow_windows;
+
+    /* The slow windows that work does not cause. */
+    uint64_t window_end_ns; /* The end of a window without work; UINT64_MAX during work. */
+    uint32_t slow_in_row;
+    uint32_t noise;          /* Their share of all windows with requests, in millionths. */
+    uint32_t allowance;      /* The slow windows that may be ignored now, in millionths. */
+    uint32_t probe_left;     /* The windows that remain of a measurement during work. */
+    int64_t probe_period;    /* The number of the wall clock's period at the last window. */
+    uint32_t worked_windows; /* Since the work began or was last measured. */
+    bool has_reported;       /* One of them was slow. */
 };
 
 /* Initialize env->throttle, without a baseline or a limit. */

@@ -3,6 +3,7 @@
  * The model has one request per millisecond, whose latency depends on the recent rate of work. */
 #include "quorum/env/throttle.h"
 
+#include "base/hash.h"
 #include "quorum/env/backpressure.h"
 
 #include "tests/lib/default_options.h"
@@ -20,6 +21,7 @@ struct model {
     uint64_t latency_us;    /* Without work; 0: there are no clients. */
     uint64_t spare_rate;    /* Work above this rate makes requests ten times slower ... */
     unsigned harmed_one_in; /* ... for one request in this many. */
+    unsigned stalls_one_in; /* One window in this many has a stall, whatever the work; 0: none. */
     uint64_t requests, harmed;
 };
 
@@ -39,6 +41,16 @@ static void model_release(struct model *model)
     fixture_release(&model->fixture);
 }
 
+/* Return true during a stall, which lasts for a tenth of a window that is chosen at random. */
+static bool is_stalled(const struct model *model)
+{
+    uint64_t ms = model->fixture.env.now.ns / MS, window = ms / THROTTLE_WINDOW_MS;
+
+    return model->stalls_one_in > 0 && ms % THROTTLE_WINDOW_MS < THROTTLE_WINDOW_MS / 10 &&
+           hash_xxh3((struct bytes){(uint8_t *)&window, sizeof(window)}) % model->stalls_one_in ==
+               0;
+}
+
 static void serve_request(struct model *model)
 {
     struct env *env = &model->fixture.env;
@@ -47,7 +59,7 @@ static void serve_request(struct model *model)
 
     model->harmed += is_harmed;
     env_note_request(env);
-    throttle_on_latency(env, model->latency_us * (is_harmed ? 10 : 1));
+    throttle_on_latency(env, model->latency_us * (is_stalled(model) ? 30 : is_harmed ? 10 : 1));
 }
 
 /* Let time pass, and return the units of work per second. */
@@ -152,6 +164,54 @@ TEST(the_baseline_follows_a_load_that_changes_during_the_work)
     model_release(&model);
 }
 
+/* Expect that work uses a good part of 100,000 spare units per second, and slows fewer windows
+ * than the stalls do. */
+static void expect_spare_rate(struct model *model)
+{
+    model->spare_rate = 100000;
+    uint64_t rate = run(model, 60000);
+    ck_assert_uint_gt(rate, 50000);
+    ck_assert_uint_lt(rate, 100000);
+    ck_assert_uint_lt(model->harmed, model->requests / model->stalls_one_in);
+}
+
+TEST(stalls_that_also_occur_without_work_do_not_slow_it)
+{
+    struct model model;
+
+    model_init(&model);
+    model.stalls_one_in = 10;
+    (void)run(&model, 30000);
+    model.works = true;
+    expect_spare_rate(&model);
+    model_release(&model);
+}
+
+TEST(stalls_that_begin_during_the_work_slow_it_only_for_minutes)
+{
+    struct model model;
+
+    model_start(&model);
+    model.stalls_one_in = 10;
+    model.spare_rate = 100000;
+    ck_assert_uint_lt(run(&model, 30000), 30000);
+    (void)run(&model, 900000);
+    expect_spare_rate(&model);
+    model_release(&model);
+}
+
+TEST(long_work_does_not_get_used_to_the_delay_that_it_causes)
+{
+    struct model model;
+
+    model_start(&model);
+    model.spare_rate = 20000;
+    (void)run(&model, 900000);
+    ck_assert_uint_lt(run(&model, 60000), 20000);
+    ck_assert_uint_lt(model.harmed, model.requests / 8);
+    model_release(&model);
+}
+
 TEST(a_rate_that_is_not_used_does_not_grow)
 {
     struct model model;
@@ -222,5 +282,8 @@ UNIT_MAIN(work_without_clients_has_no_limit,
           work_takes_most_of_the_spare_capacity_and_harms_few_requests,
           no_latency_takes_the_guaranteed_share_away,
           the_baseline_follows_a_load_that_changes_during_the_work,
+          stalls_that_also_occur_without_work_do_not_slow_it,
+          stalls_that_begin_during_the_work_slow_it_only_for_minutes,
+          long_work_does_not_get_used_to_the_delay_that_it_causes,
           a_rate_that_is_not_used_does_not_grow, a_node_without_clients_yields_to_those_of_a_member,
           slow_clients_are_reported_only_to_members_that_work, a_write_stall_lowers_the_rate)
