@@ -84,15 +84,24 @@ static bool expires_at(const struct object *object, uint32_t count, int64_t expi
     return false;
 }
 
+/* Call `change` with the entry of each future expiry time that `object` has and `other` lacks. */
+static void change_entries(struct sweep_schedule *schedule, struct bytes key,
+                           const struct object *object, const struct object *other,
+                           void (*change)(struct due_index *, struct due_entry))
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        int64_t expiry_ms = object->versions[i].expiry_ms;
+        if (will_expire(schedule, &object->versions[i]) && !expires_at(object, i, expiry_ms) &&
+            !expires_at(other, other->versions_count, expiry_ms)) {
+            change(schedule->due, (struct due_entry){DUE_EXPIRY, expiry_ms, key});
+        }
+    }
+}
+
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object)
 {
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        if (will_expire(schedule, version) && !expires_at(object, i, version->expiry_ms)) {
-            due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, version->expiry_ms, key});
-        }
-    }
+    change_entries(schedule, key, object, &(struct object){0}, due_index_add);
 }
 
 /* Return true if a value has expired by `limit_ms`, or an expiry by then has hidden a counter. A
@@ -119,22 +128,15 @@ static bool has_expiry(const struct object *object)
     return false;
 }
 
-/* An unchanged expiry is written again, because a power failure can lose the earlier batch and keep
- * this one. An entry that is already due is left to the sweep. */
+/* An entry that is already due is left to the sweep. */
 static void change_expiries(struct sweep_schedule *schedule, struct bytes key,
                             const struct object *before, const struct object *after)
 {
     int64_t expired_ms = sweep_schedule_expired_ms(schedule);
 
-    for (uint32_t i = 0; i < before->versions_count; i++) {
-        int64_t expiry_ms = before->versions[i].expiry_ms;
-        if (will_expire(schedule, &before->versions[i]) && !expires_at(before, i, expiry_ms) &&
-            !expires_at(after, after->versions_count, expiry_ms)) {
-            due_index_remove(schedule->due, (struct due_entry){DUE_EXPIRY, expiry_ms, key});
-        }
-    }
+    change_entries(schedule, key, before, after, due_index_remove);
     if (!MUTANT(due_only_for_new_keys) || object_is_empty(before)) {
-        sweep_schedule_expiry(schedule, key, after);
+        change_entries(schedule, key, after, before, due_index_add);
     }
     /* An entry in the past would take the cursor back over the entries that were removed since. */
     if (has_expired(after, expired_ms)) {
