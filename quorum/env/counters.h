@@ -318,8 +318,8 @@
     STORED(cleanup_keys_deleted, COUNTER, REPAIR, NULL, "Keys deleted after handoffs.") \
     SAMPLED(background_rate, throttle_rate(&quorum->env), GAUGE, REPAIR, \
         "ringfort_background_rate_limit", \
-        "Keys plus kilobytes per second to which the latency of clients limits transfers; 0 if " \
-        "there is no limit or no transfer.") \
+        "Keys plus kilobytes per second to which the latency of clients limits background " \
+        "work; 0 if there is no limit or no work.") \
     STORED(background_slowdowns, COUNTER, REPAIR, "ringfort_background_slowdowns_total", \
         "Times that slow clients on any node have halved that limit or held it at its minimum.") \
     \

@@ -34,6 +34,8 @@ enum {
     DOUBLE_MAX = 4,      /* The most doublings. */
     DOUBLE_LATE_MAX = 6, /* The most doublings while expiry is overdue. */
     BUSY_MS = 200,       /* Clients count as active for this long after a request. */
+    CREDIT_MAX = KEYS_DUE_BUSY << DOUBLE_LATE_MAX,
+    CREDIT_PER_ENTRY = 2, /* An expired key may need a second visit, for its tombstone. */
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -70,6 +72,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
                    .on_entry = on_entry,
                    .on_end = on_batch_end,
                    .context = sweep},
+        .credit = CREDIT_MAX,
     };
     vnodes_observe(sweep->vnodes,
                    (struct vnode_observer){.context = sweep, .on_scrubbed = on_scrubbed});
@@ -212,11 +215,20 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
     clean_key(sweep, key, &object);
 }
 
+/* Visit a record. The entries that the visit adds earn no credit. */
+static void visit_and_count(struct sweep *sweep, int64_t time, struct bytes key)
+{
+    uint64_t added_count = due_index_added_count(sweep->reader.index);
+
+    visit(sweep, time, key);
+    sweep->added_count += due_index_added_count(sweep->reader.index) - added_count;
+}
+
 static void on_entry_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
                             enum err err)
 {
     (void)err; /* A record that cannot be read is not in the cache. */
-    visit(context, (int64_t)waiter->id, key);
+    visit_and_count(context, (int64_t)waiter->id, key);
 }
 
 static void on_entry(void *context, const struct due_entry *entry)
@@ -227,8 +239,9 @@ static void on_entry(void *context, const struct due_entry *entry)
     struct object object;
     uint64_t sequence;
 
+    sweep->visits++;
     if (store_load(sweep->store, entry->key, waiter, &object, &sequence) == LOAD_READY) {
-        visit(sweep, entry->time, entry->key);
+        visit_and_count(sweep, entry->time, entry->key);
     }
 }
 
@@ -245,6 +258,11 @@ static void on_batch_end(void *context, enum err err)
     uint64_t pause_ms =
         MAX(hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS, sweep->deletes / DELETES_PER_MS);
 
+    if (sweep->visits > sweep->credit) {
+        throttle_begin(sweep->env, &sweep->stream);
+        throttle_end(&sweep->stream, sweep->visits - sweep->credit);
+    }
+    sweep->credit -= MIN(sweep->credit, sweep->visits);
     if (err != OK) {
         if (!sweep->health->file_corrupt) {
             env_log(sweep->env, 3, "the due index cannot be read: %s", err_text(err));
@@ -271,14 +289,38 @@ static uint32_t batch_keys_max(const struct sweep *sweep)
     return sweep_has_clients(sweep) ? keys : MAX(keys, (uint32_t)KEYS_DUE);
 }
 
-/* Start a batch if `queue` may have an entry up to the time `until`. */
+/* Return the keys that the credit and the throttle allow now, at most `keys_max`. If that is 0, set
+ * `*retry_ns`. */
+static uint32_t allowed_keys(struct sweep *sweep, uint32_t keys_max, uint64_t *retry_ns)
+{
+    uint64_t added_count = due_index_added_count(sweep->reader.index);
+    uint64_t earned = CREDIT_PER_ENTRY * (added_count - sweep->added_count);
+
+    sweep->added_count = added_count;
+    sweep->credit = (uint32_t)MIN(sweep->credit + earned, (uint64_t)CREDIT_MAX);
+    if (sweep->credit >= keys_max) {
+        return keys_max;
+    }
+    if (throttle_permits(sweep->env, &sweep->stream, retry_ns)) {
+        return MIN(keys_max, sweep->credit + throttle_step_units(sweep->env, keys_max));
+    }
+    return sweep->credit >= KEYS_DUE_BUSY ? sweep->credit : 0;
+}
+
+/* Start a batch, or set the timer for it, if `queue` may have an entry up to the time `until`. */
 static bool read_queue(struct sweep *sweep, uint16_t queue, int64_t until)
 {
     if (due_index_cursor(sweep->reader.index, queue) > until) {
         return false;
     }
-    sweep->deletes = 0;
-    due_reader_start(&sweep->reader, queue, until, batch_keys_max(sweep));
+    uint64_t retry_ns = 0;
+    uint32_t keys = allowed_keys(sweep, batch_keys_max(sweep), &retry_ns);
+    if (keys == 0) {
+        set_next(sweep, retry_ns);
+        return true;
+    }
+    sweep->deletes = sweep->visits = 0;
+    due_reader_start(&sweep->reader, queue, until, keys);
     return true;
 }
 
@@ -319,9 +361,11 @@ static void on_timer(void *context, struct timer *timer)
     (void)timer;
     for (size_t i = 0; i < ARRAY_COUNT(READERS); i++) {
         if (READERS[sweep->turn++ % ARRAY_COUNT(READERS)](sweep)) {
+            sweep->turn -= !sweep->reader.busy; /* A queue that has to wait keeps its turn. */
             return;
         }
     }
+    sweep->credit = CREDIT_MAX;
     sweep->idle_ns = sweep->env->now.ns;
     set_next(sweep, sweep->env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
 }

@@ -1,11 +1,13 @@
 /* quorum/gc/sweep.h - the sweep: active expiry and the backlog of tombstones.
  *
  * The sweep loads only the records that the due index names (vnode/sweep_schedule.h), a batch at a
- * time. */
+ * time. It always keeps up with the writes that add entries. What it does beyond that, as in a mass
+ * expiry or after the return of a replica, is paced by the throttle (env/throttle.h). */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/timers.h"
+#include "quorum/env/throttle.h"
 #include "quorum/vnode/due_index.h"
 
 struct group_commit;
@@ -40,6 +42,11 @@ struct sweep {
     uint16_t partition; /* The partition whose backlog was read last. */
     uint32_t deletes;   /* The quorum deletes that the batch has asked for. */
     uint64_t idle_ns;   /* When the sweep last found nothing to do. */
+
+    uint32_t credit;      /* The visits that need not ask the throttle. */
+    uint32_t visits;      /* Of the current batch. */
+    uint64_t added_count; /* The entries that are the sweep's own, or have earned their credit. */
+    struct throttle_stream stream;
 };
 
 /* Initialize the sweep. All arguments must outlive it. */

@@ -118,6 +118,7 @@ void due_index_add(struct due_index *index, struct due_entry entry)
     ASSERT(entry.time <= DUE_TIME_MAX);
     group_commit_put(index->commit, QUORUM_FAMILY_DUE, due_index_encode(index, entry),
                      &(struct bytes){(const uint8_t *)"", 0});
+    index->added_count++;
     if (entry.time <= queue->cursor) {
         set_cursor(queue, entry.time);
     }
@@ -131,6 +132,11 @@ void due_index_add(struct due_index *index, struct due_entry entry)
     queue->batch_first = MIN(queue->batch_first, entry.time);
     queue->unseen = MIN(queue->unseen, entry.time);
     queue->latest = MAX(queue->latest, entry.time);
+}
+
+uint64_t due_index_added_count(const struct due_index *index)
+{
+    return index->added_count;
 }
 
 void due_index_remove(struct due_index *index, struct due_entry entry)

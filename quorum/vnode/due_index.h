@@ -54,6 +54,7 @@ struct due_index {
     struct group_commit *commit;
     struct due_queue *queues;
     uint32_t queues_count;
+    uint64_t added_count; /* The calls of due_index_add. */
     struct buf scratch;
 };
 
@@ -90,6 +91,8 @@ void due_index_add(struct due_index *index, struct due_entry entry);
 void due_index_remove(struct due_index *index, struct due_entry entry);
 /* Return a time before which `queue` has no entry, or DUE_NEVER if it is known to be empty. */
 int64_t due_index_cursor(const struct due_index *index, uint16_t queue);
+/* Return the number of entries that have been added since the start, including repeated ones. */
+uint64_t due_index_added_count(const struct due_index *index);
 /* Return the key under which an entry is stored. It is valid until the next call of the module. */
 struct bytes due_index_encode(struct due_index *index, struct due_entry entry);
 

@@ -1,5 +1,6 @@
 /* tests/unit/quorum/gc/test_sweep.c - what expiry, tombstone GC and flushes read and write. All
  * keys share one hash tag. */
+#include "quorum/env/backpressure.h"
 #include "quorum/env/placement.h"
 #include "quorum/gc/tombstone_gc.h"
 #include "quorum/modules.h"
@@ -155,6 +156,70 @@ TEST(batches_are_small_under_clients_and_grow_while_the_sweep_is_behind)
     txn_cluster_free(cluster);
 }
 
+/* Let time pass with slow clients, which set `writes_per_ms` keys with a short TTL. Return the
+ * number of keys that have expired meanwhile. */
+static unsigned run_slow_clients(struct txn_cluster *cluster, unsigned ms, unsigned writes_per_ms)
+{
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    unsigned before = cluster->expired_count;
+
+    for (unsigned i = 0; i < ms; i++) {
+        env_note_request(&quorum->env);
+        quorum_observe_latency(quorum, 100000);
+        set_keys(cluster, i * writes_per_ms, (i + 1) * writes_per_ms, 10);
+        txn_cluster_run(cluster, 1);
+    }
+    return cluster->expired_count - before;
+}
+
+static struct txn_cluster *cluster_with_fast_clients(void)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+
+    cluster->config.background_min_rate = 100;
+    for (unsigned i = 0; i < 200; i++) {
+        quorum_observe_latency(cluster->nodes[A].quorum, 100);
+        txn_cluster_run(cluster, 10);
+    }
+    return cluster;
+}
+
+TEST(mass_expiry_yields_to_slow_clients_and_ends_without_them)
+{
+    enum { KEYS = 4000 };
+    struct txn_cluster *cluster = cluster_with_fast_clients();
+
+    set_keys(cluster, 0, KEYS, 500);
+    ck_assert_uint_lt(run_slow_clients(cluster, 4000, 0), KEYS * 3 / 4);
+    ck_assert_uint_ge(run_slow_clients(cluster, 2000, 0), 100);
+    txn_cluster_run(cluster, 15000);
+    ck_assert_uint_eq(cluster->expired_count, KEYS);
+    txn_cluster_free(cluster);
+}
+
+TEST(expiry_keeps_up_with_the_writes_of_slow_clients)
+{
+    struct txn_cluster *cluster = cluster_with_fast_clients();
+
+    ck_assert_uint_gt(run_slow_clients(cluster, 5000, 1), 3500);
+    ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 300);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_write_that_keeps_the_ttl_does_not_write_the_index)
+{
+    struct txn_cluster *cluster = cluster_of(1);
+    const struct op set = {.kind = OP_SET,
+                           .key = key_of(cluster, 0, 0),
+                           .expiry_ms = txn_cluster_now(cluster).wall_ms + HOUR_MS};
+
+    run_op(cluster, set);
+    cluster->nodes[A].due_count = 0;
+    run_op(cluster, set);
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
+    txn_cluster_free(cluster);
+}
+
 TEST(the_scrub_restores_a_lost_entry)
 {
     struct txn_cluster *cluster = cluster_of(1);
@@ -276,7 +341,9 @@ UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
           batches_are_small_under_clients_and_grow_while_the_sweep_is_behind,
-          the_scrub_restores_a_lost_entry,
+          mass_expiry_yields_to_slow_clients_and_ends_without_them,
+          expiry_keeps_up_with_the_writes_of_slow_clients,
+          a_write_that_keeps_the_ttl_does_not_write_the_index, the_scrub_restores_a_lost_entry,
           a_command_on_an_expired_key_is_repeated_until_it_succeeds,
           a_backlog_of_tombstones_is_read_once_when_all_replicas_have_them,
           a_flush_reads_its_own_database_once, the_tombstone_queue_shrinks_once_it_is_empty)
