@@ -39,7 +39,6 @@ struct rocks_options {
     unsigned files_open_max;   /* Table files that stay open; 0: 512. */
     unsigned compactions_max;  /* Compactions that may run at once; 0: one. */
     size_t write_buffer_bytes; /* Data buffered before a flush; at least 64 KB. 0: 32 MB. */
-    uint32_t deleted_age_s;    /* See rocks_compaction.h. 0: no limit. */
     bool create;    /* Create the directory (mode 0700) and the store if they are missing. */
     bool low_space; /* Disk space is low: start with compaction disabled. */
     struct rocks_watcher watcher;

@@ -93,30 +93,29 @@ static void plan_family(struct rocks_plan *plan, const struct rocks_db *db,
     rocksdb_column_family_metadata_destroy(all);
 }
 
-void rocks_plan_all(struct storage *storage, struct rocks_plan *plan)
+static bool has_last_level(const struct rocks_db *db, enum storage_family family)
 {
-    plan_init(plan);
-    for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
-        plan_family(plan, rocks_db_of(storage), family);
-    }
-    for (size_t i = 0; i < plan->count; i++) {
-        plan->steps[i].rewrites_all = true;
-    }
+    char *files =
+        rocksdb_property_value_cf(db->handle, db->families[family], "rocksdb.num-files-at-level6");
+    bool has_files = files == NULL || strcmp(files, "0") != 0;
+
+    rocksdb_free(files);
+    return has_files;
 }
 
-void rocks_plan_add_shallow(struct storage *storage, struct rocks_plan *plan)
+void rocks_plan_all(struct storage *storage, bool rewrites_all, struct rocks_plan *plan)
 {
     const struct rocks_db *db = rocks_db_of(storage);
 
+    plan_init(plan);
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
-        uint64_t bytes = rocks_count_bytes(storage, family);
-        char *files = rocksdb_property_value_cf(db->handle, db->families[family],
-                                                "rocksdb.num-files-at-level6");
-        if (bytes > 0 && files != NULL && strcmp(files, "0") == 0) {
-            plan_add(plan,
-                     (struct rocks_step){.family = family, .bytes = bytes, .rewrites_all = true});
+        /* A file that overlaps no other is only moved down, with its deletion markers. */
+        bool rewrites = rewrites_all || !has_last_level(db, family);
+        size_t first = plan->count;
+        plan_family(plan, db, family);
+        for (size_t i = first; i < plan->count; i++) {
+            plan->steps[i].rewrites_all = rewrites;
         }
-        rocksdb_free(files);
     }
 }
 
@@ -255,12 +254,6 @@ void rocks_compaction_wake(struct storage *storage)
 {
     const struct rocks_db *db = rocks_db_of(storage);
 
-    for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
-        char *status = NULL;
-        /* No key is empty, so this range marks no file, but all files are considered again. */
-        rocksdb_suggest_compact_range_cf(db->handle, db->families[i], "", 0, "", 0, &status);
-        rocksdb_free(status);
-    }
     /* Releasing a snapshot makes RocksDB look for bottommost files with droppable tombstones. */
     rocksdb_release_snapshot(db->handle, rocksdb_create_snapshot(db->handle));
 }

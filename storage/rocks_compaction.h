@@ -3,10 +3,7 @@
  * RocksDB compacts in response to writes, which suffices while the data grows or keeps its size.
  * Two more rules cover deleted data:
  *
- *   Age.        RocksDB's `ttl` option pushes a file down to the last level when its oldest write
- *               is three quarters of deleted_age_s old. It does not cover memtables, and an idle
- *               store never checks it, so the owner calls rocks_flush and rocks_compaction_wake.
- *               It also skips a family whose last level is empty: see rocks_plan_add_shallow.
+ *   Age.        A periodic pass visits every key range: see rocks_pass.h.
  *   Shrinkage.  A key range is compacted once the bytes deleted from it are a fixed fraction of its
  *               files, so the cost is proportional to what was deleted. RocksDB's own trigger
  *               counts deletion markers, and knows neither how many bytes they hide nor how many
@@ -42,16 +39,15 @@ struct rocks_planner {
     uint64_t deletes_planned[STORAGE_FAMILIES_COUNT]; /* As of the family's last compaction. */
 };
 
-/* Initialize `plan` with steps that cover all keys of all families. No file is read. */
-void rocks_plan_all(struct storage *storage, struct rocks_plan *plan);
+/* Initialize `plan` with steps that cover all keys of all families, in order. `rewrites_all` is
+ * that of the steps, and is implied for a family whose last level is empty. No file is read. */
+void rocks_plan_all(struct storage *storage, bool rewrites_all, struct rocks_plan *plan);
 /* Initialize `plan` with the ranges that are worth compacting, if any. `shrinkage` has the bytes by
  * which each range of STORAGE_DATA has shrunk (see STORAGE_RANGES_COUNT); the planned ranges are
  * reset to 0. Another family is planned whole, once a quarter of its entries have been deleted and
  * the deletions have paused. Call this every few seconds. No file is read. */
 void rocks_plan_shrunk(struct storage *storage, struct rocks_planner *planner,
                        uint64_t shrinkage[STORAGE_RANGES_COUNT], struct rocks_plan *plan);
-/* Add to `plan` each family that has files, but none in the last level. Such a family is small. */
-void rocks_plan_add_shallow(struct storage *storage, struct rocks_plan *plan);
 /* Free the contents of a plan. */
 void rocks_plan_release(struct rocks_plan *plan);
 
@@ -60,7 +56,7 @@ void rocks_plan_release(struct rocks_plan *plan);
 MUST_CHECK enum err rocks_compaction_run(struct storage *storage, const struct rocks_step *step);
 /* Abort the running step and all later ones, until the store is closed. */
 void rocks_compaction_abort(struct storage *storage);
-/* Make RocksDB look for files that are due for compaction because of their age. Does not wait. */
+/* Make RocksDB compact the files of the last level that have deletion markers. Does not wait. */
 void rocks_compaction_wake(struct storage *storage);
 /* Restart a flush that rocks_flush or rocks_compaction_run may be waiting for. Call this
  * periodically while another thread is in those functions. RocksDB 7.8.3 forgets a requested flush

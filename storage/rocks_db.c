@@ -321,7 +321,7 @@ static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache
 }
 
 static rocksdb_options_t *family_options(const struct rocks_family *family,
-                                         size_t write_buffer_bytes, uint32_t deleted_age_s,
+                                         size_t write_buffer_bytes,
                                          rocksdb_block_based_table_options_t *table)
 {
     /* RocksDB enforces a minimum buffer size. */
@@ -333,10 +333,10 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     rocksdb_options_t *options = rocksdb_options_create();
     char *status = NULL, text[OPTION_STRING_SIZE];
 
-    /* The last quarter of the time is left for the compactions. The C API has no setter. */
-    snprintf(text, sizeof(text), "ttl=%u;%s", deleted_age_s - deleted_age_s / 4, family->hint);
+    /* rocks_pass.h replaces the compactions by age. The C API has no setter. */
+    snprintf(text, sizeof(text), "ttl=0;%s", family->hint);
     rocksdb_get_options_from_string(plain, text, options, &status);
-    ASSERT(status == NULL); /* RocksDB accepts any number, and the hints are constants. */
+    ASSERT(status == NULL); /* The hints are constants. */
     rocksdb_options_destroy(plain);
     rocksdb_options_set_block_based_table_factory(options, table);
     rocksdb_options_set_compression(options, rocksdb_lz4_compression);
@@ -379,7 +379,7 @@ static char *open_database(struct rocks_db *db, const struct rocks_options *from
                                                                         : FILES_OPEN_MAX);
     for (size_t i = 0; i < STORAGE_FAMILIES_COUNT; i++) {
         names[i] = families[i].name;
-        options[i] = family_options(&families[i], write_buffer_bytes, from->deleted_age_s, table);
+        options[i] = family_options(&families[i], write_buffer_bytes, table);
         rocksdb_options_set_disable_auto_compactions(options[i], from->low_space);
     }
     db->write_buffer_bytes = write_buffer_bytes;

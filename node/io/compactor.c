@@ -5,15 +5,15 @@
 
 enum {
     PLAN_TICKS = 5,
-    FLUSH_DIVISOR = 8, /* Memtables are flushed after this part of deleted-data-max-age-s. */
     STOP_POLL_MS = 10,
     SECOND_NS = 1000000000,
 };
 
-void compactor_init(struct compactor *compactor, struct storage *storage,
-                    const struct options *options)
+void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
+                    uint32_t age_s)
 {
-    *compactor = (struct compactor){.storage = storage, .options = options};
+    *compactor = (struct compactor){.storage = storage};
+    rocks_pass_init(&compactor->pass, directory, age_s);
 }
 
 /* Wait for up to `duration_ns`. Return true if the thread must stop. */
@@ -47,23 +47,30 @@ static void run(void *context)
     uint64_t before = stored_bytes(compactor->storage), pause_ns = 0;
     enum err err = rocks_flush(compactor->storage);
 
-    for (size_t i = 0;
-         i < compactor->plan.count && err == OK && !wait_for_stop(compactor, pause_ns); i++) {
+    for (size_t i = 0; i < compactor->count && err == OK && !wait_for_stop(compactor, pause_ns);
+         i++) {
         uint64_t began_ns = uv_hrtime();
-        err = rocks_compaction_run(compactor->storage, &compactor->plan.steps[i]);
-        atomic_fetch_add(&compactor->done_bytes, compactor->plan.steps[i].bytes);
+        err = rocks_compaction_run(compactor->storage, &compactor->steps[i]);
+        atomic_fetch_add(&compactor->done_bytes, compactor->steps[i].bytes);
+        atomic_fetch_add(&compactor->done_count, err == OK);
         pause_ns = compactor->is_forced ? 0 : uv_hrtime() - began_ns;
     }
+    rocks_compaction_wake(compactor->storage);
     uint64_t after = stored_bytes(compactor->storage);
     compactor->freed_bytes = before - MIN(after, before);
     compactor->err = err;
     atomic_store(&compactor->is_done, true);
 }
 
-/* Run compactor->plan. */
-static void start(struct compactor *compactor, bool is_forced)
+/* Run `count` steps of compactor->plan, or else of the pass. */
+static void start(struct compactor *compactor, const struct rocks_step *steps, size_t count,
+                  bool is_forced)
 {
     ASSERT(!compactor->is_running);
+    compactor->steps = steps;
+    compactor->count = count;
+    compactor->recorded = 0;
+    atomic_store(&compactor->done_count, 0);
     compactor->is_running = true;
     compactor->is_forced = is_forced;
     compactor->is_stopping = false;
@@ -86,8 +93,10 @@ static void join(struct compactor *compactor)
 {
     uv_thread_join(&compactor->thread);
     (void)sem_destroy(&compactor->stop);
-    rocks_plan_release(&compactor->plan);
-    compactor->is_running = false;
+    if (!compactor->is_pass) {
+        rocks_plan_release(&compactor->plan);
+    }
+    compactor->is_running = compactor->is_pass = false;
 }
 
 /* Report the progress of the running plan, and join its thread once it is done. */
@@ -96,6 +105,11 @@ static void follow(struct compactor *compactor, bool has_space)
     struct compaction_report *report = &compactor->report;
     bool is_done = atomic_load(&compactor->is_done);
 
+    /* The thread reads no step that it has counted, so the last call may free them. */
+    for (; compactor->is_pass && compactor->recorded < atomic_load(&compactor->done_count);
+         compactor->recorded++) {
+        rocks_pass_advance(&compactor->pass);
+    }
     if (compactor->is_forced && !compactor->is_stopping) {
         report->done_bytes = atomic_load(&compactor->done_bytes);
         if (is_done) {
@@ -122,44 +136,51 @@ static void start_requested(struct compactor *compactor, bool has_space)
         compactor->report.state = COMPACTION_NO_SPACE;
         return;
     }
-    rocks_plan_all(compactor->storage, &compactor->plan);
+    rocks_plan_all(compactor->storage, true /* rewrites_all */, &compactor->plan);
     compactor->report.total_bytes = compactor->plan.bytes;
-    start(compactor, true /* is_forced */);
+    start(compactor, compactor->plan.steps, compactor->plan.count, true /* is_forced */);
 }
 
-/* Start a plan if ranges have shrunk, or if `is_aged`: then the memtables must be flushed. */
-static void start_due(struct compactor *compactor, uint64_t *shrinkage, bool is_aged)
+/* Start the steps of the pass that are due, if any. */
+static void start_pass(struct compactor *compactor)
+{
+    struct rocks_pass *pass = &compactor->pass;
+    size_t count = rocks_pass_count_due(pass, compactor->storage, (uint64_t)time(NULL));
+
+    compactor->is_pass = count > 0;
+    if (count > 0) {
+        start(compactor, &pass->plan.steps[pass->next], count, false /* is_forced */);
+    }
+}
+
+/* Start a plan if ranges have shrunk. Return false if none has. */
+static bool start_shrunk(struct compactor *compactor, uint64_t *shrinkage)
 {
     rocks_plan_shrunk(compactor->storage, &compactor->planner, shrinkage, &compactor->plan);
-    if (is_aged) {
-        compactor->aged_tick = compactor->ticks;
-        rocks_plan_add_shallow(compactor->storage, &compactor->plan);
-    }
-    if (is_aged || compactor->plan.count > 0) {
-        start(compactor, false /* is_forced */);
-    } else {
+    if (compactor->plan.count == 0) {
         rocks_plan_release(&compactor->plan);
+        return false;
     }
+    start(compactor, compactor->plan.steps, compactor->plan.count, false /* is_forced */);
+    return true;
 }
 
 void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space)
 {
-    uint64_t age_ticks = MAX(compactor->options->deleted_data_max_age_s / FLUSH_DIVISOR, 1U);
-    bool is_due = ++compactor->ticks % MIN(age_ticks, (uint64_t)PLAN_TICKS) == 0 && has_space;
-
     if (compactor->is_running) {
         follow(compactor, has_space);
-    }
-    if (is_due) {
-        rocks_compaction_wake(compactor->storage);
     }
     if (compactor->is_running) {
         return;
     }
     if (compactor->is_requested) {
         start_requested(compactor, has_space);
-    } else if (is_due) {
-        start_due(compactor, shrinkage, compactor->ticks - compactor->aged_tick >= age_ticks);
+        return;
+    }
+    /* Only idle ticks count, so that neither kind of plan can keep the other from starting. */
+    bool looks_for_shrunk = ++compactor->ticks % PLAN_TICKS == 0;
+    if (has_space && !(looks_for_shrunk && start_shrunk(compactor, shrinkage))) {
+        start_pass(compactor);
     }
 }
 
@@ -190,4 +211,5 @@ void compactor_release(struct compactor *compactor)
         }
         join(compactor);
     }
+    rocks_pass_release(&compactor->pass);
 }

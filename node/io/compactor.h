@@ -1,14 +1,13 @@
 /* node/io/compactor.h - runs the compactions that remove deleted data, in a background thread.
  *
- * storage/rocks_compaction.h decides what to compact. This module calls it periodically and for
- * RF.COMPACT, and runs one plan at a time. Every plan begins with a flush, which removes deleted
- * data from the write-ahead log. A plan that no operator has asked for pauses after each step for
- * as long as the step took. Only the event loop calls these functions. */
+ * storage/rocks_compaction.h and rocks_pass.h decide what to compact. This module calls them
+ * periodically and for RF.COMPACT, and runs one plan at a time. Every plan begins with a flush,
+ * which removes deleted data from the write-ahead log. A plan that no operator has asked for pauses
+ * after each step for as long as the step took. Only the event loop calls these functions. */
 #pragma once
 
-#include "config/options.h"
 #include "redis/host/process.h"
-#include "storage/rocks_compaction.h"
+#include "storage/rocks_pass.h"
 
 #include <semaphore.h>
 #include <stdatomic.h>
@@ -16,29 +15,34 @@
 
 struct compactor {
     struct storage *storage;
-    const struct options *options;
+    struct rocks_pass pass;
     struct rocks_planner planner;
     uint64_t ticks;
-    uint64_t aged_tick; /* When a plan last started because of deleted-data-max-age-s. */
-    bool is_requested;  /* RF.COMPACT waits for the thread. */
+    bool is_requested;               /* RF.COMPACT waits for the thread. */
     struct compaction_report report; /* Of the latest RF.COMPACT. */
 
-    /* The running plan. The thread writes only the last four fields. */
+    /* The running plan. The thread writes only the last five fields. */
     bool is_running; /* The thread has been started and not joined. */
     bool is_forced;  /* The plan is that of RF.COMPACT. */
     bool is_stopping;
-    struct rocks_plan plan;
+    struct rocks_plan plan; /* Owns the steps, unless they are those of `pass`. */
+    const struct rocks_step *steps;
+    size_t count;
+    bool is_pass;
+    size_t recorded; /* The steps that `pass` knows to be done. */
     uv_thread_t thread;
     sem_t stop; /* Posted to end the plan after the current step. */
+    atomic_size_t done_count;
     atomic_uint_least64_t done_bytes;
     atomic_bool is_done;
     enum err err; /* Valid once is_done is set, like freed_bytes. */
     uint64_t freed_bytes;
 };
 
-/* Initialize an idle compactor. Both pointers are borrowed. */
-void compactor_init(struct compactor *compactor, struct storage *storage,
-                    const struct options *options);
+/* Initialize an idle compactor. It borrows `storage`, whose files are in `directory`. `age_s` is
+ * deleted-data-max-age-s. */
+void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
+                    uint32_t age_s);
 /* Start what is due, and update `report`. Call once a second. `shrinkage` is that of
  * rocks_plan_shrunk. Without `has_space` on the disk nothing starts, and RF.COMPACT fails. */
 void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space);

@@ -208,7 +208,6 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         .files_open_max = options->table_files_max,
         .compactions_max = compactions_max(options),
         .write_buffer_bytes = options->write_buffer_bytes,
-        .deleted_age_s = options->deleted_data_max_age_s,
         .create = true,
         .low_space = datadir->is_low_on_space,
         .watcher = {on_failed_file, datadir},
@@ -218,7 +217,7 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         storage_close(datadir->storage);
         return ERR_UNSUPPORTED;
     }
-    compactor_init(&datadir->compactor, datadir->storage, options);
+    compactor_init(&datadir->compactor, datadir->storage, path, options->deleted_data_max_age_s);
     if (err == OK && datadir->is_low_on_space) {
         log_line(datadir->log, LOG_WARNING,
                  "only %llu MB are free on %s: compaction is paused, so deleted or overwritten "

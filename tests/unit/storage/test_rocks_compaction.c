@@ -1,5 +1,5 @@
 /* tests/unit/storage/test_rocks_compaction.c - the space that compaction frees, and its cost. */
-#include "storage/rocks_compaction.h"
+#include "storage/rocks_pass.h"
 
 #include <ftw.h>
 #include <stdlib.h>
@@ -12,7 +12,8 @@ enum {
     KEY_SIZE = 8,
     VALUE_SIZE = 200,
     LARGE_SIZE = 20000,
-    LOOKS_MAX = 3000,
+    AGE_S = 2000,
+    START_S = 1000000,
 };
 
 static char parent[200], directory[256];
@@ -48,13 +49,12 @@ static void delete_data(unsigned slot, size_t size)
     shrinkage[slot >> STORAGE_RANGE_SHIFT] += size;
 }
 
-static void open_store(uint32_t deleted_age_s)
+static void open_store(void)
 {
     const char *temporary = getenv("TMPDIR");
     struct rocks_options options = {.directory = directory,
                                     .cache_bytes = 8 << 20,
                                     .write_buffer_bytes = 2 * ROCKS_WRITE_BUFFER_BYTES_MIN,
-                                    .deleted_age_s = deleted_age_s,
                                     .create = true};
     struct buf message;
 
@@ -125,7 +125,6 @@ static uint64_t idle(void)
     struct rocks_plan plan;
 
     for (int pass = 0; pass < 3; pass++) {
-        rocks_compaction_wake(storage);
         rocks_plan_shrunk(storage, &planner, shrinkage, &plan);
         run_plan(&plan);
     }
@@ -136,13 +135,13 @@ TEST(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced)
 {
     struct rocks_plan plan;
 
-    open_store(3600);
+    open_store();
     uint64_t full = fill(STORAGE_DATA, 0);
     for (unsigned i = 0; i < 100; i++) {
         delete_data(i * (KEYS / 100), VALUE_SIZE);
     }
     ck_assert_uint_lt(idle(), full / 100);
-    rocks_plan_all(storage, &plan);
+    rocks_plan_all(storage, true, &plan);
     ck_assert_uint_eq(plan.bytes, full);
     for (size_t i = 0; i < plan.count; i++) {
         ck_assert_uint_lt(plan.steps[i].bytes, full / 4);
@@ -156,7 +155,7 @@ TEST(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced)
 
 TEST(a_deleted_range_is_freed_without_rewriting_the_others)
 {
-    open_store(3600);
+    open_store();
     uint64_t full = fill(STORAGE_DATA, 0);
     for (unsigned slot = KEYS / 2; slot < KEYS * 3 / 4; slot++) {
         delete_data(slot, VALUE_SIZE);
@@ -171,7 +170,7 @@ TEST(a_few_deleted_large_values_are_freed)
 {
     enum { LARGE_EVERY = 128 };
 
-    open_store(3600);
+    open_store();
     uint64_t full = fill(STORAGE_DATA, LARGE_EVERY);
     for (unsigned slot = 0; slot < KEYS; slot += LARGE_EVERY) {
         delete_data(slot, LARGE_SIZE);
@@ -184,7 +183,7 @@ TEST(a_few_deleted_large_values_are_freed)
 
 TEST(delivered_hints_are_freed)
 {
-    open_store(3600);
+    open_store();
     (void)fill(STORAGE_HINT, 0);
     for (unsigned slot = 0; slot < KEYS; slot++) {
         storage_delete(storage, STORAGE_HINT, key_of(slot));
@@ -195,36 +194,88 @@ TEST(delivered_hints_are_freed)
     close_store();
 }
 
+/* Run the steps that are due at `now_s` after a restart, and return the bytes that this writes. */
+static uint64_t continue_pass(uint64_t now_s)
+{
+    uint64_t before = written_bytes();
+    struct rocks_pass pass;
+
+    rocks_pass_init(&pass, directory, AGE_S);
+    for (size_t left = rocks_pass_count_due(&pass, storage, now_s); left > 0; left--) {
+        ck_assert_int_eq(rocks_flush(storage), OK);
+        ck_assert_int_eq(rocks_compaction_run(storage, &pass.plan.steps[pass.next]), OK);
+        rocks_pass_advance(&pass);
+    }
+    rocks_pass_release(&pass);
+    return written_bytes() - before;
+}
+
+/* Let AGE_S pass with many restarts. Return the bytes written, and the most at one time. */
+static uint64_t age(uint64_t from_s, uint64_t *burst)
+{
+    uint64_t sum = 0;
+
+    *burst = 0;
+    for (uint64_t now_s = from_s; now_s < from_s + AGE_S; now_s += AGE_S / 200) {
+        uint64_t bytes = continue_pass(now_s);
+        sum += bytes;
+        *burst = MAX(*burst, bytes);
+    }
+    return sum;
+}
+
 TEST(one_deleted_value_leaves_an_idle_store_by_its_age)
 {
-    open_store(2);
+    uint64_t burst;
+
+    open_store();
     uint64_t full = fill(STORAGE_DATA, KEYS);
     delete_data(0, 0);
-    ck_assert_int_eq(rocks_flush(storage), OK);
-    for (int i = 0; i < LOOKS_MAX && rocks_count_bytes(storage, STORAGE_DATA) >= full; i++) {
-        rocks_compaction_wake(storage);
-        usleep(10000);
-    }
+    ck_assert_uint_lt(age(START_S, &burst), full / 4);
     ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full - LARGE_SIZE / 2);
     close_store();
 }
 
-TEST(a_family_with_only_level_0_is_compacted_too)
+TEST(a_pass_over_files_of_one_age_is_spread_out_and_survives_restarts)
 {
-    struct rocks_plan plan;
+    enum { EVERY = 16 };
+    uint64_t burst;
 
-    open_store(3600);
+    open_store();
+    uint64_t full = fill(STORAGE_DATA, 32); /* Four times what one compaction may read. */
+    for (unsigned slot = 1; slot < KEYS; slot += EVERY) {
+        delete_data(slot, 0);
+    }
+    ck_assert_uint_lt(age(START_S, &burst), 2 * full);
+    ck_assert_uint_lt(burst, full / 3);
+    ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), full - KEYS / EVERY * VALUE_SIZE);
+    ck_assert_uint_lt(age(START_S + AGE_S, &burst), full / 100);
+    close_store();
+}
+
+TEST(a_clock_that_was_ahead_does_not_postpone_the_pass)
+{
+    uint64_t burst;
+
+    open_store();
     put(STORAGE_DATA, 0, LARGE_SIZE);
     put(STORAGE_DATA, 1, VALUE_SIZE);
     ck_assert_int_eq(rocks_flush(storage), OK);
     delete_data(0, 0);
-    for (int pass = 0; pass < 2; pass++) {
-        rocks_plan_shrunk(storage, &planner, shrinkage, &plan);
-        rocks_plan_add_shallow(storage, &plan);
-        ck_assert_uint_eq(plan.count, pass == 0 ? 1 : 0);
-        run_plan(&plan);
-    }
+    (void)continue_pass(START_S + 100 * AGE_S);
+    (void)age(START_S, &burst);
     ck_assert_uint_lt(rocks_count_bytes(storage, STORAGE_DATA), LARGE_SIZE);
+    close_store();
+}
+
+TEST(a_deletion_marker_that_hides_nothing_is_removed_too)
+{
+    uint64_t burst;
+
+    open_store();
+    delete_data(0, 0);
+    (void)age(START_S, &burst);
+    ck_assert_uint_eq(rocks_count_bytes(storage, STORAGE_DATA), 0);
     close_store();
 }
 
@@ -232,9 +283,9 @@ TEST(an_aborted_compaction_does_nothing_more)
 {
     struct rocks_plan plan;
 
-    open_store(3600);
+    open_store();
     uint64_t full = fill(STORAGE_DATA, 0), before = written_bytes();
-    rocks_plan_all(storage, &plan);
+    rocks_plan_all(storage, true, &plan);
     rocks_compaction_abort(storage);
     run_plan(&plan);
     ck_assert_uint_lt(written_bytes() - before, full / 100);
@@ -245,4 +296,7 @@ UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
           one_deleted_value_leaves_an_idle_store_by_its_age,
-          a_family_with_only_level_0_is_compacted_too, an_aborted_compaction_does_nothing_more)
+          a_pass_over_files_of_one_age_is_spread_out_and_survives_restarts,
+          a_clock_that_was_ahead_does_not_postpone_the_pass,
+          a_deletion_marker_that_hides_nothing_is_removed_too,
+          an_aborted_compaction_does_nothing_more)

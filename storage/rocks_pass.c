@@ -1,0 +1,122 @@
+#include "storage/rocks_pass.h"
+
+#include <fcntl.h>
+#include <stdio.h>
+#include <string.h>
+#include <unistd.h>
+
+enum {
+    MARGIN_DIVISOR = 4,   /* A pass begins when this part of the maximum age is left, */
+    DURATION_DIVISOR = 5, /* and takes this part. */
+    FAMILY_AT = 8,
+    KEY_SIZE_AT = 9,
+    KEY_AT = 10,
+    KEY_SIZE_MAX = 64,
+    FILE_SIZE = KEY_AT + KEY_SIZE_MAX,
+};
+
+void rocks_pass_init(struct rocks_pass *pass, const char *directory, uint32_t age_s)
+{
+    *pass = (struct rocks_pass){.age_s = age_s};
+    (void)snprintf(pass->path, sizeof(pass->path), "%s/compaction-pass", directory);
+}
+
+void rocks_pass_release(struct rocks_pass *pass)
+{
+    if (pass->plan.count > 0) {
+        rocks_plan_release(&pass->plan);
+    }
+    pass->plan = (struct rocks_plan){0};
+    pass->next = pass->done_bytes = 0;
+}
+
+static void save(const struct rocks_pass *pass)
+{
+    uint8_t file[FILE_SIZE] = {[FAMILY_AT] = STORAGE_FAMILIES_COUNT};
+
+    be64_set(file, pass->began_s);
+    if (pass->plan.count > 0) {
+        const struct rocks_step *step = &pass->plan.steps[pass->next];
+        file[FAMILY_AT] = (uint8_t)step->family;
+        file[KEY_SIZE_AT] = (uint8_t)MIN(step->first.size, (size_t)KEY_SIZE_MAX);
+        if (step->first.size > 0) {
+            memcpy(file + KEY_AT, step->first.data, file[KEY_SIZE_AT]);
+        }
+    }
+    int fd = open(pass->path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
+    if (fd >= 0) {
+        ssize_t written = write(fd, file, sizeof(file));
+        (void)written;
+        close(fd);
+    }
+}
+
+/* Plan a pass, and skip the steps that end before `key` of `family`. */
+static void begin_at(struct rocks_pass *pass, struct storage *storage, enum storage_family family,
+                     struct bytes key)
+{
+    rocks_plan_all(storage, false /* rewrites_all */, &pass->plan);
+    /* The last step of every family has an open end. */
+    for (const struct rocks_step *step = pass->plan.steps;
+         step->family < family || (step->last.size > 0 && bytes_compare(step->last, key) < 0);
+         step++) {
+        pass->done_bytes += step->bytes;
+        pass->next++;
+    }
+}
+
+static void load(struct rocks_pass *pass, struct storage *storage)
+{
+    uint8_t file[FILE_SIZE];
+    int fd = open(pass->path, O_RDONLY | O_CLOEXEC);
+    bool is_valid = fd >= 0 && read(fd, file, sizeof(file)) == FILE_SIZE &&
+                    file[FAMILY_AT] <= STORAGE_FAMILIES_COUNT && file[KEY_SIZE_AT] <= KEY_SIZE_MAX;
+
+    if (fd >= 0) {
+        close(fd);
+    }
+    pass->is_loaded = true;
+    pass->began_s = is_valid ? be64_at(file) : UINT64_MAX;
+    if (is_valid && file[FAMILY_AT] < STORAGE_FAMILIES_COUNT) {
+        begin_at(pass, storage, file[FAMILY_AT], (struct bytes){file + KEY_AT, file[KEY_SIZE_AT]});
+    }
+}
+
+size_t rocks_pass_count_due(struct rocks_pass *pass, struct storage *storage, uint64_t now_s)
+{
+    if (!pass->is_loaded) {
+        load(pass, storage);
+    }
+    if (pass->began_s > now_s) { /* There was no file, or the clock has been set back. */
+        pass->began_s = now_s;
+        save(pass);
+    }
+    if (pass->plan.count == 0) {
+        if (now_s - pass->began_s < pass->age_s - pass->age_s / MARGIN_DIVISOR) {
+            return 0;
+        }
+        pass->began_s = now_s;
+        begin_at(pass, storage, STORAGE_DATA, (struct bytes){0});
+        save(pass);
+    }
+    double seconds_per_byte =
+        (double)pass->age_s / DURATION_DIVISOR / (double)MAX(pass->plan.bytes, 1);
+    size_t end = pass->next;
+    for (uint64_t bytes = pass->done_bytes;
+         end < pass->plan.count &&
+         (uint64_t)((double)bytes * seconds_per_byte) <= now_s - pass->began_s;
+         end++) {
+        bytes += pass->plan.steps[end].bytes;
+    }
+    return end - pass->next;
+}
+
+void rocks_pass_advance(struct rocks_pass *pass)
+{
+    ASSERT(pass->next < pass->plan.count);
+    pass->done_bytes += pass->plan.steps[pass->next++].bytes;
+    if (pass->next == pass->plan.count) {
+        rocks_pass_release(pass);
+    }
+    save(pass);
+}
