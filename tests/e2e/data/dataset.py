@@ -99,9 +99,8 @@ def a_value_over_the_limit_is_refused(cluster, _):
 def all_data_survives_a_graceful_restart(cluster, words):
     cluster.stop()
     cluster.start()
-    # While it recounts its keys, the node reports an estimate.
     with cluster[0].connect() as connection:
-        check_equal(connection.call("DBSIZE"), len(words), "DBSIZE after a start")
+        check_equal(connection.call("DBSIZE"), len(words) + len(LARGE_SIZES), "DBSIZE after a start")
     for node in cluster:
         some = random.Random(node.name).sample(words, 3000)
         with node.connect(30) as connection:

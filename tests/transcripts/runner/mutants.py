@@ -123,7 +123,7 @@ KILLED_BY = {
     "read_repair_adds_dots": "a_lost_write_comes_back_by_read_repair",
     "rebuild_concurrent": "two_corrupt_replicas_rebuild_each_other",
     "return_reuses_dots": "a_former_replica_returns",
-    "transfer_trusts_disk": "a_suspect_replica_during_a_handoff",
+    "transfer_trusts_disk": "a_transfer_beside_a_silently_lost_record",
 }
 
 
