@@ -526,6 +526,9 @@ static void client_compact(void *context, bool starts)
     node_env_effect(env, EFFECT_DISK_COMPACT)->disk_compact.starts = starts;
     if (starts) {
         *report = (struct compaction_report){.state = COMPACTION_RUNNING};
+        if (env->quorum != NULL) {
+            quorum_erase_journal(env->quorum);
+        }
     } else if (report->state == COMPACTION_RUNNING) {
         report->state = COMPACTION_CANCELLED;
     }

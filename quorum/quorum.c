@@ -221,6 +221,11 @@ bool quorum_batch_is_open(const struct quorum *quorum)
     return group_commit_is_open(&quorum->vnode.commit);
 }
 
+void quorum_erase_journal(struct quorum *quorum)
+{
+    checkpoint_erase_journal(&quorum->vnode.checkpoint);
+}
+
 void quorum_require_sync(struct quorum *quorum)
 {
     group_commit_require_sync(&quorum->vnode.commit);

@@ -55,6 +55,8 @@ void quorum_on_scan(struct quorum *quorum, struct now now, uint64_t id, enum err
 bool quorum_batch_is_open(const struct quorum *quorum);
 /* Have the open batch synced before it is reported durable, whatever the option `sync` says. */
 void quorum_require_sync(struct quorum *quorum);
+/* Remove the names of deleted keys from the journal (vnode/checkpoint.h), in the open batch. */
+void quorum_erase_journal(struct quorum *quorum);
 /* Return true if batch `sequence`, which has just been closed, must be synced in every mode. */
 bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence);
 /* Close the open batch, and add its dot log segment to it. Return the batch's sequence number, or 0

@@ -12,7 +12,10 @@
 
 #include <string.h>
 
-enum { READS_MAX = 64 }; /* The reads in flight at a start. */
+enum {
+    READS_MAX = 64,     /* The reads in flight at a start. */
+    ERASE_DIVISOR = 64, /* The journal is erased this many times per `deleted-data-max-age-s`. */
+};
 
 struct recovered_key {
     struct list link;
@@ -122,11 +125,40 @@ void checkpoint_on_batch_end(struct checkpoint *checkpoint)
 {
     struct vnode_layer *layer = checkpoint->layer;
 
+    if (checkpoint->erases) {
+        journal_erase(&layer->vnodes.journal);
+    }
     /* Until the node serves, the recovered keys are only in the journal. */
-    if (journal_is_full(&layer->vnodes.journal) && checkpoint->has_ended) {
+    if (checkpoint->erases || (journal_is_full(&layer->vnodes.journal) && checkpoint->has_ended)) {
         write_checkpoint(checkpoint);
     }
+    checkpoint->erases = false;
     journal_write(&layer->vnodes.journal);
+}
+
+void checkpoint_erase_journal(struct checkpoint *checkpoint)
+{
+    struct journal *journal = &checkpoint->layer->vnodes.journal;
+
+    if (journal_may_name_keys(journal) && checkpoint->has_ended) {
+        checkpoint->erases = true;
+        group_commit_open(&checkpoint->layer->commit);
+    }
+}
+
+static void set_timer(struct checkpoint *checkpoint)
+{
+    struct env *env = checkpoint->layer->env;
+    uint64_t period_s = MAX(env->config->deleted_data_max_age_s / ERASE_DIVISOR, 1U);
+
+    timer_set(env->background, &checkpoint->timer, env->now.ns + period_s * 1000000000);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    checkpoint_erase_journal(context);
+    set_timer(context);
 }
 
 /* -- Recovery. */
@@ -230,6 +262,7 @@ void checkpoint_serve(struct checkpoint *checkpoint)
     int64_t now_ms = MAX(wall_clock_ms(layer->env), (int64_t)0);
 
     checkpoint->has_ended = true;
+    set_timer(checkpoint);
     LIST_FOR_SAFE (link, after, &checkpoint->keys) {
         struct recovered_key *key = CONTAINER_OF(link, struct recovered_key, link);
         if (!MUTANT(recovered_keys_dropped)) {
@@ -247,7 +280,11 @@ void checkpoint_serve(struct checkpoint *checkpoint)
 
 void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer)
 {
-    *checkpoint = (struct checkpoint){.layer = layer, .last_read = &checkpoint->keys};
+    *checkpoint = (struct checkpoint){
+        .layer = layer,
+        .timer = {.fire = on_timer, .context = checkpoint, .rank = TIMER_RANK_SWEEP},
+        .last_read = &checkpoint->keys,
+    };
     list_init(&checkpoint->keys);
     map_init(&checkpoint->by_hash);
     map_init(&checkpoint->reads);

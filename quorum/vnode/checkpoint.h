@@ -6,6 +6,9 @@
  * record with the keys that only memory knows to need attention: intents, open decisions, queued
  * tombstones and orphans.
  *
+ * The journal names deleted keys, and an idle node would keep them for ever. So a checkpoint that
+ * erases the old records is also written within a small part of `deleted-data-max-age-s`.
+ *
  * A start adds up the pages and the journal. It reads the records with intents and decisions before
  * it serves, and leaves the other keys to the sweep. None of this depends on the amount of data. */
 #pragma once
@@ -14,12 +17,15 @@
 #include "base/err.h"
 #include "base/list.h"
 #include "base/map.h"
+#include "base/timers.h"
 
 struct vnode_layer;
 
 struct checkpoint {
     struct vnode_layer *layer;
+    struct timer timer; /* Calls checkpoint_erase_journal. */
 
+    bool erases;    /* The open batch erases the journal. */
     bool has_ended; /* The recovery is over, and the node serves. */
     /* The keys that the recovery has found. Afterwards, those with intents that it could not read.
      */
@@ -36,6 +42,9 @@ void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer);
 void checkpoint_release(struct checkpoint *checkpoint);
 /* Write the journal record or the checkpoint of the open batch, just before it is closed. */
 void checkpoint_on_batch_end(struct checkpoint *checkpoint);
+/* Remove the names of deleted keys from the journal by a checkpoint in the open batch. Do nothing
+ * if it names no key, or before the node serves. */
+void checkpoint_erase_journal(struct checkpoint *checkpoint);
 
 /* Recover a page of the summary. Return ERR_MALFORMED if it is invalid. */
 MUST_CHECK enum err checkpoint_recover_page(struct checkpoint *checkpoint, struct bytes record);

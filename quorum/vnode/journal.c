@@ -157,6 +157,7 @@ void journal_add_key(struct journal *journal, enum journal_kind kind, struct byt
     } else {
         buf_put_varint(&journal->entries, key.size);
         buf_put_bytes(&journal->entries, key);
+        journal->may_name_keys = true;
     }
     group_commit_open(journal->commit);
 }
@@ -262,6 +263,19 @@ void journal_restart(struct journal *journal)
     clear_entries(journal);
 }
 
+bool journal_may_name_keys(const struct journal *journal)
+{
+    return journal->may_name_keys;
+}
+
+void journal_erase(struct journal *journal)
+{
+    while (journal->stored_count > 1) {
+        put_record(journal, --journal->stored_count, NULL);
+    }
+    journal->may_name_keys = false;
+}
+
 enum err journal_recover(struct journal *journal, uint16_t index, struct bytes record,
                          struct bytes *entries)
 {
@@ -274,6 +288,7 @@ enum err journal_recover(struct journal *journal, uint16_t index, struct bytes r
         return ERR_MALFORMED;
     }
     journal->stored_count++;
+    journal->may_name_keys = true;
     journal->count += is_current;
     journal->size += is_current && index > 0 ? record.size : 0;
     *entries = (struct bytes){record.data + 1, is_current ? record.size - 1 : 0};

@@ -66,6 +66,7 @@ struct journal {
     uint32_t count;        /* The records of this generation. */
     uint32_t stored_count; /* The records on the disk, including those of the last generation. */
     uint64_t size;         /* The bytes of this generation, without its first record. */
+    bool may_name_keys;    /* A stored record may contain the name of a key. */
 };
 
 /* Initialize an empty journal. `commit` must outlive it. */
@@ -99,6 +100,11 @@ void journal_write_as(struct journal *journal, struct bytes name);
 /* Begin a new generation, and discard the entries of the open batch. The caller must write a
  * checkpoint and then call journal_write in the same batch. */
 void journal_restart(struct journal *journal);
+
+/* Return true if the journal may contain the name of a key, which may have been deleted since. */
+bool journal_may_name_keys(const struct journal *journal);
+/* Delete all records but the first, in the open batch. The caller must then restart the journal. */
+void journal_erase(struct journal *journal);
 
 /* Account for a stored record; the calls come in the order of the index. Set *entries to its
  * entries, which are empty if it is of the last generation. Return ERR_MALFORMED if the record is

@@ -54,6 +54,19 @@ def compact_removes_deleted_values(cluster, given):
     check(holds(cluster[0], DELETED), "the other values remain")
 
 
+def compact_removes_the_name_of_a_deleted_key(cluster, given):
+    """The name stays until all replicas have confirmed the delete, so this may take several runs."""
+    node, name = cluster[0], os.urandom(32)
+    with node.connect() as connection:
+        check_equal(connection.pipeline([("SET", name, "v"), ("DEL", name)]), ["OK", 1], "replies")
+    wait_until(lambda: run([given.ringfort, "compact", "-p", str(node.port)]) and name[8:24] not in files_of(node),
+               "the name has left the disk")
+    node.kill()
+    node.start()
+    cluster.wait_all_live()
+    wait_for_keys(cluster, KEYS - DELETED)
+
+
 def compact_can_be_cancelled_and_does_not_delay_a_stop(cluster, _):
     with cluster[1].connect() as connection:
         check_equal([state_of(connection, action) for action in ("START", "CANCEL", "STATUS", "START")],
@@ -86,6 +99,7 @@ def body():
     with Cluster(given.ringfort, options={"partitions": 16}) as cluster:
         run_claims([
             compact_removes_deleted_values,
+            compact_removes_the_name_of_a_deleted_key,
             compact_can_be_cancelled_and_does_not_delay_a_stop,
             compact_is_for_administrators,
             flushall_frees_the_space_by_itself,
