@@ -226,19 +226,11 @@ static void wire_member_modules(struct node *node)
         USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
     };
     node->handshake = (struct handshake){
-        USES_PEERS(node),
-        USES(node, identity),
-        USES(node, durability),
-        USES(node, actor),
-        USES(node, records),
-        USES(node, duplicates),
-        USES(node, topology),
-        USES(node, removed),
-        USES(node, rejoin),
-        USES(node, liveness),
-        USES(node, heartbeat),
-        USES(node, bootstrap),
-        USES(node, user_replication),
+        USES_PEERS(node),      USES(node, identity),         USES(node, durability),
+        USES(node, actor),     USES(node, records),          USES(node, duplicates),
+        USES(node, topology),  USES(node, removed),          USES(node, rejoin),
+        USES(node, liveness),  USES(node, heartbeat),        USES(node, clock_skew),
+        USES(node, bootstrap), USES(node, user_replication),
     };
     node->view = (struct view_cache){
         USES_PEERS(node),        USES(node, clock_skew),    USES(node, bus),

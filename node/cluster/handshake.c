@@ -92,6 +92,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .users = handshake->user_replication->stored,
         .recovered = handshake->durability->store.commit,
         .durable = durability_reported_commit(handshake->durability),
+        .clock = clock_skew_report(handshake->clock_skew),
     };
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
         advertise[i] = bytes_of(node_env_address(env, i));
@@ -273,7 +274,8 @@ static bool is_reverse_dial(const struct handshake *handshake, const struct conn
     return !connection->dialed && member > handshake->members->self;
 }
 
-static void on_accepted(struct handshake *handshake, struct connection *connection);
+static void on_accepted(struct handshake *handshake, struct connection *connection,
+                        struct control_clock clock);
 
 static void on_hello(struct handshake *handshake, struct connection *connection,
                      const struct control *control)
@@ -300,9 +302,11 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
     }
     connection_greet(connection, member, control);
     if (connection->dialed) {
+        const struct control_accept accept = {hello.nonce,
+                                              clock_skew_report(handshake->clock_skew)};
         link_send_control(handshake->links, connection,
-                          (struct control){.type = WIRE_ACCEPT, .accept.nonce = hello.nonce});
-        on_accepted(handshake, connection);
+                          (struct control){.type = WIRE_ACCEPT, .accept = accept});
+        on_accepted(handshake, connection, hello.clock);
     } else {
         send_hello(handshake, connection);
     }
@@ -333,7 +337,7 @@ static void record_hello(struct handshake *handshake, const struct connection *c
 
 /* Check a unique, current member for a rollback, and establish its connection. */
 static void establish(struct handshake *handshake, struct connection *connection,
-                      const struct control_hello *hello)
+                      const struct control_hello *hello, struct control_clock clock)
 {
     struct node_env *env = handshake->env;
     struct links *links = handshake->links;
@@ -361,6 +365,7 @@ static void establish(struct handshake *handshake, struct connection *connection
         node_env_mark(env, DIRTY_PROPOSAL); /* The configuration must record the store epoch. */
     }
     link_establish(links, connection, hello->phase);
+    clock_skew_on_handshake(handshake->clock_skew, connection, clock);
     node_env_log(env, LOG_INFO, "connected with %s at %s",
                  member_table_name(handshake->members, member), connection->address);
     if (hello->configuration < handshake->topology->latest.number) {
@@ -373,7 +378,10 @@ static void establish(struct handshake *handshake, struct connection *connection
     bootstrap_step(handshake->bootstrap);
 }
 
-static void on_accepted(struct handshake *handshake, struct connection *connection)
+/* `clock` is from the peer's last frame. Unlike a dialer's HELLO, that frame cannot be older than
+ * the connection, because it answers one of this node. */
+static void on_accepted(struct handshake *handshake, struct connection *connection,
+                        struct control_clock clock)
 {
     struct arena *arena = &handshake->env->step;
     /* The connection's copy of the HELLO is freed before this function is done with the fields. */
@@ -396,7 +404,7 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
         connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
         if (duplicate_admit(handshake->duplicates, connection,
                             is_reverse_dial(handshake, connection, connection->member))) {
-            establish(handshake, connection, &hello);
+            establish(handshake, connection, &hello, clock);
         }
     }
 }
@@ -410,7 +418,7 @@ void handshake_on_frame(struct handshake *handshake, struct connection *connecti
     } else if (control->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED &&
                bytes_equal(control->accept.nonce,
                            (struct bytes){connection->nonce, HELLO_NONCE_SIZE})) {
-        on_accepted(handshake, connection);
+        on_accepted(handshake, connection, control->accept.clock);
     } else {
         link_close(handshake->links, connection);
     }

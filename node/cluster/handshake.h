@@ -44,6 +44,7 @@ struct handshake {
     struct rejoin *rejoin;
     struct liveness *liveness;
     struct heartbeat *heartbeat;
+    struct clock_skew *clock_skew;
     struct bootstrap *bootstrap;
     struct user_replication *user_replication;
 

@@ -53,13 +53,17 @@ static int64_t extrapolate_ms(struct clock_skew *skew, uint64_t now_ns)
     return skew->latest_ms + (int64_t)(passed_ns / 32 * 31 / 1000000);
 }
 
+static bool has_median(const struct clock_skew *skew, uint64_t now_ns)
+{
+    return skew->median_offset_ms != 0 && now_ns < skew->compare_at_ns + MEDIAN_TTL_MS * 1000000ULL;
+}
+
 int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event)
 {
     int64_t median_ms = skew->median_offset_ms + (int64_t)(event->now_ns / 1000000);
-    bool has_median = skew->median_offset_ms != 0 &&
-                      event->now_ns < skew->compare_at_ns + MEDIAN_TTL_MS * 1000000ULL;
-    bool is_skewed = has_median && llabs(event->wall_ms - median_ms) >
-                                       limit_ms(skew, &skew->clocks[skew->members->self]);
+    bool is_skewed =
+        has_median(skew, event->now_ns) &&
+        llabs(event->wall_ms - median_ms) > limit_ms(skew, &skew->clocks[skew->members->self]);
 
     ASSERT(event->now_ns >= skew->env->now.ns);
     skew->own_ms = event->wall_ms;
@@ -182,6 +186,55 @@ static void compare_clocks(struct clock_skew *skew, bool knows_peer)
     }
 }
 
+/* Return the offset that is nearest to `guess_ms`, among those of a clock that has shown `wall_ms`
+ * within the last `age_ms`. */
+static int64_t nearest_offset_ms(const struct clock_skew *skew, int64_t guess_ms, int64_t wall_ms,
+                                 uint64_t age_ms)
+{
+    int64_t least_ms = wall_ms - monotonic_ms(skew);
+
+    return MIN(MAX(guess_ms, least_ms), least_ms + (int64_t)age_ms);
+}
+
+struct control_clock clock_skew_report(const struct clock_skew *skew)
+{
+    int64_t median_ms =
+        has_median(skew, skew->env->now.ns) ? skew->median_offset_ms + monotonic_ms(skew) : 0;
+
+    return (struct control_clock){.wall_ms = (uint64_t)MAX(skew->own_ms, (int64_t)0),
+                                  .cluster_ms = (uint64_t)MAX(median_ms, (int64_t)0)};
+}
+
+void clock_skew_on_handshake(struct clock_skew *skew, const struct connection *connection,
+                             struct control_clock report)
+{
+    struct node_env *env = skew->env;
+    struct member_clock *clock = &skew->clocks[connection->member];
+    uint64_t age_ms = node_env_since_ms(env, connection->opened_ns);
+    int64_t guess_ms = skew->trusted_ms - monotonic_ms(skew), low_ms;
+
+    ASSERT(member_table_is_peer(skew->members, connection->member));
+    if (clock->known || report.wall_ms == 0) {
+        return;
+    }
+    clock->offset_ms = nearest_offset_ms(skew, guess_ms, (int64_t)report.wall_ms, age_ms);
+    clock->known = true;
+    skew->clocks[skew->members->self].offset_ms = skew->own_ms - monotonic_ms(skew);
+    int64_t median_ms = median_offset_ms(skew, &low_ms);
+    if (majority_agrees(skew, median_ms)) {
+        skew->median_offset_ms = median_ms;
+    } else if (!has_median(skew, env->now.ns) && report.cluster_ms != 0) {
+        skew->median_offset_ms =
+            nearest_offset_ms(skew, guess_ms, (int64_t)report.cluster_ms, age_ms);
+    } else {
+        return;
+    }
+    skew->compare_at_ns = env->now.ns;
+    /* Waiting commands may start in this step. */
+    env->now.wall_ms =
+        clock_skew_now_ms(skew, &(struct event){.now_ns = env->now.ns, .wall_ms = skew->own_ms});
+}
+
 void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns, int64_t wall_ms)
 {
     struct member_clock *clock = &skew->clocks[member];
@@ -196,6 +249,8 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
         jumped = !clock->known || llabs(offset_ms - clock->offset_ms) > drift_ms;
         clock->offset_ms = offset_ms;
         clock->known = true;
+    } else if (clock->known) {
+        clock->offset_ms = nearest_offset_ms(skew, clock->offset_ms, wall_ms, round_trip_ms);
     }
     if (skew->env->now.ns >= skew->compare_at_ns || jumped) {
         compare_clocks(skew, clock->known);

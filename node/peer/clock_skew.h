@@ -1,15 +1,20 @@
 /* node/peer/clock_skew.h - detects wrong wall clocks and chooses the time that TTLs use.
  *
  * Every PONG carries the sender's wall time, which was read between the PING and the PONG
- * (Cristian, "Probabilistic clock synchronization", 1989). Slow answers are ignored. Each clock is
- * compared with the median of all known clocks, so every node blames the same clock. With only two
- * clocks the wrong one cannot be identified, and both are reported.
+ * (Cristian, "Probabilistic clock synchronization", 1989). A slow answer only corrects an estimate
+ * that it contradicts. Each clock is compared with the median of all known clocks, so every node
+ * blames the same clock. With only two clocks the wrong one cannot be identified, and both are
+ * reported.
+ *
+ * The handshake carries the time too, so a starting node has it before it can reach a quorum. Until
+ * a majority of the clocks that it knows agree, the node takes over the median of a peer.
  *
  * A node whose own clock is skewed uses the median instead, stored as an offset from its monotonic
  * clock. A node also never uses an earlier time than a peer has reported, so that no client reads a
  * key that has already expired for another client. */
 #pragma once
 
+#include "node/peer/control.h"
 #include "node/peer/link.h"
 
 struct member_clock {
@@ -39,6 +44,12 @@ struct clock_skew {
 int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event);
 /* Advance the time of this step if a read request or response carries a later, plausible time. */
 void clock_skew_on_message(struct clock_skew *skew, const struct message *message);
+/* Return the time that this node sends in a handshake. */
+struct control_clock clock_skew_report(const struct clock_skew *skew);
+/* Record the time that a member has sent since `connection`, now established, was opened. The time
+ * of the current step changes if this shows that the local clock is skewed. */
+void clock_skew_on_handshake(struct clock_skew *skew, const struct connection *connection,
+                             struct control_clock report);
 /* Record a member's wall time from the answer to a PING that was sent at `sent_ns`. The clocks are
  * compared once a second, and at once when a clock is new or has jumped. */
 void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns,

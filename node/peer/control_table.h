@@ -49,6 +49,12 @@ STRUCT(control_run, true,
     FIELD_NUMBER(2, uint64_t, admitted) /* As in HELLO. */
     FIELD_NUMBER(3, uint64_t, run_id))
 
+/* The time at which a step of the handshake was sent, in Unix ms. */
+STRUCT(control_clock, true,
+    FIELD_NUMBER(1, uint64_t, wall_ms, .max = INT64_MAX / 4) /* By its own clock; 0: unknown. */
+    /* By the median on which a majority of the clocks last agreed; 0: there is none. */
+    FIELD_NUMBER(2, uint64_t, cluster_ms, .max = INT64_MAX / 4))
+
 /* One member of a new cluster. */
 STRUCT(control_member, true,
     FIELD_BYTES(1, node_id, .min = NODE_ID_SIZE, .max = NODE_ID_SIZE)
@@ -96,11 +102,13 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     FIELD_NUMBER(19, uint64_t, run_id)
     FIELD_NUMBER(20, uint64_t, users)         /* The stored version of the catalog of users. */
     FIELD_NUMBER(21, uint64_t, recovered)     /* The last commit that was found at startup. */
-    FIELD_NUMBER(22, uint64_t, durable)       /* As `commit` in PING. */)
+    FIELD_NUMBER(22, uint64_t, durable)       /* As `commit` in PING. */
+    FIELD_STRUCT(23, control_clock, clock)    /* Only the dialer uses it. */)
 
 /* The dialer accepts the receiver's HELLO. */
 CONTROL(2, ACCEPT, accept, on_unsupported, node, true,
-    FIELD_BYTES(1, nonce) /* Of that HELLO. */)
+    FIELD_BYTES(1, nonce) /* Of that HELLO. */
+    FIELD_STRUCT(2, control_clock, clock))
 
 /* The sender closes the connection. */
 CONTROL(3, REFUSED, refused, handshake_on_refused, &node->handshake, true,
