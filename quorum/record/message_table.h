@@ -135,7 +135,8 @@ STRUCT(message_slot_checksum, true,
 /* The contents of one replica of a partition, for scrubbing. */
 STRUCT(message_checksums, true,
     FIELD_NUMBER(1, uint64_t, keys) /* Their number. */
-    FIELD_LIST(2, message_slot_checksum, slots))
+    FIELD_LIST(2, message_slot_checksum, slots)
+    FIELD_NUMBER(3, int64_t, next_expiry_ms) /* No stored value expires before this Unix ms. */)
 
 /* An operation on one key. */
 FIELDS_OF(op, accept_op(it),
@@ -426,7 +427,6 @@ MESSAGE(34, HINT, hint, KEY, EPOCH_FENCED,
 /* Asks for the slot checksums of a partition, or for permission to rebuild the sender's copy. */
 MESSAGE(35, SCRUB, scrub, NO_KEY, EPOCH_SAME,
         scrub_on_request, &quorum->scrub, true,
-    FIELD_NUMBER(1, uint64_t, wall_ms) /* The latest Unix ms that the sender knows. */
     FIELD_NUMBER(2, bool, wants_rebuild)
     FIELD_NUMBER(3, bool, no_majority) /* The replicas differ: the receiver should compare too. */)
 
@@ -436,7 +436,7 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255) /* Not 0: the request is refused. */
     FIELD_POINTER(2, message_vector, vector) /* The sender's dot set, only with a permission. */
     FIELD_NUMBER(3, uint64_t, digest)      /* Of the sender's dot set. */
-    FIELD_NUMBER(4, uint64_t, wall_ms)     /* As in SCRUB. */
+    FIELD_NUMBER(4, uint64_t, wall_ms)     /* The latest Unix ms that the sender knows. */
     FIELD_STRUCT(5, message_checksums, checksums))
 
 /* Asks for one chunk of a large value. */

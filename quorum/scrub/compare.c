@@ -8,9 +8,9 @@
  * (transfer/transfer.c).
  *
  * Wall clocks may be minutes apart, and a value expires first where the clock is ahead. So each
- * message carries the sender's time, and values that expire by the latest of these times are not
- * compared. That time includes the HLC, which is never behind a past expiry even if the wall clock
- * has been set back. */
+ * response carries the sender's time, and a difference counts only if it outlasts the values that
+ * expire by the latest of these times (verdict.h). That time includes the HLC, which is never
+ * behind a past expiry even if the wall clock has been set back. */
 #include "quorum/scrub/compare.h"
 
 #include "base/mutant.h"
@@ -49,21 +49,10 @@ enum {
 
 static const struct pending_kind COMPARISON;
 
-/* Return the margin around an expiry within which replicas may disagree. */
-static int64_t expiry_margin_ms(const struct scrub *scrub)
+/* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that has flushed
+ * records is not comparable. If the slot holds a decision, only its persistent values are. */
+static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end, uint8_t *out)
 {
-    return 2 * (int64_t)scrub->env->config->max_clock_drift_ms + SWEEP_SETTLED_MS;
-}
-
-/* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that
- * has flushed records is not comparable. If a value of this node may expire around
- * `latest_ms`, or if the slot holds a decision, only its persistent values are. */
-static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end,
-                             int64_t latest_ms, uint8_t *out)
-{
-    int64_t settled_ms =
-        latest_ms + expiry_margin_ms(scrub) - scrub->env->config->max_clock_drift_ms;
-    bool expires = sweep_schedule_next_expiry_ms(scrub->schedule) <= settled_ms;
     bool swept = sweep_schedule_is_swept(
         scrub->schedule,
         (uint16_t)slot_partition((uint16_t)first, scrub->env->options.partitions_count));
@@ -71,18 +60,14 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     ASSERT(first < end);
     ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
-        const struct content *sum = &scrub->summary->sums[slot];
         /* Decisions are in the first slot of their partition. */
-        bool settled = (!expires || sum->all == sum->lasting) &&
-                       (slot > first || !intent_index_has_decision(scrub->sweep->intents, slot));
+        bool settled = slot > first || !intent_index_has_decision(scrub->sweep->intents, slot);
         *out++ = !swept ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
     }
 }
 
-/* Return a partition's checksums, in the step arena. `latest_ms` is the
- * latest wall clock of the participants. */
-static struct message_checksums checksums_of(struct scrub *scrub, uint16_t partition,
-                                             int64_t latest_ms)
+/* Return a partition's checksums, in the step arena. */
+static struct message_checksums checksums_of(struct scrub *scrub, uint16_t partition)
 {
     struct env *env = scrub->env;
     uint32_t slots = SLOTS_COUNT / env->options.partitions_count;
@@ -97,7 +82,7 @@ static struct message_checksums checksums_of(struct scrub *scrub, uint16_t parti
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         all += counts.keys[d];
     }
-    comparable_slots(scrub, first, first + slots, latest_ms, comparable);
+    comparable_slots(scrub, first, first + slots, comparable);
     for (uint32_t i = 0; i < slots; i++) {
         sums[i] = (struct message_slot_checksum){
             .comparable = scrub->summary->unreliable[first + i] ? COMPARABLE_NONE : comparable[i],
@@ -105,7 +90,11 @@ static struct message_checksums checksums_of(struct scrub *scrub, uint16_t parti
             .lasting = scrub->summary->sums[first + i].lasting,
         };
     }
-    return (struct message_checksums){.keys = all, .slots = sums, .slots_count = slots};
+    return (struct message_checksums){.keys = all,
+                                      .slots = sums,
+                                      .slots_count = slots,
+                                      .next_expiry_ms =
+                                          sweep_schedule_next_expiry_ms(scrub->schedule)};
 }
 
 /* -- Rebuilding one replica of a partition at a time.
@@ -315,7 +304,6 @@ static void compare_begin(struct scrub *scrub, uint16_t partition)
             struct message request = {.type = MESSAGE_SCRUB,
                                       .partition = partition,
                                       .request = scrub->request.id,
-                                      .scrub.wall_ms = local_wall_ms(scrub),
                                       .scrub.no_majority =
                                           scrub->comparisons[partition].no_majority};
             send_message(env, replicas[i], &request);
@@ -371,8 +359,7 @@ void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *
         response.scrub_response.digest =
             dotset_digest(&scrub->vnodes->partitions[request->partition].vector);
         response.scrub_response.wall_ms = local_wall_ms(scrub);
-        response.scrub_response.checksums =
-            checksums_of(scrub, request->partition, latest_wall_ms(scrub, request->scrub.wall_ms));
+        response.scrub_response.checksums = checksums_of(scrub, request->partition);
     }
     send_message(env, from, &response);
 }
@@ -384,11 +371,13 @@ static bool compare_slots(struct scrub *scrub, unsigned count, struct verdicts *
     uint32_t slots = SLOTS_COUNT / scrub->env->options.partitions_count;
     uint32_t first = slot_partition_first(scrub->partition, scrub->env->options.partitions_count);
     bool identical = true, persistent = true, differs = false;
+    int64_t margin_ms = (int64_t)scrub->env->config->max_clock_drift_ms + SWEEP_SETTLED_MS;
 
     ASSERT((unsigned)__builtin_popcount(scrub->responded_mask) == count);
-    verdicts_init(verdicts, scrub->checksums, count);
+    verdicts_init(verdicts, scrub->checksums, count, scrub->latest_ms + margin_ms);
     for (uint32_t slot = 0; slot < slots; slot++) {
-        enum verdict verdict = verdicts_judge_slot(verdicts, slot);
+        enum verdict verdict =
+            verdicts_judge_slot(verdicts, slot, &scrub->differences[first + slot]);
         scrub->verdicts[first + slot] = (uint8_t)verdict;
         identical = identical && verdict == VERDICT_SAME;
         persistent = persistent && (verdict == VERDICT_SAME || verdict == VERDICT_PERSISTENT_SAME);
@@ -420,7 +409,7 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     struct verdicts verdicts;
 
     ASSERT(self < count);
-    store_checksums(scrub, self, checksums_of(scrub, scrub->partition, scrub->latest_ms));
+    store_checksums(scrub, self, checksums_of(scrub, scrub->partition));
     bool differs = compare_slots(scrub, count, &verdicts);
 
     comparison->compared_ns = env->now.ns;
@@ -647,6 +636,7 @@ void scrub_init(struct scrub *scrub, struct vnode_layer *layer, struct anti_entr
     scrub->comparisons =
         mem_alloc_zero(scrub->env->options.partitions_count, sizeof(struct comparison));
     scrub->verdicts = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->verdicts[0]));
+    scrub->differences = mem_alloc_zero(SLOTS_COUNT, sizeof(scrub->differences[0]));
     vnodes_observe(scrub->vnodes, (struct vnode_observer){.context = scrub,
                                                           .on_replicas = on_replicas,
                                                           .on_recheck = on_recheck});
@@ -659,6 +649,7 @@ void scrub_release(struct scrub *scrub)
     }
     mem_free(scrub->comparisons);
     mem_free(scrub->verdicts);
+    mem_free(scrub->differences);
 }
 
 void scrub_on_member_live(struct scrub *scrub, uint16_t member)

@@ -13,6 +13,7 @@ struct group_commit;
 struct health;
 struct message;
 struct quarantine;
+struct slot_difference;
 struct store;
 struct summary;
 struct sweep;
@@ -54,11 +55,12 @@ struct scrub {
     struct sweep *sweep;
     struct disk_scan *disk_scan;
 
-    struct comparison *comparisons; /* By partition. */
-    uint8_t *verdicts;              /* By slot: enum verdict. */
-    uint32_t next;                  /* The partition that is compared next. */
-    uint32_t expedited_count;       /* How many partitions are compared without the usual pause. */
-    struct timer timer;             /* Set for time 0 until the delay after a start begins. */
+    struct comparison *comparisons;      /* By partition. */
+    uint8_t *verdicts;                   /* By slot: enum verdict. */
+    struct slot_difference *differences; /* By slot. */
+    uint32_t next;                       /* The partition that is compared next. */
+    uint32_t expedited_count; /* How many partitions are compared without the usual pause. */
+    struct timer timer;       /* Set for time 0 until the delay after a start begins. */
 
     /* The comparison in progress. Masks have bit i set for replica i, this node included. */
     struct pending_request request;

@@ -1,6 +1,8 @@
 /* quorum/scrub/verdict.c - decides which replicas are corrupt, by majority or by key count. */
 #include "quorum/scrub/verdict.h"
 
+#include "base/hash.h"
+
 static uint64_t sum_of(const struct verdicts *verdicts, unsigned replica, uint32_t slot,
                        bool persistent_only)
 {
@@ -25,12 +27,33 @@ static uint32_t differing_from(const struct verdicts *verdicts, unsigned replica
     return others;
 }
 
+/* Return true if the checksums of all values differ, and expiry may be the cause. Update `last`. */
+static bool may_be_expiring(const struct verdicts *verdicts, uint32_t slot,
+                            struct slot_difference *last)
+{
+    int64_t next_expiry_ms = INT64_MAX;
+    uint64_t hash = 0;
+
+    if (differing_from(verdicts, 0, slot, false) == 0) {
+        return false;
+    }
+    for (unsigned i = 0; i < verdicts->count; i++) {
+        uint64_t difference = sum_of(verdicts, i, slot, false) - sum_of(verdicts, 0, slot, false);
+        hash = hash_seeded((struct bytes){(const uint8_t *)&difference, sizeof(difference)}, hash);
+        next_expiry_ms = MIN(next_expiry_ms, verdicts->checksums[i].next_expiry_ms);
+    }
+    if (hash != last->hash) {
+        *last = (struct slot_difference){hash, verdicts->expired_ms};
+    }
+    return next_expiry_ms <= last->expired_ms;
+}
+
 void verdicts_init(struct verdicts *verdicts, const struct message_checksums *checksums,
-                   unsigned count)
+                   unsigned count, int64_t expired_ms)
 {
     ASSERT(count > 0);
     ASSERT(count <= 32);
-    *verdicts = (struct verdicts){.checksums = checksums, .count = count};
+    *verdicts = (struct verdicts){.checksums = checksums, .count = count, .expired_ms = expired_ms};
     for (unsigned i = 1; i < count; i++) {
         if (checksums[i].keys > checksums[verdicts->largest].keys) {
             verdicts->largest = i;
@@ -38,7 +61,8 @@ void verdicts_init(struct verdicts *verdicts, const struct message_checksums *ch
     }
 }
 
-enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot)
+enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
+                                 struct slot_difference *last)
 {
     enum comparable least = COMPARABLE_ALL;
 
@@ -48,7 +72,7 @@ enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot)
     if (least >= COMPARABLE_NONE) {
         return VERDICT_UNKNOWN;
     }
-    bool persistent_only = least == COMPARABLE_PERSISTENT;
+    bool persistent_only = least == COMPARABLE_PERSISTENT || may_be_expiring(verdicts, slot, last);
     uint32_t differing_mask = differing_from(verdicts, verdicts->largest, slot, persistent_only);
     for (unsigned i = 0; differing_mask != 0 && i < verdicts->count; i++) {
         uint32_t others = differing_from(verdicts, i, slot, persistent_only);

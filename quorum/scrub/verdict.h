@@ -6,19 +6,31 @@
  * removes records, so the replica with the most keys is then trusted, and all that differ from it
  * are corrupt. These are rebuilt one at a time, the one with the fewest keys first. Meanwhile they
  * declare no key deleted (transfer/send.c), or a rebuilt replica would inherit their losses. If
- * only two replicas exist, neither is trusted, and an operator must decide. */
+ * only two replicas exist, neither is trusted, and an operator must decide.
+ *
+ * Replicas also differ while only some have removed an expired value. Such a difference changes
+ * when the others remove it too. A difference in values with a TTL therefore counts only if it is
+ * still the same after all replicas have removed what had expired on any clock when it was first
+ * seen. */
 #pragma once
 
 #include "quorum/record/message.h"
 
 /* The result for one slot. PERSISTENT_SAME: the values without a TTL match, and the others were not
- * compared. */
+ * compared, or may differ only because they are expiring. */
 enum verdict { VERDICT_UNKNOWN, VERDICT_SAME, VERDICT_PERSISTENT_SAME, VERDICT_DIFFERS };
+
+/* The last difference that was seen in one slot. All zero: none. */
+struct slot_difference {
+    uint64_t hash;      /* Of the differences between the replicas' checksums. */
+    int64_t expired_ms; /* That of `struct verdicts` when the difference was first seen. */
+};
 
 /* The evaluation of one partition's checksums. */
 struct verdicts {
     const struct message_checksums *checksums; /* By replica; borrowed. */
     unsigned count;
+    int64_t expired_ms;      /* No replica has removed a value that expires after this Unix time. */
     unsigned largest;        /* The first replica with the most keys. */
     uint32_t outvoted;       /* Bit i: a majority disagrees with replica i on some slot. */
     uint32_t differing_mask; /* Bit i: replica i differs from `largest`. */
@@ -26,10 +38,11 @@ struct verdicts {
 
 /* Begin to evaluate the checksums of `count` replicas, which must outlive `verdicts`. */
 void verdicts_init(struct verdicts *verdicts, const struct message_checksums *checksums,
-                   unsigned count);
+                   unsigned count, int64_t expired_ms);
 /* Judge one slot, counted from the partition's first. Call this for every slot before the functions
- * below. */
-enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot);
+ * below. The caller keeps `last` from one comparison of the slot to the next. */
+enum verdict verdicts_judge_slot(struct verdicts *verdicts, uint32_t slot,
+                                 struct slot_difference *last);
 /* Return true if three or more replicas differ, but none is outvoted. */
 bool verdicts_has_no_majority(const struct verdicts *verdicts);
 /* Return true if a replica must be rebuilt. */

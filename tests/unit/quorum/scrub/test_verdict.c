@@ -21,7 +21,7 @@ static struct verdicts judge(const struct copy *copies, unsigned count, enum ver
     struct verdicts verdicts;
 
     for (unsigned i = 0; i < count; i++) {
-        checksums[i] = (struct message_checksums){copies[i].keys, sums[i], SLOTS};
+        checksums[i] = (struct message_checksums){copies[i].keys, sums[i], SLOTS, INT64_MAX};
         for (unsigned s = 0; s < SLOTS; s++) {
             char sum = copies[i].text[s];
             sums[i][s].comparable = sum == '?'  ? COMPARABLE_NONE
@@ -31,9 +31,9 @@ static struct verdicts judge(const struct copy *copies, unsigned count, enum ver
             sums[i][s].lasting = (uint8_t)sum | 0x20;
         }
     }
-    verdicts_init(&verdicts, checksums, count);
+    verdicts_init(&verdicts, checksums, count, 0);
     for (unsigned s = 0; s < SLOTS; s++) {
-        slots[s] = verdicts_judge_slot(&verdicts, s);
+        slots[s] = verdicts_judge_slot(&verdicts, s, &(struct slot_difference){0});
     }
     return verdicts;
 }
@@ -119,7 +119,37 @@ TEST(a_slot_that_cannot_be_compared_has_no_verdict)
               !verdicts_is_corrupt(&verdicts, 2));
 }
 
-UNIT_MAIN(an_outvoted_replica_is_corrupt, persistent_values_are_compared_while_others_expire,
+/* Judge a slot whose values all have a TTL. Its checksum is `sum` on two replicas and `other` on
+ * the third, whose expiry is `lag_ms` behind. */
+static enum verdict judge_expiring(struct slot_difference *last, int64_t now_ms, int64_t lag_ms,
+                                   uint64_t sum, uint64_t other)
+{
+    const struct message_slot_checksum sums[] = {{.all = sum}, {.all = other}};
+    const struct message_checksums checksums[] = {
+        {1, &sums[0], 1, now_ms}, {1, &sums[0], 1, now_ms}, {1, &sums[1], 1, now_ms - lag_ms}};
+    struct verdicts verdicts;
+
+    verdicts_init(&verdicts, checksums, 3, now_ms);
+    enum verdict verdict = verdicts_judge_slot(&verdicts, 0, last);
+    ck_assert(verdicts_is_corrupt(&verdicts, 2) == (verdict == VERDICT_DIFFERS));
+    return verdict;
+}
+
+TEST(a_difference_counts_once_it_has_outlasted_the_expired_values)
+{
+    struct slot_difference last = {0};
+
+    ck_assert_int_eq(judge_expiring(&last, 1000, 100, 50, 50), VERDICT_SAME);
+    ck_assert_int_eq(judge_expiring(&last, 2000, 100, 40, 47), VERDICT_PERSISTENT_SAME);
+    /* The difference is a new one. */
+    ck_assert_int_eq(judge_expiring(&last, 3000, 100, 30, 33), VERDICT_PERSISTENT_SAME);
+    /* The third replica may still hold a value that had expired at 3000. */
+    ck_assert_int_eq(judge_expiring(&last, 4000, 1000, 30, 33), VERDICT_PERSISTENT_SAME);
+    ck_assert_int_eq(judge_expiring(&last, 5000, 1000, 20, 23), VERDICT_DIFFERS);
+}
+
+UNIT_MAIN(a_difference_counts_once_it_has_outlasted_the_expired_values,
+          an_outvoted_replica_is_corrupt, persistent_values_are_compared_while_others_expire,
           without_a_majority_the_smallest_replica_is_rebuilt_first,
           with_equal_key_counts_the_last_replica_is_rebuilt_first,
           an_outvoted_replica_is_rebuilt_before_a_tie_is_broken,
