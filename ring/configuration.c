@@ -5,7 +5,10 @@
 
 #include <string.h>
 
-enum { FORMAT = 5 };
+enum {
+    FORMAT = 5,
+    FALLBACK_SEARCH = 64, /* The number of candidates for the fallbacks of a partition. */
+};
 
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count)
@@ -141,6 +144,47 @@ unsigned configuration_count_hosts(const struct configuration *configuration, un
         if (configured_member_stores(&configuration->members[i]) &&
             !shares_host(configuration->members, firsts, count, i)) {
             firsts[count++] = i;
+        }
+    }
+    return count;
+}
+
+static bool shares_rack(const struct configured_member *members, const struct configured_set *set,
+                        uint16_t member)
+{
+    for (unsigned i = 0; i < set->count; i++) {
+        if (strcmp(members[set->members[i]].ring.rack, members[member].ring.rack) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+unsigned configuration_fallbacks(const struct configuration *configuration, uint32_t partition,
+                                 uint16_t *fallbacks, unsigned most)
+{
+    const struct configured_member *members = configuration->members;
+    const struct configured_partition *replicas = &configuration->partitions[partition];
+    bool has_hosts = configuration_count_hosts(configuration, configuration->n) == configuration->n;
+    unsigned count = 0;
+
+    for (unsigned round = 0; round < 2; round++) {
+        unsigned candidates = 0;
+        for (unsigned i = 0;
+             i < configuration->members_count && candidates < FALLBACK_SEARCH && count < most;
+             i++) {
+            uint16_t member = (uint16_t)((partition + i) % configuration->members_count);
+            if (!configured_member_stores(&members[member]) ||
+                configured_partition_has(replicas, member) ||
+                (has_hosts &&
+                 shares_host(members, replicas->new.members, replicas->new.count, member))) {
+                continue;
+            }
+            candidates += !has_hosts || host_is_first(members[member].ring.name);
+            if (shares_rack(members, &replicas->new, member) == (round == 1) &&
+                !(has_hosts && shares_host(members, fallbacks, count, member))) {
+                fallbacks[count++] = member;
+            }
         }
     }
     return count;

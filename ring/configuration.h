@@ -133,6 +133,12 @@ unsigned configuration_count_racks(const struct configuration *configuration, un
 /* Return the number of hosts whose members store data, or `most` if there are more. `most` is at
  * most CONFIGURATION_REPLICAS_MAX. */
 unsigned configuration_count_hosts(const struct configuration *configuration, unsigned most);
+/* Write up to `most` fallbacks of a partition, and return their number. They are the other active
+ * members, those in unused racks first. Each partition starts the search at a different member,
+ * which spreads the load. Given N hosts, a fallback has a host to itself, so that the copies of a
+ * sloppy quorum do not fail together. */
+unsigned configuration_fallbacks(const struct configuration *configuration, uint32_t partition,
+                                 uint16_t *fallbacks, unsigned most);
 /* Get R and W for a replica set: its overrides if any, majorities if it has fewer than N replicas,
  * and otherwise the configured values. */
 void configuration_quorums(const struct configuration *configuration,

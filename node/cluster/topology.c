@@ -3,14 +3,12 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
-#include "ring/host.h"
 
 #include <string.h>
 
 enum {
-    REQUEST_MS = 100,     /* The minimum interval between requests for a configuration. */
-    FORWARD_MEMBERS = 8,  /* A node that is not a voter forwards to this many following members. */
-    FALLBACK_SEARCH = 64, /* The number of candidates for the fallbacks of a partition. */
+    REQUEST_MS = 100,    /* The minimum interval between requests for a configuration. */
+    FORWARD_MEMBERS = 8, /* A node that is not a voter forwards to this many following members. */
 };
 
 const struct configured_set *topology_complete_replicas(const struct topology *topology,
@@ -122,60 +120,6 @@ static void convert_set(const struct configuration *latest, const struct configu
     }
 }
 
-static bool rack_has_replica(const struct configuration *latest,
-                             const struct replica_sets *replicas, uint16_t member)
-{
-    for (unsigned i = 0; i < replicas->new.count; i++) {
-        const struct configured_member *replica = &latest->members[replicas->new.members[i]];
-        if (strcmp(replica->ring.rack, latest->members[member].ring.rack) == 0) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static bool shares_host(const struct configuration *latest, const uint16_t *others, unsigned count,
-                        uint16_t member)
-{
-    for (unsigned i = 0; i < count; i++) {
-        if (host_is_same(latest->members[others[i]].ring.name, latest->members[member].ring.name)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* The fallbacks are the other active members, those in unused racks first. Each partition starts
- * the search at a different member, which spreads the load. Given N hosts, a fallback has a host to
- * itself, so that the copies of a sloppy quorum do not fail together. */
-static void add_fallbacks(const struct configuration *latest, uint32_t p,
-                          struct replica_sets *replicas)
-{
-    bool has_hosts = configuration_count_hosts(latest, latest->n) == latest->n;
-
-    ASSERT(replicas->fallbacks_count == 0);
-    for (unsigned round = 0; round < 2; round++) {
-        unsigned candidates = 0;
-        for (unsigned i = 0; i < latest->members_count && candidates < FALLBACK_SEARCH &&
-                             replicas->fallbacks_count < REPLICAS_FALLBACKS_MAX;
-             i++) {
-            uint16_t member = (uint16_t)((p + i) % latest->members_count);
-            if (!configured_member_stores(&latest->members[member]) ||
-                configured_partition_has(&latest->partitions[p], member) ||
-                (has_hosts &&
-                 shares_host(latest, replicas->new.members, replicas->new.count, member))) {
-                continue;
-            }
-            candidates += !has_hosts || host_is_first(latest->members[member].ring.name);
-            if (rack_has_replica(latest, replicas, member) == (round == 1) &&
-                !(has_hosts &&
-                  shares_host(latest, replicas->fallbacks, replicas->fallbacks_count, member))) {
-                replicas->fallbacks[replicas->fallbacks_count++] = member;
-            }
-        }
-    }
-}
-
 static uint8_t largest_set_size(const struct configuration *latest)
 {
     uint8_t max = 0;
@@ -202,7 +146,8 @@ static void get_replicas(const struct topology *topology, uint32_t p, struct rep
         bool is_removed = latest->members[complete->members[i]].status >= MEMBER_REMOVED;
         out->lost = (uint8_t)(out->lost | (unsigned)is_removed << i);
     }
-    add_fallbacks(latest, p, out);
+    out->fallbacks_count =
+        (uint8_t)configuration_fallbacks(latest, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
 }
 
 static void set_quorum_members(struct topology *topology)

@@ -328,8 +328,30 @@ TEST(the_name_of_a_host_stands_for_its_members)
     configuration_release(&now);
 }
 
+TEST(a_fallback_for_hints_has_a_host_to_itself)
+{
+    struct configuration now;
+    uint16_t chosen[CONFIGURATION_REPLICAS_MAX];
+
+    first(&now, 3, 3);
+    settle(&now, request_for(CHANGE_JOIN, "n1+1", 3));
+    ck_assert_uint_eq(configuration_fallbacks(&now, 0, chosen, ARRAY_COUNT(chosen)), 0);
+    settle(&now, request_for(CHANGE_JOIN, "n4", 3));
+    settle(&now, request_for(CHANGE_JOIN, "n5", 2));
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        unsigned hosts = 0;
+        ck_assert_uint_eq(configuration_fallbacks(&now, p, chosen + 3, 4), 2);
+        memcpy(chosen, now.partitions[p].new.members, 3 * sizeof(chosen[0]));
+        for (unsigned i = 0; i < 5; i++) {
+            hosts |= 1U << (now.members[chosen[i]].ring.name[1] - '1');
+        }
+        ck_assert_uint_eq(hosts, 0x1f);
+    }
+    configuration_release(&now);
+}
+
 UNIT_MAIN(a_name_says_on_which_host_a_member_runs,
           replicas_and_fallbacks_share_a_host_only_if_there_are_too_few,
           a_host_joins_and_leaves_as_a_whole,
           further_members_take_their_partitions_from_their_own_host,
-          the_name_of_a_host_stands_for_its_members)
+          the_name_of_a_host_stands_for_its_members, a_fallback_for_hints_has_a_host_to_itself)
