@@ -81,6 +81,7 @@ static struct blob *blob_new(struct blobs *blobs, const struct blob_ref *ref, ui
     blob->chunks_count = (uint32_t)((ref->size - 1) / ref->chunk_size) + 1;
     blob->sender = QUORUM_MEMBER_NONE;
     list_init(&blob->busy_link);
+    list_push_back(&blobs->by_partition[partition], &blob->partition_link);
     (void)map_set(&blobs->all, map_key(ref), blob);
     return blob;
 }
@@ -267,6 +268,7 @@ static bool blob_delete_some(struct blobs *blobs, struct blob *blob)
     memcpy(name + 1, blob->ref.id, BLOB_ID_SIZE);
     group_commit_put_meta(blobs->commit, (struct bytes){name, sizeof(name)}, NULL);
     list_remove(&blob->busy_link);
+    list_remove(&blob->partition_link);
     (void)map_remove(&blobs->all, map_key(&blob->ref));
     ASSERT(blob->open == 0);
     pending_remove(blobs->env, &blob->request);
@@ -1199,8 +1201,8 @@ void blob_on_lost(struct blobs *blobs, struct bytes key)
 {
     uint64_t hash = hash_xxh3(key);
 
-    MAP_FOR (i, &blobs->all) {
-        struct blob *blob = blobs->all.slots[i].value;
+    LIST_FOR (link, &blobs->by_partition[partition_of_key(blobs->env, key)]) {
+        struct blob *blob = CONTAINER_OF(link, struct blob, partition_link);
         if (blob->stored && blob->key == hash) {
             set_stored(blobs, blob, false);
         }
@@ -1209,7 +1211,6 @@ void blob_on_lost(struct blobs *blobs, struct bytes key)
 
 void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *object)
 {
-    uint64_t hash = object == NULL && blobs->all.count > 0 ? hash_xxh3(key) : 0;
     struct blob_ref ref;
 
     for (uint32_t i = 0; object != NULL && i < object->versions_count; i++) {
@@ -1219,9 +1220,13 @@ void blob_on_found(struct blobs *blobs, struct bytes key, const struct object *o
             blob->found = true;
         }
     }
-    for (size_t i = 0; object == NULL && i < blobs->all.capacity; i++) {
-        struct blob *blob = blobs->all.slots[i].value;
-        if (blob != NULL && blob->key == hash) {
+    if (object != NULL) {
+        return;
+    }
+    uint64_t hash = hash_xxh3(key);
+    LIST_FOR (link, &blobs->by_partition[partition_of_key(blobs->env, key)]) {
+        struct blob *blob = CONTAINER_OF(link, struct blob, partition_link);
+        if (blob->key == hash) {
             blob->found = true;
         }
     }
@@ -1244,9 +1249,9 @@ void blob_on_referenced(struct blobs *blobs, struct bytes key, const struct obje
 
 void blob_on_all_found(struct blobs *blobs, uint16_t partition)
 {
-    MAP_FOR (i, &blobs->all) {
-        struct blob *blob = blobs->all.slots[i].value;
-        if (blob->partition == partition && blob->stored && !blob->found) {
+    LIST_FOR (link, &blobs->by_partition[partition]) {
+        struct blob *blob = CONTAINER_OF(link, struct blob, partition_link);
+        if (blob->stored && !blob->found) {
             set_stored(blobs, blob, false);
         }
     }
@@ -1382,6 +1387,10 @@ void blobs_init(struct blobs *blobs, struct vnode_layer *layer)
         .vnodes = &layer->vnodes,
         .store = &layer->store,
     };
+    blobs->by_partition = mem_alloc_zero(layer->env->options.partitions_count, sizeof(struct list));
+    for (uint32_t p = 0; p < layer->env->options.partitions_count; p++) {
+        list_init(&blobs->by_partition[p]);
+    }
     map_init(&blobs->all);
     map_init(&blobs->reads);
     list_init(&blobs->busy);
@@ -1401,6 +1410,7 @@ void blobs_release(struct blobs *blobs)
     MAP_FOR (i, &blobs->reads) {
         mem_free(blobs->reads.slots[i].value);
     }
+    mem_free(blobs->by_partition);
     map_release(&blobs->all);
     map_release(&blobs->reads);
 }

@@ -69,18 +69,19 @@ struct blob {
     struct blob_ref ref;
     uint16_t partition;
     uint32_t chunks_count;
-    uint32_t have_count;     /* All chunks below this index are written. */
-    uint32_t written_end;    /* No chunk at or above this index is on the disk. */
-    uint64_t sequence;       /* The batch of the last chunk that was written. */
-    uint64_t sync_id;        /* The id of the sync that makes the value complete. */
-    bool complete;           /* All chunks are durable. */
-    bool stored;             /* A stored version refers to the value. */
-    uint64_t key;            /* The hash of that version's key. */
-    uint64_t saved_sequence; /* The batch in which the metadata was last written. */
-    bool found;              /* A record with a reference has been seen since the start. */
-    unsigned users;          /* The clients and requests that hold the value open. */
-    uint64_t keep_until_ns;  /* The value is not deleted before this time. */
-    struct list busy_link;   /* In blobs.busy. */
+    uint32_t have_count;        /* All chunks below this index are written. */
+    uint32_t written_end;       /* No chunk at or above this index is on the disk. */
+    uint64_t sequence;          /* The batch of the last chunk that was written. */
+    uint64_t sync_id;           /* The id of the sync that makes the value complete. */
+    bool complete;              /* All chunks are durable. */
+    bool stored;                /* A stored version refers to the value. */
+    uint64_t key;               /* The hash of that version's key. */
+    uint64_t saved_sequence;    /* The batch in which the metadata was last written. */
+    bool found;                 /* A record with a reference has been seen since the start. */
+    unsigned users;             /* The clients and requests that hold the value open. */
+    uint64_t keep_until_ns;     /* The value is not deleted before this time. */
+    struct list partition_link; /* In blobs.by_partition. */
+    struct list busy_link;      /* In blobs.busy. */
 
     /* Fetching: the missing chunks, or one unreadable chunk of a complete value. */
     bool fetching;
@@ -130,6 +131,7 @@ struct blobs {
     struct store *store;
 
     struct map all;                /* The values, owned, by the first 8 bytes of their id. */
+    struct list *by_partition;     /* The same values, so that the scrub need not visit all. */
     struct map reads;              /* The disk reads and syncs in flight, by id. */
     struct list busy;              /* The values that are being fetched, replicated or deleted. */
     struct timer timer;            /* Makes the busy values take their next step. */
