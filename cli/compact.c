@@ -1,7 +1,7 @@
 #include "cli/compact.h"
 
 #include "cli/bulk/progress.h"
-#include "cli/common/target.h"
+#include "cli/common/member_list.h"
 #include "node/io/process.h"
 
 #include <hiredis/hiredis.h>
@@ -93,10 +93,11 @@ static const char *failure_of(const struct report *report)
     return "the compaction failed; see the node's log";
 }
 
-/* Compact one node. Return false after printing an error. */
-static bool compact_node(const struct target *target)
+/* Compact one member. Return false after printing an error. */
+static bool compact_member(const struct member_list *members, size_t index)
 {
-    struct redis_client *redis = target_connect(target);
+    const struct target *target = &members->targets[index];
+    struct redis_client *redis = member_list_connect(members, index);
     uint64_t began_ms = process_now_ms();
     char label[LABEL_SIZE];
     struct report report;
@@ -121,48 +122,23 @@ static bool compact_node(const struct target *target)
     return true;
 }
 
-/* Compact the member that an entry of RF.SNAPSHOT MEMBERS describes: its name, host, port, and
- * whether it is `target`. Return false after printing an error. */
-static bool compact_member(struct target target, const redisReply *entry)
+/* Compact the members of `target`, or all, even if some fail. Return whether all were compacted. */
+static bool compact_members(const struct target *target, bool is_all)
 {
-    redisReply *const *fields = entry->element;
-
-    if (entry->elements < 4 || fields[0]->str == NULL || fields[1]->str == NULL) {
-        fprintf(stderr, "ringfort compact: the list of members is malformed\n");
-        return false;
-    }
-    if (fields[3]->integer == 0) {
-        target.host = fields[1]->str;
-        target.port = (int)fields[2]->integer;
-    }
-    if (target.port == 0) {
-        fprintf(stderr, "ringfort compact: the client address of %s is unknown\n", fields[0]->str);
-        return false;
-    }
-    return compact_node(&target);
-}
-
-/* Compact every member, even if some fail. Return whether all were compacted. */
-static bool compact_all(const struct target *target)
-{
-    struct redis_client *redis = target_connect(target);
+    struct member_list members;
     size_t compacted = 0;
 
-    if (redis == NULL) {
+    if (!member_list_fetch(&members, target, is_all)) {
         return false;
     }
-    redisReply *members = redis_client_command(redis, "RF.SNAPSHOT MEMBERS");
-    bool is_listed = expect_array(members, redis, target->host);
-    redis_client_free(redis);
-    if (!is_listed) {
-        return false;
-    }
-    size_t count = members->elements;
+    size_t count = members.count;
     for (size_t i = 0; i < count && !is_interrupted; i++) {
-        compacted += compact_member(*target, members->element[i]);
+        compacted += compact_member(&members, i);
     }
-    freeReplyObject(members);
-    printf("%zu of %zu nodes compacted\n", compacted, count);
+    member_list_release(&members);
+    if (is_all || count > 1) {
+        printf("%zu of %zu nodes compacted\n", compacted, count);
+    }
     return compacted == count;
 }
 
@@ -180,5 +156,5 @@ int compact_main(int count, char **arguments)
     }
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
-    return (is_all ? compact_all(&target) : compact_node(&target)) ? 0 : 1;
+    return compact_members(&target, is_all) ? 0 : 1;
 }

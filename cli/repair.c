@@ -1,6 +1,6 @@
 #include "cli/repair.h"
 
-#include "cli/common/target.h"
+#include "cli/common/member_list.h"
 #include "config/parse.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
@@ -12,6 +12,7 @@
 #include <string.h>
 
 enum { POLL_MS = 200, UNKNOWN_MAX_MS = 60000 };
+enum { NO_REPLICA = -1 }; /* In place of an exit status: a member stores none of the slots. */
 
 struct repair {
     struct target target;
@@ -148,12 +149,7 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
     long long partitions = reply->integer;
     freeReplyObject(reply);
     if (partitions == 0) {
-        fprintf(stderr,
-                "ringfort repair: %s:%d has no replica of these slots that it could repair; run "
-                "this on one of their replicas (%s lists them)\n",
-                repair->target.host, repair->target.port,
-                repair->key != NULL ? "RF.EXPLAIN KEY" : "ringfort ring --json");
-        return 1;
+        return NO_REPLICA;
     }
     printf("%s:%d %s %lld partitions\n", repair->target.host, repair->target.port,
            repair->rebuild ? "is rebuilding" : "is scrubbing", partitions);
@@ -169,18 +165,44 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
     return progress.differing + progress.unknown == 0 ? 0 : 1;
 }
 
+/* Repair the members one after another, even if some fail. Return the exit status or NO_REPLICA. */
+static int repair_members(struct repair repair, const struct member_list *members)
+{
+    int worst = NO_REPLICA;
+
+    for (size_t i = 0; i < members->count; i++) {
+        struct redis_client *redis = member_list_connect(members, i);
+        int status = 1;
+        if (redis != NULL) {
+            repair.target = members->targets[i];
+            status = repair_run(&repair, redis);
+            redis_client_free(redis);
+        }
+        worst = MAX(worst, status);
+    }
+    return worst;
+}
+
 int repair_main(int count, char **arguments)
 {
     struct repair repair = {.last = SLOTS_COUNT - 1};
+    struct member_list members;
 
     if (!repair_parse(&repair, count, arguments)) {
         return 2;
     }
-    struct redis_client *redis = target_connect(&repair.target);
-    if (redis == NULL) {
+    if (!member_list_fetch(&members, &repair.target, false /* is_cluster */)) {
         return 1;
     }
-    int status = repair_run(&repair, redis);
-    redis_client_free(redis);
+    int status = repair_members(repair, &members);
+    member_list_release(&members);
+    if (status == NO_REPLICA) {
+        fprintf(stderr,
+                "ringfort repair: %s:%d has no replica of these slots that it could repair; run "
+                "this on one of their replicas (%s lists them)\n",
+                repair.target.host, repair.target.port,
+                repair.key != NULL ? "RF.EXPLAIN KEY" : "ringfort ring --json");
+        return 1;
+    }
     return status;
 }

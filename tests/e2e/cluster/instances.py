@@ -133,6 +133,13 @@ def a_backup_through_the_shared_port_has_all_keys(a, *_):
     check(f"{len(KEYS)} keys" in output, output)
 
 
+def repair_and_compact_cover_every_member_of_the_host(a, *_):
+    for subcommand in ("repair", "compact"):
+        output = a.cli(subcommand)
+        check(all(f"127.0.0.1:{a.port + 1 + member}" in output for member in (0, 1)), output)
+    check_equal(a.cli("repair", "--slot-of", KEYS[0]).count("is scrubbing"), 1, "the members that store a key")
+
+
 def a_killed_member_is_started_again(a, b, *_):
     pid = b.member_pid(1)
     os.kill(pid, signal.SIGKILL)
@@ -150,6 +157,8 @@ def a_killed_host_leaves_no_process_and_all_keys_available(a, b, *_):
     down = [alert["text"] for alert in a.status(0)["alerts"] if alert["kind"] == "member_down"]
     check(len(down) == 1 and "`ringfort replace b " in down[0], f"one alert for the host: {down}")
     check_keys(a)
+    with a.connect(1) as connection:
+        check_equal(connection.call("ACL", "SETUSER", "app"), "OK", "a change of users with two of three hosts")
     b.start(2)
     b.expect("READY=1")
     wait_members(a, "a a+1 b b+1 c c+1")
@@ -202,7 +211,8 @@ def body():
         try:
             run_claims([the_shared_port_says_why_nobody_serves, a_node_keeps_its_data_when_it_gains_a_member,
                         the_members_share_a_port_and_the_memory, status_has_a_line_per_host,
-                        a_backup_through_the_shared_port_has_all_keys, a_killed_member_is_started_again,
+                        a_backup_through_the_shared_port_has_all_keys, repair_and_compact_cover_every_member_of_the_host,
+                        a_killed_member_is_started_again,
                         a_killed_host_leaves_no_process_and_all_keys_available, a_host_joins_and_leaves_under_its_name,
                         a_member_with_data_cannot_be_left_out, a_service_that_is_not_admitted_gives_up], *hosts)
             for host in hosts[:3]:
