@@ -20,7 +20,6 @@
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
@@ -102,6 +101,7 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, stru
     disk_scan->read_ns = mem_alloc_zero(partitions, sizeof(disk_scan->read_ns[0]));
     disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
     disk_scan->next = partitions;
+    recount_init(&disk_scan->recount, disk_scan->summary);
     vnodes_observe(disk_scan->vnodes,
                    (struct vnode_observer){.context = disk_scan,
                                            .on_suspect = disk_scan_request,
@@ -112,6 +112,7 @@ void disk_scan_release(struct disk_scan *disk_scan)
 {
     mem_free(disk_scan->read_ns);
     mem_free(disk_scan->due);
+    recount_release(&disk_scan->recount);
 }
 
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
@@ -184,7 +185,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
         return;
     }
     if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) == OK) {
-        if (summary_recount_record(disk_scan->summary, entry->key, &object)) {
+        if (recount_record(&disk_scan->recount, entry->key, &object)) {
             check_object(disk_scan, entry->key, &object);
         }
         return;
@@ -195,24 +196,26 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
     disk_scan->env->stats.corrupt_records++;
     blob_on_found(disk_scan->blobs, entry->key, NULL);
     (void)store_restore_range_tombstone(disk_scan->store, entry->key); /* This changes the key. */
-    if (summary_recount_record(disk_scan->summary, entry->key, NULL)) {
+    if (recount_record(&disk_scan->recount, entry->key, NULL)) {
         health_on_unreadable(disk_scan->health, entry->key);
         disk_scan->has_unreadable = true;
     }
 }
 
-/* Check the slots that a scan has completed. `last` is as for summary_recount_advance. */
+/* Check the slots that a scan has completed. `last` is as for recount_advance. */
 static void check_slots(struct disk_scan *disk_scan, struct bytes last)
 {
     struct env *env = disk_scan->env;
     uint16_t partition = disk_scan->partition;
+    uint32_t end = slot_partition_first(partition + 1U, env->options.partitions_count);
     bool is_only_copy = !placement_has_other_copy(env, partition);
 
     if (vnode_transfer_reason(disk_scan->vnodes, partition) == TRANSFER_CORRUPT) {
         /* The rebuild may still rewrite lost records from the cache. Its end requests a scan. */
         summary_invalidate(disk_scan->summary, partition);
     }
-    uint32_t lost = summary_recount_advance(disk_scan->summary, last, is_only_copy);
+    uint32_t lost = recount_advance(&disk_scan->recount, last, end,
+                                    is_only_copy ? RECOUNT_ACCEPT : RECOUNT_CORRECT);
     if (lost == 0) {
         return;
     }
@@ -231,6 +234,7 @@ static void partition_end(struct disk_scan *disk_scan)
     uint16_t partition = disk_scan->partition;
 
     ASSERT(disk_scan->scan_id == 0);
+    recount_end(&disk_scan->recount);
     blob_on_all_found(disk_scan->blobs, partition);
     if (disk_scan->has_unreadable || disk_scan->has_mismatch) {
         env->stats.scrub_scan_mismatches++;
@@ -259,7 +263,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     }
     disk_scan->scan_id = 0;
     if (err != OK) {
-        summary_recount_cancel_scan(disk_scan->summary);
+        recount_cancel_scan(&disk_scan->recount);
         disk_scan_on_failure(disk_scan, err);
         return;
     }
@@ -287,12 +291,12 @@ static void scan_next(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
-    struct bytes from = buf_bytes(&disk_scan->summary->recount.next_key);
+    struct bytes from = buf_bytes(&disk_scan->recount.next_key);
     struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
 
     ASSERT(disk_scan->reading);
     ASSERT(disk_scan->scan_id == 0);
-    summary_recount_scan(disk_scan->summary);
+    recount_begin_scan(&disk_scan->recount);
     disk_scan->scan_id = ++disk_scan->scan_next;
     timer_cancel(env->background, &disk_scan->timer);
     range_scan(env, (struct scan_waiter){disk_scan_on_result, disk_scan, disk_scan->scan_id},
@@ -308,7 +312,8 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_
     disk_scan->due_count -= disk_scan->due[partition];
     disk_scan->due[partition] = false;
     disk_scan->has_unreadable = disk_scan->has_mismatch = false;
-    summary_recount_begin(disk_scan->summary, partition);
+    recount_begin(&disk_scan->recount,
+                  slot_partition_first(partition, disk_scan->env->options.partitions_count));
     scan_next(disk_scan);
 }
 

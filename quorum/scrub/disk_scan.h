@@ -4,13 +4,13 @@
 
 #include "base/bytes.h"
 #include "base/timers.h"
+#include "quorum/vnode/summary.h"
 
 struct blobs;
 struct group_commit;
 struct env;
 struct health;
 struct store;
-struct summary;
 struct vnode_layer;
 struct vnodes;
 
@@ -36,6 +36,7 @@ struct disk_scan {
     /* The partition that is being read. */
     bool reading;
     uint16_t partition;
+    struct recount recount;
     uint64_t scan_id, scan_next; /* scan_id 0: no scan is in flight. */
     bool is_regular;             /* The partition is read as a part of the pass. */
     bool has_unreadable;         /* A record was corrupt. */

@@ -1,7 +1,7 @@
 /* quorum/transfer/send.c - the sending side of partition transfers.
  *
- * One request causes one scan and one chunk. The chunk's dot set must not be newer than what the
- * scan sees, or it would declare unseen versions replaced (chunk_live_vector in
+ * One request causes one chunk, and usually one scan. The chunk's dot set must not be newer than
+ * what the scan sees, or it would declare unseen versions replaced (chunk_live_vector in
  * model/partition_model.py). So the dot set is copied while no batch is open, and the scan starts
  * afterwards. An older dot set is safe: a version outside it is merged as one of unknown ancestry.
  *
@@ -10,7 +10,6 @@
  * waits for neither. */
 #include "quorum/transfer/send.h"
 
-#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
@@ -37,12 +36,14 @@ enum { TRANSFER_CHUNK_BYTES = 256 * 1024 };
 struct send_job {
     uint16_t member, partition;
     uint64_t request;
-    struct buf from;      /* The chunk begins after this key; empty: at the first key. */
-    uint32_t slot_end;    /* The chunk ends before this slot. 0: the request is for digests. */
-    uint32_t units_max;   /* The size that the requester's throttle allows. */
-    struct dotset held;   /* The requester needs no values of these dots. */
-    struct dotset vector; /* The chunk's dot set. It is never newer than what the scan sees. */
+    struct buf from;          /* The chunk begins after this key; empty: at the first key. */
+    uint32_t slot_end;        /* The chunk ends before this slot. 0: the request is for digests. */
+    uint32_t units_max;       /* The size that the requester's throttle allows. */
+    struct dotset held;       /* The requester needs no values of these dots. */
+    struct dotset vector;     /* The chunk's dot set. It is never newer than what the scan sees. */
+    struct send_check *check; /* Borrowed; NULL if the request is for digests. */
     bool clock_ready;
+    bool is_first_copy;   /* The requester can do without its own records. */
     bool rebuilding;      /* The requester has discarded its own dot set. */
     bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
     bool suspended;       /* The requester cannot be sent anything at the moment. */
@@ -50,16 +51,6 @@ struct send_job {
     uint64_t scan_id;     /* 0: the scan has not started. */
     uint64_t sequence;    /* The scan sees all batches before this one. */
 };
-
-/* Checking a chunk against the slot checksums before it is sent.
- *
- * A chunk declares every key that it omits deleted. If a disk silently lost a record, a transfer
- * would spread that loss to the receiver. A delete updates the slot's checksum in memory, but a
- * silent loss does not. So the sender recomputes the checksum of each slot that ends in the chunk,
- * and refuses to send on a mismatch. A vnode that is known or suspected to be corrupt refuses too.
- *
- * If a slot spans several chunks, its checksum carries over. A mismatch at the slot's end still
- * keeps the receiver from adopting the dot set. */
 
 /* The receiver fetches all large values of a chunk before it merges the chunk. */
 enum { LARGE_BYTES_MAX = 16 * 1024 * 1024 };
@@ -109,62 +100,139 @@ static size_t transfer_chunk_end(const struct transfers *transfers,
     return slot_start > 0 ? slot_start : end;
 }
 
-/* Return true if the checksum that was read matches the one in memory, or cannot be checked. */
-static bool slot_is_intact(const struct transfers *transfers, uint32_t slot,
-                           const struct slot_checksum *read)
+/* Checking the chunks against the slot checksums.
+ *
+ * A chunk declares every key that it omits deleted. If a disk silently lost a record, a transfer
+ * would spread that loss to the receiver. A delete updates the slot's checksum in memory, but a
+ * silent loss does not. So the sender recounts the slots that it reads (vnode/summary.h), and
+ * refuses to send on a mismatch. A vnode that is known or suspected to be corrupt refuses too.
+ *
+ * If a slot needs several chunks, a mismatch at its end comes too late for a receiver that has
+ * already dropped its own copy of the record. The sender therefore reads such a slot to its end
+ * before it sends any of it. That is needless for a receiver's first copy, which a refusal makes it
+ * repeat from another source. */
+
+/* The check of what one member is sent of one partition. It lasts from one request for digests to
+ * the next, or to the last chunk. */
+struct send_check {
+    struct recount recount;
+    uint32_t slot;      /* A request that goes back before this slot begins a new recount. */
+    uint32_t ahead_end; /* Nothing is sent until the slots before this one are checked. */
+    bool has_mismatch;
+};
+
+static uint64_t check_id(uint16_t member, uint16_t partition)
 {
-    return transfers->summary->written[slot] >= read->sequence ||
-           transfers->summary->unreliable[slot] || transfers->summary->sums[slot].all == read->sum;
+    return (uint64_t)member << 16 | partition;
 }
 
-/* Return the checksum of what earlier chunks held of this chunk's first slot. */
-static struct slot_checksum partial_checksum(const struct send_job *job,
-                                             const struct slot_checksum *last)
+/* Return the check for a member and a partition, after creating it if there is none. */
+static struct send_check *check_of(struct transfers *transfers, uint16_t member, uint16_t partition)
 {
-    if (job->from.size == 0) {
-        return (struct slot_checksum){.sequence = job->sequence};
+    struct send_check *check = map_get(&transfers->sender.checks, check_id(member, partition));
+
+    if (check == NULL) {
+        check = mem_alloc(sizeof(*check));
+        *check = (struct send_check){.slot = UINT32_MAX};
+        recount_init(&check->recount, transfers->summary);
+        (void)map_set(&transfers->sender.checks, check_id(member, partition), check);
     }
-    bool follows = last->last_key_hash == hash_xxh3(buf_bytes(&job->from));
-    /* Sequence 0 disables the check for this slot. */
-    return follows ? *last : (struct slot_checksum){0};
+    return check;
 }
 
-/* Return true if, as far as this node can tell, the first `end` entries are all that was written in
- * their range. Only then may the chunk's dot set declare other keys deleted. */
-static bool transfer_chunk_is_intact(struct transfers *transfers, const struct send_job *job,
-                                     const struct quorum_scanned *entries, size_t end, size_t count,
-                                     bool more)
+static void check_free(struct send_check *check)
 {
-    uint32_t partitions = transfers->env->options.partitions_count;
-    uint32_t slot = slot_partition_first(job->partition, partitions);
-    struct slot_checksum *last =
-        &transfers->sender.sent[(job->member * 31U + job->partition) % SENT_CHECKSUMS];
-    struct slot_checksum read = partial_checksum(job, last);
-    bool intact = transfer_copy_is_intact(transfers, job->partition);
+    if (check != NULL) {
+        recount_release(&check->recount);
+        mem_free(check);
+    }
+}
 
-    ASSERT(end <= count);
-    if (MUTANT(transfer_trusts_disk)) {
+static void check_remove(struct transfers *transfers, uint16_t member, uint16_t partition)
+{
+    check_free(map_remove(&transfers->sender.checks, check_id(member, partition)));
+}
+
+/* Prepare the check for a job's next scan. No batch may be open. */
+static void check_begin_scan(const struct transfers *transfers, const struct send_job *job)
+{
+    struct send_check *check = job->check;
+    struct bytes from = buf_bytes(&job->from);
+    uint32_t slot = transfer_next_slot(transfers, job->partition, from);
+
+    if (slot < check->slot || slot > check->recount.checked_slot) {
+        recount_begin(&check->recount, slot);
+        check->slot = slot;
+        check->ahead_end = 0;
+    }
+    if (bytes_compare(from, buf_bytes(&check->recount.next_key)) >= 0) {
+        check->ahead_end = slot + 1; /* The transfer resumes inside the slot. */
+    }
+    recount_begin_scan(&check->recount);
+}
+
+/* Return true if a job's scan is only for the check. An empty dot set declares nothing deleted. */
+static bool reads_ahead(const struct send_job *job)
+{
+    const struct send_check *check = job->check;
+
+    return check->recount.checked_slot < check->ahead_end && !check->has_mismatch &&
+           job->vector.count > 0;
+}
+
+/* Count the first `count` entries of a scan. They are all keys before `slot_end`, unless the last
+ * one is in that slot. */
+static void check_entries(const struct transfers *transfers, struct send_check *check,
+                          const struct quorum_scanned *entries, size_t count, uint32_t slot_end)
+{
+    struct bytes last = {NULL, 0};
+
+    for (size_t i = 0; i < count; i++) {
+        struct object object;
+        enum err err =
+            object_decode(entries[i].value, entries[i].key, &transfers->env->step, &object);
+        (void)recount_record(&check->recount, entries[i].key, err == OK ? &object : NULL);
+    }
+    if (count > 0 && key_slot(entries[count - 1].key) == slot_end) {
+        last = entries[count - 1].key;
+    }
+    check->has_mismatch |= recount_advance(&check->recount, last, slot_end, RECOUNT_COMPARE) > 0 &&
+                           !MUTANT(transfer_trusts_disk);
+}
+
+/* Return true if, as far as this node can tell, the scans have returned all that was written in
+ * their range. Only then may a chunk's dot set declare other keys deleted. */
+static bool check_has_passed(const struct transfers *transfers, const struct send_job *job)
+{
+    return !job->check->has_mismatch &&
+           (transfer_copy_is_intact(transfers, job->partition) || MUTANT(transfer_trusts_disk));
+}
+
+/* Check a scan's result, of which the first `end` entries would form the chunk. Return false if
+ * more must be read before a chunk is sent. */
+static bool check_scan(const struct transfers *transfers, const struct send_job *job,
+                       const struct quorum_scanned *entries, size_t end, size_t count, bool more)
+{
+    struct send_check *check = job->check;
+    uint32_t unread = more && count > 0 ? key_slot(entries[count - 1].key) : 0;
+
+    if (job->vector.count == 0) {
         return true;
     }
-    slot = job->from.size > 0 ? key_slot(buf_bytes(&job->from)) : slot;
-    for (size_t i = 0; i <= end; i++) {
-        if (i == end && end > 0) { /* Save the checksum for the next chunk. */
-            *last = read;
-            last->last_key_hash = hash_xxh3(entries[end - 1].key);
-        }
-        uint32_t unread = more ? slot : job->slot_end;
-        uint32_t next = i < count ? key_slot(entries[i].key) : unread;
-        for (; slot < next; slot++) {
-            intact = intact && slot_is_intact(transfers, slot, &read);
-            read = (struct slot_checksum){.sequence = job->sequence};
-        }
-        struct object object;
-        if (i < end &&
-            object_decode(entries[i].value, entries[i].key, &transfers->env->step, &object) == OK) {
-            read.sum += summary_checksum(entries[i].key, &object).all;
-        }
+    if (reads_ahead(job)) {
+        check_entries(transfers, check, entries, count, more ? unread : check->ahead_end);
+        return false;
     }
-    return intact;
+    uint32_t slot_end = end < count ? key_slot(entries[end].key) : more ? unread : job->slot_end;
+    check_entries(transfers, check, entries, end, slot_end);
+    uint32_t last_slot = end > 0 ? key_slot(entries[end - 1].key) : check->slot;
+    if (end > 0 && last_slot >= check->recount.checked_slot && !job->is_first_copy &&
+        check_has_passed(transfers, job)) {
+        check->ahead_end = last_slot + 1;
+        return false;
+    }
+    check->slot = last_slot;
+    return true;
 }
 
 /* Serving requests. */
@@ -180,6 +248,9 @@ enum {
 
 static void job_release(struct send_job *job)
 {
+    if (job->check != NULL) {
+        recount_cancel_scan(&job->check->recount);
+    }
     buf_release(&job->from);
     dotset_release(&job->vector);
     dotset_release(&job->held);
@@ -197,6 +268,7 @@ static void job_restart(struct transfers *transfers, struct send_job *job)
     ASSERT(job->scan_id != 0);
     job->scan_id = 0;
     job->clock_ready = job->awaits_durable = false;
+    job->check = job->slot_end > 0 ? check_of(transfers, job->member, job->partition) : NULL;
     wake(transfers);
 }
 
@@ -216,6 +288,10 @@ void transfer_send_release(struct transfers *transfers)
         job_remove(transfers, transfers->sender.jobs_count - 1);
     }
     mem_free(transfers->sender.jobs);
+    MAP_FOR (i, &transfers->sender.checks) {
+        check_free(transfers->sender.checks.slots[i].value);
+    }
+    map_release(&transfers->sender.checks);
 }
 
 static void refuse(struct transfers *transfers, uint16_t to, uint16_t partition, uint64_t request,
@@ -299,6 +375,7 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                              .request = request->request,
                              .slot_end = request->chunk_request.slot_end,
                              .units_max = units_max != 0 ? units_max : UINT32_MAX,
+                             .is_first_copy = request->chunk_request.is_first_copy,
                              .rebuilding = request->chunk_request.rebuilding,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);
@@ -306,7 +383,22 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
         dotset_copy(&job->held, &request->chunk_request.vector->vector);
     }
     buf_put_bytes(&job->from, request->chunk_request.after);
+    if (job->slot_end > 0) {
+        job->check = check_of(transfers, from, partition);
+    } else {
+        check_remove(transfers, from, partition);
+    }
     transfer_send_step(transfers);
+}
+
+/* Fix the state that a job's scan will at least see. No batch may be open. */
+static void job_prepare(const struct transfers *transfers, struct send_job *job)
+{
+    dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
+    job->clock_ready = true;
+    if (job->check != NULL) {
+        check_begin_scan(transfers, job);
+    }
 }
 
 void transfer_send_on_batch_closed(struct transfers *transfers)
@@ -315,8 +407,7 @@ void transfer_send_on_batch_closed(struct transfers *transfers)
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id == 0) {
-            dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
-            job->clock_ready = true;
+            job_prepare(transfers, job);
         }
     }
 }
@@ -546,9 +637,10 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
     job_send_when_durable(transfers, job, &response);
 }
 
-/* Build a chunk from a scan's result and send it, or refuse the request if the range is corrupt. */
+/* Send `end` scanned entries as a chunk, or refuse the request if the range is corrupt. `all` means
+ * that they are the rest of the requested range. */
 static void job_send(struct transfers *transfers, struct send_job *job,
-                     const struct quorum_scanned *entries, size_t count, bool more)
+                     const struct quorum_scanned *entries, size_t end, bool all)
 {
     struct message_vector vector = {.partition = job->partition, .vector = job->vector};
     struct message chunk = job_response(transfers, job, &vector);
@@ -556,9 +648,8 @@ static void job_send(struct transfers *transfers, struct send_job *job,
     ASSERT(job->clock_ready);
     ASSERT(!job->vnode_was_reset);
     ASSERT(!job->suspended);
-    size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
-    if (vector.vector.count == 0 ||
-        transfer_chunk_is_intact(transfers, job, entries, end, count, more)) {
+    size_t bytes = 0;
+    if (vector.vector.count == 0 || check_has_passed(transfers, job)) {
         bytes = chunk_keys(transfers, job, entries, end, &chunk);
     } else {
         vnodes_notify_suspect(transfers->vnodes, job->partition);
@@ -577,13 +668,34 @@ static void job_send(struct transfers *transfers, struct send_job *job,
         refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         return;
     }
-    set_chunk_end(transfers, job, !more && end == count, &chunk.chunk);
+    set_chunk_end(transfers, job, all, &chunk.chunk);
+    if (chunk.chunk.complete) {
+        job->check = NULL;
+        check_remove(transfers, job->member, job->partition);
+    }
     transfers->sender.tokens -= (int64_t)bytes;
     throttle_end(&transfers->sender.stream, chunk.chunk.keys_count + bytes / 1024);
     transfers->env->stats.transfer_batches_sent++;
     transfers->env->stats.transfer_bytes_sent += bytes;
     /* The scan may have seen writes that are not durable yet. */
     job_send_when_durable(transfers, job, &chunk);
+}
+
+/* Check a scan's result and respond. Return false if the job needs another scan first. */
+static bool job_respond(struct transfers *transfers, struct send_job *job,
+                        const struct quorum_scanned *entries, size_t count, bool more)
+{
+    size_t end = transfer_chunk_end(transfers, entries, count, more), bytes = 0;
+
+    if (check_scan(transfers, job, entries, end, count, more)) {
+        job_send(transfers, job, entries, end, !more && end == count);
+        return true;
+    }
+    for (size_t i = 0; i < count; i++) {
+        bytes += entries[i].key.size + entries[i].value.size;
+    }
+    throttle_end(&transfers->sender.stream, count + bytes / 1024);
+    return false;
 }
 
 static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
@@ -610,8 +722,10 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             return;
         } else if (job->vnode_was_reset) {
             refuse(transfers, job->member, job->partition, job->request, REFUSE_CATCHING_UP);
-        } else {
-            job_send(transfers, job, entries, count, more);
+        } else if (!job_respond(transfers, job, entries, count, more)) {
+            job_restart(transfers, job);
+            transfer_send_step(transfers);
+            return;
         }
         if (!job->awaits_durable) {
             job_remove(transfers, i);
@@ -625,14 +739,16 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
 {
     struct env *env = transfers->env;
     uint64_t share = env->config->transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
+    uint32_t slot_end = reads_ahead(job) ? job->check->ahead_end : job->slot_end;
     struct scan_range range =
-        transfer_range(transfers, job->partition, buf_bytes(&job->from), job->slot_end);
+        transfer_range(transfers, job->partition, buf_bytes(&job->from), slot_end);
 
     ASSERT(job->clock_ready);
     ASSERT(job->scan_id == 0);
     ASSERT(job->slot_end > 0);
     job->scan_id = env_next_id(transfers->env);
     job->sequence = transfers->commit->sequence;
+    range.from = reads_ahead(job) ? buf_bytes(&job->check->recount.next_key) : range.from;
     transfer_limit_range(transfers, &range, job->units_max,
                          (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */
@@ -674,8 +790,7 @@ static void start_scans(struct transfers *transfers)
             return;
         }
         if (!transfers->commit->batch_open) {
-            dotset_copy(&job->vector, &transfers->vnodes->partitions[job->partition].vector);
-            job->clock_ready = true;
+            job_prepare(transfers, job);
         }
         if (job->clock_ready) {
             throttle_begin(transfers->env, &transfers->sender.stream);

@@ -2,27 +2,19 @@
 #pragma once
 
 #include "base/base.h"
+#include "base/map.h"
 #include "quorum/env/throttle.h"
 
 struct message;
 struct transfers;
 
-enum { SENT_CHECKSUMS = 64 };
-
-/* The running checksum of a slot that is sent in several chunks. */
-struct slot_checksum {
-    uint64_t sum;
-    uint64_t sequence;      /* The sum includes all batches before this one. */
-    uint64_t last_key_hash; /* The hash of the last key that was sent. */
-};
-
 /* The chunk requests of other members. Only send.c writes this struct. */
 struct transfer_sender {
     struct send_job *jobs; /* In order of arrival. */
     size_t jobs_count, jobs_capacity;
-    struct slot_checksum sent[SENT_CHECKSUMS]; /* Indexed by a hash of member and partition. */
-    int64_t tokens;                            /* The bytes that may be sent now. */
-    uint64_t filled_ns;                        /* When tokens were last added. */
+    struct map checks;  /* The checks against the slot checksums, by member and partition. */
+    int64_t tokens;     /* The bytes that may be sent now. */
+    uint64_t filled_ns; /* When tokens were last added. */
     struct throttle_stream stream;
     uint64_t retry_ns;  /* The throttle permits no scan before this time. */
     uint64_t warned_ns; /* When a partition was last logged as impossible to send. */

@@ -45,11 +45,10 @@ void summary_init(struct summary *summary, struct sweep_schedule *schedule)
     summary->unreliable = mem_alloc_zero(SLOTS_COUNT, sizeof(summary->unreliable[0]));
     summary->counts = mem_alloc_zero(partitions, sizeof(summary->counts[0]));
     summary->hidden = mem_alloc_zero(partitions, sizeof(summary->hidden[0]));
-    summary->recount.partition = UINT32_MAX;
-    summary->recount.slots = mem_alloc(SLOTS_COUNT / partitions * sizeof(struct recounted_slot));
-    buf_init(&summary->recount.next_key, SIZE_MAX);
-    map_init(&summary->recount.changed);
-    arena_init(&summary->recount.arena, 4096);
+    summary->recounts = mem_alloc(partitions * sizeof(summary->recounts[0]));
+    for (uint32_t p = 0; p < partitions; p++) {
+        list_init(&summary->recounts[p]);
+    }
 }
 
 void summary_release(struct summary *summary)
@@ -59,10 +58,7 @@ void summary_release(struct summary *summary)
     mem_free(summary->unreliable);
     mem_free(summary->counts);
     mem_free(summary->hidden);
-    mem_free(summary->recount.slots);
-    buf_release(&summary->recount.next_key);
-    map_release(&summary->recount.changed);
-    arena_release(&summary->recount.arena);
+    mem_free(summary->recounts);
 }
 
 /* Cap an expiry time at the year 2248, so that a million of them fit into the sum. */
@@ -274,17 +270,15 @@ static void recount_change(struct recount *recount, struct bytes key, const stru
     counts_add(&recount->counts, count_change_of(key, was, is));
 }
 
-static void recount_on_change(struct summary *summary, struct bytes key,
+static void recount_on_change(struct recount *recount, struct bytes key,
                               const struct key_state *was, const struct key_state *is)
 {
-    struct recount *recount = &summary->recount;
-
     if (bytes_compare(key, buf_bytes(&recount->next_key)) < 0) {
         if (!MUTANT(recount_ignores_writes)) {
             recount_change(recount, key, was, is);
         }
     } else if (recount->is_scanning) { /* Otherwise a later scan will read the new state. */
-        uint64_t hash = hash_seeded(key, summary->env->options.hash_seed);
+        uint64_t hash = hash_seeded(key, recount->summary->env->options.hash_seed);
         struct changed *changed = map_get(&recount->changed, hash);
         if (changed == NULL) {
             changed = arena_alloc(&recount->arena, sizeof(*changed));
@@ -317,8 +311,8 @@ void summary_on_change(struct summary *summary, struct bytes key, const struct o
     content_add(&change, was.content, -1);
     change_content(summary, key_slot(key), change);
     change_counts(summary, partition, count_change_of(key, &was, &is));
-    if (partition == summary->recount.partition) {
-        recount_on_change(summary, key, &was, &is);
+    LIST_FOR (link, &summary->recounts[partition]) {
+        recount_on_change(CONTAINER_OF(link, struct recount, link), key, &was, &is);
     }
     sweep_schedule_on_change(summary->schedule, key, before, after);
 }
@@ -335,13 +329,13 @@ void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uin
     }
 }
 
-/* Keep a recount from using what it has found in a slot. */
+/* Keep the recounts from using what they have found in a slot. */
 static void recount_spoil(struct summary *summary, uint32_t slot)
 {
-    struct recount *recount = &summary->recount;
+    uint16_t partition = slot_partition((uint16_t)slot, summary->env->options.partitions_count);
 
-    if (slot_partition((uint16_t)slot, summary->env->options.partitions_count) ==
-        recount->partition) {
+    LIST_FOR (link, &summary->recounts[partition]) {
+        struct recount *recount = CONTAINER_OF(link, struct recount, link);
         recount->slots[slot - recount->first_slot].is_spoiled = recount->is_spoiled = true;
     }
 }
@@ -483,35 +477,89 @@ void summary_replay(struct summary *summary, const struct journal_entry *entry, 
 
 /* -- Recounting. */
 
-void summary_recount_begin(struct summary *summary, uint16_t partition)
+static uint32_t slots_per_partition(const struct summary *summary)
 {
-    struct recount *recount = &summary->recount;
-    uint32_t end;
+    return SLOTS_COUNT / summary->env->options.partitions_count;
+}
 
-    ASSERT(!recount->is_scanning);
-    partition_slots(summary->env, partition, &recount->first_slot, &end);
-    recount->partition = partition;
-    recount->checked_slot = recount->first_slot;
-    memset(recount->slots, 0, (end - recount->first_slot) * sizeof(recount->slots[0]));
-    recount->counts = (struct key_counts){0};
-    recount->is_spoiled = false;
+static uint16_t recount_partition(const struct recount *recount)
+{
+    return (uint16_t)(recount->first_slot / slots_per_partition(recount->summary));
+}
+
+void recount_init(struct recount *recount, struct summary *summary)
+{
+    *recount = (struct recount){.summary = summary};
+    list_init(&recount->link);
+    recount->slots = mem_alloc(slots_per_partition(summary) * sizeof(recount->slots[0]));
+    buf_init(&recount->next_key, SIZE_MAX);
+    map_init(&recount->changed);
+    arena_init(&recount->arena, 4096);
+}
+
+void recount_release(struct recount *recount)
+{
+    recount_end(recount);
+    mem_free(recount->slots);
+    buf_release(&recount->next_key);
+    arena_release(&recount->arena);
+}
+
+/* Set the position after `last`, or at the beginning of `slot` if `last` is empty. */
+static void recount_move(struct recount *recount, struct bytes last, uint32_t slot)
+{
     buf_clear(&recount->next_key);
-    buf_put_bytes(&recount->next_key, key_at_slot(&summary->env->step, recount->first_slot));
+    if (last.size > 0) {
+        buf_put_bytes(&recount->next_key, last);
+        buf_put_u8(&recount->next_key, 0); /* The next possible key. */
+    } else {
+        buf_put_be16(&recount->next_key, (uint16_t)slot);
+    }
 }
 
-void summary_recount_scan(struct summary *summary)
+void recount_begin(struct recount *recount, uint32_t slot)
 {
-    ASSERT(summary->recount.partition != UINT32_MAX);
-    ASSERT(!summary->commit->batch_open);
-    summary->recount.is_scanning = true;
+    uint32_t slots = slots_per_partition(recount->summary);
+
+    ASSERT(slot < SLOTS_COUNT);
+    recount_end(recount);
+    recount->first_slot = slot - slot % slots;
+    recount->checked_slot = slot;
+    memset(recount->slots, 0, slots * sizeof(recount->slots[0]));
+    recount->counts = (struct key_counts){0};
+    recount->is_spoiled = slot != recount->first_slot;
+    recount_move(recount, (struct bytes){NULL, 0}, slot);
+    list_push_back(&recount->summary->recounts[recount_partition(recount)], &recount->link);
 }
 
-bool summary_recount_record(struct summary *summary, struct bytes key, const struct object *object)
+void recount_end(struct recount *recount)
 {
-    struct recount *recount = &summary->recount;
+    recount_cancel_scan(recount);
+    list_remove(&recount->link);
+}
 
-    ASSERT(partition_of_key(summary->env, key) == recount->partition);
-    if (map_get(&recount->changed, hash_seeded(key, summary->env->options.hash_seed)) != NULL) {
+void recount_begin_scan(struct recount *recount)
+{
+    ASSERT(!list_empty(&recount->link));
+    ASSERT(!recount->summary->commit->batch_open);
+    recount_cancel_scan(recount);
+    recount->is_scanning = true;
+}
+
+void recount_cancel_scan(struct recount *recount)
+{
+    recount->is_scanning = false;
+    map_release(&recount->changed);
+    arena_reset(&recount->arena);
+}
+
+bool recount_record(struct recount *recount, struct bytes key, const struct object *object)
+{
+    const struct env *env = recount->summary->env;
+
+    ASSERT(partition_of_key(env, key) == recount_partition(recount));
+    if (bytes_compare(key, buf_bytes(&recount->next_key)) < 0 ||
+        map_get(&recount->changed, hash_seeded(key, env->options.hash_seed)) != NULL) {
         return false;
     }
     if (object == NULL) {
@@ -523,19 +571,17 @@ bool summary_recount_record(struct summary *summary, struct bytes key, const str
     return true;
 }
 
-void summary_recount_cancel_scan(struct summary *summary)
-{
-    summary->recount.is_scanning = false;
-    map_release(&summary->recount.changed);
-    arena_reset(&summary->recount.arena);
-}
-
 /* Compare a slot that has been read completely. Return true if it differs. */
-static bool recount_check_slot(struct summary *summary, uint32_t slot, bool accepts_loss)
+static bool recount_check_slot(const struct recount *recount, uint32_t slot, enum recount_use use)
 {
-    const struct recount *recount = &summary->recount;
+    struct summary *summary = recount->summary;
     const struct recounted_slot *found = &recount->slots[slot - recount->first_slot];
+    bool differs = !found->is_spoiled && !summary->unreliable[slot] &&
+                   summary->sums[slot].all != found->sum.all;
 
+    if (use == RECOUNT_COMPARE) {
+        return differs;
+    }
     if (found->has_unreadable) { /* The mark makes the next start read the partition again. */
         set_unreliable(summary, slot, true);
         return false;
@@ -543,40 +589,37 @@ static bool recount_check_slot(struct summary *summary, uint32_t slot, bool acce
     if (found->is_spoiled || MUTANT(scrub_checks_nothing)) {
         return false;
     }
-    bool differs = !summary->unreliable[slot] && summary->sums[slot].all != found->sum.all;
-    if (!differs || accepts_loss) {
+    if (!differs || use == RECOUNT_ACCEPT) {
         set_content(summary, slot, found->sum);
         set_unreliable(summary, slot, false);
     }
     return differs;
 }
 
-uint32_t summary_recount_advance(struct summary *summary, struct bytes last, bool accepts_loss)
+uint32_t recount_advance(struct recount *recount, struct bytes last, uint32_t slot_end,
+                         enum recount_use use)
 {
-    struct recount *recount = &summary->recount;
-    uint32_t slots = SLOTS_COUNT / summary->env->options.partitions_count, differing = 0;
+    uint32_t end = last.size > 0 ? key_slot(last) : slot_end, differing = 0;
+    uint32_t partition_end = recount->first_slot + slots_per_partition(recount->summary);
 
     ASSERT(recount->is_scanning);
+    ASSERT(end <= partition_end);
     MAP_FOR (i, &recount->changed) {
         const struct changed *changed = recount->changed.slots[i].value;
-        if (last.size == 0 || bytes_compare(changed->key, last) <= 0) {
+        if (last.size > 0 ? bytes_compare(changed->key, last) <= 0 : key_slot(changed->key) < end) {
             recount_change(recount, changed->key, &(struct key_state){0}, &changed->state);
         }
     }
-    summary_recount_cancel_scan(summary);
-    uint32_t end = last.size > 0 ? key_slot(last) : recount->first_slot + slots;
+    recount_cancel_scan(recount);
+    if (last.size > 0 ? bytes_compare(last, buf_bytes(&recount->next_key)) >= 0
+                      : end > recount->checked_slot) {
+        recount_move(recount, last, end);
+    }
     for (; recount->checked_slot < end; recount->checked_slot++) {
-        differing += recount_check_slot(summary, recount->checked_slot, accepts_loss);
+        differing += recount_check_slot(recount, recount->checked_slot, use);
     }
-    if (last.size > 0) {
-        buf_clear(&recount->next_key);
-        buf_put_bytes(&recount->next_key, last);
-        buf_put_u8(&recount->next_key, 0); /* The next possible key. */
-        return differing;
+    if (end == partition_end && use != RECOUNT_COMPARE && !recount->is_spoiled) {
+        set_counts(recount->summary, recount_partition(recount), &recount->counts);
     }
-    if (!recount->is_spoiled) {
-        set_counts(summary, (uint16_t)recount->partition, &recount->counts);
-    }
-    recount->partition = UINT32_MAX;
     return differing;
 }

@@ -8,6 +8,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/list.h"
 #include "base/map.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/journal.h"
@@ -38,11 +39,20 @@ struct recounted_slot {
     bool is_spoiled; /* A record has changed in an unknown way. */
 };
 
+/* What a recount does with its results. */
+enum recount_use {
+    RECOUNT_COMPARE, /* It changes nothing. */
+    RECOUNT_CORRECT, /* It replaces the key counts and the unreliable checksums. */
+    RECOUNT_ACCEPT,  /* It also replaces the checksums that differ, which are evidence of a loss. */
+};
+
 /* The summary of one partition, computed from the disk while writes continue. A write to a key that
- * has been read updates the result, so the recount succeeds however busy the partition is. */
+ * has been read updates the result, so the recount succeeds however busy the partition is. The
+ * scrub and the senders of transfers use recounts to find lost records. */
 struct recount {
-    uint32_t partition; /* UINT32_MAX: there is no recount. */
-    uint32_t first_slot;
+    struct summary *summary;
+    struct list link;      /* In summary.recounts, while the recount follows the writes. */
+    uint32_t first_slot;   /* Of the partition. */
     uint32_t checked_slot; /* The slots below this one are finished. */
     struct recounted_slot *slots;
     struct key_counts counts;
@@ -68,9 +78,9 @@ struct summary {
     /* By partition. */
     struct key_counts *counts;
     uint64_t (*hidden)[QUORUM_DATABASES]; /* Counted keys that a range tombstone has deleted. */
+    struct list *recounts;
 
     bool is_dirty[SUMMARY_PAGES]; /* By page: it has changed since the last checkpoint. */
-    struct recount recount;
 };
 
 /* Initialize for an empty store. */
@@ -137,17 +147,23 @@ void summary_replay(struct summary *summary, const struct journal_entry *entry, 
 
 /* Recounting a partition with a series of scans in key order. */
 
-/* Begin a recount, and abandon any other. */
-void summary_recount_begin(struct summary *summary, uint16_t partition);
-/* Record that a scan from `recount.next_key` starts now. No batch may be open. */
-void summary_recount_scan(struct summary *summary);
+/* Initialize a recount that has not begun. `summary` must outlive it. */
+void recount_init(struct recount *recount, struct summary *summary);
+/* End the recount, and free its memory. */
+void recount_release(struct recount *recount);
+/* Begin, or begin again, with the first key of `slot`. */
+void recount_begin(struct recount *recount, uint32_t slot);
+/* Stop following the writes. */
+void recount_end(struct recount *recount);
+/* Record that a scan from `next_key` or an earlier key may start from now on, in place of any
+ * other. No batch may be open. */
+void recount_begin_scan(struct recount *recount);
+/* Record that the scan has failed or is not needed. It can be repeated. */
+void recount_cancel_scan(struct recount *recount);
 /* Count a record that the scan has returned; `object` is NULL if it is unreadable. Return false if
- * the key has changed during the scan, so that the record may be out of date. */
-bool summary_recount_record(struct summary *summary, struct bytes key, const struct object *object);
-/* End the scan. `last` is its last key, or empty if it has reached the end of the partition, which
- * ends the recount and corrects the key counts. Each slot that is now complete gets its new
- * checksum if the old one was unreliable. Return the number of other slots whose checksums differ.
- * These keep the old one as evidence, unless `accepts_loss`. */
-uint32_t summary_recount_advance(struct summary *summary, struct bytes last, bool accepts_loss);
-/* Record that the scan has failed. It can be repeated. */
-void summary_recount_cancel_scan(struct summary *summary);
+ * the key was counted before, or has changed during the scan. */
+bool recount_record(struct recount *recount, struct bytes key, const struct object *object);
+/* End the scan. All keys up to `last` have been counted, or if `last` is empty, all keys before
+ * `slot_end`. Return how many of the slots that this completes differ from a reliable checksum. */
+uint32_t recount_advance(struct recount *recount, struct bytes last, uint32_t slot_end,
+                         enum recount_use use);
