@@ -234,6 +234,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
                            "the record of the users");
     } else if (is_named(name, "scrub")) {
         quorum_recover_scrub(quorum, value);
+    } else if (is_named(name, "scrub-sum")) {
+        quorum_recover_scrub_sum(quorum, value);
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");

@@ -239,6 +239,7 @@ bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
+    disk_scan_on_batch_end(&quorum->disk_scan);
     checkpoint_on_batch_end(&quorum->vnode.checkpoint);
     uint64_t sequence = group_commit_close(&quorum->vnode.commit);
     if (sequence != 0) {

@@ -109,6 +109,12 @@ void quorum_recover_scrub(struct quorum *quorum, struct bytes value)
     disk_scan_recover(&quorum->disk_scan, value);
 }
 
+void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    disk_scan_recover_sum(&quorum->disk_scan, value);
+}
+
 bool quorum_read_intents(struct quorum *quorum)
 {
     ASSERT(!quorum->env.serving);

@@ -53,6 +53,8 @@ MUST_CHECK enum err quorum_recover_journal(struct quorum *quorum, uint16_t index
                                            struct bytes value);
 /* Restore the position of the scrub (meta key "scrub"). An invalid one starts a new pass. */
 void quorum_recover_scrub(struct quorum *quorum, struct bytes value);
+/* Restore the partial checksum that belongs to that position, which must be restored first. */
+void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value);
 /* After the journal, start to read the next records that hold intents or decisions. Return false if
  * all have been read. Otherwise pass the next result to quorum_recover_intents, and call again. */
 bool quorum_read_intents(struct quorum *quorum);

@@ -2,8 +2,8 @@
  * does.
  *
  * The scan reads one partition after another at up to `scrub-bytes-per-second`, and more slowly
- * under load. A pass begins every `scrub-period-s`, and a restart continues it with the partition
- * that was being read. The scan verifies each record's checksum. It also recomputes each slot's
+ * under load. A pass begins every `scrub-period-s`, and a restart continues it at its stored
+ * position. The scan verifies each record's checksum. It also recomputes each slot's
  * checksum and compares it with the stored one, which reflects every write. A mismatch proves that
  * the disk has lost a record, without the help of another replica.
  *
@@ -23,6 +23,8 @@
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
+#include <string.h>
+
 enum {
     SCAN_ENTRIES_MAX = 512,
     SCAN_BYTES_MAX = 256 * 1024,
@@ -36,7 +38,9 @@ enum {
     /* Members take turns of this length, and may discard their store in the first half. */
     TURN_MS = 4000,
     SAVE_BYTES = 1024 * 1024, /* The position is stored only after reading this much. */
+    SAVE_MS = 5000,           /* Inside a partition, it is stored at this interval. */
     POSITION_SIZE = 12,
+    SUM_SIZE = 40,
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -102,6 +106,8 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, stru
     disk_scan->due = mem_alloc_zero(partitions, sizeof(disk_scan->due[0]));
     disk_scan->next = partitions;
     recount_init(&disk_scan->recount, disk_scan->summary);
+    recount_init(&disk_scan->saved, disk_scan->summary);
+    buf_init(&disk_scan->stored_key, SIZE_MAX);
     vnodes_observe(disk_scan->vnodes,
                    (struct vnode_observer){.context = disk_scan,
                                            .on_suspect = disk_scan_request,
@@ -113,6 +119,8 @@ void disk_scan_release(struct disk_scan *disk_scan)
     mem_free(disk_scan->read_ns);
     mem_free(disk_scan->due);
     recount_release(&disk_scan->recount);
+    recount_release(&disk_scan->saved);
+    buf_release(&disk_scan->stored_key);
 }
 
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
@@ -127,28 +135,114 @@ uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
     return disk_scan->env->serving ? (uint64_t)MAX(age_ns, (int64_t)0) / 1000000 : 0;
 }
 
-/* -- The stored position: the next partition (u32), and when the pass began (Unix ms, i64). */
+/* -- The stored position.
+ *
+ *     "scrub"       partition u32 | start of the pass (Unix ms) i64 | next key, if inside the
+ * partition "scrub-sum"   the five fields of struct content, u64 each
+ *
+ * One slot can hold the whole store, so the scan must be able to resume inside a slot. The second
+ * record is the sum of that slot's records before the next key. Every batch that changes one of
+ * those records stores the new sum. */
 
-static void save_position(struct disk_scan *disk_scan)
+static void save_sum(struct disk_scan *disk_scan)
+{
+    const struct content *sum = &recount_current(&disk_scan->saved)->sum;
+    uint8_t record[SUM_SIZE];
+
+    be64_set(record, sum->all);
+    be64_set(record + 8, sum->lasting);
+    be64_set(record + 16, sum->tombstones);
+    be64_set(record + 24, sum->residual);
+    be64_set(record + 32, sum->cost);
+    group_commit_set_meta(disk_scan->commit, BYTES_LITERAL("scrub-sum"),
+                          (struct bytes){record, sizeof(record)});
+    disk_scan->saved_sum = *sum;
+}
+
+/* Make a restart continue at the beginning of the partition. */
+static void discard_sum(struct disk_scan *disk_scan)
+{
+    if (recount_is_active(&disk_scan->saved)) {
+        recount_end(&disk_scan->saved);
+        group_commit_put_meta(disk_scan->commit, BYTES_LITERAL("scrub-sum"), NULL);
+    }
+}
+
+/* Store the position: `next_key` of `partition`, or its beginning if the key is empty. */
+static void save_position(struct disk_scan *disk_scan, uint32_t partition, struct bytes next_key)
 {
     struct env *env = disk_scan->env;
-    uint8_t record[POSITION_SIZE];
+    int64_t pass_ms = env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / 1000000;
+    struct buf record;
 
-    be32_set(record, disk_scan->next);
-    be64_set(record + 4,
-             (uint64_t)(env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / 1000000));
-    group_commit_set_meta(disk_scan->commit, BYTES_LITERAL("scrub"),
-                          (struct bytes){record, sizeof(record)});
+    buf_init(&record, SIZE_MAX);
+    buf_put_be32(&record, partition);
+    buf_put_be64(&record, (uint64_t)pass_ms);
+    buf_put_bytes(&record, next_key);
+    group_commit_set_meta(disk_scan->commit, BYTES_LITERAL("scrub"), buf_bytes(&record));
+    buf_release(&record);
     disk_scan->unsaved_bytes = 0;
+    disk_scan->saved_ns = env->now.ns;
+}
+
+/* Store the position inside the partition from time to time, but never one beyond a finding. */
+static void save_progress(struct disk_scan *disk_scan)
+{
+    const struct recounted_slot *found = recount_current(&disk_scan->recount);
+    struct bytes next_key = buf_bytes(&disk_scan->recount.next_key);
+
+    if (disk_scan->is_regular && !disk_scan->has_unreadable && !disk_scan->has_mismatch &&
+        !found->is_spoiled &&
+        disk_scan->env->now.ns - disk_scan->saved_ns >= (uint64_t)SAVE_MS * 1000000) {
+        recount_resume(&disk_scan->saved, next_key, found->sum);
+        save_position(disk_scan, disk_scan->partition, next_key);
+        save_sum(disk_scan);
+    }
+}
+
+/* Return true if the stored position is inside `partition`. */
+static bool is_saved_in(const struct disk_scan *disk_scan, uint16_t partition)
+{
+    return recount_is_active(&disk_scan->saved) &&
+           partition_of_key(disk_scan->env, buf_bytes(&disk_scan->saved.next_key)) == partition;
+}
+
+void disk_scan_on_batch_end(struct disk_scan *disk_scan)
+{
+    if (!recount_is_active(&disk_scan->saved) || !disk_scan->commit->batch_open) {
+        return;
+    }
+    const struct recounted_slot *found = recount_current(&disk_scan->saved);
+    if (found->is_spoiled) {
+        discard_sum(disk_scan);
+    } else if (memcmp(&found->sum, &disk_scan->saved_sum, sizeof(found->sum)) != 0) {
+        save_sum(disk_scan);
+    }
 }
 
 void disk_scan_recover(struct disk_scan *disk_scan, struct bytes record)
 {
-    bool is_valid = record.size == POSITION_SIZE && (int64_t)be64_at(record.data + 4) > 0 &&
+    bool is_valid = record.size >= POSITION_SIZE && (int64_t)be64_at(record.data + 4) > 0 &&
                     be32_at(record.data) <= disk_scan->env->options.partitions_count;
 
     disk_scan->next = is_valid ? be32_at(record.data) : 0;
     disk_scan->stored_pass_ms = is_valid ? (int64_t)be64_at(record.data + 4) : 0;
+    if (is_valid) {
+        buf_put(&disk_scan->stored_key, record.data + POSITION_SIZE, record.size - POSITION_SIZE);
+    }
+}
+
+void disk_scan_recover_sum(struct disk_scan *disk_scan, struct bytes record)
+{
+    struct bytes next_key = buf_bytes(&disk_scan->stored_key);
+
+    if (record.size == SUM_SIZE && key_has_slot(next_key) &&
+        partition_of_key(disk_scan->env, next_key) == disk_scan->next) {
+        disk_scan->saved_sum = (struct content){
+            be64_at(record.data), be64_at(record.data + 8), be64_at(record.data + 16),
+            be64_at(record.data + 24), be64_at(record.data + 32)};
+        recount_resume(&disk_scan->saved, next_key, disk_scan->saved_sum);
+    }
 }
 
 void disk_scan_serve(struct disk_scan *disk_scan)
@@ -163,7 +257,8 @@ void disk_scan_serve(struct disk_scan *disk_scan)
         disk_scan->read_ns[p] = disk_scan->pass_ns;
     }
     if (!is_known) {
-        save_position(disk_scan);
+        discard_sum(disk_scan);
+        save_position(disk_scan, disk_scan->next, (struct bytes){NULL, 0});
     }
 }
 
@@ -235,19 +330,25 @@ static void partition_end(struct disk_scan *disk_scan)
 
     ASSERT(disk_scan->scan_id == 0);
     recount_end(&disk_scan->recount);
-    blob_on_all_found(disk_scan->blobs, partition);
+    if (!disk_scan->is_resumed) {
+        blob_on_all_found(disk_scan->blobs, partition);
+    }
     if (disk_scan->has_unreadable || disk_scan->has_mismatch) {
         env->stats.scrub_scan_mismatches++;
     } else if (!summary_has_unreliable(disk_scan->summary, partition)) {
-        health_on_intact(disk_scan->health, partition);
+        if (!disk_scan->is_resumed) { /* A suspicion may concern the part that was read earlier. */
+            health_on_intact(disk_scan->health, partition);
+        }
     } else if (vnode_transfer_reason(disk_scan->vnodes, partition) != TRANSFER_CORRUPT) {
         disk_scan_request(disk_scan, partition); /* A record was discarded during the scan. */
     }
     env->stats.scrub_scanned_partitions++;
     disk_scan->read_ns[partition] = (int64_t)env->now.ns;
     disk_scan->reading = false;
-    if (disk_scan->is_regular && disk_scan->unsaved_bytes >= SAVE_BYTES) {
-        save_position(disk_scan);
+    bool was_saved = is_saved_in(disk_scan, partition);
+    if (was_saved || (disk_scan->is_regular && disk_scan->unsaved_bytes >= SAVE_BYTES)) {
+        discard_sum(disk_scan);
+        save_position(disk_scan, disk_scan->next, (struct bytes){NULL, 0});
     }
 }
 
@@ -276,6 +377,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
     disk_scan->unsaved_bytes += bytes;
     if (more && count > 0) {
         check_slots(disk_scan, entries[count - 1].key);
+        save_progress(disk_scan);
     } else {
         check_slots(disk_scan, (struct bytes){NULL, 0});
         partition_end(disk_scan);
@@ -312,8 +414,15 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_
     disk_scan->due_count -= disk_scan->due[partition];
     disk_scan->due[partition] = false;
     disk_scan->has_unreadable = disk_scan->has_mismatch = false;
-    recount_begin(&disk_scan->recount,
-                  slot_partition_first(partition, disk_scan->env->options.partitions_count));
+    disk_scan->saved_ns = disk_scan->env->now.ns;
+    disk_scan->is_resumed = is_regular && is_saved_in(disk_scan, partition);
+    if (disk_scan->is_resumed) {
+        recount_resume(&disk_scan->recount, buf_bytes(&disk_scan->saved.next_key),
+                       recount_current(&disk_scan->saved)->sum);
+    } else {
+        recount_begin(&disk_scan->recount,
+                      slot_partition_first(partition, disk_scan->env->options.partitions_count));
+    }
     scan_next(disk_scan);
 }
 

@@ -30,7 +30,13 @@ struct disk_scan {
     uint32_t next;   /* The next partition of the pass; partitions_count: the pass has ended. */
     int64_t pass_ns; /* When the pass began. */
     int64_t stored_pass_ms; /* That time as a start has found it, in Unix ms; 0: there was none. */
+    struct buf stored_key;  /* The next key as a start has found it. */
     uint64_t unsaved_bytes; /* What the pass has read since its position was last stored. */
+    uint64_t saved_ns;      /* When that was, or when the current partition was begun. */
+    /* The stored position, if it is inside a partition. It follows the writes, but reads nothing.
+     */
+    struct recount saved;
+    struct content saved_sum; /* The sum of its slot as the disk has it. */
     struct timer timer;
 
     /* The partition that is being read. */
@@ -39,6 +45,7 @@ struct disk_scan {
     struct recount recount;
     uint64_t scan_id, scan_next; /* scan_id 0: no scan is in flight. */
     bool is_regular;             /* The partition is read as a part of the pass. */
+    bool is_resumed;             /* An earlier process has read the beginning of the partition. */
     bool has_unreadable;         /* A record was corrupt. */
     bool has_mismatch;           /* A slot's checksum did not match. */
     unsigned failures;           /* The consecutive failures of the current scan. */
@@ -50,6 +57,11 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, stru
 void disk_scan_release(struct disk_scan *disk_scan);
 /* Restore the position of the pass from its meta record. An invalid one starts a new pass. */
 void disk_scan_recover(struct disk_scan *disk_scan, struct bytes record);
+/* Restore the sum of the slot in which the pass stopped, after the position. Without a valid one,
+ * the pass continues at the beginning of the partition. */
+void disk_scan_recover_sum(struct disk_scan *disk_scan, struct bytes record);
+/* Keep the stored position valid for the writes of the open batch, just before it is closed. */
+void disk_scan_on_batch_end(struct disk_scan *disk_scan);
 /* End the recovery. A new store gets its first position, in the open batch. */
 void disk_scan_serve(struct disk_scan *disk_scan);
 /* Schedule partitions `first` to `last` inclusive to be read next. Return how many of them this

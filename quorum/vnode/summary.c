@@ -532,6 +532,26 @@ void recount_begin(struct recount *recount, uint32_t slot)
     list_push_back(&recount->summary->recounts[recount_partition(recount)], &recount->link);
 }
 
+void recount_resume(struct recount *recount, struct bytes next_key, struct content sum)
+{
+    recount_begin(recount, key_slot(next_key));
+    recount->slots[recount->checked_slot - recount->first_slot].sum = sum;
+    recount->is_spoiled = true;
+    buf_clear(&recount->next_key);
+    buf_put_bytes(&recount->next_key, next_key);
+}
+
+const struct recounted_slot *recount_current(const struct recount *recount)
+{
+    ASSERT(recount->checked_slot - recount->first_slot < slots_per_partition(recount->summary));
+    return &recount->slots[recount->checked_slot - recount->first_slot];
+}
+
+bool recount_is_active(const struct recount *recount)
+{
+    return !list_empty(&recount->link);
+}
+
 void recount_end(struct recount *recount)
 {
     recount_cancel_scan(recount);
@@ -540,7 +560,7 @@ void recount_end(struct recount *recount)
 
 void recount_begin_scan(struct recount *recount)
 {
-    ASSERT(!list_empty(&recount->link));
+    ASSERT(recount_is_active(recount));
     ASSERT(!recount->summary->commit->batch_open);
     recount_cancel_scan(recount);
     recount->is_scanning = true;

@@ -153,6 +153,12 @@ void recount_init(struct recount *recount, struct summary *summary);
 void recount_release(struct recount *recount);
 /* Begin, or begin again, with the first key of `slot`. */
 void recount_begin(struct recount *recount, uint32_t slot);
+/* Begin inside a slot, whose keys below `next_key` add up to `sum`. The key counts stay unknown. */
+void recount_resume(struct recount *recount, struct bytes next_key, struct content sum);
+/* Return what has been found in the slot of `next_key`, borrowed. That slot must be unfinished. */
+const struct recounted_slot *recount_current(const struct recount *recount);
+/* Return true from the beginning of a recount until recount_end. */
+bool recount_is_active(const struct recount *recount);
 /* Stop following the writes. */
 void recount_end(struct recount *recount);
 /* Record that a scan from `next_key` or an earlier key may start from now on, in place of any
