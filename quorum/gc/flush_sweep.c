@@ -48,7 +48,6 @@ void flush_sweep_init(struct flush_sweep *flush, struct sweep *sweep)
         .sweep = sweep,
         .timer = {.fire = on_timer, .context = flush, .rank = TIMER_RANK_SWEEP},
         .scan_max = KEYS_FIRST,
-        .ended = mem_alloc_zero(sweep->env->options.partitions_count, sizeof(flush->ended[0])),
     };
     buf_init(&flush->from_key, SIZE_MAX);
     timer_set(flush->env->background, &flush->timer, 0);
@@ -57,7 +56,6 @@ void flush_sweep_init(struct flush_sweep *flush, struct sweep *sweep)
 void flush_sweep_release(struct flush_sweep *flush)
 {
     buf_release(&flush->from_key);
-    mem_free(flush->ended);
 }
 
 /* -- Records. */
@@ -211,32 +209,11 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     count_down(flush);
 }
 
-static void finish(struct flush_sweep *flush, uint16_t partition)
-{
-    if (flush->ended[partition] <= flush->sweep->commit->durable &&
-        sweep_schedule_finish(flush->sweep->schedule, partition)) {
-        summary_on_swept(flush->sweep->summary, partition);
-    }
-}
-
-static void on_durable(void *context, const struct durable_waiter *waiter)
-{
-    finish(context, (uint16_t)waiter->id);
-}
-
-/* The range tombstones must outlast the rewrites, which a power failure could lose. */
 static void end_pass(struct flush_sweep *flush)
 {
-    struct group_commit *commit = flush->sweep->commit;
-    uint64_t newest = flush->ended[flush->partition] = group_commit_newest(commit);
-
     flush->in_pass = false;
-    if (newest <= commit->durable) {
-        finish(flush, flush->partition);
-    } else {
-        group_commit_wait(commit, newest,
-                          (struct durable_waiter){
-                              .on_durable = on_durable, .context = flush, .id = flush->partition});
+    if (sweep_schedule_finish(flush->sweep->schedule, flush->partition)) {
+        summary_on_swept(flush->sweep->summary, flush->partition);
     }
 }
 
@@ -265,7 +242,6 @@ static bool begin_pass(struct flush_sweep *flush)
         }
         flush->in_pass = true;
         flush->partition = index;
-        flush->ended[index] = UINT64_MAX;
         sweep_schedule_begin(sweep->schedule, index);
         seek(flush, slot_partition_first(index, count), 0);
         return true;

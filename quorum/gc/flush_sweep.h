@@ -24,7 +24,6 @@ struct flush_sweep {
     uint32_t scan_max;   /* The keys to ask for next. It follows the share of flushed keys. */
     uint32_t pending;    /* The scan in flight, and the records that are being loaded. */
     uint32_t work;       /* The keys read since the last pause. */
-    uint64_t *ended;     /* By partition: the batch that its last pass waits for. */
 };
 
 /* Initialize the module on top of `sweep`, which must outlive it. */

@@ -1401,8 +1401,8 @@ static void record_save(const struct transfers *transfers, struct transfer *tran
     }
 }
 
-/* Return true if an earlier batch with merged keys is not durable. A power failure could drop that
- * batch and keep the open one, so the open batch must not record the progress yet. */
+/* Return true if an earlier batch with merged keys is not durable. The transfer then waits, so that
+ * it cannot run ahead of the disk. */
 static bool transfer_has_unsynced_keys(const struct transfers *transfers,
                                        const struct transfer *transfer)
 {
@@ -1510,8 +1510,8 @@ static bool store_range_tombstone(struct transfers *transfers, uint16_t partitio
 /* Store the range tombstones of a sender's `response` that the vnode lacks. Return true once they
  * are durable; until then, the caller must not merge the response and must call again.
  *
- * Rule 2 of model/catch_up_model.py. A power failure can drop an earlier batch and keep a later
- * one, so the range tombstones must be durable before the first key is dropped. A new or rebuilt
+ * Rule 2 of model/catch_up_model.py. No key may be dropped on disk without
+ * the range tombstone that has deleted it. A new or rebuilt
  * vnode needs them too, because it may serve before it learns of a flush that began meanwhile. */
 static bool transfer_store_range_tombstones(struct transfers *transfers,
                                             const struct transfer *transfer,

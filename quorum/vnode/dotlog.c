@@ -18,7 +18,7 @@ void dotlog_release(struct dotlog *log)
 
 void segments_init(struct segments *segments)
 {
-    *segments = (struct segments){.unsynced = UINT64_MAX};
+    *segments = (struct segments){0};
 }
 
 void segments_release(struct segments *segments)
@@ -153,7 +153,7 @@ static bool dotlog_covered(struct dotlog *log, const struct dotset *const *vecto
     return true;
 }
 
-/* Drop the synced entries from offset `from` on that all `vectors` contain. */
+/* Drop the entries from offset `from` on that all `vectors` contain. */
 static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segments,
                                     const struct dotset *const *vectors, unsigned vectors_count,
                                     size_t from)
@@ -165,10 +165,6 @@ static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segment
     while (at < size) {
         size_t start = at;
         (void)dotlog_next(log, &at, &entry);
-        if (entry.segment >= segments->unsynced) {
-            at = start;
-            break;
-        }
         if (dotlog_covered(log, vectors, vectors_count, entry.dot)) {
             segments_drop(segments, entry.segment);
             dropped++;
@@ -180,11 +176,7 @@ static uint32_t dotlog_drop_covered(struct dotlog *log, struct segments *segment
         kept += at - start;
     }
     log->walked += at - from;
-    if (kept < at && at < size) {
-        memmove(log->entries.data + kept, log->entries.data + at, size - at);
-    }
-    log->entries.size = kept + size - at;
-    log->scanned = log->synced = kept;
+    log->scanned = log->entries.size = kept;
     ASSERT(dropped <= log->count);
     log->count -= dropped;
     return dropped;
@@ -203,13 +195,8 @@ uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t b
     struct dotlog_entry entry;
 
     while (log->entries.size - at > bytes_max) {
-        size_t start = at;
         bool found = dotlog_next(log, &at, &entry);
         ASSERT(found);
-        if (entry.segment >= segments->unsynced) {
-            at = start;
-            break;
-        }
         segments_drop(segments, entry.segment);
         dropped++;
     }
@@ -226,7 +213,6 @@ uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t b
     log->count -= dropped;
     log->walked += at;
     log->scanned -= MIN(log->scanned, at);
-    log->synced -= MIN(log->synced, at);
     return dropped;
 }
 
@@ -242,19 +228,7 @@ void dotlog_clear(struct dotlog *log, struct segments *segments)
     dotlog_rescan(log);
     log->walked += at;
     log->count = 0;
-    log->synced = log->kept = 0;
-}
-
-size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced)
-{
-    size_t at = log->synced;
-    struct dotlog_entry entry;
-
-    ASSERT(log->synced <= log->entries.size);
-    while (dotlog_next(log, &at, &entry) && entry.segment < unsynced) {
-        log->synced = at;
-    }
-    return log->synced;
+    log->kept = 0;
 }
 
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,

@@ -9,11 +9,7 @@
  *     value: (partition u16 | actor u64 | counter varint | key length varint | key)...
  *
  * A segment is deleted once none of its entries is needed, after the dot sets of their partitions
- * have been checkpointed.
- *
- * A power failure can lose a batch and keep later ones (storage/storage.h). Nothing on disk may
- * therefore claim a dot whose segment is not synced: such a dot stays in the log and out of the
- * checkpoint. */
+ * have been checkpointed. */
 #pragma once
 
 #include "base/bytes.h"
@@ -33,7 +29,6 @@ struct dotlog {
     /* At the last collection, every entry in the first `scanned` bytes was missing from one of the
      * reports in the bit mask `keepers`. Report number `keeper` is checked first. */
     size_t scanned;
-    size_t synced; /* The entries in this many bytes are known to be synced. */
     uint32_t keepers;
     unsigned keeper;
 };
@@ -46,9 +41,8 @@ struct segments {
     uint64_t first;
     int32_t *live; /* live[head] is the count of segment `first`. */
     size_t head, count, capacity;
-    size_t cursor;     /* Where segments_take_dead resumes, relative to `first`. */
-    size_t dead;       /* Segments with a count of 0 that are not deleted yet. */
-    uint64_t unsynced; /* Entries from this segment on must stay; UINT64_MAX: none. */
+    size_t cursor; /* Where segments_take_dead resumes, relative to `first`. */
+    size_t dead;   /* Segments with a count of 0 that are not deleted yet. */
 };
 
 /* Initialize an empty log. */
@@ -60,20 +54,18 @@ void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot
                    struct bytes key);
 /* Read the entry at offset `*at`, which starts at 0, and advance. Return false at the end. */
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry);
-/* Drop the synced entries that all `vectors` contain. Bit i
- * of `changed` means that vectors[i] may have grown since the last call. Entries are scanned again
- * only if a dot set that lacked them has changed, so the long log of an absent replica costs
- * nothing. Return the number of dropped entries. */
+/* Drop the entries that all `vectors` contain. Bit i of `changed` means that vectors[i] may have
+ * grown since the last call. Entries are scanned again only if a dot set that lacked them has
+ * changed, so the long log of an absent replica costs nothing. Return the number of dropped
+ * entries. */
 uint32_t dotlog_collect(struct dotlog *log, struct segments *segments,
                         const struct dotset *const *vectors, unsigned vectors_count,
                         uint32_t changed);
 /* Drop all entries. */
 void dotlog_clear(struct dotlog *log, struct segments *segments);
-/* Return the offset of the first entry whose segment is `unsynced` or later. */
-size_t dotlog_unsynced(struct dotlog *log, uint64_t unsynced);
 /* Make the next dotlog_collect scan all entries, because it will get different dot sets. */
 void dotlog_rescan(struct dotlog *log);
-/* Drop the oldest synced entries until at most `bytes_max` bytes remain. Return their number. */
+/* Drop the oldest entries until at most `bytes_max` bytes remain. Return their number. */
 uint32_t dotlog_truncate(struct dotlog *log, struct segments *segments, size_t bytes_max);
 
 /* Initialize without segments. */

@@ -253,8 +253,8 @@ static bool is_empty(const struct partition_archive *archive)
     return archive->deleted == next_block(archive) && archive->lost.count == 0;
 }
 
-/* A power failure can lose a batch and keep a later one, whose meta record would then misstate
- * which blocks exist. A change therefore waits for the previous one, unless they share a batch. */
+/* A change waits until the previous one is durable, unless they share a batch. The archive
+ * therefore adds little to the backlog of a slow disk. */
 static bool may_save(const struct vnodes *vnodes, const struct partition_archive *archive)
 {
     return archive->saved <= vnodes->commit->durable || archive->saved == vnodes->commit->sequence;
@@ -388,7 +388,7 @@ void log_archive_add(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *vnode = &vnodes->partitions[index];
     struct partition_archive **archive = &vnodes->archive.partitions[index];
-    size_t size = dotlog_unsynced(&vnode->log, vnodes->segments.unsynced);
+    size_t size = vnode->log.entries.size;
 
     if (size == 0 || (*archive != NULL && !may_save(vnodes, *archive))) {
         return;
@@ -401,7 +401,7 @@ void log_archive_add(struct vnodes *vnodes, uint16_t index)
     vnodes->env->stats.log_archive_written += run.entries;
     run_append(vnodes, *archive, run);
     save(vnodes, index);
-    (void)vnode_truncate_log(vnode, &vnodes->segments, vnode->log.entries.size - size);
+    (void)vnode_truncate_log(vnode, &vnodes->segments, 0);
 }
 
 /* Which of the other replicas lack some dots of a range. */

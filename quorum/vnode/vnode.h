@@ -109,7 +109,7 @@ bool vnode_is_replicated(const struct vnode *vnode, struct dot dot, unsigned rep
 /* Drop the entries of the log's tail that all other replicas have reported. Return their number. */
 uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
                            unsigned self);
-/* Drop the oldest synced entries of the tail beyond `bytes_max`. Return their number. */
+/* Drop the oldest entries of the tail beyond `bytes_max`. Return their number. */
 uint32_t vnode_truncate_log(struct vnode *vnode, struct segments *segments, size_t bytes_max);
 /* Return true if all other replicas have reported and the dot set covers all reports. No write that
  * a tombstone must outrank can then still be missing here. */

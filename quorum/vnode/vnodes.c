@@ -106,42 +106,23 @@ void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct
                   vnodes->commit->sequence, key);
 }
 
-/* Initialize `synced` as the dot set without the dots of unsynced segments. Return true if there
- * are no such dots. */
-static bool synced_vector(struct vnodes *vnodes, struct vnode *partition, struct dotset *synced)
-{
-    size_t at = dotlog_unsynced(&partition->log, vnodes->commit->durable + 1);
-    struct dotlog_entry entry;
-    bool all = at == partition->log.entries.size;
-
-    dotset_init(synced);
-    dotset_copy(synced, &partition->vector);
-    while (!all && dotlog_next(&partition->log, &at, &entry)) {
-        dotset_remove(synced, entry.dot);
-    }
-    return all;
-}
-
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *partition = &vnodes->partitions[index];
     struct buf value;
-    struct dotset synced;
     char name[32];
 
     ASSERT(index < vnodes->env->options.partitions_count);
     ASSERT(vnodes->checkpointed <= vnodes->commit->sequence);
     struct arena *arena = &vnodes->env->step;
     buf_init(&value, SIZE_MAX);
-    bool all = synced_vector(vnodes, partition, &synced);
-    dotset_encode(&synced, &value);
-    dotset_release(&synced);
+    dotset_encode(&partition->vector, &value);
     struct bytes copy = arena_copy_bytes(arena, buf_bytes(&value));
     buf_release(&value);
     name[0] = 'c'; /* The key is "c" and the partition (be16). */
     be16_set((uint8_t *)name + 1, index);
     group_commit_set_meta(vnodes->commit, (struct bytes){(const uint8_t *)name, 3}, copy);
-    partition->checkpoint_due = !all;
+    partition->checkpoint_due = false;
     partition->checkpoint_round = vnodes->round;
     vnodes->checkpointed = vnodes->commit->sequence;
 }
@@ -259,7 +240,6 @@ void vnode_reset(struct vnodes *vnodes, uint16_t index)
 void vnodes_begin_round(struct vnodes *vnodes)
 {
     vnodes->round++;
-    vnodes->segments.unsynced = vnodes->commit->durable + 1;
 }
 
 /* -- Events for the layers above. */

@@ -132,13 +132,13 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
                            struct bytes key, struct object *object);
 /* Append a dot that was just applied to the vnode's log and to the open batch. */
 void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key);
-/* Write the dot set into the open batch, without the dots whose log entries are not durable yet. */
+/* Write the dot set into the open batch. */
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index);
 /* Add `dot`, a write of `key`, to the dot set and the log. Return false if it was already there. */
 bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key);
 /* Empty the dot set and the log, discard all reports, and checkpoint that in the open batch. */
 void vnode_reset(struct vnodes *vnodes, uint16_t index);
-/* Begin an anti-entropy round. Log entries that are not durable yet survive its log truncation. */
+/* Begin an anti-entropy round. */
 void vnodes_begin_round(struct vnodes *vnodes);
 
 /* -- Whether a vnode, here or on another replica, counts toward a quorum. */

@@ -136,42 +136,6 @@ TEST(an_entry_is_dropped_once_every_replica_has_its_dot)
     segments_release(&segments);
 }
 
-TEST(an_entry_that_is_not_synced_stays)
-{
-    static const struct dotset *const none[1];
-    struct dotlog log;
-    struct segments segments;
-    struct plain_log plain = {.count = 0};
-
-    for (uint64_t unsynced = 1; unsynced <= 12; unsynced++) {
-        dotlog_init(&log);
-        segments_init(&segments);
-        plain.count = 0;
-        for (uint64_t i = 1; i <= 10; i++) {
-            append(&log, &plain, &segments, (struct entry){{1, i}, i, i});
-        }
-        uint64_t synced = MIN(unsynced - 1, (uint64_t)10);
-        struct dotlog_entry entry = {.segment = 0};
-        size_t at = dotlog_unsynced(&log, unsynced);
-        ck_assert_int_eq(dotlog_next(&log, &at, &entry), synced < 10);
-        ck_assert_uint_eq(entry.segment, synced < 10 ? unsynced : 0);
-        segments.unsynced = unsynced;
-        ck_assert_uint_eq(dotlog_truncate(&log, &segments, plain_size(&plain) - 1), synced > 0);
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, 0), synced - (synced > 0));
-        ck_assert_uint_eq(log.count, 10 - synced);
-        at = dotlog_unsynced(&log, unsynced);
-        ck_assert_uint_eq(at, 0);
-        segments.unsynced = UINT64_MAX;
-        ck_assert_uint_eq(dotlog_collect(&log, &segments, none, 0, 0), 10 - synced);
-        append(&log, &plain, &segments, (struct entry){{1, 11}, 11, 11});
-        dotlog_clear(&log, &segments);
-        ck_assert_uint_eq(log.count, 0);
-        ck_assert_uint_eq(segments.dead, 11);
-        dotlog_release(&log);
-        segments_release(&segments);
-    }
-}
-
 TEST(past_the_byte_limit_the_oldest_entries_go_and_are_counted)
 {
     for (size_t limit = 0; limit < 400; limit++) {
@@ -401,7 +365,6 @@ TEST(a_segment_is_dead_exactly_when_no_log_holds_an_entry_of_it)
 }
 
 UNIT_MAIN(entries_are_returned_in_order, an_entry_is_dropped_once_every_replica_has_its_dot,
-          an_entry_that_is_not_synced_stays,
           past_the_byte_limit_the_oldest_entries_go_and_are_counted,
           only_entries_that_may_have_become_droppable_are_scanned,
           dead_segments_behind_many_live_ones_are_found_without_walking_those_each_time,
