@@ -87,9 +87,11 @@ static void apply_record(struct bytes head, struct rocks_manifest_state *state)
             (void)reader_bytes(&in, (size_t)value);
         } else if (tag == WAL_MIN) {
             state->wal_min = MAX(state->wal_min, value);
+        } else if (tag == LOG) {
+            state->wal_flushed = MAX(state->wal_flushed, value);
         } else if (tag == LAST_SEQUENCE) {
             state->last_sequence = MAX(state->last_sequence, value);
-        } else if (tag != LOG && tag != NEXT_FILE && tag != PREVIOUS_LOG && tag != FAMILY_MAX) {
+        } else if (tag != NEXT_FILE && tag != PREVIOUS_LOG && tag != FAMILY_MAX) {
             return;
         }
     }

@@ -19,6 +19,7 @@
 struct rocks_manifest_state {
     uint64_t number;        /* The file number of the MANIFEST. */
     uint64_t wal_min;       /* WAL files with a lower number are obsolete. */
+    uint64_t wal_flushed;   /* Some family needs no WAL file with a lower number. */
     uint64_t last_sequence; /* The highest sequence number in a table file. */
 };
 

@@ -96,13 +96,20 @@ static struct rocks_wal_gap follow_file(const struct rocks_manifest_state *manif
     return (struct rocks_wal_gap){ROCKS_WAL_COMPLETE, 0, 0};
 }
 
+/* Return true if a family was flushed while others still needed the earlier WAL files. These files
+ * are synced and not empty, and they reach to the last flushed sequence number. */
+static bool needs_synced_files(const struct rocks_manifest_state *manifest)
+{
+    return manifest->wal_flushed > MAX(manifest->wal_min, manifest->number);
+}
+
 struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
 {
     struct rocks_wal_gap gap = {ROCKS_WAL_COMPLETE, 0, 0};
     struct rocks_manifest_state manifest;
     struct wal_files files = {0};
     struct buf contents;
-    uint64_t next = 0;
+    uint64_t next = 0, flushed_end = 0; /* `next` after the files below `wal_flushed`. */
     bool is_readable = rocks_manifest_read(directory, &manifest) &&
                        list_files(directory, manifest.wal_min, &files) == 0;
 
@@ -114,7 +121,12 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory)
         is_readable = rocks_log_read_file(path, &contents);
         if (is_readable) {
             gap = follow_file(&manifest, files.numbers[i], buf_bytes(&contents), &next);
+            flushed_end = files.numbers[i] < manifest.wal_flushed ? next : flushed_end;
         }
+    }
+    /* The batches show no gap if the later files are empty, or begin right after a table file. */
+    if (is_readable && needs_synced_files(&manifest) && flushed_end <= manifest.last_sequence) {
+        gap.state = ROCKS_WAL_SYNCED_GAP;
     }
     buf_release(&contents);
     mem_free(files.numbers);

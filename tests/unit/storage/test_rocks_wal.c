@@ -57,12 +57,10 @@ static void commit_next(struct storage *storage, enum storage_family family)
     ck_assert_int_eq(storage_commit(storage), OK);
 }
 
-/* Leave a store with four WAL files. A full data memtable waits for others before it is flushed,
- * whereas a full one of the meta family is flushed at once. */
-static void fill(enum storage_family family, bool restarts)
+/* Open a new store whose first commit is in a table file. */
+static struct storage *begin(enum storage_family family, bool restarts)
 {
     struct storage *storage;
-    char path[PATH_MAX];
 
     (void)snprintf(directory, sizeof(directory), "/tmp/ringfort-wal-XXXXXX");
     ck_assert_ptr_nonnull(mkdtemp(directory));
@@ -75,6 +73,16 @@ static void fill(enum storage_family family, bool restarts)
     } else {
         ck_assert_int_eq(rocks_flush(storage), OK);
     }
+    return storage;
+}
+
+/* Leave a store with four WAL files. A full data memtable waits for others before it is flushed,
+ * whereas a full one of the meta family is flushed at once. */
+static void fill(enum storage_family family, bool restarts)
+{
+    struct storage *storage = begin(family, restarts);
+    char path[PATH_MAX];
+
     while (find_files(".log", 0, path) < 4) {
         commit_next(storage, family);
     }
@@ -167,6 +175,47 @@ TEST(a_gap_before_flushed_data_is_corruption)
     }
 }
 
+/* Leave a store with two WAL files. The last write of the first one is in a table file, so the
+ * second one seems to continue the table files, but the data family has not been flushed. */
+static void fill_and_flush_meta_once(bool restarts)
+{
+    struct storage *storage = begin(STORAGE_META, restarts);
+    uint64_t flushed = rocks_count_bytes(storage, STORAGE_META);
+    char path[PATH_MAX];
+
+    while (find_files(".log", 0, path) < 2) {
+        commit_next(storage, STORAGE_META);
+    }
+    while (rocks_count_bytes(storage, STORAGE_META) == flushed) {
+        (void)usleep(1000);
+    }
+    storage_close(storage);
+}
+
+TEST(a_log_that_only_one_family_needs_is_missed)
+{
+    for (unsigned i = 0; i < 2 * DAMAGES_COUNT; i++) {
+        struct storage *storage;
+        fill_and_flush_meta_once(i == 0);
+        if (i % 2 == 1) {
+            damage_file(".log", 1, EMPTIED); /* A power failure can do this. */
+        }
+        damage_file(".log", 0, (enum damage)(i / 2));
+        ck_assert_int_eq(try_open(&storage), ERR_CORRUPT);
+        end();
+    }
+}
+
+TEST(a_power_failure_right_after_a_flush_is_no_corruption)
+{
+    for (unsigned damage = 0; damage < DAMAGES_COUNT; damage++) {
+        fill_and_flush_meta_once(damage == DELETED);
+        damage_file(".log", 1, (enum damage)damage);
+        ck_assert_uint_eq(count_prefix(), commits_count - 1);
+        end();
+    }
+}
+
 TEST(a_missing_or_truncated_table_file_is_corruption)
 {
     for (unsigned damage = 0; damage < DAMAGES_COUNT; damage++) {
@@ -179,4 +228,6 @@ TEST(a_missing_or_truncated_table_file_is_corruption)
 }
 
 UNIT_MAIN(an_intact_store_keeps_all_commits, the_commits_behind_a_gap_are_dropped,
-          a_gap_before_flushed_data_is_corruption, a_missing_or_truncated_table_file_is_corruption)
+          a_gap_before_flushed_data_is_corruption, a_log_that_only_one_family_needs_is_missed,
+          a_power_failure_right_after_a_flush_is_no_corruption,
+          a_missing_or_truncated_table_file_is_corruption)
