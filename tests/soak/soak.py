@@ -1,0 +1,270 @@
+#!/usr/bin/python3 -B
+"""Fills three nodes with more data than memory, runs clients through restarts and a join, and checks every key.
+
+1. `ringfort import` loads the keys. One in twenty has a TTL that ends during the run.
+2. Clients send reads, writes, deletes, writes with a TTL and queue operations at a fixed rate, and check each reply.
+3. Meanwhile n1 restarts, n2 is killed and restarts, n3 is killed and stays down for a while, and n4 joins.
+4. An export is compared with the expected value of every key. DBSIZE must be exact, and the replicas identical.
+
+The run fails if a reply or a key is wrong, a request fails for a minute, a node exits, or the resident size of a node
+exceeds --memory. Each node runs in a cgroup with that limit if the test may create one, so that the page cache is
+limited too. The nodes' data is below $TMPDIR, and needs about six times --size.
+"""
+
+import argparse
+import json
+import os
+import re
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+
+HERE = os.path.dirname(os.path.abspath(__file__))
+sys.path[:0] = [os.path.join(HERE, "..", name) for name in ("e2e/lib", "e2e/cluster", "bench")]
+
+import rdb  # noqa: E402
+from clients import SESSION_MS, SESSIONS_DATABASE, Client  # noqa: E402
+from cluster import END_WITH_PARENT, check, check_equal, fields, main, served, shown, stop, wait_until  # noqa: E402
+from dataset import DELETED, Dataset  # noqa: E402
+from monitor import GB, MB, Monitor, plot  # noqa: E402
+from nodes import LimitedCluster  # noqa: E402
+from topology import status  # noqa: E402
+
+CLIENTS = 32
+SAMPLES = 270     # During the load, but at most one per second.
+DISK_FACTOR = 6   # Four nodes, the file that is imported or exported, and room for compaction.
+SETTLE_S = 1800   # The deadline for the end of a catch-up, a join or the expiry.
+STEADY = "steady"
+
+
+def quantity(units):
+    def parse(text):
+        found = re.fullmatch(r"(\d+(?:\.\d+)?)([a-z]*)", text.lower())
+        if found is None or found.group(2) not in units or float(found.group(1)) == 0:
+            raise argparse.ArgumentTypeError(f"'{text}' is not a positive number with one of the units {', '.join(filter(None, units))}")
+        return int(float(found.group(1)) * units[found.group(2)])
+    return parse
+
+
+def parse_arguments():
+    size, number = quantity({"": 1, "kb": 1 << 10, "mb": MB, "gb": GB, "tb": 1 << 40}), quantity({"": 1, "k": 10**3, "m": 10**6})
+    parser = argparse.ArgumentParser(prog="./dev soak", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
+    parser.add_argument("--size", type=size, default="500mb", help="the values of each node, in total (default: %(default)s)")
+    parser.add_argument("--keys", type=number, help="the keys of each node, such as 20m (default: one per 256 bytes)")
+    parser.add_argument("--memory", type=size, default="256mb", help="the memory of each node (default: %(default)s)")
+    parser.add_argument("--minutes", type=float, default=5, help="the duration of the load (default: %(default)s)")
+    parser.add_argument("--rate", type=number, default="1000", help="requests per second (default: %(default)s)")
+    parser.add_argument("--seed", type=int, default=1)
+    parser.add_argument("--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option of all nodes")
+    parser.add_argument("--out", default="build/soak", help="the directory for the plots, results and logs (default: %(default)s)")
+    given = parser.parse_args()
+    given.keys = given.keys or given.size // 256
+    if not CLIENTS <= given.keys <= given.size // 16:
+        parser.error(f"--keys must be at least {CLIENTS}, and leave at least 16 bytes of --size for each value")
+    if given.minutes <= 0:
+        parser.error("--minutes must be positive")
+    free = shutil.disk_usage(tempfile.gettempdir()).free
+    if free < DISK_FACTOR * given.size:
+        parser.error(f"{tempfile.gettempdir()} has {free / GB:.1f} GB free, but this --size needs "
+                     f"{DISK_FACTOR * given.size / GB:.1f} GB; set TMPDIR to a larger file system")
+    return given
+
+
+class Soak:
+    """One run. `figures` collects what it measures besides the samples."""
+
+    def __init__(self, given, cluster):
+        self.given, self.cluster = given, cluster
+        self.load_s = 60 * given.minutes
+        self.dataset = Dataset(given.keys, -(-given.size // given.keys), int(1000 * self.load_s), given.seed)
+        self.monitor = Monitor(cluster.nodes, max(1, self.load_s / SAMPLES))
+        self.file = os.path.join(cluster.root, "data.rdb")
+        self.clients = []
+        self.figures = {}
+
+    def check_health(self):
+        for node in self.cluster:
+            node.check_alive()
+        for client in self.clients:
+            if client.failure is not None:
+                raise client.failure
+
+    def wait(self, condition, what, seconds=SETTLE_S):
+        """As wait_until, and fail as soon as a node or a client does. Return the seconds waited."""
+        began = time.monotonic()
+        wait_until(lambda: self.check_health() or condition(), what, seconds)
+        return time.monotonic() - began
+
+    def subcommand(self, name):
+        """Run `ringfort import` or `ringfort export` on the file. Return the keys per second."""
+        began = time.monotonic()
+        with subprocess.Popen([*END_WITH_PARENT, self.cluster.binary, name, "-p", str(self.cluster[0].port), self.file]) as process:
+            try:
+                self.wait(lambda: process.poll() is not None, f"the {name} ends", float("inf"))
+            finally:
+                process.kill()
+        check_equal(process.returncode, 0, f"exit status of the {name}")
+        return self.given.keys / (time.monotonic() - began)
+
+    def fill(self):
+        print(f"Writing {self.given.keys:,} keys with values of {self.dataset.value_size} bytes to a file.", flush=True)
+        rdb.write_strings(self.file, self.dataset.entries())
+        self.monitor.began = time.monotonic()
+        self.monitor.start()
+        self.monitor.begin("import")
+        self.figures["import_keys_per_s"] = self.subcommand("import")
+        os.unlink(self.file)
+
+    def restart(self, node, is_killed, down_s=0):
+        self.monitor.note_peak(node)
+        if is_killed:
+            node.kill()
+        else:
+            node.should_run = False
+            check_equal(stop(node.process), 0, f"exit status of {node.name}")
+        self.wait_for(self.monitor.now() + down_s)
+        if down_s:
+            self.monitor.begin(f"{node.name} returns")
+        node.start()
+        ready_s = self.wait(node.is_serving, f"{node.name} serves")
+        figures = {"ready_s": ready_s, "read_until_ready_mb": node.usage()["read"] / MB}
+        # The backlog never reaches zero under load, because writes are in flight.
+        figures["caught_up_s"] = ready_s + self.wait(lambda: self.backlog() < self.given.rate, f"{node.name} catches up")
+        self.figures[self.monitor.phase] = figures
+
+    def backlog(self):
+        """Return the most writes that any node knows another replica to lack."""
+        try:
+            return max(node.metrics()['ringfort_repair_backlog_writes{replica="peers"}'] for node in self.cluster)
+        except (OSError, KeyError):
+            return float("inf")
+
+    def join(self):
+        node = self.cluster.add("join", f"127.0.0.1:{self.cluster[0].port}")
+        began, estimates = time.monotonic(), []
+
+        def has_joined():
+            time.sleep(self.monitor.period_s / 10)  # The status is too expensive to poll often.
+            state = status(self.cluster[0])
+            if state is None or not any(member["name"] == node.name and member["partitions"] > 0 for member in state["members"]):
+                return False
+            estimates.append((time.monotonic() - began, state["copies_eta_s"]))
+            return state["copies_left"] + state["partitions_moving"] == 0
+        seconds = self.wait(has_joined, f"{node.name} has joined", SETTLE_S + self.given.keys / 1000)
+        at, eta = min(estimates, key=lambda estimate: abs(estimate[0] - seconds / 2))
+        self.figures[self.monitor.phase] = {"seconds": seconds, "keys_per_s": self.given.keys * 3 / 4 / seconds,
+                                            "left_at_half_s": seconds - at, "eta_at_half_s": eta}
+
+    def wait_for(self, at_s):
+        self.wait(lambda: self.monitor.now() >= at_s, "the next step is due", float("inf"))
+
+    def run_load(self):
+        given, nodes, began = self.given, self.cluster.nodes, self.monitor.now()
+        steps = [(0.12, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
+                 (0.22, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
+                 (0.32, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
+                 (0.55, "n4 joins", self.join)]
+        self.monitor.phase_ends_s = began + self.load_s
+        self.monitor.begin(STEADY)
+        self.clients = [Client(number, CLIENTS, given.rate, nodes, self.dataset, self.monitor.latencies, given.seed)
+                        for number in range(CLIENTS)]
+        for client in self.clients:
+            client.start()
+        for fraction, name, step in steps:
+            self.wait_for(began + fraction * self.load_s)
+            self.monitor.begin(name)
+            step()
+            self.wait_for(self.monitor.now() + self.monitor.period_s)  # The next sample still belongs to the step.
+            self.monitor.begin(STEADY, is_event=name == "n4 joins")
+        self.wait_for(began + self.load_s)
+        for client in self.clients:
+            client.stopping.set()
+        self.wait(lambda: not any(client.is_alive() for client in self.clients), "the clients end")
+        self.check_health()
+        self.figures["retries"] = dict(sum((client.retries for client in self.clients[1:]), self.clients[0].retries))
+
+    def check_export(self):
+        """Compare every key with the dataset, after all TTLs have ended. Return the number of keys."""
+        dataset, seen = self.dataset, bytearray(self.given.keys)
+        for database, key, value, expiry_ms in rdb.read_strings(self.file):
+            if database == SESSIONS_DATABASE and expiry_ms is not None:
+                continue
+            check(database == 0 and re.fullmatch(rb"key:\d{10}", key), f"unexpected key {shown(key)} in database {database}")
+            number = int(key[4:])
+            version = dataset.versions[number]
+            check(version != DELETED and dataset.expiry_ms(number) is None, f"{key} should not exist")
+            check(value == dataset.value(number, version) and expiry_ms is None, f"{key} differs from its version {version}")
+            seen[number] = 1
+        number = seen.find(0)
+        while number >= 0:
+            check(dataset.versions[number] == DELETED or dataset.expiry_ms(number) is not None, f"{dataset.key(number)} is missing")
+            number = seen.find(0, number + 1)
+        return seen.count(1)
+
+    def check_data(self):
+        self.monitor.begin("check")
+        self.figures["export_keys_per_s"] = self.subcommand("export")
+        keys_count = self.check_export()
+        os.unlink(self.file)
+        with self.cluster[0].connect(60) as connection:
+            check_equal(served(connection, "DBSIZE"), keys_count, "DBSIZE")
+            connection.call("SELECT", SESSIONS_DATABASE)
+            self.wait(lambda: served(connection, "DBSIZE") == 0, "active expiry has removed all sessions", 60 + SESSION_MS[1] / 1000)
+
+        def is_identical(node):
+            with node.connect(60) as connection:
+                reply = fields(served(connection, "RF.VERIFY"))
+            check_equal(reply["differing"], 0, f"slots that differ between the replicas, as {node.name} sees them")
+            return reply["state"].startswith(b"identical")
+        self.wait(lambda: all([is_identical(node) for node in self.cluster]), "all replicas are compared")
+        for node in self.cluster:
+            self.monitor.note_peak(node)
+            check(self.monitor.peaks[node.name] <= self.given.memory,
+                  f"the resident size of {node.name} reached {self.monitor.peaks[node.name] / MB:.0f} MB")
+        self.figures["keys_checked"] = keys_count
+
+    def report(self):
+        """Write the plots, the results and the nodes' logs, and print a summary."""
+        given, monitor = self.given, self.monitor
+        monitor.stopping.set()
+        if not monitor.samples:
+            return
+        monitor.join()
+        results = {"figures": self.figures, **monitor.results()}
+        title = (f"{given.keys:,} keys and {given.size / GB:.3g} GB per node, {given.memory / MB:.0f} MB of memory per node, "
+                 f"{given.rate:,} requests per second")
+        os.makedirs(given.out, exist_ok=True)
+        for name, text in (("results.json", json.dumps({"title": title, **results})), ("soak.svg", plot(title, results))):
+            with open(os.path.join(given.out, name), "w", encoding="utf-8") as file:
+                file.write(text)
+        for node in self.cluster:
+            shutil.copy(node.log, os.path.join(given.out, f"{node.name}.log"))
+        print(f"\n{title}\n\n{'phase':14} {'requests':>10} {'p50 ms':>8} {'p99 ms':>8} {'max ms':>8}")
+        for phase, row in results["latency_ms"].items():
+            print(f"{phase:14} {row['count']:10,} {row['p50']:8.1f} {row['p99']:8.1f} {row['max']:8.0f}")
+        print("\nresident_peak_mb:", ", ".join(f"{name} {peak / MB:.0f}" for name, peak in monitor.peaks.items()))
+        for name, value in self.figures.items():
+            parts = value.items() if isinstance(value, dict) else [("", value)]
+            print(f"{name}:", ", ".join(f"{part} {'none' if number is None else round(number, 1)}".strip() for part, number in parts))
+        print(f"\nThe plots are in {given.out}/soak.svg.", flush=True)
+
+
+def body():
+    given = parse_arguments()
+    with LimitedCluster(given.ringfort, given.memory, dict(given.option)) as cluster:
+        if cluster[0].cgroup is None:
+            print("This user cannot create cgroups, so the page cache is not limited.", flush=True)
+        soak = Soak(given, cluster)
+        try:
+            soak.fill()
+            soak.run_load()
+            soak.check_data()
+        finally:
+            soak.report()
+    print("The soak test passed.")
+
+
+main(body)
