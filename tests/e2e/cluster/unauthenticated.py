@@ -53,7 +53,7 @@ def client_hello():
     return outgoing.read()
 
 
-def frame(kind, body, version=2, size=None):
+def frame(kind, body, version=3, size=None):
     """A peer frame whose checksum is wrong."""
     rest = struct.pack(">BBHQHQQQ", kind, version, 0, 0, 0, 0, 0, 0x0123456789abcdef) + body
     return struct.pack(">I", len(rest) if size is None else size) + rest
@@ -171,7 +171,7 @@ def a_connection_flood_uses_bounded_memory(cluster):
     """Before the handshake, the node must not buffer an incomplete frame that claims to be 60 MB
     long."""
     node = cluster[1]
-    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x02"):
+    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x03"):
         # A leak would recur in every round, unlike one-time growth.
         for _ in range(3):
             growth, left = flood_and_disconnect(node, text)
