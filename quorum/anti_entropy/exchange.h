@@ -62,7 +62,7 @@ struct pull_state {
     uint64_t requested_ns; /* When the open request was sent; 0: there is none. */
     uint32_t truncated_by; /* The replica's log no longer has the missed writes. */
     uint32_t unverified;   /* The replica has a write's dot, but no trace of its version. */
-    uint64_t merged_bytes; /* Of the current response, with 1 KB more per key. */
+    uint64_t merged_bytes; /* Of the current response, with 1 KB per unit of its lookups. */
     bool is_paused;        /* The pull is open, and its next request to `source` has to wait. */
     uint16_t source;
 };

@@ -166,7 +166,7 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     pull_open(anti_entropy, &anti_entropy->pulls[index]);
     if (is_paced(anti_entropy)) {
         throttle_begin(anti_entropy->env, &anti_entropy->stream);
-        message.pull.units_max = throttle_step_units(anti_entropy->env, UINT32_MAX);
+        message.pull.units_max = throttle_step_lookups(anti_entropy->env, UINT32_MAX);
     }
     send_message(anti_entropy->env, replica, &message);
 }
@@ -606,7 +606,7 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
         rest.pull_response.keys_count = 1;
         uint64_t bytes = message_keys_bytes(&rest);
         env->stats.anti_entropy_bytes_received += bytes;
-        pull->merged_bytes += 1024 + bytes;
+        pull->merged_bytes += THROTTLE_LOOKUP_UNITS * 1024 + bytes;
     }
     env->stats.anti_entropy_responses_applied++;
     /* Without progress, a continuation would return the same keys. */

@@ -162,6 +162,11 @@ uint32_t throttle_step_units(const struct env *env, uint32_t units_max)
     return rate == 0 ? units_max : (uint32_t)MIN(units, MIN(units_max, (uint32_t)STEP_UNITS_MAX));
 }
 
+uint32_t throttle_step_lookups(const struct env *env, uint32_t keys_max)
+{
+    return MIN(throttle_step_units(env, UINT32_MAX) / THROTTLE_LOOKUP_UNITS, keys_max);
+}
+
 uint64_t throttle_rate(const struct env *env)
 {
     return is_recent(env, env->throttle.worked_ns, WORKING_MS) ? current_rate(env) : 0;

@@ -20,8 +20,8 @@
  * repeats the measurement every few minutes, and holds the work at its minimum meanwhile (compare
  * the periodic slowdown of LEDBAT++).
  *
- * A unit of work is one key or one kilobyte. Each stream of work gets the whole rate, so that none
- * can starve another. Pure. */
+ * A unit of work is one key of a scan, or one kilobyte. Each stream of work gets the whole rate, so
+ * that none can starve another. Pure. */
 #pragma once
 
 #include "base/timers.h"
@@ -33,6 +33,8 @@ struct message;
 enum {
     THROTTLE_WINDOW_MS = 100,
     THROTTLE_INCREASE = 1000, /* Units per second that one window adds to the rate. */
+    /* The units of a key that is looked up. Beyond the cache, each costs a disk read. */
+    THROTTLE_LOOKUP_UNITS = 10,
 };
 
 /* One kind of work, such as sending chunks. All zero: nothing has been done yet. */
@@ -100,5 +102,7 @@ void throttle_end(struct throttle_stream *stream, uint64_t units);
 /* Return the units that one step should have, at most `units_max`. Steps shrink with the rate,
  * because a client that arrives during a step waits for all of it. */
 uint32_t throttle_step_units(const struct env *env, uint32_t units_max);
+/* Return the keys that one step should look up, at most `keys_max`. */
+uint32_t throttle_step_lookups(const struct env *env, uint32_t keys_max);
 /* Return the current limit in units per second, or 0 if there is no limit or no work. */
 uint64_t throttle_rate(const struct env *env);

@@ -260,7 +260,7 @@ static void on_batch_end(void *context, enum err err)
 
     if (sweep->visits > sweep->credit) {
         throttle_begin(sweep->env, &sweep->stream);
-        throttle_end(&sweep->stream, sweep->visits - sweep->credit);
+        throttle_end(&sweep->stream, (sweep->visits - sweep->credit) * THROTTLE_LOOKUP_UNITS);
     }
     sweep->credit -= MIN(sweep->credit, sweep->visits);
     if (err != OK) {
@@ -302,7 +302,7 @@ static uint32_t allowed_keys(struct sweep *sweep, uint32_t keys_max, uint64_t *r
         return keys_max;
     }
     if (throttle_permits(sweep->env, &sweep->stream, retry_ns)) {
-        return MIN(keys_max, sweep->credit + throttle_step_units(sweep->env, keys_max));
+        return MIN(keys_max, sweep->credit + throttle_step_lookups(sweep->env, keys_max));
     }
     return sweep->credit >= KEYS_DUE_BUSY ? sweep->credit : 0;
 }
@@ -380,6 +380,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     struct sweep *sweep = context;
 
     (void)waiter;
+    sweep->loads--;
     if (err != OK || !sweep_cached_key(sweep, key)) {
         retry_load(sweep, key);
     }
@@ -388,10 +389,14 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
 void sweep_key(struct sweep *sweep, struct bytes key)
 {
     const struct load_waiter waiter = {.on_load = on_load, .context = sweep};
-    struct object object;
-    uint64_t sequence;
 
-    if (store_load(sweep->store, key, waiter, &object, &sequence) == LOAD_READY) {
-        clean_key(sweep, key, &object);
+    if (sweep_cached_key(sweep, key)) {
+        return;
+    }
+    if (sweep->loads >= KEYS_DUE_BUSY) { /* The reads of clients would wait behind these. */
+        sweep_schedule_backlog(sweep->schedule, key);
+        sweep->added_count++;
+    } else if (store_start_load(sweep->store, key, &waiter)) {
+        sweep->loads++;
     }
 }

@@ -41,6 +41,7 @@ struct sweep {
     uint32_t turn;      /* Which kind of queue is tried first for the next batch. */
     uint16_t partition; /* The partition whose backlog was read last. */
     uint32_t deletes;   /* The quorum deletes that the batch has asked for. */
+    uint32_t loads;     /* The records that sweep_key is loading. */
     uint64_t idle_ns;   /* When the sweep last found nothing to do. */
 
     uint32_t credit;      /* The visits that need not ask the throttle. */
@@ -53,7 +54,9 @@ struct sweep {
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);
-/* Expire the versions of one key and collect its tombstones, now or once its record is loaded. */
+/* Expire the versions of one key and collect its tombstones, now or once its record is loaded.
+ * If many records are being loaded already, the key goes to its partition's backlog instead, which
+ * yields to clients. */
 void sweep_key(struct sweep *sweep, struct bytes key);
 /* Do the same for a record that is in the cache, and apply the range tombstones to it. Return false
  * if the record is not in the cache. */

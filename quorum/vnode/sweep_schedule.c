@@ -15,6 +15,7 @@
 
 enum {
     TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per vnode; the rest goes to the backlog. */
+    TOMBSTONES_NOTED_SUM_MAX = 64 * 1024 * 1024, /* Bytes of all vnodes. */
     RETRY_PERIOD_MS = 5000,
     UNSWEPT_RETRY_MS = 500,
 };
@@ -181,8 +182,9 @@ void sweep_schedule_backlog(struct sweep_schedule *schedule, struct bytes key)
 static void queue_for_gc(struct sweep_schedule *schedule, struct bytes key, bool fresh)
 {
     struct vnode *vnode = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
+    size_t share = TOMBSTONES_NOTED_SUM_MAX / schedule->env->options.partitions_count;
 
-    if (vnode->tombstones.size < TOMBSTONES_NOTED_MAX) {
+    if (vnode->tombstones.size < MIN(share, (size_t)TOMBSTONES_NOTED_MAX)) {
         vnode_note_tombstone(vnode, key, fresh);
     } else {
         schedule->env->stats.tombstones_deferred++;

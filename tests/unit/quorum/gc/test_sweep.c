@@ -176,7 +176,7 @@ static struct txn_cluster *cluster_with_fast_clients(void)
 {
     struct txn_cluster *cluster = cluster_of(1);
 
-    cluster->config.background_min_rate = 100;
+    cluster->config.background_min_rate = 100 * THROTTLE_LOOKUP_UNITS;
     for (unsigned i = 0; i < 200; i++) {
         quorum_observe_latency(cluster->nodes[A].quorum, 100);
         txn_cluster_run(cluster, 10);
@@ -337,7 +337,26 @@ TEST(the_tombstone_queue_shrinks_once_it_is_empty)
     txn_cluster_free(cluster);
 }
 
+TEST(queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once)
+{
+    enum { KEYS = 1000 };
+    struct txn_cluster *cluster = cluster_of(1);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 0, 0));
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 0, i), true);
+    }
+    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
+    ck_assert_uint_ge(cluster->nodes[A].due_count, KEYS - 32);
+    txn_cluster_run(cluster, 2 * SETTLE_MS);
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
+    ck_assert_uint_ge(env_of(cluster)->stats.due_entries_read, KEYS - 32);
+    txn_cluster_free(cluster);
+}
+
 UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
+          queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
           batches_are_small_under_clients_and_grow_while_the_sweep_is_behind,

@@ -1,6 +1,7 @@
 /* tests/unit/quorum/vnode/test_log_archive.c - a node that was down catches up from the dot logs on
  * disk, at a cost that follows the writes that it has missed. */
 #include "base/hash.h"
+#include "quorum/env/throttle.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
 #include "storage/memory.h"
@@ -242,15 +243,15 @@ TEST(a_long_catch_up_yields_to_clients)
     start(&cluster, 3, 1, OPTIONS_AUTO);
     stop(&cluster, ABSENT);
     write_keys(&cluster, "k", MISSED, MISSED, 1);
-    cluster.options->background_min_rate = RATE;
+    cluster.options->background_min_rate = RATE * THROTTLE_LOOKUP_UNITS;
     cluster_start(&cluster, ABSENT);
     cluster_run(&cluster, 500 * MS);
-    for (unsigned ms = 0; ms < 2500; ms += 5) {
+    for (unsigned ms = 0; ms < 3500; ms += 5) {
         (void)cluster_call(&cluster, ABSENT, 0, "GET other");
         cluster_run(&cluster, 3 * MS);
     }
     uint64_t fetched = memory_keys(cluster.hosts[ABSENT].directory.storage, STORAGE_DATA);
-    ck_assert_uint_gt(fetched, RATE / 2);
+    ck_assert_uint_gt(fetched, RATE);
     ck_assert_uint_lt(fetched, MISSED);
     cluster_run(&cluster, 5 * SECOND);
     ck_assert_uint_eq(content_of(&cluster, ABSENT), content_of(&cluster, 0));
