@@ -3,6 +3,7 @@
 import collections
 import contextlib
 import math
+import os
 import threading
 import time
 
@@ -20,6 +21,13 @@ NODE_PANELS = [("Resident memory", Axis("MB"), "resident", MB), ("Disk use", Axi
 
 def percentile(ordered, fraction):
     return ordered[min(int(len(ordered) * fraction), len(ordered) - 1)]
+
+
+def machine_seconds():
+    """Return the CPU time that this machine has used, and that a hypervisor has given to other machines instead."""
+    with open("/proc/stat", encoding="ascii") as file:
+        user, nice, system, _, _, hard, soft, stolen = (int(ticks) / os.sysconf("SC_CLK_TCK") for ticks in file.readline().split()[1:9])
+    return {"used": user + nice + system + hard + soft, "stolen": stolen}
 
 
 class Monitor(threading.Thread):
@@ -75,10 +83,14 @@ class Monitor(threading.Thread):
                 for kind, times in ((kind, sorted(times)) for kind, times in by_kind.items())}
 
     def run(self):
+        then, before = self.now(), machine_seconds()
         while not self.stopping.wait(self.period_s):
-            sample = {"s": self.now(), "latency": self.sample_latency(),
+            now, machine = self.now(), machine_seconds()
+            sample = {"s": now, "latency": self.sample_latency(),
+                      "machine": {name: (machine[name] - before[name]) / (now - then) for name in machine},
                       "nodes": {node.name: self.sample_node(node) for node in list(self.nodes)}}
             self.samples.append(sample)
+            then, before = now, machine
             if len(self.samples) % math.ceil(PROGRESS_S / self.period_s) == 0:
                 self.print_progress(sample)
 
@@ -113,4 +125,5 @@ def plot(title, results):
               for name, field in (("median", "p50"), ("99th percentile", "p99"))]
     panels += [(name, axis, {node: line(lambda sample: sample["nodes"].get(node, {}).get(field), unit)
                              for node in samples[-1]["nodes"]}) for name, axis, field, unit in NODE_PANELS]
+    panels.append(("CPU of the machine", Axis("Cores"), {name: line(lambda sample: sample["machine"][name]) for name in ("used", "stolen")}))
     return draw_timeline(title, panels, Axis("Minutes"), [(seconds / 60, name) for seconds, name in results["events"]])

@@ -56,7 +56,7 @@ def parse_arguments():
     parser.add_argument("--keys", type=number, help="the keys of each node, such as 20m (default: one per 256 bytes)")
     parser.add_argument("--memory", type=size, default="256mb", help="the memory of each node (default: %(default)s)")
     parser.add_argument("--minutes", type=float, default=5, help="the duration of the load (default: %(default)s)")
-    parser.add_argument("--rate", type=number, default="1000", help="requests per second (default: %(default)s)")
+    parser.add_argument("--rate", type=number, default="500", help="requests per second (default: %(default)s)")
     parser.add_argument("--seed", type=int, default=1)
     parser.add_argument("--option", nargs=2, action="append", default=[], metavar=("KEY", "VALUE"), help="an option of all nodes")
     parser.add_argument("--out", default="build/soak", help="the directory for the plots, results and logs (default: %(default)s)")
@@ -163,10 +163,10 @@ class Soak:
 
     def run_load(self):
         given, nodes, began = self.given, self.cluster.nodes, self.monitor.now()
-        steps = [(0.12, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
-                 (0.22, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
-                 (0.32, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
-                 (0.55, "n4 joins", self.join)]
+        steps = [(0.08, "n1 restarts", lambda: self.restart(nodes[0], is_killed=False)),
+                 (0.15, "n2 is killed", lambda: self.restart(nodes[1], is_killed=True)),
+                 (0.22, "n3 is down", lambda: self.restart(nodes[2], is_killed=True, down_s=0.12 * self.load_s)),
+                 (0.45, "n4 joins", self.join)]
         self.monitor.phase_ends_s = began + self.load_s
         self.monitor.begin(STEADY)
         self.clients = [Client(number, CLIENTS, given.rate, nodes, self.dataset, self.monitor.latencies, given.seed)
