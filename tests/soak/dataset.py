@@ -44,7 +44,7 @@ class Dataset:
                        first_ms, last_ms)
 
     def entries(self):
-        """Yield what is loaded, as rdb.write_strings takes it."""
+        """Yield what is loaded, as rdb_strings.write takes it."""
         for number in range(self.keys_count):
             yield self.key(number), self.value(number, 0), self.expiry_ms(number)
 

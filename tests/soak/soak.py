@@ -24,7 +24,7 @@ import time
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", name) for name in ("e2e/lib", "e2e/cluster", "bench")]
 
-import rdb  # noqa: E402
+import rdb_strings  # noqa: E402
 from clients import SESSION_MS, SESSIONS_DATABASE, Client  # noqa: E402
 from cluster import END_WITH_PARENT, check, check_equal, fields, main, served, shown, stop, wait_until  # noqa: E402
 from dataset import DELETED, Dataset  # noqa: E402
@@ -111,7 +111,7 @@ class Soak:
 
     def fill(self):
         print(f"Writing {self.given.keys:,} keys with values of {self.dataset.value_size} bytes to a file.", flush=True)
-        rdb.write_strings(self.file, self.dataset.entries())
+        rdb_strings.write(self.file, self.dataset.entries())
         self.monitor.began = time.monotonic()
         self.monitor.start()
         self.monitor.begin("import")
@@ -189,7 +189,7 @@ class Soak:
     def check_export(self):
         """Compare every key with the dataset, after all TTLs have ended. Return the number of keys."""
         dataset, seen = self.dataset, bytearray(self.given.keys)
-        for database, key, value, expiry_ms in rdb.read_strings(self.file):
+        for database, key, value, expiry_ms in rdb_strings.read(self.file):
             if database == SESSIONS_DATABASE and expiry_ms is not None:
                 continue
             check(database == 0 and re.fullmatch(rb"key:\d{10}", key), f"unexpected key {shown(key)} in database {database}")

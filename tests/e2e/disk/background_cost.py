@@ -12,7 +12,7 @@ import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-import rdb
+import rdb_strings
 from cluster import Cluster, arguments, check, check_equal, main, read_text, run, served, stop, wait_until
 
 SMALL, LARGE = 5000, 40000  # Keys.
@@ -134,7 +134,7 @@ def measure(binary, keys_count):
     """Return the bytes that each task reads and writes."""
     with Cluster(binary, options=OPTIONS) as cluster:
         file, port, costs = os.path.join(cluster.root, "data.rdb"), str(cluster[0].port), []
-        rdb.write_strings(file, ((key(number), random.randbytes(VALUE_SIZE), None) for number in range(keys_count)))
+        rdb_strings.write(file, ((key(number), random.randbytes(VALUE_SIZE), None) for number in range(keys_count)))
         run([binary, "import", "-p", port, file], 300)
         settle(cluster)
         run([binary, "compact", "--all", "-p", port], 300)  # The data leaves the write-ahead log.

@@ -16,7 +16,7 @@ def sized(data):
     return (struct.pack(">H", 0x4000 | size) if size < 1 << 14 else struct.pack(">BI", 0x80, size)) + data
 
 
-def write_strings(path, entries):
+def write(path, entries):
     """Write (key, value, expiry in Unix ms or None) to database 0. The checksum is 0, which means that there is none."""
     with open(path, "wb", 1 << 20) as file:
         file.write(HEADER + bytes((SELECT, 0)))
@@ -44,7 +44,7 @@ def string_at(data, at):
     return data[at:at + size], at + size
 
 
-def read_strings(path):
+def read(path):
     """Yield (database, key, value, expiry or None) from a file of `ringfort export`. Any other type is a ValueError."""
     with open(path, "rb") as file, mmap.mmap(file.fileno(), 0, prot=mmap.PROT_READ) as data:
         at, database, expiry_ms = len(HEADER), 0, None
