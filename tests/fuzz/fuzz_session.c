@@ -10,6 +10,7 @@
 #include "base/hash.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "quorum/vnode/sweep_schedule.h"
 #include "redis/rdb/payload.h"
 #include "redis/resp/parser.h"
 #include "storage/memory.h"
@@ -226,6 +227,7 @@ static void check_pieces(struct bytes stream, unsigned options, const struct fuz
 struct probed {
     struct arena *arena;
     struct bytes keys[PROBED_KEYS_MAX];
+    bool has_tombstone[PROBED_KEYS_MAX]; /* Its collection changes the context of RF.GET. */
     unsigned count;
 };
 
@@ -239,6 +241,7 @@ static void probe_visit(void *context, struct bytes key, struct bytes value)
     ASSERT(object_decode(value, key, probed->arena, &object) == OK);
     if (parts.tag == KEY_TAG_STRING && probed->count < PROBED_KEYS_MAX &&
         parts.user.size <= PROBED_NAME_MAX) {
+        probed->has_tombstone[probed->count] = object_has_tombstone(&object);
         probed->keys[probed->count++] = arena_copy_bytes(probed->arena, key);
     }
 }
@@ -264,7 +267,8 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
         fuzz_mark(MARK_KEY);
         buf_printf(&commands, "SELECT %u\r\n", parts.database);
         for (unsigned j = 0; j < ARRAY_COUNT(READS); j++) {
-            put_command(&commands, READS[j], parts.user);
+            bool may_change = probed->has_tombstone[i] && strcmp(READS[j], "RF.GET") == 0;
+            put_command(&commands, may_change ? "GET" : READS[j], parts.user);
         }
     }
     fuzz_client_open(node, PROBE, LISTENER_STANDALONE);
