@@ -238,7 +238,9 @@ class World:
 
     def read_grammar(self, redis):
         def ask(port, *words):
-            return json.loads(run(["redis-cli", "-p", str(port), "--json", *words]))
+            # Each Redis process lists its commands in another order, and a seed must always draw the same ones.
+            return json.loads(run(["redis-cli", "-p", str(port), "--json", *words]),
+                              object_hook=lambda members: dict(sorted(members.items())))
         docs = ask(redis, "command", "docs")
         known = set(ask(self.ours[0], "command", "list"))
         weights, inner = {}, {}
