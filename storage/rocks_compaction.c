@@ -17,7 +17,7 @@ enum {
     SHRUNK_DIVISOR = 8,
     SHRINKING_DIVISOR = 2,
     SHRINKING_PACE = 100,
-    DELETED_DIVISOR = 4, /* The same for the entries of the other families. */
+    DELETED_DIVISOR = 4, /* The divisor for the entries of the other families. */
     ARENA_SIZE = 4096,
 };
 

@@ -131,7 +131,7 @@ struct blobs {
     struct store *store;
 
     struct map all;                /* The values, owned, by the first 8 bytes of their id. */
-    struct list *by_partition;     /* The same values, so that the scrub need not visit all. */
+    struct list *by_partition;     /* The values of each partition, for the scrub. */
     struct map reads;              /* The disk reads and syncs in flight, by id. */
     struct list busy;              /* The values that are being fetched, replicated or deleted. */
     struct timer timer;            /* Makes the busy values take their next step. */

@@ -19,7 +19,7 @@
 enum {
     SCAN_BYTES_MAX = 4 * 1024 * 1024,
     KEYS_MAX = 1000,     /* The keys between two pauses. Each of them may need a write. */
-    KEYS_BUSY_MAX = 100, /* The same while clients are active. */
+    KEYS_BUSY_MAX = 100, /* That limit while clients are active. */
     KEYS_FIRST = 16,     /* The keys of the first scan. */
     SEEK_KEYS = 3,       /* A scan counts as this many keys more. */
     PAUSE_MS = 10,
