@@ -110,6 +110,8 @@ struct sim {
     unsigned data_losses; /* Number of disks that have lost synced data. */
     /* Per partition, bit i: node i has had a corrupt record. */
     uint16_t corrupt[SIM_PARTITIONS_MAX];
+    /* A record became corrupt while another replica of the partition was damaged. */
+    bool corrupt_together[SIM_PARTITIONS_MAX];
     /* Per partition, bit i: node i last reported its replica as damaged. */
     uint16_t damaged_last[SIM_PARTITIONS_MAX];
     /* W replicas were damaged at once; see data_loss_update. */

@@ -312,15 +312,18 @@ static void fail_read(struct sim *sim, unsigned key, const struct causal_read *r
 }
 
 /* Return whether the cluster may have lost the record of which siblings were replaced. That happens
- * when too many replicas are damaged at once, or when several are corrupt and the dot logs are too
- * short to bring a lagging replica up to date first. */
+ * when too many replicas are damaged at once, or when several are corrupt and a lagging replica
+ * cannot be brought up to date first: the dot logs are too short, or it cannot reach the only
+ * readable copy. */
 static bool knowledge_is_lost(const struct sim *sim, unsigned key)
 {
     uint16_t slot = slot_of(bytes_of(sim->workload.keys[key].name));
     unsigned partition = slot_partition(slot, sim->swarm.partitions);
     unsigned corrupt = (unsigned)__builtin_popcount(sim->corrupt[partition]);
+    bool was_cut = sim->marks.counts[MARK_LINK_CUT] + sim->marks.counts[MARK_LINK_CUT_ONE_WAY] > 0;
+    bool may_lag = sim->swarm.log_small || (sim->corrupt_together[partition] && was_cut);
 
-    return sim->unrecoverable[partition] || (sim->swarm.log_small && corrupt > 1) ||
+    return sim->unrecoverable[partition] || (may_lag && corrupt > 1) ||
            corrupt >= sim->swarm.shape.n;
 }
 

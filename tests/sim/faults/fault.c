@@ -134,8 +134,11 @@ static void damage_record(struct sim *sim, bool silent)
         workload_on_silent_loss(sim, node->index, key);
         node->silently_lost = true;
     } else {
-        sim->corrupt[invariants_partition(sim, key)] |= (uint16_t)(1U << node->index);
+        unsigned partition = invariants_partition(sim, key);
+        sim->corrupt[partition] |= (uint16_t)(1U << node->index);
         data_loss_update(sim);
+        sim->corrupt_together[partition] |=
+            (sim->damaged_last[partition] & ~(1U << node->index)) != 0;
     }
     node->reads_failed = true;
 }
