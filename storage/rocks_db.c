@@ -4,9 +4,11 @@
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <pthread.h>
 #include <rocksdb/c.h>
 #include <stdio.h>
 #include <string.h>
+#include <sys/resource.h>
 #include <sys/stat.h>
 #include <unistd.h>
 
@@ -23,6 +25,7 @@ enum {
     LAST_LEVEL = 6,
     INDEX_RESTART_INTERVAL = 8, /* Index entries between two full keys. 1 doubles the index. */
     FILES_OPEN_MAX = 512,
+    COMPACTION_NICE = 10,   /* About a tenth of the CPU time of a competing thread. */
     READAHEAD_DIVISOR = 32, /* A compaction reads this part of a write buffer ahead in each file. */
     WAL_BUFFERS_MAX = 8,    /* Bounds the size of the WAL and its replay time. */
     CACHE_SIZE_MIN = MEGABYTE,
@@ -252,6 +255,29 @@ static enum err close_wal_gap(const char *directory, struct buf *message)
     return error != 0 ? directory_failed(directory, error, message) : OK;
 }
 
+static void *create_compaction_threads(void *count)
+{
+    rocksdb_env_t *env = rocksdb_create_default_env();
+
+    /* On Linux the nice value belongs to the thread, and new threads inherit it. */
+    (void)setpriority(PRIO_PROCESS, 0, getpriority(PRIO_PROCESS, 0) + COMPACTION_NICE);
+    rocksdb_env_set_background_threads(env, *(int *)count);
+    rocksdb_env_destroy(env);
+    return NULL;
+}
+
+/* Start RocksDB's compaction threads with a low priority, so that they yield to requests when all
+ * cores are busy. RocksDB's own setting gives them nice 19, at which a long overload would starve
+ * them and stall the writes. If this fails, RocksDB starts them with the normal priority. */
+static void start_compaction_threads(int count)
+{
+    pthread_t thread;
+
+    if (pthread_create(&thread, NULL, create_compaction_threads, &count) == 0) {
+        (void)pthread_join(thread, NULL);
+    }
+}
+
 static void set_process_wide(rocksdb_options_t *db, const struct rocks_options *from,
                              size_t write_buffer_bytes)
 {
@@ -403,6 +429,7 @@ enum err rocks_db_open(struct rocks_db *db, const struct rocks_options *options,
     if (err != OK) {
         return err;
     }
+    start_compaction_threads((int)MAX(options->compactions_max, 1U));
     db->cache = make_cache(options->cache_bytes);
     char *status = open_database(db, options);
     if (status != NULL) {

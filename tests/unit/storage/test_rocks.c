@@ -579,6 +579,31 @@ START_TEST(bad_block_is_reported_and_never_a_short_answer)
 }
 END_TEST
 
+START_TEST(only_compaction_has_a_lower_priority)
+{
+    int own = getpriority(PRIO_PROCESS, 0), lower = 0;
+    struct storage *storage = open_store();
+    DIR *threads = opendir("/proc/self/task");
+
+    ck_assert_ptr_nonnull(threads);
+    for (struct dirent *entry = readdir(threads); entry != NULL; entry = readdir(threads)) {
+        char path[300], name[32] = "";
+        snprintf(path, sizeof(path), "/proc/self/task/%s/comm", entry->d_name);
+        FILE *file = entry->d_name[0] == '.' ? NULL : fopen(path, "r");
+        if (file != NULL) {
+            lower += fgets(name, sizeof(name), file) != NULL && strstr(name, ":low") != NULL &&
+                     getpriority(PRIO_PROCESS, (id_t)strtol(entry->d_name, NULL, 10)) ==
+                         MIN(own + 10, 19);
+            fclose(file);
+        }
+    }
+    closedir(threads);
+    ck_assert_int_eq(lower, 1);
+    ck_assert_int_eq(getpriority(PRIO_PROCESS, 0), own);
+    storage_close(storage);
+}
+END_TEST
+
 START_TEST(absent_store_is_refused_unless_it_may_be_made)
 {
     expect_refusal(false, ERR_NOT_FOUND, "does not exist");
@@ -872,6 +897,7 @@ int main(void)
     tcase_add_test(rest, memory_tier_reports_a_miss_for_unopened_tables);
     tcase_add_test(rest, bad_block_is_reported_and_never_a_short_answer);
     tcase_add_test(rest, get_many_never_reports_a_damaged_key_as_absent);
+    tcase_add_test(rest, only_compaction_has_a_lower_priority);
     tcase_add_test(rest, absent_store_is_refused_unless_it_may_be_made);
     tcase_add_test(rest, file_in_place_of_the_directory_is_refused);
     tcase_add_test(rest, directory_without_permission_is_refused);
