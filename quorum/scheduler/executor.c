@@ -60,13 +60,26 @@ static void charge_protocol(struct txn_executor *executor, uint32_t disk_us)
     stopwatch_charge_parts(&executor->stopwatch, executor->env->now.ns, &known, WAIT_REPLICA);
 }
 
+static void begin_load(struct txn_executor *executor)
+{
+    if (executor->loads_in_flight++ == 0) {
+        stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
+    }
+}
+
+static void end_load(struct txn_executor *executor, uint32_t disk_us)
+{
+    ASSERT(executor->loads_in_flight > 0);
+    executor->loads_in_flight--;
+    charge_protocol(executor, disk_us);
+    if (!executor->running && (executor->loads_in_flight == 0 || executor->wanted_count > 0)) {
+        executor->hooks.wake(executor->hooks.context);
+    }
+}
+
 static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
 {
     struct txn_executor *executor = context;
-
-    ASSERT(executor->loads_in_flight > 0);
-    executor->loads_in_flight--;
-    charge_protocol(executor, result->disk_us);
     enum outcome outcome = result->outcome == OUTCOME_DONE
                                ? claim_memory(executor, result->record.value.size)
                                : result->outcome;
@@ -76,9 +89,7 @@ static void on_read(void *context, uint64_t index, const struct txn_read_result 
         executor->load_failure = outcome;
         txn_view_supply_failure(executor->view, (uint32_t)index, outcome);
     }
-    if (!executor->running && (executor->loads_in_flight == 0 || executor->wanted_count > 0)) {
-        executor->hooks.wake(executor->hooks.context);
-    }
+    end_load(executor, result->disk_us);
 }
 
 static bool may_start_load(const struct txn_executor *executor)
@@ -91,11 +102,8 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
 
     ASSERT(may_start_load(executor));
-    if (executor->loads_in_flight == 0) {
-        stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
-    }
     executor->loads_budget--;
-    executor->loads_in_flight++;
+    begin_load(executor);
     (entry->wants_latest ? txn_read_latest
                          : txn_read)(executor->protocol, entry->base.key, deadline_ns(executor, 0),
                                      (struct txn_read_waiter){on_read, executor, index});
@@ -146,6 +154,49 @@ static void start_wanted_loads(struct txn_executor *executor)
 static bool is_loading(const struct txn_executor *executor)
 {
     return executor->loads_in_flight > 0 || executor->wanted_count > 0;
+}
+
+/* -- Waiting. */
+
+/* Return true if the job's deadline has passed. A program that scans cannot declare its keys, so it
+ * gets their allowance as it uses them. The sender of a forwarded job would not wait that long. */
+static bool is_late(const struct txn_executor *executor, struct txn_job *job)
+{
+    if (job->pending.deadline_ns <= executor->env->now.ns) {
+        return true;
+    }
+    if (job->has_waited && job->hops == 0) {
+        uint32_t count;
+        (void)txn_view_used(executor->view, &count);
+        if (count > job->keys_count + job->allowed_keys) {
+            uint32_t more = count - job->keys_count - job->allowed_keys;
+            job->allowed_keys += more;
+            txn_job_set_deadline(job, executor->env,
+                                 job->pending.deadline_ns + (uint64_t)more * ALLOWANCE_PER_KEY_NS);
+        }
+    }
+    return false;
+}
+
+static enum outcome on_wait(void *context, enum txn_wait_event event)
+{
+    struct txn_executor *executor = context;
+    struct txn_job *job = current_job(executor);
+
+    if (event == TXN_WAIT_CONTINUE) {
+        return is_late(executor, job) ? OUTCOME_TIME_LIMIT : OUTCOME_DONE;
+    }
+    if (event == TXN_WAIT_END) {
+        end_load(executor, 0 /* disk_us */);
+        return OUTCOME_DONE;
+    }
+    job->local = !job->from_router; /* A router cannot commit, so its jobs stay where they are. */
+    if (job->local && job->hops > 0) {
+        return OUTCOME_BUSY; /* See may_stay. */
+    }
+    job->has_waited = true;
+    begin_load(executor);
+    return OUTCOME_DONE;
 }
 
 /* -- Executing. */
@@ -281,8 +332,9 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
         job->runs_first = true;
         return stays;
     }
-    if (job->hops > 0 && job->output.size > txn_route_size_max(executor->env, job)) {
-        job->local = true; /* The scheduler declines a forwarded job with this much output. */
+    if (job->hops > 0 &&
+        (job->local || job->output.size > txn_route_size_max(executor->env, job))) {
+        job->local = true; /* The scheduler declines the job, and its sender takes it back. */
         return false;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -304,9 +356,8 @@ static bool execute(struct txn_executor *executor)
 
     ASSERT(executor->program < job->programs_count);
     ASSERT(!is_loading(executor));
-    if (job->pending.deadline_ns <= executor->env->now.ns ||
-        (is_new_job && executor->cursor != executor->jobs->next &&
-         txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
+    if (is_late(executor, job) || (is_new_job && executor->cursor != executor->jobs->next &&
+                                   txn_view_size(executor->view) > VIEW_SIZE_MAX)) {
         evict_job(executor);
         return true;
     }
@@ -425,6 +476,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .bytes_max = env->config->txn_bytes_max,
         .load = on_record_needed,
         .claim = on_view_growth,
+        .wait = on_wait,
         .context = executor,
     };
 

@@ -55,7 +55,7 @@ struct txn_executor {
     /* Loads. `wanted` is a queue of the entries whose read has not started. */
     uint32_t *wanted;
     uint32_t wanted_first, wanted_count, wanted_capacity;
-    uint32_t loads_in_flight;
+    uint32_t loads_in_flight;  /* The wait of txn_view_begin_wait counts as one. */
     uint32_t loads_budget;     /* Reads that may still start in this call. */
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
 

@@ -65,6 +65,8 @@ struct txn_job {
     bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
     bool runs_first;        /* The job reads stamps, so it must precede the writes of a batch. */
     uint8_t requeues;       /* How often the job left a batch because of an undeclared key. */
+    bool has_waited;        /* A program has called txn_view_begin_wait on this node. */
+    uint32_t allowed_keys;  /* The undeclared keys for which the deadline has been extended. */
     bool was_forwarded;     /* This node has sent the job to a peer before. */
     struct forward forward; /* Valid in state TXN_JOB_FORWARDED. */
 };

@@ -38,6 +38,7 @@ struct txn_view {
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
     uint64_t bytes, held;
+    uint32_t flushed; /* A bit for each database. */
     enum outcome outcome;
     bool must_defer, is_provisional;
     struct txn_continuation continuation;
@@ -213,6 +214,26 @@ static bool claim(struct txn_view *view)
     return outcome == OUTCOME_DONE || fail(view, outcome);
 }
 
+static bool delete_entry(struct txn_view *view, uint32_t index)
+{
+    if (!charge(view, sizeof(struct change))) {
+        return false;
+    }
+    log_change(view, index, true /* is_write */);
+    set_write(view, &(struct change){.index = index, .written = true});
+    return claim(view);
+}
+
+/* A key that was created after the scan of a flush must not be visible to the program. */
+static bool delete_if_flushed(struct txn_view *view, uint32_t index, uint32_t databases)
+{
+    const struct txn_view_entry *entry = &view->entries[index];
+    uint8_t database = key_database(entry->base.key);
+
+    return database >= QUORUM_DATABASES || (databases >> database & 1) == 0 ||
+           (entry->written && !entry->live) || delete_entry(view, index);
+}
+
 static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
 {
     if (view->outcome != OUTCOME_DONE) {
@@ -228,7 +249,8 @@ static bool use(struct txn_view *view, struct bytes key, uint32_t *index)
     ASSERT(view->used_count < view->capacity);
     view->entries[*index].used_by = view->program;
     view->used[view->used_count++] = *index;
-    return charge(view, key.size);
+    return charge(view, key.size) &&
+           (view->flushed == 0 || delete_if_flushed(view, *index, view->flushed));
 }
 
 /* -- For programs. */
@@ -407,12 +429,7 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
 {
     uint32_t index = 0;
 
-    if (!use(view, key, &index) || !charge(view, sizeof(struct change))) {
-        return false;
-    }
-    log_change(view, index, true /* is_write */);
-    set_write(view, &(struct change){.index = index, .written = true});
-    return claim(view);
+    return use(view, key, &index) && delete_entry(view, index);
 }
 
 bool txn_view_delete_absent(struct txn_view *view, struct bytes key)
@@ -424,6 +441,29 @@ bool txn_view_delete_absent(struct txn_view *view, struct bytes key)
     }
     const struct txn_view_entry *entry = &view->entries[index];
     return entry->written || !entry->base.needs_tombstone || txn_view_delete(view, key);
+}
+
+bool txn_view_flush(struct txn_view *view, uint8_t database)
+{
+    ASSERT(database < QUORUM_DATABASES);
+    for (uint32_t i = 0; i < view->used_count && view->outcome == OUTCOME_DONE; i++) {
+        (void)delete_if_flushed(view, view->used[i], 1U << database);
+    }
+    view->flushed |= 1U << database;
+    return view->outcome == OUTCOME_DONE;
+}
+
+bool txn_view_is_flushed(const struct txn_view *view, uint8_t database)
+{
+    ASSERT(database < QUORUM_DATABASES);
+    return (view->flushed >> database & 1) != 0;
+}
+
+bool txn_view_is_written(const struct txn_view *view, struct bytes key)
+{
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+
+    return found != 0 && view->entries[found - 1].written;
 }
 
 int64_t txn_view_written_ms(struct txn_view *view, struct bytes key)
@@ -476,6 +516,35 @@ bool txn_view_hold(struct txn_view *view, uint64_t size)
     return view->outcome == OUTCOME_DONE && claim(view);
 }
 
+static bool report_wait(struct txn_view *view, enum txn_wait_event event)
+{
+    enum outcome outcome = view->options.wait != NULL
+                               ? view->options.wait(view->options.context, event)
+                               : OUTCOME_DONE;
+
+    return outcome == OUTCOME_DONE || fail(view, outcome);
+}
+
+bool txn_view_begin_wait(struct txn_view *view)
+{
+    return view->outcome == OUTCOME_DONE && report_wait(view, TXN_WAIT_BEGIN);
+}
+
+bool txn_view_continue_wait(struct txn_view *view)
+{
+    return view->outcome == OUTCOME_DONE && report_wait(view, TXN_WAIT_CONTINUE);
+}
+
+void txn_view_end_wait(struct txn_view *view)
+{
+    (void)report_wait(view, TXN_WAIT_END);
+}
+
+void txn_view_fail(struct txn_view *view, enum outcome outcome)
+{
+    (void)fail(view, outcome);
+}
+
 enum outcome txn_view_outcome(const struct txn_view *view)
 {
     return view->outcome;
@@ -502,6 +571,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->program++;
     view->used_count = 0;
     view->bytes = view->held = 0;
+    view->flushed = 0;
     view->outcome = OUTCOME_DONE;
     view->must_defer = false;
     view->is_provisional = false;

@@ -66,6 +66,14 @@ bool txn_view_delete(struct txn_view *view, struct bytes key);
 /* Delete a key that txn_view_get has reported as absent. This writes nothing unless an unreachable
  * replica may hold a value (vnode/settling.h). Return false if the transaction has failed. */
 bool txn_view_delete_absent(struct txn_view *view, struct bytes key);
+/* Delete the keys of `database` that the program has used, and from now on each further one when it
+ * is first used. The caller has deleted the keys that a scan shows. Return false if the transaction
+ * has failed. */
+bool txn_view_flush(struct txn_view *view, uint8_t database);
+/* Return true if the running program has called txn_view_flush for `database`. */
+bool txn_view_is_flushed(const struct txn_view *view, uint8_t database);
+/* Return true if the view has set or deleted `key`. This does not count as a use of the key. */
+bool txn_view_is_written(const struct txn_view *view, struct bytes key);
 /* Return the time in Unix ms of a key that txn_view_get has found: now if the view has written it,
  * and otherwise that of its rank (rank_written_ms). */
 int64_t txn_view_written_ms(struct txn_view *view, struct bytes key);
@@ -85,6 +93,18 @@ struct arena *txn_view_arena(struct txn_view *view);
 /* Report that the running program holds `size` bytes besides the view and its output, and have all
  * three counted. Return false if the transaction has failed, for example for lack of memory. */
 bool txn_view_hold(struct txn_view *view, uint64_t size);
+/* Begin to wait for work that must be done on the node that started the transaction. The program
+ * must end with TXN_EXECUTION_YIELD at once, and is not called until txn_view_end_wait. The view
+ * stays usable meanwhile. Return false, and begin nothing, if the transaction has failed here and
+ * will be executed on that node. */
+bool txn_view_begin_wait(struct txn_view *view);
+/* Return false if the transaction has failed during a wait, for example at its deadline. Work that
+ * can take long calls this from time to time, and then ends early. */
+bool txn_view_continue_wait(struct txn_view *view);
+/* End the wait. */
+void txn_view_end_wait(struct txn_view *view);
+/* Fail the running program with `outcome`, which is not OUTCOME_DONE. */
+void txn_view_fail(struct txn_view *view, enum outcome outcome);
 /* Return OUTCOME_DONE, or the reason why the running program has failed. */
 enum outcome txn_view_outcome(const struct txn_view *view);
 /* Mark the output of the running program as provisional: the request will be repeated, so the
@@ -96,6 +116,8 @@ void txn_view_set_continuation(struct txn_view *view, struct txn_continuation co
 void *txn_view_continuation(const struct txn_view *view);
 
 /* -- For the owner of a view. */
+
+enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END };
 
 struct txn_view_options {
     int64_t now_ms;
@@ -110,6 +132,9 @@ struct txn_view_options {
     /* Called when txn_view_memory or the output may have grown. An outcome other than OUTCOME_DONE
      * fails the running program. May be NULL. */
     enum outcome (*claim)(void *context);
+    /* Called for txn_view_begin_wait and the two functions after it. An outcome other than
+     * OUTCOME_DONE fails the running program. May be NULL. */
+    enum outcome (*wait)(void *context, enum txn_wait_event event);
     void *context;
 };
 

@@ -9,6 +9,7 @@
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/blocked.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/nested.h"
 #include "redis/command/path.h"
 #include "redis/command/result.h"
 #include "redis/command/transact.h"
@@ -55,26 +56,6 @@ static bool has_trait(const struct invocation *in, unsigned traits)
 
 /* ---- Checks: each returns false after writing an error to in->reply ---- */
 
-static bool check_expensive(struct invocation *in)
-{
-    size_t size = 0;
-
-    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) {
-        reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
-                           in->command->name, COMMAND_EXPENSIVE_ARGS_MAX);
-        return false;
-    }
-    for (uint32_t i = 0; i < in->argc; i++) {
-        size += in->argv[i].size;
-    }
-    if (size > COMMAND_EXPENSIVE_BYTES_MAX) {
-        reply_error_printf(&in->reply, "ERR '%s' takes at most %d bytes of arguments",
-                           in->command->name, COMMAND_EXPENSIVE_BYTES_MAX);
-        return false;
-    }
-    return true;
-}
-
 /* Set in->command, and check the number of arguments. */
 static bool look_up(struct invocation *in)
 {
@@ -100,7 +81,7 @@ static bool look_up(struct invocation *in)
                            in->command->name);
         return false;
     }
-    return !has_trait(in, COMMAND_EXPENSIVE) || check_expensive(in);
+    return !has_trait(in, COMMAND_EXPENSIVE) || invocation_check_expensive(in);
 }
 
 /* Check the size of each key, and in cluster mode that all keys have the same slot. */
@@ -144,7 +125,8 @@ static bool check_session(struct invocation *in)
     if (!session->user->unrestricted && !acl_authorize(in)) {
         return false;
     }
-    if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session)) {
+    if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session) &&
+        !transaction_is_running(session->transaction)) {
         if (check_keys(in)) { /* Redis reports CROSSSLOT first. */
             reply_error_printf(&in->reply,
                                "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
@@ -273,7 +255,7 @@ static bool unwrap_with(struct invocation *in)
                            in->command->name);
         return false;
     }
-    if (in->consistency.token.size > 0 && in->command->apply == NULL &&
+    if (in->consistency.token.size > 0 && in->command->path == PATH_HANDLER &&
         in->command->in_multi != IN_MULTI_EXEC) {
         reply_error_printf(&in->reply,
                            "ERR RF.WITH TOKEN needs a transaction, which '%s' cannot be",
@@ -525,8 +507,8 @@ static enum session_block execute_queued(struct session *session, const struct b
  * the last reply is there.
  *
  * A queue with one data command and no watched keys needs no transaction to be atomic. This makes
- * it the only form that works in a database with consistency = quorum, or with a command such as
- * KEYS or FLUSHDB. */
+ * it the only form that works in a database with consistency = quorum, and frees a lone KEYS or
+ * FLUSHDB from the limits of transactions. */
 
 #define ABORTED "EXECABORT Transaction discarded because of"
 
@@ -578,6 +560,7 @@ enum run run_unwatch(struct invocation *in)
 struct cursor {
     size_t offset;
     uint8_t database;     /* The database after the SELECTs up to the current command. */
+    uint8_t resp;         /* The protocol after the HELLOs up to the current command. */
     struct invocation in; /* The current command. */
 };
 
@@ -585,6 +568,7 @@ static struct cursor cursor_of(const struct invocation *exec)
 {
     return (struct cursor){
         .database = exec->session->database,
+        .resp = exec->session->resp,
         .in = {.clients = exec->clients, .session = exec->session, .reply = exec->reply},
     };
 }
@@ -602,6 +586,11 @@ static bool cursor_next(struct cursor *cursor)
     if (in->command->in_multi == IN_MULTI_SELECT) {
         (void)connection_parse_database(
             NULL, in->argv[1], in->session->listener_mode == LISTENER_CLUSTER, &cursor->database);
+    }
+    int64_t resp;
+    if (in->command->in_multi == IN_MULTI_HELLO && bytes_to_i64(invocation_arg(in, 1), &resp) &&
+        (resp == 2 || resp == 3)) {
+        cursor->resp = (uint8_t)resp;
     }
     return true;
 }
@@ -656,25 +645,31 @@ static enum session_block abort_exec(struct invocation *in)
 /* What EXEC has learned about its queue. */
 struct survey {
     uint32_t data_count;          /* The commands that access data. */
-    int slot;                     /* The slot of the first key in cluster mode, or -1. */
     struct invocation waiter;     /* The command that decides whether EXEC must wait. */
     const struct command *misfit; /* A data command that cannot be part of a transaction. */
     uint8_t misfit_database;
 };
 
-static bool check_slot(struct invocation *in, int *slot)
+/* Return false with an error in exec->reply if the queue has keys of several slots in cluster mode.
+ * As in Redis, this error precedes all others. */
+static bool check_slots(struct invocation *exec)
 {
-    struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+    struct cursor cursor = cursor_of(exec);
+    int first = -1;
 
-    if (in->session->listener_mode != LISTENER_CLUSTER || keys.count == 0) {
-        return true;
+    while (exec->session->listener_mode == LISTENER_CLUSTER && cursor_next(&cursor)) {
+        const struct invocation *in = &cursor.in;
+        struct command_keys keys = command_keys(in->command, in->argv, in->argc);
+        if (keys.count == 0) {
+            continue;
+        }
+        int slot = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
+        if (first >= 0 && slot != first) {
+            reply_error(&exec->reply, "CROSSSLOT Keys in request don't hash to the same slot");
+            return false;
+        }
+        first = slot;
     }
-    int own = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
-    if (*slot >= 0 && *slot != own) {
-        reply_error(&in->reply, "CROSSSLOT Keys in request don't hash to the same slot");
-        return false;
-    }
-    *slot = own;
     return true;
 }
 
@@ -684,13 +679,19 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
 {
     struct cursor cursor = cursor_of(exec);
 
-    *survey = (struct survey){.slot = -1, .waiter = *exec};
+    *survey = (struct survey){.waiter = *exec};
     while (cursor_next(&cursor)) {
         struct invocation *in = &cursor.in;
         if (!is_in_program(in->command)) {
             continue;
         }
-        if (!check_request(in) || !check_slot(in, &survey->slot)) {
+        if (!check_request(in)) {
+            return false;
+        }
+        if (cursor.resp != exec->session->resp) { /* A program has one protocol. */
+            reply_error_printf(&in->reply,
+                               "ERR '%s' cannot follow a HELLO that changes the protocol",
+                               in->command->name);
             return false;
         }
         if (!command_accesses_data(in->command)) {
@@ -699,7 +700,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
         if (survey->data_count++ == 0 || (in->command->traits & COMMAND_WRITE) != 0) {
             survey->waiter = *in;
         }
-        if (in->command->apply == NULL ||
+        if (!command_fits_transaction(in->command) ||
             (!options_has_transactions(in->clients->options, cursor.database) &&
              command_keys(in->command, in->argv, in->argc).count > 0)) {
             survey->misfit = in->command;
@@ -717,7 +718,8 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
     bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
                        in->consistency.token.size > 0;
 
-    *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL);
+    *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL &&
+                                 survey->waiter.command->path != PATH_HANDLER);
     if (!*is_atomic) {
         return true;
     }
@@ -726,7 +728,7 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
         reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
         return false;
     }
-    if (survey->misfit != NULL && survey->misfit->apply == NULL) {
+    if (survey->misfit != NULL && !command_fits_transaction(survey->misfit)) {
         reply_error_printf(&in->reply,
                            "ERR '%s' cannot be part of a transaction; send it by itself",
                            survey->misfit->name);
@@ -858,6 +860,9 @@ static enum session_block begin_exec(struct invocation *in)
     if (session->calls.count > 0) { /* An earlier WATCH may still be in flight. */
         return BLOCK_IDLE;
     }
+    if (!check_slots(in)) {
+        return abort_exec(in);
+    }
     /* A client that has pipelined a WATCH which failed must not get an unguarded write. */
     if (transaction->failed || session->watches.is_refused) {
         reply_error(&in->reply, ABORTED " previous errors.");
@@ -971,6 +976,10 @@ static void report_latency(const struct call *call, uint64_t took_us)
 
 void dispatch_on_done(struct call *call)
 {
+    if (call->session != NULL && call->session->nested != NULL) {
+        nested_on_done(call); /* The command is recorded with the result of its transaction. */
+        return;
+    }
     struct clients *clients = call->clients;
     uint64_t us = (clients_read_clock(clients) - call->timing.clock_ns) / 1000;
     struct call_duration duration = call_timing_finish(&call->timing, us);

@@ -34,6 +34,7 @@
 #include "redis/command/data/read_keys.h"
 #include "redis/command/data/string.h"
 #include "redis/command/dispatch.h"
+#include "redis/command/nested.h"
 #include "redis/command/quorum_database/counter.h"
 #include "redis/command/quorum_database/expire.h"
 #include "redis/command/quorum_database/write_keys.h"

@@ -107,7 +107,7 @@
      "6.0.0", "connection",
      "Selects RESP2 or RESP3, can log in and name the connection, and describes the server.",
      "[arguments(protover:integer [AUTH=username_password(username:string password:string)] "
-     "[SETNAME=clientname:string])]", PATH_HANDLER, run_hello, 0, .in_multi = IN_MULTI_REFUSED},
+     "[SETNAME=clientname:string])]", PATH_HANDLER, run_hello, 0, .in_multi = IN_MULTI_HELLO},
     {"ping", -1, SUBSCRIBER, "fast", "fast connection", 0, 0, 0, NULL,
      "request_policy:all_shards response_policy:all_succeeded", "1.0.0", "connection",
      "Returns PONG, or its argument.",

@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "redis/acl/acl.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/nested.h"
 #include "redis/command/result.h"
 #include "redis/command/wait_queue.h"
 #include "redis/session/admission.h"
@@ -34,6 +35,7 @@ struct transact {
     uint32_t storing_count; /* The large values that are still being stored. */
     struct op_result store_failure; /* Its outcome is OUTCOME_DONE if no large value has failed. */
     bool writes, has_script;
+    bool has_scan;      /* A command needs a nested call, and therefore this node. */
     bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
     void (*on_end)(struct call *, const struct bytes *);
     void (*on_refused)(struct call *); /* See transact_retry. */
@@ -151,6 +153,8 @@ static void add_command(struct transact *transact, const struct invocation *in, 
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
+    transact->has_scan = transact->has_scan ||
+                         (in->command->path == PATH_HANDLER && command_accesses_data(in->command));
     for (uint32_t i = 0; i < count; i++) {
         add_key(transact, database, in->argv[command_key_index(&keys, i)]);
         if ((traits & COMMAND_WRITE) != 0 || /* A transaction does not advance the timestamp. */
@@ -215,7 +219,7 @@ static void update_guarantees(const struct transact *transact)
         guarantees_record_transaction(session->guarantees,
                                       guarantees_key_hash(keys_of(transact)[i]));
     }
-    if (transact->has_script) {
+    if (transact->has_script || transact->has_scan) {
         guarantees_record_unknown_keys(session->guarantees);
     }
 }
@@ -287,7 +291,7 @@ static struct txn_request request_of(const struct transact *transact)
         .stream = transact->stream,
         .timeout_ms = transact->call->consistency.timeout_ms,
         .read_only = !transact->writes && transact->token.size == 0,
-        .local = transact->has_script && transact->is_restricted,
+        .local = transact->has_scan || (transact->has_script && transact->is_restricted),
         .has_script = transact->has_script,
     };
 }
@@ -625,6 +629,8 @@ enum txn_execution transact_execute(struct clients *clients, struct bytes progra
         .runners = clients->runners,
         .subscribers_count = subscribers_count,
         .idle_s = idle_s,
+        .run_handler = nested_run,
+        .start_handler = nested_start,
         .context = clients,
     };
 

@@ -45,6 +45,11 @@ static void put_argument(struct buf *line, struct bytes argument)
 
 void audit_log_command(const struct invocation *in)
 {
+    audit_log_command_in(in, in->session->database);
+}
+
+void audit_log_command_in(const struct invocation *in, uint8_t database)
+{
     const struct clients_io *io = &in->clients->io;
     struct buf line;
 
@@ -53,8 +58,7 @@ void audit_log_command(const struct invocation *in)
         buf_clear(&line);
         buf_printf(&line, "audit: user");
         put_argument(&line, in->session->user->name);
-        buf_printf(&line, " at %s, db %u:%s", in->session->address, in->session->database,
-                   i > 0 ? " ..." : "");
+        buf_printf(&line, " at %s, db %u:%s", in->session->address, database, i > 0 ? " ..." : "");
         for (; i < in->argc && line.size < LINE_SIZE_MAX; i++) {
             put_argument(&line, is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
         }

@@ -8,3 +8,5 @@
  * RF.JOIN are replaced by "(redacted)". Call this only after the arguments have been accepted,
  * because a rejected argument may be a misplaced password. */
 void audit_log_command(const struct invocation *in);
+/* Like audit_log_command, for a command that has run in `database`. */
+void audit_log_command_in(const struct invocation *in, uint8_t database);

@@ -129,6 +129,13 @@ bool command_has_word(const char *list, struct bytes word)
     return false;
 }
 
+bool command_fits_transaction(const struct command *command)
+{
+    return command->apply != NULL ||
+           (command->run != NULL && strcmp(command->group, "module") != 0 && /* RF.* */
+            !command_has_word(command->flags, BYTES_LITERAL("noscript")));
+}
+
 bool command_accesses_data(const struct command *command)
 {
     return (command->traits & (COMMAND_READ | COMMAND_WRITE)) != 0;

@@ -86,7 +86,8 @@ enum command_in_multi {
     IN_MULTI_RUNS,    /* Runs at once. */
     IN_MULTI_EXEC,    /* Runs the queue. */
     IN_MULTI_WATCH,   /* An error that keeps the queue. Before MULTI, its failure aborts EXEC. */
-    IN_MULTI_REFUSED, /* Does not give exactly one reply in the current protocol. */
+    IN_MULTI_HELLO,   /* Queued, and changes the protocol of the following commands. */
+    IN_MULTI_REFUSED, /* Would leave the reply of EXEC incomplete. */
 };
 
 /* How the keys of a request are found among its arguments. */
@@ -134,7 +135,7 @@ struct command {
     enum command_path path;
     enum run (*run)(struct invocation *); /* NULL if the path is a transaction. */
     uint8_t variant;                      /* Distinguishes commands that share a handler. */
-    /* Run the command inside a transaction. NULL if it cannot be part of one. */
+    /* Run the command inside a transaction. If NULL, see command_fits_transaction. */
     void (*apply)(struct data_call *);
     const char *other_key_flags; /* If not NULL: the flags of all keys but the first. */
     enum key_layout keys;
@@ -188,6 +189,9 @@ bool command_is_sub_of(const struct command *command, const struct command *cont
 bool command_has_word(const char *list, struct bytes word);
 /* Return true if the command accepts `argc` arguments, including its name. */
 bool command_arity_fits(const struct command *command, uint32_t argc);
+/* Return true if a transaction can run the command: with `apply`, or else with its handler
+ * (redis/command/nested.h), as it does for each command of Redis that scripts may call. */
+bool command_fits_transaction(const struct command *command);
 /* Return true if the command reads or writes stored data. */
 bool command_accesses_data(const struct command *command);
 

@@ -33,6 +33,26 @@ bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t 
     return true;
 }
 
+bool invocation_check_expensive(struct invocation *in)
+{
+    size_t size = 0;
+
+    if (in->argc > COMMAND_EXPENSIVE_ARGS_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d arguments at a time",
+                           in->command->name, COMMAND_EXPENSIVE_ARGS_MAX);
+        return false;
+    }
+    for (uint32_t i = 0; i < in->argc; i++) {
+        size += in->argv[i].size;
+    }
+    if (size > COMMAND_EXPENSIVE_BYTES_MAX) {
+        reply_error_printf(&in->reply, "ERR '%s' takes at most %d bytes of arguments",
+                           in->command->name, COMMAND_EXPENSIVE_BYTES_MAX);
+        return false;
+    }
+    return true;
+}
+
 void invocation_keep_args(struct invocation *in)
 {
     buf_clear(&in->call->args);

@@ -272,7 +272,9 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     }
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
-        if (output_reserve_message(session, encoded.buf.size + size)) {
+        /* In RESP2, the messages of a SUBSCRIBE inside MULTI cannot precede the reply of EXEC. */
+        if ((session->resp > 2 || !transaction_is_running(session->transaction)) &&
+            output_reserve_message(session, encoded.buf.size + size)) {
             output_push_message(session, encoded_for(&encoded, session), publication);
         }
     }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "quorum/scheduler/overlay.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
@@ -98,6 +99,20 @@ struct session_mode {
     bool bulk_load;             /* RF.BULKLOAD */
 };
 
+/* What the handler of a nested call (redis/command/nested.h) shares with its transaction. */
+struct session_nested {
+    struct txn_overlay overlay; /* Has the view. */
+    int64_t keys_change;        /* What DBSIZE adds to the number of committed keys. */
+    bool has_failed;            /* The reply is an error that must abort the transaction. */
+    /* What key_scan.c has learned from the earlier SCANs of the program. */
+    struct scan_history {
+        uint32_t wanted;       /* The COUNT of the last one. */
+        uint32_t listed_count; /* The keys that it returned. */
+        uint32_t used_count;   /* The keys that the program had used by then. */
+        bool uses_keys;        /* The program uses the keys that it is given. */
+    } scans;
+};
+
 /* Any module may read a session. session_new initializes it; after that each field has one writer.
  */
 struct session {
@@ -112,7 +127,8 @@ struct session {
     bool closed;           /* The connection is gone; the struct is freed when the event ends. */
     uint64_t buffer_bytes; /* As of the last session_update_memory. */
     uint64_t opened_ns, paused_changed_ns;
-    char address[64]; /* The client's host:port. */
+    char address[64];              /* The client's host:port. */
+    struct session_nested *nested; /* Not NULL if the session serves a transaction, not a client. */
 
     /* The settings. Each is written by the command that sets it, and by session_reset. */
     uint8_t resp; /* Protocol version: 2 or 3. */
@@ -170,6 +186,10 @@ uint64_t sessions_output_limit(const struct clients *clients);
 /* Add a session to the table, which owns it. The structs of other modules are left zeroed. */
 struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address);
+/* Initialize a zeroed session for the nested calls of a transaction. The session is in no table,
+ * and collects its replies in transaction->replies. The caller ends it with transaction_end. */
+void session_init_nested(struct session *session, struct clients *clients,
+                         struct session_nested *nested, enum listener_mode listener_mode);
 /* Return the settings to their defaults, except for the name and version of the library. */
 void session_reset(struct session *session);
 /* Mark a session closed and remove it from the table. It stays valid until sessions_free_closed. */

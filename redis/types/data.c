@@ -38,7 +38,8 @@ static bool look_up(struct data_call *call)
         reply_error(call->reply, "ERR This Redis command is not allowed from script");
         return false;
     }
-    if (command->apply == NULL) {
+    if (command->apply == NULL &&
+        (call->context->host.run_handler == NULL || !command_fits_transaction(command))) {
         reply_error_printf(call->reply,
                            "ERR '%s' cannot be part of a transaction, so scripts cannot call it",
                            command->name);
@@ -167,7 +168,7 @@ void data_execute(struct data_call *call)
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
         arena_reset(context->scratch);
-        call->command->apply(call);
+        (call->command->apply != NULL ? call->command->apply : context->host.run_handler)(call);
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
         record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);
     }

@@ -24,6 +24,8 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
 
+struct data_context;
+
 /* The node on which a program runs. All pointers are borrowed. */
 struct data_host {
     const struct options *options;
@@ -35,7 +37,11 @@ struct data_host {
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
     /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
     int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
-    const void *context;
+    /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
+    void (*run_handler)(struct data_call *call);
+    /* Start the handler for which run_handler has suspended the program. */
+    void (*start_handler)(struct data_context *context);
+    void *context;
 };
 
 /* Suspends the stack on which a command runs. */
@@ -84,6 +90,8 @@ struct data_context {
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */
     struct txn_continuation cleanup;
+    struct txn_continuation nested; /* The state of run_handler, released with the execution. */
+    bool awaits_handler; /* start_handler must be called once the program is suspended. */
 };
 
 /* One command while it runs. */

@@ -52,6 +52,8 @@ static bool is_valid(const struct side_effect *effect)
     case EFFECT_MISSES:
     case EFFECT_WRITTEN:
         return true;
+    case EFFECT_FLUSH:
+        return effect->tag < QUORUM_DATABASES;
     case EFFECT_CALL:
         return effect->tag <= EFFECT_CALL_REJECTED && effect->number < QUORUM_DATABASES &&
                is_packed_arguments(effect->second);

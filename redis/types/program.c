@@ -118,6 +118,9 @@ static void release_execution(void *state)
     if (cleanup->release != NULL) {
         cleanup->release(cleanup->state);
     }
+    if (execution->context.nested.release != NULL) {
+        execution->context.nested.release(execution->context.nested.state);
+    }
     if (execution->runner != NULL) {
         runner_release(execution->runner);
     }
@@ -291,7 +294,13 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
         context->suspender = (struct data_suspender){runner_suspend, execution->runner};
     }
     execution->reply.buf = output;
-    if (!runner_resume(execution->runner) && !data_has_failed(context)) {
+    bool has_ended = data_has_failed(context) || runner_resume(execution->runner);
+    if (!has_ended && !data_has_failed(context)) {
+        /* Until here the program could still fail, which would free the state of the handler. */
+        if (context->awaits_handler && txn_view_begin_wait(view)) {
+            context->awaits_handler = false;
+            host->start_handler(context);
+        }
         return TXN_EXECUTION_YIELD;
     }
     runner_release(execution->runner); /* The view lives on until the commit has ended. */

@@ -355,6 +355,7 @@ static enum run debug_digest(struct invocation *in)
     call->on_op = on_value;
     if (is_whole) {
         digest->scan.database = 0;
+        digest->scan.database_last = QUORUM_DATABASES - 1;
         digest->scan.on_page = on_page;
         digest->scan.put_reply = reply_total;
         key_scan_pump(call);

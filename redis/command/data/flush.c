@@ -1,6 +1,7 @@
 #include "redis/command/data/flush.h"
 
 #include "redis/command/data/fanout.h"
+#include "redis/command/data/key_scan.h"
 #include "redis/info/audit.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/consistency.h"
@@ -46,6 +47,17 @@ enum run run_flush(struct invocation *in)
     if (in->argc > 2 || !known) {
         return invocation_syntax_error(in);
     }
+    /* Use at least majority quorums, whatever the database's options are, so that the flush covers
+     * every write that a majority holds. */
+    struct consistency_options *consistency = &in->call->consistency;
+    unsigned majority = view->n / 2 + 1;
+    consistency->one_round = consistency->sloppy = false;
+    consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
+    consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
+    if (in->session->nested != NULL) {
+        return database == KEY_DATABASE_ALL ? key_scan_flush(in, 0, QUORUM_DATABASES - 1)
+                                            : key_scan_flush(in, database, database);
+    }
     audit_log_command(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct fanout *fanout = fanout_new(in->call, partitions);
@@ -57,13 +69,6 @@ enum run run_flush(struct invocation *in)
             fanout->parts[count++].key = key_encode_range_tombstone(&fanout->arena, database, slot);
         }
     }
-    /* Use at least majority quorums, whatever the database's options are, so that the flush covers
-     * every write that a majority holds. */
-    struct consistency_options *consistency = &in->call->consistency;
-    unsigned majority = view->n / 2 + 1;
-    consistency->one_round = consistency->sloppy = false;
-    consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
-    consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
     fanout->parts_count = count;
     fanout->kind = OP_SET;
     fanout->try_all = true; /* Otherwise no retry might ever reach the last partitions. */

@@ -26,6 +26,12 @@ enum {
 
 static const uint64_t POSITION_END = (uint64_t)SLOTS_COUNT << 32;
 
+/* Return the transaction that the call is nested in, or NULL. */
+static struct session_nested *nested_of(const struct call *call)
+{
+    return call->session == NULL ? NULL : call->session->nested;
+}
+
 /* ---- Ranges ---- */
 
 static uint64_t slot_position(const struct place *place, uint32_t partition)
@@ -33,14 +39,15 @@ static uint64_t slot_position(const struct place *place, uint32_t partition)
     return (uint64_t)slot_partition_first(partition, place->partitions_count) << 32;
 }
 
-/* Return true if the scan covers the partition in cluster mode. SCAN includes partitions that have
- * just moved away, because it may return a key twice but must not miss one. */
+/* Return true if the scan covers the partition in cluster mode. SCAN and a flush include partitions
+ * that have just moved away, because they may meet a key twice but must not miss one. */
 static bool covers_partition(const struct call *call, uint32_t partition)
 {
     const struct key_scan *scan = call->state;
 
     return slot_map_is_local(clients_view(call->clients), partition) ||
-           (scan->kind == KEY_SCAN_PAGE && routing_was_local(call->session, partition));
+           ((scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_FLUSH) &&
+            routing_was_local(call->session, partition));
 }
 
 /* Set `position` and `end` to the next range to read. Return false if none is left. */
@@ -131,10 +138,40 @@ static void scan_crowded_position(struct call *call)
     }
 }
 
+static void delete_keys(struct call *call, const struct list_result *result)
+{
+    struct key_scan *scan = call->state;
+
+    if (!options_has_transactions(call->clients->options, scan->database)) {
+        scan->error = "ERR a transaction cannot flush a database that has keys but offers no "
+                      "transactions; send the flush by itself; nothing was applied";
+        return;
+    }
+    for (uint32_t i = 0; i < result->keys_count; i++) {
+        (void)txn_view_delete(nested_of(call)->overlay.view,
+                              key_encode(&scan->arena, scan->database, result->keys[i]));
+    }
+}
+
+static void add_match(struct call *call, struct bytes key)
+{
+    struct key_scan *scan = call->state;
+    struct session_nested *nested = nested_of(call);
+
+    scan->matched++;
+    reply_bulk(&(struct reply){.buf = &scan->found, .resp = call->resp}, key);
+    if (nested == NULL || scan->kind != KEY_SCAN_PAGE) {
+        return;
+    }
+    nested->scans.listed_count++;
+    if (nested->scans.uses_keys && scan->matched <= 2 * PAGE_KEYS) {
+        txn_view_prefetch(nested->overlay.view, key_encode(&scan->arena, scan->database, key));
+    }
+}
+
 static void take_keys(struct call *call, const struct list_result *result)
 {
     struct key_scan *scan = call->state;
-    struct reply found = {.buf = &scan->found, .resp = call->resp};
 
     scan->seen += result->keys_count;
     if (scan->kind == KEY_SCAN_DIGEST) {
@@ -148,18 +185,22 @@ static void take_keys(struct call *call, const struct list_result *result)
         take_random_key(call, result);
         return;
     }
+    if (scan->kind == KEY_SCAN_FLUSH) {
+        delete_keys(call, result);
+        return;
+    }
     uint64_t budget = GLOB_STEPS;
     for (uint32_t i = 0; i < result->keys_count && scan->error == NULL; i++) {
         struct bytes key = result->keys[i];
-        if ((scan->skipped_types >> result->types[i] & 1) != 0) {
+        if ((scan->skipped_types >> result->types[i] & 1) != 0 ||
+            (scan->kind == KEY_SCAN_SLOT && scan->matched == scan->wanted)) {
             continue;
         }
         enum glob_result match =
             scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
         scan->error = match == GLOB_OVER_BUDGET ? ERROR_PATTERN_COST : NULL;
         if (match == GLOB_MATCH && is_in_buckets(call, key)) {
-            scan->matched++;
-            reply_bulk(&found, key);
+            add_match(call, key);
         }
     }
 }
@@ -199,6 +240,12 @@ static void on_listed(struct call *call, const void *answer)
         key_scan_pump(call);
         return;
     }
+    struct list_result merged;
+    if (nested_of(call) != NULL) {
+        arena_reset(&scan->arena);
+        merged = txn_overlay_page(&nested_of(call)->overlay, &scan->query, result, &scan->arena);
+        result = &merged;
+    }
     ASSERT(result->position_next > scan->position || result->after.size > 0);
     scan->position = result->position_next;
     buf_clear(&scan->after);
@@ -212,6 +259,14 @@ static void on_listed(struct call *call, const void *answer)
         buf_release(&scan->found);
     }
     key_scan_pump(call);
+}
+
+/* After a flush, a transaction sees only its own keys. */
+static void on_flushed_page(struct call *call)
+{
+    const struct key_scan *scan = call->state;
+
+    on_listed(call, &(struct list_result){.outcome = OUTCOME_DONE, .position_next = scan->end});
 }
 
 /* ---- The scan loop ---- */
@@ -230,6 +285,9 @@ static bool should_stop(struct call *call)
 
     if (call->session == NULL || scan->failure.outcome != OUTCOME_DONE || scan->error != NULL ||
         call->lacks_memory || scan->found.size > call->clients->options->client_output_max_bytes) {
+        return true;
+    }
+    if (nested_of(call) != NULL && !txn_view_continue_wait(nested_of(call)->overlay.view)) {
         return true;
     }
     if (scan->kind == KEY_SCAN_RANDOM) {
@@ -257,7 +315,10 @@ static bool next_page(struct call *call)
             scan->position = scan->begin = 0;
             continue;
         }
-        if (scan->kind == KEY_SCAN_DIGEST && scan->database + 1 < QUORUM_DATABASES) {
+        if (scan->kind == KEY_SCAN_FLUSH) {
+            (void)txn_view_flush(nested_of(call)->overlay.view, scan->database);
+        }
+        if (scan->database < scan->database_last) {
             scan->database++;
             scan->position = 0;
             continue;
@@ -270,7 +331,7 @@ static bool next_page(struct call *call)
     bool all = scan->wanted == 0 || (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) ||
                (scan->kind == KEY_SCAN_RANDOM && scan->pages > 0);
     uint64_t wanted = all ? PAGE_KEYS : scan->wanted - scan->seen;
-    struct list_query query = {
+    scan->query = (struct list_query){
         .database = scan->database,
         .r = call->consistency.r,
         .position = scan->position,
@@ -282,8 +343,13 @@ static bool next_page(struct call *call)
     };
     scan->listing = true;
     scan->pages++;
-    operation_query(call, (struct cluster_query){CLUSTER_QUERY_LIST, .list = &query}, on_listed,
-                    &(struct list_result){.outcome = OUTCOME_BUSY});
+    if (nested_of(call) != NULL &&
+        txn_view_is_flushed(nested_of(call)->overlay.view, scan->database)) {
+        call_sleep(call, call->clients->now.ns + 1, on_flushed_page);
+        return true;
+    }
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_LIST, .list = &scan->query},
+                    on_listed, &(struct list_result){.outcome = OUTCOME_BUSY});
     return true;
 }
 
@@ -317,6 +383,8 @@ static void reply_result(struct call *call)
         (void)call_reply_if_refused(call, &reply);
     } else if (scan->kind == KEY_SCAN_DIGEST) {
         scan->put_reply(call, &reply);
+    } else if (scan->kind == KEY_SCAN_FLUSH) {
+        reply_ok(&reply);
     } else if (scan->kind == KEY_SCAN_PAGE) {
         reply_scan(&reply, scan);
     } else if (scan->kind == KEY_SCAN_RANDOM && scan->found.size == 0) {
@@ -329,6 +397,15 @@ static void reply_result(struct call *call)
     } else {
         reply_integer(&reply, (int64_t)scan->seen);
     }
+}
+
+/* A script must not go on with a part of the keys, so a failed scan aborts its transaction. */
+static void finish(struct call *call)
+{
+    if (nested_of(call) != NULL) {
+        nested_of(call)->has_failed = call->failed;
+    }
+    call_finish(call);
 }
 
 void key_scan_pump(struct call *call)
@@ -347,7 +424,7 @@ void key_scan_pump(struct call *call)
     scan->pumping = false;
     if (scan->finished) {
         reply_result(call);
-        call_finish(call);
+        finish(call);
     }
 }
 
@@ -357,6 +434,7 @@ void key_scan_release(struct call *call)
 
     buf_release(&scan->found);
     buf_release(&scan->after);
+    arena_release(&scan->arena);
     mem_free((void *)(uintptr_t)scan->pattern.data);
 }
 
@@ -364,9 +442,10 @@ void key_scan_init(struct key_scan *scan, const struct call *call, enum key_scan
 {
     buf_init(&scan->found, (size_t)1 << 46);
     buf_init(&scan->after, (size_t)2 * KEY_USER_MAX);
+    arena_init(&scan->arena, 16 * 1024);
     scan->kind = kind;
     scan->all_keys = true;
-    scan->database = call->database;
+    scan->database = scan->database_last = call->database;
     scan->limit = POSITION_END;
     scan->bucket_end = BUCKETS_COUNT;
 }
@@ -390,6 +469,17 @@ static void set_pattern(struct key_scan *scan, struct bytes pattern)
 }
 
 /* ---- Commands ---- */
+
+enum run key_scan_flush(struct invocation *in, uint8_t first, uint8_t last)
+{
+    struct key_scan *scan = key_scan_new(in, KEY_SCAN_FLUSH);
+
+    ASSERT(nested_of(in->call) != NULL);
+    scan->database = first;
+    scan->database_last = last;
+    key_scan_pump(in->call);
+    return RUN_STARTED;
+}
 
 enum run run_keys(struct invocation *in)
 {
@@ -438,6 +528,23 @@ static bool scan_options(struct invocation *in, struct key_scan *scan)
     return true;
 }
 
+/* A script that calls SCAN again is in a loop, and waits for the replicas each time. Its pages
+ * double in size, and their keys are loaded together if it has used those of the last page. */
+static void adapt_to_loop(struct key_scan *scan, struct session_nested *nested)
+{
+    struct scan_history *history = &nested->scans;
+    uint32_t used_count;
+
+    (void)txn_view_used(nested->overlay.view, &used_count);
+    if (history->listed_count > 0) {
+        history->uses_keys = 2 * (used_count - history->used_count) >= history->listed_count;
+    }
+    scan->wanted = MAX(scan->wanted, MIN(2 * history->wanted, (uint32_t)PAGE_KEYS));
+    history->wanted = scan->wanted;
+    history->used_count = used_count;
+    history->listed_count = 0;
+}
+
 enum run run_scan(struct invocation *in)
 {
     uint64_t cursor;
@@ -452,6 +559,9 @@ enum run run_scan(struct invocation *in)
     scan->limit = scan->bucket > 0 ? scan->position + 1 : POSITION_END;
     if (!scan_options(in, scan)) {
         return RUN_REPLIED;
+    }
+    if (nested_of(in->call) != NULL) {
+        adapt_to_loop(scan, nested_of(in->call));
     }
     key_scan_pump(in->call);
     return RUN_STARTED;
@@ -474,13 +584,14 @@ static void on_counted(struct call *call, const void *answer)
     struct op_result outcome = {.outcome = result->outcome};
 
     if (result->outcome == OUTCOME_DONE) {
-        reply_integer(&reply, (int64_t)result->keys[call->database]);
+        int64_t change = nested_of(call) == NULL ? 0 : nested_of(call)->keys_change;
+        reply_integer(&reply, MAX((int64_t)result->keys[call->database] + change, (int64_t)0));
     } else if (result->outcome == OUTCOME_BUSY) {
         outcome_check(&reply, &outcome, false);
     } else {
         reply_error(&reply, "TRYAGAIN not enough nodes answered to count all keys");
     }
-    call_finish(call);
+    finish(call);
 }
 
 enum run run_dbsize(struct invocation *in)

@@ -10,6 +10,9 @@
  * large for one reply into buckets by a keyed hash, and the cursor's upper bits name the next
  * bucket.
  *
+ * In a nested call (redis/command/nested.h), each page shows the writes of the transaction, and a
+ * flush is a scan that deletes the keys.
+ *
  * A command fails if a page has no quorum, if its pattern costs too much to match, or if its reply
  * exceeds client-output-max-bytes. */
 #pragma once
@@ -24,6 +27,7 @@ struct key_scan {
         KEY_SCAN_ALL,    /* KEYS */
         KEY_SCAN_COUNT,  /* DBSIZE, CLUSTER COUNTKEYSINSLOT */
         KEY_SCAN_SLOT,   /* CLUSTER GETKEYSINSLOT */
+        KEY_SCAN_FLUSH,  /* FLUSHDB and FLUSHALL in a transaction */
         KEY_SCAN_DIGEST  /* DEBUG DIGEST */
     } kind;
     bool all_keys;          /* No pattern filters the keys. */
@@ -36,13 +40,15 @@ struct key_scan {
     struct buf after;            /* The last key read, if a page ended inside `position`. */
     uint32_t bucket, bucket_end; /* The buckets of `position` that this SCAN returns. */
     struct bytes pattern;        /* Owned. */
-    uint8_t database;
-    uint64_t position, end; /* The range being read. */
-    uint64_t limit;         /* The position at which the scan ends. */
-    uint64_t begin;         /* RANDOMKEY's start position; 0 after wrapping around. */
-    uint32_t wanted, pages; /* The number of keys to examine, and of pages requested. */
-    uint64_t seen, matched; /* The number of keys examined, and of keys in `found`. */
-    struct buf found;       /* Matching keys, as bulk strings. */
+    uint8_t database, database_last;
+    struct list_query query; /* The latest one. */
+    struct arena arena;      /* For one page of a nested call. */
+    uint64_t position, end;  /* The range being read. */
+    uint64_t limit;          /* The position at which the scan ends. */
+    uint64_t begin;          /* RANDOMKEY's start position; 0 after wrapping around. */
+    uint32_t wanted, pages;  /* The number of keys to examine, and of pages requested. */
+    uint64_t seen, matched;  /* The number of keys examined, and of keys in `found`. */
+    struct buf found;        /* Matching keys, as bulk strings. */
     /* For KEY_SCAN_DIGEST: functions that process each page and write the reply. */
     void (*on_page)(struct call *, const struct list_result *page);
     void (*put_reply)(struct call *, struct reply *);
@@ -60,6 +66,9 @@ void key_scan_fail(struct key_scan *scan, const struct op_result *result);
 /* Request pages until one is in flight or the scan ends. At the end, reply and finish the call,
  * which may free it. */
 void key_scan_pump(struct call *call);
+/* Delete the keys of the databases `first` to `last` in the transaction of a nested call, and reply
+ * with OK. A database that has keys but no transactions is an error. */
+enum run key_scan_flush(struct invocation *in, uint8_t first, uint8_t last);
 /* KEYS pattern: list all matching keys. */
 enum run run_keys(struct invocation *in);
 /* SCAN cursor [MATCH pattern] [COUNT count] [TYPE type]: reply with the next cursor and a page of

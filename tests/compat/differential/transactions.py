@@ -11,7 +11,8 @@ WAIT_S = 120
 KEYS = [b"{t}1", b"{t}2", b"{t}3"]  # One slot, so that most transactions also run in cluster mode.
 SPECIAL = [[b"MULTI"], [b"WATCH", KEYS[0]], [b"UNWATCH"], [b"PING"], [b"ECHO", b"x"], [b"SELECT", b"1"], [b"SELECT", b"0"],
            [b"PUBLISH", b"news", b"x"], [b"MOVE", KEYS[0], b"1"], [b"COPY", KEYS[0], KEYS[1], b"DB", b"1"],
-           [b"CLIENT", b"SETNAME", b"x"], [b"GET"], [b"EXEC", b"now"]]
+           [b"CLIENT", b"SETNAME", b"x"], [b"GET"], [b"EXEC", b"now"],
+           [b"FLUSHDB"], [b"FLUSHALL"], [b"KEYS", b"{t}[1]"], [b"EVAL", b"return #redis.call('keys', '{t}*')", b"0"]]
 
 
 def draw_command(world, draw):

@@ -412,6 +412,14 @@ static inline void fake_load(void *context, uint32_t index, struct bytes key)
     txn_view_supply(txn->view, &record);
 }
 
+/* The fake executes a transaction in one call, so it cannot wait for a nested call. */
+static inline enum outcome fake_refuse_wait(void *context, enum txn_wait_event event)
+{
+    MAYBE(context == NULL);
+    ck_assert_int_eq(event, TXN_WAIT_BEGIN);
+    return OUTCOME_BUSY;
+}
+
 /* Return the outcome that fake->txn_outcome or fake->outcome gives to a transaction. */
 static inline enum outcome fake_txn_outcome(const struct fake *fake, const struct txn_view *view)
 {
@@ -430,8 +438,11 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
     struct prng prng;
 
     prng_init(&prng, program.size);
-    txn.view = txn_view_new(&(struct txn_view_options){
-        .now_ms = fake->now.wall_ms, .prng = &prng, .load = fake_load, .context = &txn});
+    txn.view = txn_view_new(&(struct txn_view_options){.now_ms = fake->now.wall_ms,
+                                                       .prng = &prng,
+                                                       .load = fake_load,
+                                                       .wait = fake_refuse_wait,
+                                                       .context = &txn});
     do {
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
     } while (end == TXN_EXECUTION_YIELD);

@@ -166,7 +166,32 @@ TEST(repeated_reads_of_a_key_use_bounded_memory)
     txn_view_free(view);
 }
 
-UNIT_MAIN(a_rollback_restores_the_writes_of_earlier_programs,
+TEST(a_flush_hides_the_keys_of_its_database_from_its_own_program)
+{
+    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
+    struct bytes other = txn_view_key(view, 1, bytes_of("a"));
+
+    put(view, "unused", "1");
+    put(view, "used later", "2");
+    struct txn_savepoint savepoint = txn_view_begin(view);
+    put(view, "before", "3");
+    ck_assert(txn_view_flush(view, 0));
+    put(view, "after", "4");
+    ck_assert_int_eq(get(view, "before"), TXN_GET_ABSENT);
+    ck_assert_int_eq(get(view, "used later"), TXN_GET_ABSENT);
+    ck_assert(holds(view, "after", "4"));
+    ck_assert_int_eq(txn_view_get(view, other, &(struct txn_value){0}), TXN_GET_ABSENT);
+    ck_assert(!txn_view_is_written(view, other));
+    txn_view_rollback(view, savepoint, false /* keep_reads */);
+    (void)txn_view_begin(view);
+    ck_assert(holds(view, "unused", "1"));
+    ck_assert(holds(view, "used later", "2"));
+    txn_view_free(view);
+}
+END_TEST
+
+UNIT_MAIN(a_flush_hides_the_keys_of_its_database_from_its_own_program,
+          a_rollback_restores_the_writes_of_earlier_programs,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
           a_record_is_requested_once_and_a_blind_write_requests_none,
           a_value_is_absent_from_its_expiry_on, each_program_has_its_own_limits,

@@ -63,7 +63,7 @@ TEST(errors_of_a_transaction_are_those_of_redis)
     expect(fake, "MULTI\r\nRESET\r\nEXEC", "+OK\r\n+RESET\r\n-ERR EXEC without MULTI\r\n");
     expect(fake, "MULTI\r\nSET a 1\r\nDISCARD\r\nDISCARD\r\nGET a",
            "+OK\r\n+QUEUED\r\n+OK\r\n-ERR DISCARD without MULTI\r\n$-1\r\n");
-    expect(fake, "MULTI\r\nSUBSCRIBE c\r\nDISCARD",
+    expect(fake, "MULTI\r\nCLIENT REPLY OFF\r\nDISCARD",
            "+OK\r\n-ERR Command not allowed inside a transaction\r\n+OK\r\n");
     expect(fake, "MULTI\r\nSETEX a 0 v\r\nPUBLISH c 1\r\nEXEC",
            "+OK\r\n+QUEUED\r\n+QUEUED\r\n*2\r\n-ERR invalid expire time in 'setex' command\r\n"
@@ -238,8 +238,8 @@ TEST(one_data_command_needs_no_transaction_but_two_do)
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "EXEC"), "consistency = linearizable"));
     fake->options.consistency = CONSISTENCY_LINEARIZABLE;
     expect(fake, "MULTI\r\nDBSIZE\r\nEXEC", "+OK\r\n+QUEUED\r\n*1\r\n:1\r\n");
-    fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nFLUSHDB");
-    expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: 'flushdb' cannot");
+    fake_ask(fake, 1, "MULTI\r\nSET a 2\r\nRF.DEL a");
+    expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: 'rf.del' cannot");
     expect(fake, "GET a", "$1\r\n1\r\n");
     ck_assert_uint_eq(fake->transactions, 0);
     fake_free(fake);
@@ -251,6 +251,10 @@ TEST(a_cluster_mode_transaction_has_one_slot)
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
     fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nSET b 1");
     expect_prefix(fake, "EXEC", "-CROSSSLOT");
+    fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nSET b 1\r\nSET a");
+    expect_prefix(fake, "EXEC", "-CROSSSLOT");
+    fake_ask(fake, 1, "MULTI\r\nSET a 1\r\nSET a\r\nSET b 1"); /* Redis drops the last one too. */
+    expect_prefix(fake, "EXEC", "-EXECABORT");
     fake_ask(fake, 1, "MULTI\r\nSET {a}1 1\r\nSET {a}2 1");
     expect(fake, "EXEC", "*2\r\n+OK\r\n+OK\r\n");
     fake_free(fake);
@@ -280,7 +284,39 @@ TEST(exec_checks_permissions_again)
 }
 END_TEST
 
-UNIT_MAIN(a_node_that_is_not_serving_starts_no_transaction,
+TEST(a_subscription_begins_with_the_reply_to_exec)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake_open(fake, 2, LISTENER_STANDALONE);
+    fake->options.enable_debug_command = DEBUG_COMMAND_YES;
+    fake_ask(fake, 1, "MULTI\r\nSUBSCRIBE c\r\nINCR a\r\nDEBUG SLEEP 1\r\nMONITOR\r\nEXEC");
+    fake_ask(fake, 2, "PUBLISH c early");
+    fake->now.ns += 1000000000;
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert_str_eq(fake_read(fake, 1),
+                     "*4\r\n*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n:1\r\n+OK\r\n"
+                     "-ERR MONITOR isn't allowed for DENY BLOCKING client\r\n");
+    fake_ask(fake, 2, "PUBLISH c late");
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, 1), "late"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(no_data_command_can_follow_a_change_of_protocol)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    fake_ask(fake, 1, "MULTI\r\nHELLO 3\r\nGET a");
+    expect_prefix(fake, "EXEC", "-EXECABORT Transaction discarded because of: 'get' cannot follow");
+    fake_ask(fake, 1, "MULTI\r\nHELLO 2\r\nGET a\r\nHELLO 3");
+    expect_prefix(fake, "EXEC", "*3\r\n*14\r\n");
+    expect(fake, "GET a", "_\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(a_subscription_begins_with_the_reply_to_exec,
+          no_data_command_can_follow_a_change_of_protocol,
+          a_node_that_is_not_serving_starts_no_transaction,
           a_write_and_a_publish_can_be_a_transaction, a_transaction_waits_for_earlier_commands,
           a_push_message_precedes_the_reply_to_exec, errors_of_a_transaction_are_those_of_redis,
           a_failed_transaction_queues_nothing_more, a_transaction_after_a_failed_watch_is_aborted,

@@ -27,8 +27,9 @@ TEST(only_reads_of_one_key_and_plain_sets_bypass_transactions)
               command_has_word(command->flags, BYTES_LITERAL("blocking")));
         /* A row has the functions that its path calls, and no others. */
         CHECK(is_parent || (command->run == NULL) == is_transaction);
-        CHECK(path == PATH_HANDLER ? command->apply == NULL || !command_accesses_data(command)
-                                   : command->apply != NULL);
+        CHECK(path == PATH_HANDLER
+                  ? command->apply == NULL || !command_accesses_data(command) || is_exempt
+                  : command->apply != NULL);
         CHECK(command->is_plain == NULL || path == PATH_WRITE);
         CHECK(command->run_in_quorum_database == NULL || (path == PATH_TRANSACTION && writes));
         CHECK((command->traits & COMMAND_MAY_JOIN) == 0 || path == PATH_READ || path == PATH_WRITE);

@@ -1,0 +1,164 @@
+#include "redis/command/nested.h"
+
+#include "redis/acl/acl.h"
+#include "redis/session/hold.h"
+#include "redis/session/invocation.h"
+#include "redis/types/effects.h"
+
+/* The state of the nested calls of one execution. At most one is in flight. */
+struct nested {
+    struct session session; /* The replies collect in its transaction, as they do during EXEC. */
+    struct session_nested shared;
+    const struct data_call *call; /* The suspended command; NULL once its handler has replied. */
+};
+
+/* A call is in flight only if the node is being freed, and the clients then free that call. */
+static void release(void *state)
+{
+    struct nested *nested = state;
+
+    txn_overlay_release(&nested->shared.overlay);
+    transaction_end(&nested->session);
+    mem_free(nested);
+}
+
+static struct nested *nested_of(struct data_context *context)
+{
+    if (context->nested.state == NULL) {
+        struct nested *nested = mem_alloc_zero(1, sizeof(*nested));
+        nested->shared.overlay.view = context->view;
+        session_init_nested(&nested->session, context->host.context, &nested->shared,
+                            context->cluster_mode ? LISTENER_CLUSTER : LISTENER_STANDALONE);
+        context->nested = (struct txn_continuation){nested, release};
+    }
+    return context->nested.state;
+}
+
+/* ---- The program ---- */
+
+void nested_run(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct nested *nested = nested_of(context);
+    struct buf *reply = &nested->session.transaction->replies;
+
+    nested->call = call;
+    context->awaits_handler = true;
+    while (nested->call != NULL) {
+        data_suspend(context);
+    }
+    ASSERT(reply->size > strlen("-\r\n"));
+    if (nested->shared.has_failed) {
+        data_abort(context, (struct bytes){reply->data + 1, reply->size - strlen("-\r\n")});
+    }
+    if ((call->command->traits & COMMAND_WRITE) != 0 && reply->data[0] != '-') {
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_FLUSH,
+                                          .tag = context->database,
+                                          .first = bytes_of(call->command->name)});
+    }
+    buf_put_bytes(call->reply->buf, buf_bytes(reply));
+    data_charge_bytes(call, reply->size);
+    buf_release(reply);
+}
+
+/* Return the number of keys that the view has created in the database, less those that it has
+ * deleted. Set `*is_known` to false if some of their records have yet to be loaded. */
+static int64_t count_change(struct data_call *call, bool *is_known)
+{
+    struct data_context *context = call->context;
+    bool is_flushed = txn_view_is_flushed(context->view, context->database);
+    int64_t change = 0;
+
+    *is_known = true;
+    for (uint32_t i = 0; i < txn_view_count(context->view); i++) {
+        data_charge(call, 1);
+        const struct txn_view_entry *entry = txn_view_entry(context->view, i);
+        if (!entry->written || key_database(entry->base.key) != context->database) {
+            continue;
+        }
+        change += entry->live - (!is_flushed && entry->base.live);
+        if (entry->failure != OUTCOME_DONE && !is_flushed) {
+            txn_view_fail(context->view, entry->failure);
+            data_suspend(context);
+        } else if (!entry->loaded && !is_flushed) {
+            *is_known = false;
+            txn_view_prefetch(context->view, entry->base.key);
+        }
+    }
+    return change;
+}
+
+void apply_dbsize(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    bool is_known = context->cluster_mode; /* The handler then scans. */
+    int64_t change = 0;
+
+    while (!is_known) {
+        change = count_change(call, &is_known);
+        if (!is_known) {
+            data_suspend(context);
+        }
+    }
+    if (!context->cluster_mode && txn_view_is_flushed(context->view, context->database)) {
+        reply_integer(call->reply, change);
+        return;
+    }
+    nested_of(context)->shared.keys_change = change;
+    nested_run(call);
+}
+
+/* ---- The call ---- */
+
+/* Return false after an error reply if the handler must not run. */
+static bool check(struct invocation *in)
+{
+    if (!command_accesses_data(in->command)) {
+        return (in->command->traits & COMMAND_EXPENSIVE) == 0 || invocation_check_expensive(in);
+    }
+    if (!clients_view(in->clients)->serving && !hold_is_draining(in->clients)) {
+        reply_error(&in->reply, "LOADING Ringfort is starting");
+    } else if (consistency_resolve(in->session, &in->consistency, &in->call->consistency,
+                                   &in->reply)) {
+        return true;
+    }
+    in->session->nested->has_failed = true;
+    return false;
+}
+
+static void run_handler(struct call *call)
+{
+    const struct nested *nested = CONTAINER_OF(call->session, struct nested, session);
+    struct invocation in = {.clients = call->clients,
+                            .session = call->session,
+                            .call = call,
+                            .command = call->command,
+                            .argv = nested->call->argv,
+                            .argc = nested->call->argc,
+                            .reply = call_reply(call)};
+
+    call->started_ns = call->clients->now.ns;
+    call->session->user = acl_default(call->clients->acl); /* The program has checked its user. */
+    if (!check(&in) || in.command->run(&in) == RUN_REPLIED) {
+        call_finish(call);
+    }
+}
+
+void nested_start(struct data_context *context)
+{
+    struct nested *nested = context->nested.state;
+
+    nested->session.database = context->database;
+    nested->session.resp = nested->call->reply->resp;
+    /* A program runs outside the events of the clients, and a handler needs one. */
+    call_sleep(call_new(&nested->session, nested->call->command), 0, run_handler);
+}
+
+void nested_on_done(struct call *call)
+{
+    struct nested *nested = CONTAINER_OF(call->session, struct nested, session);
+
+    nested->call = NULL;
+    txn_view_end_wait(nested->shared.overlay.view);
+}
