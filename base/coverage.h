@@ -4,7 +4,7 @@
  * branch. A coverage mark names the branch, and `ringfort-sim-mutants --require NAME` fails unless
  * some run reaches it (tests/sim/CMakeLists.txt). FoundationDB's CODE_PROBE serves the same end.
  *
- *     COVERAGE_MARK(second_chunk_unreadable, blob->wanted);
+ *     COVERAGE_MARK(retry_after_timeout, request->tries > 0);
  *
  * Marks are counted only in builds with -DRINGFORT_MUTANTS. Other builds check the condition's
  * syntax and generate no code, so the condition must have no side effects. */

@@ -245,11 +245,6 @@
     X(rebuild_deadlock, 6, "a corrupt replica can be the source of another one's rebuild")         \
     X(rebuild_waits_for_removed, 6, "a rebuild does not wait for a removed replica")               \
     X(repair_from_first_leaver, 6, "a quarantined key waits for all leaving replicas")             \
-    /* Large values. */                                                                            \
-    X(blob_not_waited_for, 1, "a version is applied only when all chunks of its value are stored") \
-    X(blob_collected_in_flight, 1, "chunks are kept while their write is in flight")               \
-    X(blob_kept_in_use, 5, "chunks are deleted when no version refers to them")                    \
-    X(chunk_repair_loops, 6, "a request to repair a chunk triggers no repair in return")           \
     /* The simulator itself. */                                                                    \
     X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")
 

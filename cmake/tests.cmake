@@ -97,8 +97,6 @@ add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_S
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 70 110900)
 add_test(NAME catch_up_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py 200 1)
 add_test(NAME catch_up_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py --mutants)
-add_test(NAME blob_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py 400 1)
-add_test(NAME blob_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/blob_model.py --mutants)
 add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 300 1)
 add_test(NAME silent_loss_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py --mutants)
 add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py)
@@ -109,7 +107,7 @@ add_test(NAME collection_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/mo
 add_test(NAME collection_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py --mutants)
 add_test(NAME snapshot_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py 120 1)
 add_test(NAME snapshot_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py --mutants)
-busy(6 hint_model topology_model range_tombstone_model partition_model blob_model silent_loss_model)
+busy(6 hint_model topology_model range_tombstone_model partition_model silent_loss_model)
 
 # Set `out` to the files that contain `pattern`. The search runs at configure time, and a change to
 # base/mutant.h triggers a new one.

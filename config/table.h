@@ -158,15 +158,12 @@ OPTION("max-clients", uint32_t, max_clients, RANGE(NUMBER, 1, 1000000), "10000",
     "Maximum number of client connections.")
 OPTION("timeout", uint32_t, client_idle_s, RANGE(NUMBER, 0, INT32_MAX), "0", SET_AT_RUN_TIME,
     "Close a client connection after this many idle seconds. 0 disables the timeout.")
-OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 512 * MB), "256kb",
+OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 8 * MB), "256kb",
     SET_AT_RESTART,
-    "Values of at least this size are stored and replicated in chunks.")
-OPTION("large-bytes-per-second", uint64_t, large_bytes_per_second, RANGE(SIZE, 64 * KB, 64 * GB),
-    "512mb", SET_AT_RUN_TIME,
-    "Maximum rate at which this node writes, reads and fetches large values.")
+    "A string of at least this size is stored as pages.")
 OPTION("max-value-bytes", uint64_t, max_value_bytes, RANGE(SIZE, KB, 512 * MB), "64mb",
     SET_UP_TO_START,
-    "Maximum size of a value.")
+    "Maximum size of a value that one command writes.")
 OPTION("max-request-bytes", uint64_t, max_request_bytes, RANGE(SIZE, KB, GB), "128mb",
     SET_AT_RUN_TIME,
     "Maximum size of a command with all its arguments.")

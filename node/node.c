@@ -145,7 +145,7 @@ static void on_read(struct node *node, const struct event_disk_read *read)
 {
     if (startup_is_loading(node)) {
         startup_on_read(node, read);
-    } else if (!snapshots_on_read(node, read)) {
+    } else {
         quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
     }
 }

@@ -161,12 +161,6 @@ static void start_read(struct node *node, struct snapshot_slot *snapshot,
                                   .bytes_max = BATCH_BYTES_MAX};
 
     snapshot->is_reading = true;
-    if (request->action == SNAPSHOT_CHUNK) {
-        ASSERT(request->key.size == BLOB_CHUNK_KEY_SIZE);
-        node_env_effect(env, EFFECT_DISK_READ)->disk_read =
-            (struct effect_disk_read){id, STORAGE_BLOB, arena_copy_bytes(&env->step, request->key)};
-        return;
-    }
     if (request->action == SNAPSHOT_GET) {
         struct buf next = arena_buf(&env->step, request->key.size + 1);
         buf_put_bytes(&next, request->key);
@@ -215,16 +209,6 @@ static const struct snapshot_slot *end_read(struct node *node, uint64_t id)
     snapshot->is_reading = false;
     snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
     return snapshot;
-}
-
-bool snapshots_on_read(struct node *node, const struct event_disk_read *read)
-{
-    if (read->id < FIRST_ID) {
-        return false;
-    }
-    reply(end_read(node, read->id)->waiter,
-          read->err == OK ? read->value : (struct bytes){NULL, 0});
-    return true;
 }
 
 bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,

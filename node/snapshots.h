@@ -50,8 +50,6 @@ void snapshots_on_request(struct node *node, uint64_t client,
 bool snapshots_are_requested(const struct snapshots *snapshots);
 /* Take one requested snapshot. The open batch must have been committed. */
 void snapshots_create(struct node *node);
-/* Handle a disk read. Return false if the read belongs to another module. */
-bool snapshots_on_read(struct node *node, const struct event_disk_read *read);
 /* Handle a disk scan, whose `entries` are converted. Return false if the scan belongs to another
  * module. */
 bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,

@@ -250,9 +250,6 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
             node,
             quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
             "the record of a FLUSHALL");
-    } else if (name.size == 1 + BLOB_ID_SIZE && name.data[0] == 'b') {
-        suspect_corruption(node, quorum_recover_blob(quorum, name, value),
-                           "the record of a large value");
     } else {
         actor_load(&node->actor, name, value);
     }

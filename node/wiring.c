@@ -293,17 +293,6 @@ static void io_put(void *context, int family, struct bytes key, const struct byt
     durability_put(&node_of(context)->durability, family, key, value);
 }
 
-static void io_put_chunk(void *context, struct bytes key, struct bytes checksum, struct bytes chunk)
-{
-    struct node_env *env = env_of(context);
-    uint8_t *value = arena_alloc(&env->step, checksum.size + chunk.size);
-
-    memcpy(value, checksum.data, checksum.size);
-    memcpy(value + checksum.size, chunk.data, chunk.size);
-    node_env_effect(env, EFFECT_DISK_PUT)->disk_put = (struct effect_disk_put){
-        STORAGE_BLOB, arena_copy_bytes(&env->step, key), {value, checksum.size + chunk.size}};
-}
-
 static void io_read(void *context, uint64_t id, int family, struct bytes key)
 {
     struct node_env *env = env_of(context);
@@ -344,11 +333,6 @@ static void io_newer_epoch(void *context, uint16_t member, uint16_t partition, u
     topology_on_newer_epoch(&node_of(context)->topology, member, epoch);
 }
 
-static void io_chunk(void *context, uint64_t token, enum err err, struct bytes chunk)
-{
-    clients_on_chunk(node_of(context)->clients, env_of(context)->now, token, err, chunk);
-}
-
 static enum txn_execution io_txn_execute(void *context, struct bytes program, struct txn_view *view,
                                          struct buf *output)
 {
@@ -377,11 +361,9 @@ static struct quorum_io quorum_io_of(struct node *node)
         .context = node,
         .send = io_send,
         .read = io_read,
-        .chunk = io_chunk,
         .scan = io_scan,
         .scan_family = io_scan_family,
         .put = io_put,
-        .put_chunk = io_put_chunk,
         .log = io_log,
         .discard_store = io_corrupt,
         .txn_execute = io_txn_execute,

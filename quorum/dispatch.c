@@ -2,7 +2,6 @@
 #include "quorum/dispatch.h"
 
 #include "quorum/anti_entropy/pull.h"
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -47,8 +46,7 @@ void message_dispatch(void *context, uint16_t from, const struct message *messag
     ASSERT(message->partition < quorum->env.options.partitions_count);
     if ((message->epoch != quorum->env.replicas[message->partition].epoch &&
          !fence_passes(&quorum->fence, from, message)) ||
-        !actor_fence_passes(&quorum->fence, from, message) ||
-        !blob_message_is_ready(&quorum->blobs, from, message)) {
+        !actor_fence_passes(&quorum->fence, from, message)) {
         return;
     }
     switch (message->type) {

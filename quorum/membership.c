@@ -2,7 +2,6 @@
  * them. */
 #include "quorum/membership.h"
 
-#include "quorum/blob/blob.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/hints/hint_replay.h"
@@ -22,7 +21,6 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         member_reset_latencies(&quorum->env, member);
         /* The epochs must precede any response or acknowledgement. */
         store_epochs_send(&quorum->store_epochs, member);
-        blobs_on_member(&quorum->blobs, member, fresh);
         scrub_on_member_live(&quorum->scrub, member);
         readiness_on_live(&quorum->vnode.readiness, member);
         notifier_on_member_live(&quorum->notifier, member);

@@ -5,7 +5,6 @@
 #pragma once
 
 #include "quorum/anti_entropy/exchange.h"
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/gc/flush_sweep.h"
@@ -33,7 +32,6 @@ struct quorum {
     struct vnode_layer vnode;
     struct notifier notifier;
     struct subscriber subscriber;
-    struct blobs blobs;
     struct fence fence;
     struct replica replica;
     struct bulk_writes bulk_writes;

@@ -1,7 +1,6 @@
 /* quorum/quorum.c - creates and wires the modules, and passes the node's events to them. */
 #include "quorum/quorum.h"
 
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/dispatch.h"
 #include "quorum/env/backpressure.h"
@@ -25,17 +24,16 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     vnode_layer_init(&quorum->vnode, &quorum->env);
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
-    blobs_init(&quorum->blobs, &quorum->vnode);
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
     bulk_writes_init(&quorum->bulk_writes, &quorum->vnode, &quorum->fence);
     hints_init(&quorum->hints, &quorum->vnode);
     hint_replay_init(&quorum->hints);
-    rounds_init(&quorum->rounds, &quorum->vnode, &quorum->blobs, &quorum->fence);
+    rounds_init(&quorum->rounds, &quorum->vnode, &quorum->fence);
     coordinator_init(&quorum->coordinator, &quorum->rounds, &quorum->bulk_writes);
     txn_protocol_init(&quorum->txn, &quorum->rounds);
-    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->blobs,
-                       &quorum->coordinator, &quorum->txn);
+    txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->coordinator,
+                       &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
@@ -45,7 +43,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
                       &quorum->coordinator);
-    disk_scan_init(&quorum->disk_scan, &quorum->vnode, &quorum->blobs);
+    disk_scan_init(&quorum->disk_scan, &quorum->vnode);
     scrub_init(&quorum->scrub, &quorum->vnode, &quorum->anti_entropy, &quorum->disk_scan);
     actor_gc_init(&quorum->actor_gc, &quorum->vnode, &quorum->hints, &quorum->scrub);
     return quorum;
@@ -72,7 +70,6 @@ void quorum_free(struct quorum *quorum)
     hints_release(&quorum->hints);
     bulk_writes_release(&quorum->bulk_writes);
     fence_release(&quorum->fence);
-    blobs_release(&quorum->blobs);
     subscriber_release(&quorum->subscriber);
     notifier_release(&quorum->notifier);
     vnode_layer_release(&quorum->vnode);
@@ -90,7 +87,6 @@ void quorum_on_resume(struct quorum *quorum, struct now now, uint64_t paused_ns)
     ASSERT(quorum->env.depth == 0);
     env_enter(&quorum->env, now);
     env_on_resume(&quorum->env, paused_ns);
-    blobs_on_resume(&quorum->blobs, paused_ns);
     readiness_on_sleep(&quorum->vnode.readiness, paused_ns);
     env_leave(&quorum->env);
 }
@@ -157,11 +153,7 @@ void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err
                     struct bytes record)
 {
     env_enter(&quorum->env, now);
-    if ((id & BLOB_READ_ID) != 0) {
-        blob_on_read(&quorum->blobs, id, err, record);
-    } else {
-        store_on_read(&quorum->vnode.store, id, err, record);
-    }
+    store_on_read(&quorum->vnode.store, id, err, record);
     env_leave(&quorum->env);
 }
 
@@ -271,9 +263,6 @@ void quorum_on_options_changed(struct quorum *quorum, struct now now, const stru
         return;
     }
     env_enter(&quorum->env, now);
-    if (config->large_bytes_per_second != old->large_bytes_per_second) {
-        blob_throttle_reset(&quorum->blobs);
-    }
     if (config->scrub_bytes_per_second != old->scrub_bytes_per_second) {
         disk_scan_wake(&quorum->disk_scan);
     }

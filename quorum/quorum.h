@@ -19,7 +19,6 @@
 #include "quorum/env/counters.h"
 #include "quorum/env/io.h"
 #include "quorum/env/options.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "quorum/record/replicas.h"
 #include "quorum/scrub/report.h"

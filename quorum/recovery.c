@@ -79,12 +79,6 @@ void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes valu
     due_index_recover(&quorum->vnode.due, queue, value);
 }
 
-enum err quorum_recover_blob(struct quorum *quorum, struct bytes name, struct bytes value)
-{
-    ASSERT(!quorum->env.serving);
-    return blob_recover(&quorum->blobs, name, value);
-}
-
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last)
 {
     ASSERT(!quorum->vnode.commit.batch_open);

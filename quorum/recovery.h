@@ -39,9 +39,6 @@ MUST_CHECK enum err quorum_recover_health(struct quorum *quorum, uint16_t partit
  * segment. */
 MUST_CHECK enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index,
                                            struct bytes value);
-/* Restore the metadata of a large value (meta key "b" + id). */
-MUST_CHECK enum err quorum_recover_blob(struct quorum *quorum, struct bytes name,
-                                        struct bytes value);
 /* Continue the batch sequence numbers after `last`, the last commit that was recovered. */
 void quorum_recover_sequence(struct quorum *quorum, uint64_t last);
 /* Restore the cursor of a queue of the due index. */

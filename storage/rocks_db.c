@@ -58,7 +58,6 @@ static const struct rocks_family {
     [STORAGE_LOG] = {"log", "memtable_insert_with_hint_prefix_extractor=fixed:4", 2, 1, 0},
     [STORAGE_HINT] = {"hint", "", 4, 1, 0},
     [STORAGE_META] = {"meta", "", 8, 1, 0},
-    [STORAGE_BLOB] = {"blob", "", 2, 1, 0},
     [STORAGE_DUE] = {"due", "", 8, 1, 0},
 };
 
@@ -203,6 +202,13 @@ static enum err open_failed(const char *directory, const char *status, struct bu
                     "permission denied; give the user that runs ringfort read and write access",
                     status);
         return ERR_DENIED;
+    }
+    if (strstr(status, "Column families not opened") != NULL) {
+        message_add(message, directory,
+                    "has a format that this version cannot read; use the version that wrote it, "
+                    "or a new data-dir",
+                    status);
+        return ERR_UNSUPPORTED;
     }
     /* The directory is accessible, so a missing file must be one of the store's own. */
     if (strncmp(status, "Corruption", 10) == 0 || strstr(status, "No such file") != NULL) {

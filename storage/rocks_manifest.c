@@ -207,9 +207,7 @@ int rocks_manifest_back_up(const char *from, const char *to)
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL && error == 0;
          entry = readdir(dir)) {
         const char *name = entry->d_name;
-        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "LOCK") == 0 ||
-            /* Chunks of large values, which are not RocksDB files. */
-            strcmp(name, "blobs") == 0) {
+        if (strcmp(name, ".") == 0 || strcmp(name, "..") == 0 || strcmp(name, "LOCK") == 0) {
             continue;
         }
         if (snprintf(source, sizeof(source), "%s/%s", from, name) >= (int)sizeof(source) ||

@@ -24,7 +24,6 @@ enum storage_family {
     STORAGE_LOG,  /* The dot log: writes that some replica may still lack. */
     STORAGE_HINT, /* Hinted handoff: writes held for replicas that are down. */
     STORAGE_META, /* Node identity, clean-shutdown marker, checkpoints and similar. */
-    STORAGE_BLOB, /* Chunks of large values, in the simulator. Real nodes use files. */
     STORAGE_DUE,  /* The due index: records that need a visit, by time. */
     STORAGE_FAMILIES_COUNT,
 };

@@ -58,28 +58,13 @@ static void begin_key(struct dump *dump, struct rdb_writer *file, const struct k
     buf_clear(&dump->text);
 }
 
-/* Append the bytes of a string to dump->text. */
-static bool read_string(struct dump *dump, struct bytes stored_key, const struct version *value)
-{
-    struct blob_ref ref;
-
-    if (value->kind == VERSION_VALUE && version_blob(value, &ref)) {
-        return snapshot_reader_get_large(dump->reader, stored_key, &ref, &dump->text);
-    }
-    buf_put_bytes(&dump->text, value->payload);
-    return true;
-}
-
-static bool write_string(struct dump *dump, struct rdb_writer *file, struct bytes stored_key,
-                         const struct key_parts *key, const struct version *value)
+static void write_string(struct dump *dump, struct rdb_writer *file, const struct key_parts *key,
+                         const struct version *value)
 {
     begin_key(dump, file, key, value);
-    if (!read_string(dump, stored_key, value)) {
-        return false;
-    }
+    buf_put_bytes(&dump->text, value->payload);
     rdb_wrap_string(&dump->text, 0);
     rdb_writer_append(file, buf_bytes(&dump->text));
-    return true;
 }
 
 static bool append_part(void *context, struct bytes part)
@@ -137,8 +122,8 @@ static struct version *find_siblings(struct dump *dump, const struct object *obj
 }
 
 /* Write a key whose visible value is `shown`. */
-static bool write_key(struct dump *dump, struct bytes stored_key, const struct key_parts *key,
-                      const struct object *object, const struct version *shown)
+static bool write_key(struct dump *dump, const struct key_parts *key, const struct object *object,
+                      const struct version *shown)
 {
     uint32_t count;
     struct version *siblings = find_siblings(dump, object, &count);
@@ -150,27 +135,17 @@ static bool write_key(struct dump *dump, struct bytes stored_key, const struct k
                    "only the newest sibling was written, because RDB has one value per key");
         dump->result->incomplete_keys++;
     }
-    if (dump->siblings == NULL || count == 0 || is_head) {
-        return is_head ? write_collection(dump, key, shown)
-                       : write_string(dump, dump->data, stored_key, key, shown);
+    if (is_head) {
+        return write_collection(dump, key, shown);
+    }
+    if (dump->siblings == NULL || count == 0) {
+        write_string(dump, dump->data, key, shown);
+        return true;
     }
     siblings[count - 1] = *shown; /* This value includes the key's counters. */
     for (uint32_t i = 0; i < count; i++) {
-        if (!write_string(dump, dump->siblings, stored_key, key, &siblings[i])) {
-            return false;
-        }
+        write_string(dump, dump->siblings, key, &siblings[i]);
     }
-    return true;
-}
-
-static bool write_library(struct dump *dump, struct bytes stored_key, const struct version *code)
-{
-    buf_clear(&dump->text);
-    if (!read_string(dump, stored_key, code)) {
-        return false;
-    }
-    rdb_writer_put_library(dump->data, buf_bytes(&dump->text));
-    dump->result->libraries++;
     return true;
 }
 
@@ -187,14 +162,17 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
     }
     dump->slot = key.slot;
     if (key.database >= QUORUM_DATABASES) {
-        return !catalog_is_code_record(key.database, key.user) ||
-               write_library(dump, stored_key, &shown);
+        if (catalog_is_code_record(key.database, key.user)) {
+            rdb_writer_put_library(dump->data, shown.payload);
+            dump->result->libraries++;
+        }
+        return true;
     }
     if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
         report_key(dump, &key, "warning: a restore into this cluster has not finished");
         return true;
     }
-    return write_key(dump, stored_key, &key, object, &shown) && proceed(dump);
+    return write_key(dump, &key, object, &shown) && proceed(dump);
 }
 
 /* Return true if `error` is 0. Otherwise print it. */

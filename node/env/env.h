@@ -44,7 +44,7 @@ enum node_address { ADDRESS_CLIENT, ADDRESS_CLUSTER, ADDRESS_PEER, ADDRESSES_COU
 
 struct node_env {
     struct options options; /* CONFIG SET and the cluster configuration change these. */
-    uint64_t value_max;     /* max-value-bytes at startup, which fixes the frame size. */
+    uint64_t value_max;     /* max-value-bytes at startup, which all members share. */
     enum node_state state;
     struct now now;
     struct timers *timers;    /* The node's one heap, which all layers join. */

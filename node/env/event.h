@@ -18,7 +18,7 @@ struct refbuf;
 
 enum {
     MEMBER_NONE = 0xffff,
-    NODE_FORMAT_VERSION = 4, /* Of the data directory. */
+    NODE_FORMAT_VERSION = 5, /* Of the data directory. */
     /* Accepted peer connections that have not authenticated yet. Above this limit the core closes
      * the oldest one. The shell reserves file descriptors for all of them. */
     PEER_UNAUTHENTICATED_MAX = 64,
@@ -293,7 +293,7 @@ struct effect_disk_commit {
     bool must_sync; /* If false, `sync = interval` and `sync = os` report it without a sync. */
 };
 
-/* Take or release a snapshot of all earlier commits and of the large values that they refer to. */
+/* Take or release a snapshot of all earlier commits. */
 struct effect_disk_snapshot {
     uint32_t number; /* 1 to STORAGE_SNAPSHOTS_MAX. */
     bool is_held;

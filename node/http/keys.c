@@ -16,7 +16,6 @@ struct key_request {
     bool is_put;
     const char *if_match, *if_none_match; /* NULL if absent. */
     unsigned attempts;
-    bool is_watching;
 };
 
 struct arguments {
@@ -302,48 +301,19 @@ static void write_if_equal(struct exchange *exchange, const redisReply *current)
     exchange_await(exchange, on_compared);
 }
 
-static void on_executed(struct exchange *exchange, redisReply *const *replies)
-{
-    if (exchange_check(exchange, replies[0])) {
-        on_compared(exchange,
-                    replies[1]->type == REDIS_REPLY_ARRAY ? replies[1]->element : &replies[1]);
-    }
-}
-
-/* The write is sent only after MULTI has succeeded, because it would otherwise run unguarded. */
-static void on_multi(struct exchange *exchange, redisReply *const *replies)
-{
-    const struct key_request *request = exchange->state;
-    struct arguments write = {{bytes_of(request->is_put ? "SET" : "DEL")}, 1};
-    struct arguments exec = with_quorums(exchange, "EXEC");
-
-    if (exchange_check(exchange, replies[0])) {
-        add_write(&write, exchange);
-        exchange_command(exchange, write.count, write.items);
-        exchange_command(exchange, exec.count, exec.items);
-        exchange_await(exchange, on_executed);
-    }
-}
-
 static void on_current(struct exchange *exchange, redisReply *const *replies)
 {
-    struct key_request *request = exchange->state;
-    const redisReply *current = replies[request->is_watching];
+    const struct key_request *request = exchange->state;
+    const redisReply *current = replies[0];
     const char *etag = etag_of_reply(exchange, current);
 
-    if (!exchange_check(exchange, replies[0]) || !exchange_check(exchange, current)) {
+    if (!exchange_check(exchange, current)) {
         return;
     }
     if (fails_if_match(request, etag) || fails_if_none_match(request, etag)) {
         fail_precondition(exchange, etag);
     } else if (etag == NULL && !request->is_put) {
         fail_not_found(exchange);
-    } else if (request->is_watching) {
-        exchange_command(exchange, 1, &BYTES_LITERAL("MULTI"));
-        exchange_await(exchange, on_multi);
-    } else if (current->len >= exchange->host->options->large_value_bytes) {
-        request->is_watching = true;
-        start_attempt(exchange);
     } else {
         write_if_equal(exchange, current);
     }
@@ -356,9 +326,6 @@ static void start_attempt(struct exchange *exchange)
     if (request->attempts++ == ATTEMPTS_MAX) {
         exchange_fail(exchange, 503, "TRYAGAIN", "the key changes too often; nothing was applied");
         return;
-    }
-    if (request->is_watching) {
-        exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("WATCH"), request->key});
     }
     queue_read(exchange, "GET");
     exchange_await(exchange, on_current);

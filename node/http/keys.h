@@ -6,8 +6,7 @@
  *
  * A write with If-Match or If-None-Match reads the value and evaluates the condition. It then
  * writes with SET NX, SET IFEQ or DELIFEQ, which apply only if the value is still the same, and
- * starts again otherwise. A large value cannot be compared in a transaction, so WATCH guards it
- * instead. docs/clients/http.md describes the interface. */
+ * starts again otherwise. docs/clients/http.md describes the interface. */
 #pragma once
 
 #include "node/http/exchange.h"

@@ -104,9 +104,6 @@ void durability_put(struct durability *durability, int family, struct bytes key,
         node_env_effect(env, EFFECT_DISK_DELETE)->disk_delete =
             (struct effect_disk_delete){(enum storage_family)family, key_copy};
     }
-    if (family == STORAGE_BLOB) {
-        return; /* The chunks of large values are not part of commits. */
-    }
     durability->hash = hash_seeded(key, durability->hash ^ ((uint64_t)family + 1) << 56);
     durability->hash = value != NULL ? hash_seeded(*value, durability->hash) : ~durability->hash;
     durability->batch_is_significant |= !durability->in_insignificant_put;

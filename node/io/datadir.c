@@ -28,9 +28,9 @@ static int remove_one(const char *path, const struct stat *status, int type, str
     return remove(path);
 }
 
-/* Sum the sizes of the files in a directory: all of them, or those whose name starts with a digit.
- * Stop early once the sum reaches `enough`. */
-static uint64_t bytes_in(const char *path, bool all, uint64_t enough)
+/* Return the size of a store's table files and logs, whose names start with a digit. Stop early
+ * once the sum reaches `enough`. */
+static uint64_t store_bytes(const char *path, uint64_t enough)
 {
     DIR *dir = opendir(path);
     struct stat status;
@@ -38,7 +38,7 @@ static uint64_t bytes_in(const char *path, bool all, uint64_t enough)
 
     for (struct dirent *entry = dir == NULL ? NULL : readdir(dir); entry != NULL && bytes < enough;
          entry = readdir(dir)) {
-        if ((all || isdigit((unsigned char)entry->d_name[0])) && entry->d_name[0] != '.' &&
+        if (isdigit((unsigned char)entry->d_name[0]) &&
             fstatat(dirfd(dir), entry->d_name, &status, AT_SYMLINK_NOFOLLOW) == 0) {
             bytes += (uint64_t)status.st_size;
         }
@@ -47,16 +47,6 @@ static uint64_t bytes_in(const char *path, bool all, uint64_t enough)
         closedir(dir);
     }
     return bytes;
-}
-
-/* Return the size of a store's table files, logs and large values, or at least `enough`. */
-static uint64_t store_bytes(const char *store_path, uint64_t enough)
-{
-    char path[PATH_SIZE];
-
-    (void)snprintf(path, sizeof(path), "%s/blobs", store_path);
-    uint64_t bytes = bytes_in(store_path, false, enough);
-    return bytes < enough ? bytes + bytes_in(path, true, enough - bytes) : bytes;
 }
 
 /* During a compaction, input and output files coexist. The output is at most 24 write buffers: 12

@@ -8,10 +8,10 @@
 #include "base/mutant.h"
 #include "node/io/ballast.h"
 #include "node/io/datadir.h"
+#include "quorum/record/object.h"
 #include "storage/rocks.h"
 
 enum {
-    RECORD_SLACK = 1024 * 1024,
     SCAN_ARENA_SIZE = 64 * 1024,
     READ_ARENA_SIZE = 64,   /* Per key. Thousands of reads may be in flight. */
     READ_TASK_NS = 1000000, /* The intended duration of a task that reads records. */
@@ -98,85 +98,16 @@ static void marker_sync_if_due(struct disk *disk)
     }
 }
 
-/* --- Chunks of large values ------------------------------------------------------------------- */
-
-/* A large value that is no longer referenced. Its file is deleted once that is durable. */
-struct removal {
-    struct list link;
-    uint8_t id[BLOB_ID_SIZE];
-    uint64_t after; /* A commit later than this one must be synced first. */
-};
-
-static void removal_free(struct removal *removal)
-{
-    list_remove(&removal->link);
-    mem_free(removal);
-}
-
-/* Keep the file of a value that is being written again. */
-static void cancel_removal(struct disk *disk, const uint8_t *id)
-{
-    LIST_FOR_SAFE (link, after, &disk->removals) {
-        struct removal *removal = CONTAINER_OF(link, struct removal, link);
-        if (memcmp(removal->id, id, BLOB_ID_SIZE) == 0) {
-            removal_free(removal);
-        }
-    }
-}
-
-static void chunk_put(struct disk *disk, const struct effect_disk_put *effect)
-{
-    cancel_removal(disk, effect->key.data);
-    blob_files_write(&disk->files, effect->key, effect->value);
-}
-
-/* Chunk 0 is deleted last, and takes the file with it. */
-static void chunk_delete(struct disk *disk, struct bytes key)
-{
-    if (be32_at(key.data + BLOB_ID_SIZE) == 0) {
-        struct removal *removal = mem_alloc_zero(1, sizeof(*removal));
-        memcpy(removal->id, key.data, BLOB_ID_SIZE);
-        removal->after = disk->committed;
-        list_push_back(&disk->removals, &removal->link);
-    }
-}
-
-/* Delete the files whose removal is covered by the commit `synced`. An acknowledged but unsynced
- * commit is not enough: a power failure could bring the reference back. A snapshot that lacks
- * the removal keeps the file too. */
-static void remove_unreferenced(struct disk *disk, uint64_t synced)
-{
-    for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
-        synced = disk->snapshots[i] == 0 ? synced : MIN(synced, disk->snapshots[i] - 1);
-    }
-    while (!list_empty(&disk->removals)) {
-        struct removal *first = CONTAINER_OF(disk->removals.next, struct removal, link);
-        if (first->after >= synced) {
-            return;
-        }
-        blob_files_remove(&disk->files, (struct bytes){first->id, BLOB_ID_SIZE});
-        removal_free(first);
-    }
-}
-
 /* --- The open batch --------------------------------------------------------------------------- */
 
 void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
-    if (effect->family == STORAGE_BLOB) {
-        chunk_put(disk, effect);
-        return;
-    }
     disk->is_batch_open = true;
     storage_put(disk->storage, effect->family, effect->key, effect->value);
 }
 
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key)
 {
-    if (family == STORAGE_BLOB) {
-        chunk_delete(disk, key);
-        return;
-    }
     disk->is_batch_open = true;
     storage_delete(disk->storage, family, key);
 }
@@ -239,32 +170,16 @@ static void on_interval(uv_timer_t *handle)
 {
     struct disk *disk = handle->data;
 
-    if (disk->options->sync == SYNC_INTERVAL || !list_empty(&disk->removals)) {
-        request_sync(disk);
-    }
-}
-
-static void report_read(struct disk *disk, uint64_t request, enum err err)
-{
-    struct event *event = &loop_defer_event(disk->loop, EVENT_DISK_READ, 1)->event;
-
-    event->disk_read.id = request;
-    event->disk_read.err = err;
-    disk->tasks_count--;
+    request_sync(disk);
 }
 
 static void on_synced(void *context)
 {
     struct disk *disk = context;
-    uint64_t request;
 
-    while (blob_files_take_synced(&disk->files, &request)) {
-        report_read(disk, request, ERR_NOT_FOUND);
-    }
     uv_mutex_lock(&disk->mutex);
     uint64_t synced = disk->synced;
     uv_mutex_unlock(&disk->mutex);
-    remove_unreferenced(disk, synced);
     uint64_t durable = synced >= disk->required ? disk->committed : synced;
     if (durable > disk->reported) {
         disk->reported = durable;
@@ -387,14 +302,9 @@ static void read_work(uv_work_t *work)
 {
     struct disk_task *task = work->data;
     struct disk *disk = task->disk;
-    struct storage_read *first = &task->reads[0];
     uint64_t began_ns = uv_hrtime();
 
-    if (task->family == STORAGE_BLOB) {
-        first->err = blob_files_read(&disk->files, first->key, &first->value);
-    } else {
-        storage_get_many(disk->storage, task->family, task->reads, task->reads_count);
-    }
+    storage_get_many(disk->storage, task->family, task->reads, task->reads_count);
     task->took_ns = uv_hrtime() - began_ns;
 }
 
@@ -417,10 +327,8 @@ static void read_done(uv_work_t *work, int status)
     struct disk *disk = task->disk;
 
     ASSERT(status == 0); /* Nothing is ever cancelled. */
-    if (task->family != STORAGE_BLOB) {
-        uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
-        disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
-    }
+    uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
+    disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
     task_finished(disk);
     read_deliver(task);
 }
@@ -445,37 +353,6 @@ static void read_add(struct disk_task *task, uint64_t id, struct bytes key)
     *read = (struct storage_read){.key = arena_copy_bytes(&task->arena, key)};
     buf_init(&read->value, task->disk->value_max);
     task->read_ids[task->reads_count++] = id;
-}
-
-static void chunk_read_enqueue(struct disk *disk, uint64_t id, struct bytes key)
-{
-    struct disk_task *task = read_new(disk, STORAGE_BLOB, 1);
-
-    read_add(task, id, key);
-    if (disk->chunks_count == DISK_CHUNK_READS_MAX) { /* The loop is not keeping up. */
-        task_start(task, read_work, read_done);
-        return;
-    }
-    list_push_back(&disk->chunks_waiting, &task->link);
-    disk->chunks_count++;
-    disk->tasks_count++;
-}
-
-void disk_read_chunk(struct disk *disk)
-{
-    if (list_empty(&disk->chunks_waiting)) {
-        return;
-    }
-    struct disk_task *task = CONTAINER_OF(disk->chunks_waiting.next, struct disk_task, link);
-    list_remove(&task->link);
-    disk->chunks_count--;
-    disk->tasks_count--;
-    loop_again(disk->loop);
-    if (blob_files_read_cached(&disk->files, task->reads[0].key, &task->reads[0].value) == OK) {
-        read_deliver(task);
-    } else {
-        task_start(task, read_work, read_done);
-    }
 }
 
 void disk_start_reads(struct disk *disk)
@@ -504,15 +381,6 @@ static bool read_from_memory(struct disk *disk, uint64_t id, enum storage_family
 
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key)
 {
-    if (family == STORAGE_BLOB && key.size == BLOB_ID_SIZE) {
-        disk->tasks_count++;
-        blob_files_sync(&disk->files, key, id);
-        return;
-    }
-    if (family == STORAGE_BLOB) {
-        chunk_read_enqueue(disk, id, key);
-        return;
-    }
     if (disk->misses != NULL &&
         (disk->misses->family != family || disk->misses->reads_count == disk->misses->reads_max)) {
         disk_start_reads(disk);
@@ -574,16 +442,11 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect)
 {
     rocks_set_snapshot(disk->storage, effect->number, effect->is_held);
-    disk->snapshots[effect->number - 1] = effect->is_held ? disk->committed + 1 : 0;
-    if (!effect->is_held) {
-        wake_send(&disk->wake_loop); /* on_synced deletes the files that the snapshot has kept. */
-    }
 }
 
 void disk_stats(struct disk *disk, struct storage_stats *stats)
 {
     storage_stats(disk->storage, stats);
-    stats->disk_bytes += atomic_load(&disk->files.bytes);
 }
 
 struct duration_histogram disk_fsyncs(struct disk *disk)
@@ -639,7 +502,6 @@ void disk_attach(struct disk *disk, struct storage *storage,
     uv_cond_init(&disk->wake_thread);
     int result = uv_thread_create(&disk->thread, sync_main, disk);
     ASSERT(result == 0);
-    blob_files_init(&disk->files, disk->log, disk->options, storage, &disk->wake_loop);
 }
 
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
@@ -650,15 +512,13 @@ void disk_init(struct disk *disk, struct loop *loop, struct log *log, const stru
     disk->loop = loop;
     disk->log = log;
     disk->options = options;
-    disk->value_max = (options->siblings_max + 1) * (size_t)options->max_value_bytes + RECORD_SLACK;
+    disk->value_max = OBJECT_SIZE_MAX;
     list_init(&disk->scans_waiting);
     list_init(&disk->tasks_waiting);
-    list_init(&disk->chunks_waiting);
-    list_init(&disk->removals);
     wake_init(&disk->wake_loop, &loop->uv, on_synced, disk);
     uv_timer_init(&loop->uv, &disk->interval);
     disk->interval.data = disk;
-    if (options->sync != SYNC_ALWAYS) { /* With `os`, the timer only frees large values. */
+    if (options->sync == SYNC_INTERVAL) {
         uv_timer_start(&disk->interval, on_interval, options->sync_interval_ms,
                        options->sync_interval_ms);
     }
@@ -673,10 +533,6 @@ void disk_detach(struct disk *disk)
         list_remove(&task->link);
         task_free(task);
     }
-    while (!list_empty(&disk->removals)) { /* The next start deletes these files. */
-        removal_free(CONTAINER_OF(disk->removals.next, struct removal, link));
-    }
-    blob_files_release(&disk->files);
     uv_mutex_lock(&disk->mutex);
     disk->is_stopping = true;
     uv_cond_signal(&disk->wake_thread);

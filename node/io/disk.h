@@ -24,14 +24,13 @@
 
 #include "base/duration_histogram.h"
 #include "base/list.h"
-#include "node/io/blob_files.h"
 #include "node/io/commit_marker.h"
 #include "node/io/commit_shm.h"
 #include "node/io/log.h"
 #include "node/io/loop.h"
 #include "node/io/wake.h"
 
-enum { DISK_RUNNING_MAX = 16, DISK_CHUNK_READS_MAX = 16, DISK_SLOW_MS = 1000 };
+enum { DISK_RUNNING_MAX = 16, DISK_SLOW_MS = 1000 };
 
 struct disk {
     struct loop *loop;
@@ -51,16 +50,10 @@ struct disk {
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
-    struct list chunks_waiting; /* Chunk reads that wait for disk_read_chunk(). */
-    unsigned chunks_count;
     struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
-    struct blob_files files;     /* The files of large values. */
     uint64_t compactions_failed; /* Failed compactions as of the last disk_check(). */
     uint64_t compaction_log_ns;  /* Earliest time to log another failed compaction. */
-    struct list removals;        /* Files of large values to delete after a later commit. */
-    uv_timer_t interval;         /* Requests syncs unless `sync` is always. */
-    /* By snapshot number - 1: the first commit that the snapshot lacks, or 0 if it is not held. */
-    uint64_t snapshots[STORAGE_SNAPSHOTS_MAX];
+    uv_timer_t interval;         /* Requests syncs if `sync` is interval. */
 
     uv_thread_t thread;
     struct wake wake_loop;
@@ -80,26 +73,21 @@ void disk_size_thread_pool(void);
 void disk_init(struct disk *disk, struct loop *loop, struct log *log, const struct options *options,
                struct storage *storage, struct commit_marker_file *commit_marker_file,
                struct commit_shm *shm);
-/* Add a record to the open batch, or queue the write of a chunk of a large value. */
+/* Add a record to the open batch. */
 void disk_put(struct disk *disk, const struct effect_disk_put *effect);
-/* Add a deletion to the open batch. Deleting chunk 0 of a large value deletes its file once the
- * next commit is durable. */
+/* Add a deletion to the open batch. */
 void disk_delete(struct disk *disk, enum storage_family family, struct bytes key);
 /* Commit the open batch. EVENT_DURABLE follows, and may cover later commits too. */
 void disk_commit(struct disk *disk, const struct effect_disk_commit *effect);
-/* Read a record. EVENT_DISK_READ follows, perhaps only after disk_start_reads(). In
- * STORAGE_BLOB, a key that is only a value id syncs that value and yields ERR_NOT_FOUND. */
+/* Read a record. EVENT_DISK_READ follows, perhaps only after disk_start_reads(). */
 void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struct bytes key);
 /* Hand the reads that disk_read() has collected to a worker. Call before the loop blocks. */
 void disk_start_reads(struct disk *disk);
-/* Read one of the requested chunks. Call at the end of each loop iteration: a chunk costs as much
- * as several small requests, so one per iteration keeps their latency low. */
-void disk_read_chunk(struct disk *disk);
 /* Scan a range once the open batch has been committed. EVENT_DISK_SCAN follows. */
 void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range);
-/* Take or release a snapshot. The files of its large values are kept until it is released. */
+/* Take or release a snapshot. */
 void disk_snapshot(struct disk *disk, const struct effect_disk_snapshot *effect);
-/* Get the statistics of the store. `disk_bytes` includes the files of large values. */
+/* Get the statistics of the store. */
 void disk_stats(struct disk *disk, struct storage_stats *stats);
 /* Return the durations of the sync thread's fsyncs since the process started. */
 struct duration_histogram disk_fsyncs(struct disk *disk);

@@ -19,7 +19,7 @@ enum {
     WRITE_BUFFERS = 9, /* Seven for memtables, and two for compactions and open table files. */
     PEER_QUEUES = 2,   /* The other replicas of a key. */
     FIXED_BYTES = 134 * MEGABYTE, /* The program, the partitions' state and HTTP bodies. */
-    REQUEST_BYTES = MEGABYTE, /* Per admitted request, whose value has up to large-value-bytes. */
+    REQUEST_BYTES = MEGABYTE,     /* Per admitted request. */
 };
 
 const char *malloc_conf = "dirty_decay_ms:2000,background_thread:true,max_background_threads:1";

@@ -124,8 +124,7 @@ static struct peer *peer_new(struct peer_set *set)
     struct peer *peer = mem_alloc_zero(1, sizeof(*peer));
     peer->set = set;
     peer->id = set->id_next++;
-    tcp_stream_init(&peer->stream, set->loop, &STREAM_CALLBACKS,
-                    2 * set->options->peer_queue_max_bytes);
+    tcp_stream_init(&peer->stream, set->loop, &STREAM_CALLBACKS, UINT32_MAX);
     set->open_count++;
     return peer;
 }
@@ -370,7 +369,9 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
     if (peer == NULL) {
         return;
     }
-    if (tcp_stream_send(&peer->stream, bytes) != OK) {
+    /* The limit applies to what is already queued, or a record above it could never be sent. */
+    if (tcp_stream_pending(&peer->stream) > 2 * set->options->peer_queue_max_bytes ||
+        tcp_stream_send(&peer->stream, bytes) != OK) {
         log_line(set->log, LOG_WARNING,
                  "peer connection %s closed: more than twice peer-queue-max-bytes unsent",
                  peer->address);

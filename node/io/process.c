@@ -1,6 +1,5 @@
 #include "node/io/process.h"
 
-#include "node/io/blob_files.h"
 #include "node/io/http.h"
 
 #include <sched.h>
@@ -82,8 +81,7 @@ void process_stats(struct shell_stats *stats)
 unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max)
 {
     rlim_t http_each = options->tls.http ? HTTPS_FILES_EACH : 1;
-    rlim_t reserved = FILES_OWN + BLOB_FILES_OPEN_MAX +
-                      http_each * (HTTP_CONNECTIONS_MIN + HTTP_FILES_MORE) +
+    rlim_t reserved = FILES_OWN + http_each * (HTTP_CONNECTIONS_MIN + HTTP_FILES_MORE) +
                       (options->tls.http ? HTTPS_HANDSHAKES_MAX : 0) + PEER_UNAUTHENTICATED_MAX +
                       FILES_PEERS_MORE + FILES_CLIENTS_MORE +
                       4 * (rlim_t)MAX(options->members_count, MEMBERS_MORE);

@@ -405,7 +405,6 @@ static void on_iteration_end(void *context)
     struct server *server = context;
     end_batches(server);
     http_flush(&server->http);
-    disk_read_chunk(&server->disk);
     disk_start_reads(&server->disk);
     if (server->is_stopped) {
         start_stop_timeout(server);

@@ -20,8 +20,7 @@ enum {
     PAUSE_MS = 500,              /* A tick that is this late means that the process was paused. */
     KEPT_MAX = 1024 * 1024,      /* The output buffer that a connection keeps between steps. */
     KEPT_ALL_MAX = 8 * KEPT_MAX, /* The buffers that all connections together keep. */
-    FRAME_OVERHEAD = 64 * 1024,
-    FRAME_VALUE_MIN = 1024 * 1024,
+    FRAME_SIZE_MAX = OBJECT_SIZE_MAX + 1024 * 1024,
 };
 
 /* The encoding of struct peer_status in the flags of a frame. */
@@ -37,11 +36,6 @@ static struct link_peer *peer_of(struct links *links, uint16_t member)
 {
     ASSERT(member < links->members->count);
     return &links->peers[member];
-}
-
-static size_t frame_size_max(const struct links *links)
-{
-    return MAX((size_t)links->env->value_max, (size_t)FRAME_VALUE_MIN) + FRAME_OVERHEAD;
 }
 
 /* Return by how much the size of the cluster lengthens the interval between PINGs. */
@@ -152,7 +146,7 @@ void link_send_message(struct links *links, uint16_t member, const struct messag
     } else {
         wire_put_message(&connection->out, message);
     }
-    if (connection->out.size - before > frame_size_max(links)) {
+    if (connection->out.size - before > FRAME_SIZE_MAX) {
         node_env_log(links->env, LOG_ERROR,
                      "dropped a message of %zu bytes to %s: it exceeds the maximum frame size",
                      connection->out.size - before, member_table_name(links->members, member));
@@ -510,7 +504,7 @@ void link_establish(struct links *links, struct connection *connection, enum boo
     struct link_peer *peer = peer_of(links, connection->member);
 
     ASSERT(peer->connection == NULL);
-    connection_move(connection, CONNECTION_ESTABLISHED, frame_size_max(links));
+    connection_move(connection, CONNECTION_ESTABLISHED, FRAME_SIZE_MAX);
     connection->received_ns = links->env->now.ns;
     peer->connection = connection;
     peer->status.phase = phase;
@@ -523,7 +517,7 @@ void link_hold(struct links *links, struct connection *connection)
 {
     bool was_established = connection->state == CONNECTION_ESTABLISHED;
 
-    connection_move(connection, CONNECTION_HELD, frame_size_max(links));
+    connection_move(connection, CONNECTION_HELD, FRAME_SIZE_MAX);
     if (was_established) {
         /* The member is not dialed again while a dialed connection is held. */
         peer_of(links, connection->member)->dialing = connection->dialed;

@@ -496,7 +496,7 @@ static bool all_have_reported(const struct anti_entropy *anti_entropy, uint16_t 
 }
 
 /* Return true if the sender has dots that this vnode still lacks. A response may be stale, for
- * example after waiting for a large value. */
+ * example after waiting for a disk read. */
 static bool has_new_dots(const struct vnode *partition, const struct message *response)
 {
     return !dotset_covers(&partition->vector, &response->pull_response.vector->vector);

@@ -2,7 +2,6 @@
 #include "quorum/coordinator/coordinator.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/coordinator/decide.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"
@@ -395,8 +394,6 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
         .plan = {.partition = request->partition,
                  .order = FORWARD_SPREAD,
                  .fullest = request_is_small(request) ? DISK_SPACE_LOW : DISK_SPACE_OK,
-                 /* Any other replica would have to fetch the large value first. */
-                 .preferred = blob_holders(coordinator->blobs, request->partition, op),
                  .repeatable = !op_is_write(op->kind)},
     };
     forward_start(&request->forward, QUORUM_MEMBER_NONE, request->round.pending.deadline_ns);
@@ -448,21 +445,6 @@ void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
 {
     member_on_response(coordinator->env, from, LATENCY_RESULT, message->request);
     (void)pending_on_response(coordinator->env, from, message);
-}
-
-/* Postpone the deadline of the request that has sent the message `id` to `until_ns`, while a
- * response waits for a large value. `context` is the coordinator. An unknown id is ignored. */
-static void coordinator_extend_deadline(void *context, uint64_t id, uint64_t until_ns)
-{
-    struct coordinator *coordinator = context;
-    struct forward *forward = forward_find(coordinator->env, &OPERATION, id);
-    struct request *request = request_find(coordinator, id);
-
-    if (forward != NULL) {
-        forward_extend(forward, until_ns);
-    } else if (request != NULL && request->round.pending.deadline_ns < until_ns) {
-        pending_set_deadline(coordinator->env, &request->round.pending, until_ns);
-    }
 }
 
 /* -- The events of a request's rounds. */
@@ -552,14 +534,11 @@ void coordinator_init(struct coordinator *coordinator, struct rounds *rounds,
         .health = &layer->health,
         .store = &layer->store,
         .intents = &layer->intents,
-        .blobs = rounds->blobs,
         .bulk_writes = bulk_writes,
         .rounds = rounds,
         .owner = &OWNER,
     };
     list_init(&coordinator->requests_free);
-    blobs_set_delay_handler(coordinator->blobs,
-                            (struct blob_delay_handler){coordinator_extend_deadline, coordinator});
 }
 
 void coordinator_release(struct coordinator *coordinator)

@@ -19,7 +19,6 @@
 #include "base/list.h"
 #include "quorum/coordinator/request.h"
 
-struct blobs;
 struct bulk_writes;
 struct group_commit;
 struct counter_compaction;
@@ -41,7 +40,6 @@ struct coordinator {
     struct health *health;
     struct store *store;
     struct intent_index *intents;
-    struct blobs *blobs;
     struct bulk_writes *bulk_writes;
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */

@@ -48,20 +48,6 @@ static bool has_newly_expired(const struct request *request, const struct object
     return false;
 }
 
-/* Return true if this node cannot store the merged responses, because it lacks a large value. */
-static bool lacks_large_value(const struct request *request, const struct query_result *found)
-{
-    const struct object *merged = &found->merged.object;
-
-    for (uint32_t i = 0; i < merged->versions_count; i++) {
-        if (round_lacks_large_value(&request->round, &merged->versions[i]) &&
-            object_find(found->local.object, merged->versions[i].dot) == NULL) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* If the request would wait for an intent whose decision has no quorum, fail it and return true. A
  * write must call this before it stores anything. */
 static bool intent_wait_refuses(struct coordinator *coordinator, struct request *request,
@@ -89,10 +75,6 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
         return false;
     }
     if (intent_wait_refuses(coordinator, request, found, false /* is_write */)) {
-        return true;
-    }
-    if (lacks_large_value(request, found)) {
-        coordinator_forward_or_refuse(coordinator, request, REFUSE_BUSY);
         return true;
     }
     if (!round_repair_local(&request->round, found->local.object, merged, &object)) {
@@ -212,9 +194,7 @@ static bool may_repair(struct coordinator *coordinator, struct request *request,
 {
     const struct local_record *local = &found->local;
     uint32_t ready = round_ready(&request->round);
-    /* The disk may have been full when a response arrived, and have space now. */
-    bool local_space =
-        disk_space_here(coordinator->env, true) && !lacks_large_value(request, found);
+    bool local_space = disk_space_here(coordinator->env, true);
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (request->op.one_round) { /* The repair is optional, and anti-entropy can do it later. */

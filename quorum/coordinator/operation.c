@@ -84,7 +84,6 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
         struct version shown = *winner;
         (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
         result->value = arena_copy_bytes(&request->arena, shown.payload);
-        result->large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
     }
 }
 
@@ -203,7 +202,6 @@ static struct version put_new_version(struct coordinator *coordinator,
 
     if (op->kind == OP_SET || op->kind == OP_CAUSAL_SET) {
         version.kind = VERSION_VALUE;
-        version.flags = op->large ? VERSION_LARGE : 0;
         version.expiry_ms = op->expiry_ms;
         version.payload = op->value;
         version.payload_size = op->value.size;
@@ -370,9 +368,13 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local)
 {
-    enum { RESTORED_SIZE_MIN = 1 << 20 }; /* A frame holds this, whatever max-value-bytes is. */
+    _Static_assert(RESTORED_SIZE_MAX +
+                           QUORUM_REPLICAS_MAX * (SIBLINGS_SIZE_MAX + VALUE_RECORD_MAX) <
+                       OBJECT_SIZE_MAX,
+                   "the merge of all copies of a record fits in a frame");
     const struct options *config = coordinator->env->config;
-    uint64_t count_max = config->siblings_max, size_max = config->max_value_bytes;
+    uint64_t count_max = config->siblings_max;
+    uint64_t size_max = MIN(config->max_value_bytes, (uint64_t)SIBLINGS_SIZE_MAX);
     uint32_t remaining = 0;
     uint64_t size = request->op.value.size;
 
@@ -390,9 +392,8 @@ bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
     /* Each replica applies the limits to its own copy, so concurrent writes can exceed them. */
     if (request->op.restores) {
         count_max *= REPLICA_SET_MAX + 1;
-        size_max = MAX(size_max, (uint64_t)RESTORED_SIZE_MIN);
+        size_max = RESTORED_SIZE_MAX;
     }
-    /* All siblings of a key are sent together, so their values must fit in one frame. */
     return remaining >= count_max || (remaining > 0 && size > size_max);
 }
 

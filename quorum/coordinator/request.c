@@ -6,7 +6,6 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/store.h"
 
@@ -126,7 +125,6 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
 {
     struct env *env = coordinator->env;
     struct request *request = allocate(coordinator);
-    struct blob_ref ref;
 
     ASSERT(env->requests_in_flight < env->config->requests_max);
     ASSERT(request->state == REQUEST_LOADING);
@@ -155,9 +153,6 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
     };
     round_init(&request->round, coordinator->rounds, &options,
                env->now.ns + (uint64_t)op->timeout_ms * 1000000);
-    if (op->large && blob_ref_decode(op->value, &ref)) {
-        round_pin(&request->round, &ref);
-    }
     return request;
 }
 
@@ -191,7 +186,6 @@ void request_destroy(struct request *request)
 static void recycle(struct coordinator *coordinator, struct request *request)
 {
     ASSERT(request->state == REQUEST_DONE);
-    round_release(&request->round);
     if (coordinator->requests_free_count >= REQUESTS_FREE_MAX) {
         request_destroy(request);
         return;

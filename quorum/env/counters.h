@@ -201,12 +201,6 @@
         "Pages that the page collector has deleted.") \
     STORED(page_gc_failures, COUNTER, RINGFORT, NULL, \
         "Checks of a collection that were postponed after repeated errors.") \
-    SAMPLED(large_values, quorum->blobs.all.count, GAUGE, RINGFORT, NULL, \
-        "Large values stored here.") \
-    STORED(large_chunks_fetched, COUNTER, RINGFORT, NULL, \
-        "Chunks of large values fetched from peers.") \
-    SAMPLED(large_messages_waiting, quorum->blobs.deferred.count, GAUGE, RINGFORT, NULL, \
-        "Peer messages that are waiting for a large value.") \
     \
     TITLE("Hints") \
     STORED(sloppy_writes, COUNTER, HINTS, NULL, "Writes in which a fallback counted toward W.") \

@@ -1,4 +1,4 @@
-/* quorum/env/deferred.c - messages that wait for a newer epoch or for a large value. */
+/* quorum/env/deferred.c - messages that wait for a newer epoch. */
 #include "quorum/env/deferred.h"
 
 #include "quorum/env/env.h"

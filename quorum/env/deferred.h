@@ -1,5 +1,4 @@
-/* quorum/env/deferred.h - messages that wait for a newer epoch (replica/epoch_fence.c) or for the
- * chunks of a large value (blob/blob.c).
+/* quorum/env/deferred.h - messages that wait for a newer epoch (replica/epoch_fence.c).
  *
  * The queue owns copies of the messages and is bounded. On overflow the oldest message is dropped,
  * which its sender handles like a loss in the network. */

@@ -15,8 +15,7 @@ enum {
     QUORUM_FAMILY_LOG = 1,
     QUORUM_FAMILY_HINT = 2,
     QUORUM_FAMILY_META = 3,
-    QUORUM_FAMILY_BLOB = 4,
-    QUORUM_FAMILY_DUE = 5,
+    QUORUM_FAMILY_DUE = 4,
 };
 
 enum { QUORUM_RANGES_COUNT = 1024 }; /* The equal ranges of slots of quorum_shrinkage. */
@@ -35,7 +34,6 @@ enum timer_rank {
     TIMER_RANK_HINTS,
     TIMER_RANK_SCRUB,
     TIMER_RANK_DISK_SCAN,
-    TIMER_RANK_BLOBS,
     TIMER_RANK_RECOVERY,
 };
 
@@ -49,14 +47,8 @@ struct quorum_io {
     void *context;
     /* Send a message. The message is dropped if the member is not connected. */
     void (*send)(void *context, uint16_t member, const struct message *message);
-    /* Read one record of the data or blob family; quorum_on_read delivers the result. In the blob
-     * family, a key without a chunk index is a sync request: the result is ERR_NOT_FOUND once all
-     * chunks written so far are durable, which a commit does not guarantee. */
+    /* Read one record of the data family; quorum_on_read delivers the result. */
     void (*read)(void *context, uint64_t id, int family, struct bytes key);
-    /* Deliver a chunk of a large value, or with OK and no bytes, report that the value is
-     * replicated. ERR_WOULD_BLOCK: the chunk is being fetched, so retry. ERR_CORRUPT or
-     * ERR_NOT_FOUND: the value is no longer available here. */
-    void (*chunk)(void *context, uint64_t token, enum err err, struct bytes chunk);
     /* Scan the data family in the key range [from, to); quorum_on_scan delivers the result. */
     void (*scan)(void *context, uint64_t id, struct bytes from, struct bytes to,
                  uint32_t entries_max, uint32_t bytes_max);
@@ -65,8 +57,6 @@ struct quorum_io {
                         uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
-    /* Write one chunk of a large value, with its checksum. */
-    void (*put_chunk)(void *context, struct bytes key, struct bytes checksum, struct bytes chunk);
     /* Log a line. Levels: 1 notice, 2 warning, 3 error. */
     void (*log)(void *context, int level, const char *text);
     /* A table file is corrupt and the other replicas are healthy: the node should set its store

@@ -51,7 +51,7 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
     }
     ready &= ~excluded;
     ready = plan->takes_any ? prefer(prefer(ready, staying), complete) : ready & staying & complete;
-    return prefer(prefer(prefer(ready, roomy), not_full), plan->preferred);
+    return prefer(prefer(ready, roomy), not_full);
 }
 
 static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, uint32_t excluded)
@@ -301,7 +301,7 @@ static void on_epoch(struct pending_request *request, uint16_t partition,
     if (partition != forward->plan.partition) {
         return;
     }
-    forward->tried = forward->plan.preferred = forward->plan.excluded = 0;
+    forward->tried = forward->plan.excluded = 0;
     for (unsigned i = 0; i < forward->targets_count; i++) {
         forward->tried |= bit_of(forward->vnodes->env, partition, forward->targets[i]);
     }

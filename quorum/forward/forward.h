@@ -40,7 +40,7 @@ struct forward_plan {
     uint16_t partition;
     enum forward_order order;
     enum disk_space fullest; /* A replica whose disk is fuller is a second choice. */
-    uint32_t preferred, excluded;
+    uint32_t excluded;
     bool takes_any;    /* A replica that is joining or stopping is better than none. */
     bool pinned;       /* Only the member that is named at the start can serve the request. */
     bool repeatable;   /* No harm is done if several members serve it. */

@@ -437,11 +437,6 @@ void hint_on_message(struct hints *hints, uint16_t from, const struct message *m
 
     ASSERT(message->type == MESSAGE_HINT);
     ASSERT(message->hint.versions_count == 1);
-    if ((hint.version.flags & VERSION_LARGE) != 0) {
-        /* Hints do not store the chunks of large values. */
-        send_refusal(env, from, message, REFUSE_BUSY);
-        return;
-    }
     if (replica_index(env, message->partition, env->options.self) >= 0 ||
         replica_index(env, message->partition, hint.target) < 0) {
         send_refusal(env, from, message, REFUSE_NOT_REPLICA);

@@ -2,7 +2,6 @@
 #include "quorum/record/intent.h"
 
 #include "base/hash.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "ring/slot.h"
 
@@ -82,7 +81,7 @@ bool intent_decode(const struct version *version, struct intent *out)
     intent.value = reader_bytes(&in, reader_left(&in));
     bool has_contents = intent.value.size > 0 || intent.type != VALUE_STRING;
     if (!dots_are_valid(intent.replaced) || (!intent.live && has_contents) ||
-        !blob_value_is_valid(intent.type, (version->flags & VERSION_LARGE) != 0, intent.value)) {
+        intent.type >= VALUE_TYPES_COUNT) {
         return false;
     }
     *out = intent;

@@ -2,7 +2,6 @@
  * them. */
 #include "quorum/record/message.h"
 
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "quorum/record/replicas.h"
 #include "ring/slot.h"
@@ -28,14 +27,12 @@ static bool is_txn_key(struct bytes key)
 
 static bool payload_is_valid(const struct version *version)
 {
-    bool large = (version->flags & VERSION_LARGE) != 0 && version->kind == VERSION_VALUE;
     struct intent intent;
 
     if (version->payload_absent) {
         return version->payload.size == 0;
     }
     return version->payload.size == version->payload_size &&
-           blob_ref_is_valid(large, version->payload) &&
            (version->kind != VERSION_INTENT || intent_decode(version, &intent));
 }
 
@@ -59,7 +56,7 @@ static bool accept_version(struct version *version)
 static bool accept_op(struct op *op)
 {
     op->waited_ms = op->waited_ms >= op->timeout_ms ? op->timeout_ms : 0;
-    return blob_ref_is_valid(op->large, op->value);
+    return true;
 }
 
 static bool have_payloads(const struct version *versions, uint32_t count)
@@ -227,22 +224,6 @@ const struct message_key *message_keys(const struct message *message, uint32_t *
     default:
         *count = 0;
         return NULL;
-    }
-}
-
-struct bytes message_blob_ref(const struct message *message)
-{
-    switch (message->type) {
-    case MESSAGE_BLOB_REQUEST:
-        return message->blob_request.ref;
-    case MESSAGE_BLOB_CHUNK:
-        return message->blob_chunk.ref;
-    case MESSAGE_BLOB_OFFER:
-        return message->blob_offer.ref;
-    case MESSAGE_BLOB_OFFER_RESPONSE:
-        return message->blob_offer_response.ref;
-    default:
-        return (struct bytes){NULL, 0};
     }
 }
 

@@ -99,7 +99,5 @@ struct message *message_copy(const struct message *message, struct arena *arena)
 const struct version *message_versions(const struct message *message, uint32_t *count);
 /* Return the keys of an anti-entropy response or a chunk, and set `count`: 0 for other types. */
 const struct message_key *message_keys(const struct message *message, uint32_t *count);
-/* Return the encoded reference in a message about a large value; empty for other types. */
-struct bytes message_blob_ref(const struct message *message);
 /* Estimate the size in bytes of what message_keys returns, or of a chunk's digests. */
 uint64_t message_keys_bytes(const struct message *message);

@@ -43,8 +43,8 @@ FIELDS_OF(version, accept_version(it),
     FIELD_NUMBER(3, int64_t, expiry_ms)                           /* Unix ms; 0: never. */
     FIELD_NUMBER(4, uint8_t, kind)                                /* An enum version_kind. */
     FIELD_NUMBER(5, uint8_t, type, .max = VALUE_TYPES_COUNT - 1)  /* An enum value_type. */
-    /* 1 causal, 2 TTL update, 4 the payload refers to a large value, 8 compacted counter, 16 a
-     * transaction set the rank, 128 tombstone that a range tombstone implies. */
+    /* 1 causal, 2 TTL update, 8 compacted counter, 16 a transaction set the rank, 128 tombstone
+     * that a range tombstone implies. */
     FIELD_NUMBER(6, uint8_t, flags)
     FIELD_NUMBER(7, bool, payload_absent)
     FIELD_NUMBER(8, uint64_t, payload_size)                       /* Even if it is absent. */
@@ -155,7 +155,6 @@ FIELDS_OF(op, accept_op(it),
     /* 1 NX, 2 XX, 4 GT, 8 LT, 16 persist, 32 the time has passed. */
     FIELD_NUMBER(13, uint8_t, ttl_flags, .max = 63)
     FIELD_NUMBER(14, bool, is_float)
-    FIELD_NUMBER(15, bool, large)
     FIELD_NUMBER(16, bool, restores)
     FIELD_LIST(17, seen_dot, context)
     FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */)
@@ -176,11 +175,11 @@ FIELDS_OF(replica_view, true,
     FIELD_LIST(5, version, versions))
 
 /* The result of an operation. */
-FIELDS_OF(op_result, blob_value_is_valid(it->type, it->large, it->value),
+FIELDS_OF(op_result, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
     FIELD_NUMBER(2, bool, found)
     FIELD_BYTES(3, value)
-    FIELD_NUMBER(4, uint8_t, type) /* An enum value_type. */
+    FIELD_NUMBER(4, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
     FIELD_NUMBER(5, int64_t, expiry_ms)
     FIELD_NUMBER(6, uint64_t, timestamp, .is_timestamp = true)
     FIELD_NUMBER(7, uint64_t, dot.actor)
@@ -193,7 +192,6 @@ FIELDS_OF(op_result, blob_value_is_valid(it->type, it->large, it->value),
     FIELD_NUMBER(14, bool, held)
     FIELD_NUMBER(15, bool, plain)
     FIELD_NUMBER(16, bool, valueless)
-    FIELD_NUMBER(17, bool, large)
     FIELD_NUMBER(18, uint8_t, fallbacks)
     FIELD_NUMBER(19, uint32_t, removed)
     FIELD_NUMBER(20, uint16_t, blocking_partition)
@@ -217,10 +215,9 @@ FIELDS_OF(decision_name, true,
     FIELD_NUMBER(4, uint64_t, id))
 
 /* The state of a key as a transaction sees it. */
-FIELDS_OF(txn_record, blob_value_is_valid(it->type, it->large, it->value),
+FIELDS_OF(txn_record, true,
     FIELD_NUMBER(1, bool, live)
-    FIELD_NUMBER(2, uint8_t, type) /* An enum value_type. */
-    FIELD_NUMBER(3, bool, large)
+    FIELD_NUMBER(2, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
     FIELD_NUMBER(4, bool, has_siblings)
     FIELD_NUMBER(5, bool, needs_tombstone)
     FIELD_BYTES(6, value)
@@ -441,34 +438,6 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The latest Unix ms that the sender knows. */
     FIELD_STRUCT(5, message_checksums, checksums))
 
-/* Asks for one chunk of a large value. */
-MESSAGE(37, BLOB_REQUEST, blob_request, NO_KEY, EPOCH_ANY,
-        blob_on_message, &quorum->blobs, true,
-    /* The reference to the value, as in a payload: u8 = 0, size u64, chunk size u32, id. */
-    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
-    /* REFUSE_UNREADABLE if the sender's own copy is unreadable; else 0. */
-    FIELD_NUMBER(2, enum refuse_reason, reason, .max = 255)
-    FIELD_NUMBER(3, uint64_t, index))
-
-/* One chunk of a large value. */
-MESSAGE(38, BLOB_CHUNK, blob_chunk, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env, true,
-    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
-    FIELD_NUMBER(2, uint64_t, index)
-    FIELD_BYTES(3, stored) /* The chunk in its stored form; empty if the sender lacks it. */)
-
-/* Asks a replica to fetch a large value, before the write that refers to it. */
-MESSAGE(39, BLOB_OFFER, blob_offer, NO_KEY, EPOCH_ANY,
-        blob_on_message, &quorum->blobs, true,
-    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE))
-
-/* The offered value is durable at the sender. */
-MESSAGE(40, BLOB_OFFER_RESPONSE, blob_offer_response, NO_KEY, EPOCH_ANY,
-        blob_on_message, &quorum->blobs, true,
-    FIELD_BYTES(1, ref, .min = BLOB_REF_SIZE, .max = BLOB_REF_SIZE)
-    /* Not 0: the sender does not store the value. */
-    FIELD_NUMBER(2, enum refuse_reason, reason, .max = 255))
-
 /* Asks a replica of the key to run one step of a transaction. */
 MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
         txn_calls_on_call, &quorum->txn.calls, txn_call_has_arguments(it),
@@ -479,8 +448,7 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
     FIELD_STRUCT(5, txn_stamp, stamp)        /* What was read. */
     FIELD_NUMBER(6, bool, blind)             /* The key was not read. */
     FIELD_NUMBER(7, bool, sole)              /* The transaction has no other key. */
-    /* INTEND: the value to write. It travels as a version, so a large value is fetched first. */
-    FIELD_LIST(8, version, versions, .max = 1)
+    FIELD_LIST(8, version, versions, .max = 1) /* INTEND: the value to write. */
     FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
     FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
     FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */)

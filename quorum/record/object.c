@@ -59,7 +59,7 @@ bool version_has_valid_type(const struct version *version)
 {
     return !version_is_head(version) ||
            (version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
-            (version->flags & (VERSION_CAUSAL | VERSION_LARGE)) == 0);
+            (version->flags & VERSION_CAUSAL) == 0);
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)

@@ -39,12 +39,22 @@ enum version_kind {
 enum {
     VERSION_CAUSAL = 1,           /* Written with a context. */
     VERSION_TTL_UPDATE = 2,       /* `origin` and `revision` are valid. */
-    VERSION_LARGE = 4,            /* The payload is a struct blob_ref. */
     VERSION_COMPACTED = 8,        /* The sum includes those of the node's earlier actors. */
     VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
     VERSION_IMPLIED = 0x80,       /* A tombstone derived from a range tombstone. */
-    VERSION_FLAGS = VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_LARGE | VERSION_COMPACTED |
+    VERSION_FLAGS = VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_COMPACTED |
                     VERSION_TRANSACTIONAL | VERSION_IMPLIED,
+};
+
+/* The limits of a record, in bytes. A record travels in one message, which delays all others on its
+ * connection. Larger values need pages, and so transactions. */
+enum {
+    VALUE_RECORD_MAX = 8 * 1024 * 1024,        /* One value. */
+    SIBLINGS_SIZE_MAX = 2 * VALUE_RECORD_MAX,  /* The values that a causal write may leave. */
+    RESTORED_SIZE_MAX = 4 * SIBLINGS_SIZE_MAX, /* The same for a restore. */
+    /* Every replica applies those limits to its own copy, and may add an intent. Frames and disk
+     * reads must hold the merge of all copies. */
+    OBJECT_SIZE_MAX = 64 * VALUE_RECORD_MAX,
 };
 
 struct version {

@@ -49,7 +49,6 @@ struct op {
     bool string_only;  /* A write that fails with OUTCOME_WRONG_TYPE if it finds a collection. */
     uint8_t ttl_flags; /* OP_EXPIRE: flags of enum ttl_flag. */
     bool is_float;     /* OP_INCREMENT: the command is INCRBYFLOAT. */
-    bool large;        /* `value` is an encoded struct blob_ref. */
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
     bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
@@ -78,7 +77,6 @@ struct op_result {
     bool plain;     /* GET: the value comes from one SET, without increments or TTL updates. */
     bool valueless; /* GET: the key has only counters, which add to an older value. */
     bool found;     /* GET, SET ... GET, DEL: a live value existed. */
-    bool large;     /* `value` is an encoded struct blob_ref. */
     uint8_t type;   /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;

@@ -25,7 +25,6 @@ struct txn_record {
      * expired by its own clock must clear this field before it commits. */
     bool live;
     uint8_t type;      /* enum value_type. */
-    bool large;        /* `value` is an encoded struct blob_ref. */
     bool has_siblings; /* Causal writes have left several values; `value` is the newest. */
     /* An absent key: an unreachable replica may hold a value, which a delete must outrank. */
     bool needs_tombstone;

@@ -139,8 +139,7 @@ static size_t omit_known_values(struct object *object, const struct dotset *thei
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct version *version = &object->versions[i];
-        if (version->kind == VERSION_VALUE && (version->flags & VERSION_LARGE) == 0 &&
-            dotset_has(theirs, version->dot)) {
+        if (version->kind == VERSION_VALUE && dotset_has(theirs, version->dot)) {
             version->payload = (struct bytes){NULL, 0};
             version->payload_absent = true;
         }

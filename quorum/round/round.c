@@ -3,7 +3,6 @@
 #include "quorum/round/round.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -160,14 +159,6 @@ void round_return(struct round *round, uint64_t deadline_ns)
     round_reset(round);
 }
 
-void round_release(struct round *round)
-{
-    round_leave(round);
-    for (uint32_t i = 0; i < round->pinned_count; i++) {
-        blob_unpin(round->rounds->blobs, &round->pinned[i]);
-    }
-}
-
 /* Set the timer for the next thing that the round does by itself. */
 static void arm(struct round *round)
 {
@@ -209,20 +200,6 @@ void round_wake_at(struct round *round, uint64_t at_ns)
     ASSERT(round->kind == ROUND_NONE);
     round->wakes_owner = true;
     pending_wake_at(round->rounds->env, &round->pending, at_ns);
-}
-
-void round_pin(struct round *round, const struct blob_ref *ref)
-{
-    if (!blob_pin(round->rounds->blobs, ref)) {
-        return;
-    }
-    struct blob_ref *pinned =
-        ARENA_ARRAY(round->options.arena, struct blob_ref, round->pinned_count + 1);
-    for (uint32_t i = 0; i < round->pinned_count; i++) {
-        pinned[i] = round->pinned[i];
-    }
-    pinned[round->pinned_count++] = *ref;
-    round->pinned = pinned;
 }
 
 /* -- What a round sends. */
@@ -734,17 +711,6 @@ void round_write_and_query(struct round *round, const struct round_write *write,
 
 /* -- Responses. */
 
-bool round_lacks_large_value(const struct round *round, const struct version *version)
-{
-    struct blob_ref ref;
-
-    if (!version_blob(version, &ref)) {
-        return false;
-    }
-    const struct blob *blob = blob_find(round->rounds->blobs, &ref);
-    return blob == NULL || !blob->complete;
-}
-
 /* Return true if `message` is a usable response to the latest read request to the replica. A
  * response to an earlier one would describe other dots. */
 static bool is_expected(const struct round *round, unsigned replica, const struct message *message)
@@ -755,8 +721,7 @@ static bool is_expected(const struct round *round, unsigned replica, const struc
     ASSERT(replica < round->responses_count);
     for (uint32_t i = 0; i < body->versions_count; i++) {
         const struct version *version = &body->versions[i];
-        if ((round->query.want_payloads && version->payload_absent) ||
-            (round->options.owner->stores_responses && round_lacks_large_value(round, version))) {
+        if (round->query.want_payloads && version->payload_absent) {
             return false;
         }
     }
@@ -796,12 +761,8 @@ static const struct version *keep_versions(struct round *round, const struct ver
         known[i] = round->known[i];
     }
     for (uint32_t i = 0; i < versions_count; i++) {
-        struct blob_ref ref;
         copy[i] = versions[i];
         copy[i].payload = arena_copy_bytes(arena, copy[i].payload);
-        if (version_blob(&copy[i], &ref)) {
-            round_pin(round, &ref);
-        }
         hlc_observe(round->rounds->env, copy[i].timestamp);
     }
     round->known = known;
@@ -820,7 +781,7 @@ static void on_read_response(struct round *round, unsigned replica,
     response.versions = body->versions;
     response.versions_count = body->versions_count;
     if (round->kind == ROUND_WRITE_AND_QUERY && !shows_write(round, &response)) {
-        mark_failed(round, 1U << replica); /* The write was refused, or waits for a large value. */
+        mark_failed(round, 1U << replica); /* The write was refused. */
         return;
     }
     slot->answered = true;
@@ -1298,10 +1259,9 @@ static const struct pending_kind HINTS = {
     .on_response = on_hint_response,
 };
 
-void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct blobs *blobs,
-                 struct fence *fence)
+void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct fence *fence)
 {
-    *rounds = (struct rounds){.env = layer->env, .layer = layer, .blobs = blobs, .fence = fence};
+    *rounds = (struct rounds){.env = layer->env, .layer = layer, .fence = fence};
 }
 
 bool rounds_can_run(const struct rounds *rounds, uint16_t partition)

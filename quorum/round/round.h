@@ -28,8 +28,6 @@
 #include "quorum/record/merge.h"
 #include "quorum/record/tally.h"
 
-struct blob_ref;
-struct blobs;
 struct fence;
 struct round;
 struct sloppy;
@@ -46,7 +44,6 @@ enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE, ROUND_WRITE_AND_QUERY };
 struct rounds {
     struct env *env;
     struct vnode_layer *layer;
-    struct blobs *blobs;
     struct fence *fence;
 };
 
@@ -71,7 +68,6 @@ struct round_owner {
     /* A round waits for suspect replicas, and repeats requests that were refused or lost. This is
      * for owners whose failure is expensive, such as a transaction that has stored intents. */
     bool retries;
-    bool stores_responses; /* A response counts only if this node has its large values. */
 };
 
 /* What an owner works on. The pointers must outlive the round. */
@@ -112,8 +108,6 @@ struct round {
     struct round_options options;
     uint64_t start_ns;
     struct stopwatch stopwatch;
-    const struct blob_ref *pinned; /* The large values that are pinned until round_release. */
-    uint32_t pinned_count;
 
     /* The placement. */
     uint64_t epoch;
@@ -153,8 +147,7 @@ struct round {
 /* -- All rounds. */
 
 /* Initialize the shared state, which owns no memory. The arguments must outlive it. */
-void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct blobs *blobs,
-                 struct fence *fence);
+void rounds_init(struct rounds *rounds, struct vnode_layer *layer, struct fence *fence);
 /* Return true if this node is a replica of `partition` that counts toward its quorums. */
 bool rounds_can_run(const struct rounds *rounds, uint16_t partition);
 /* Return the struct of `owner` that has this id, or NULL. */
@@ -182,8 +175,6 @@ void round_init(struct round *round, struct rounds *rounds, const struct round_o
 void round_leave(struct round *round);
 /* Undo round_leave, under a new id and with this deadline, and call round_reset. */
 void round_return(struct round *round, uint64_t deadline_ns);
-/* Call round_leave, and unpin the large values. The arena must still be valid. */
-void round_release(struct round *round);
 /* End the current round, if there is one, without a callback. Its responses stay valid. */
 void round_stop(struct round *round);
 /* Call round_stop, discard the responses, and take the current placement. */
@@ -194,8 +185,6 @@ void round_renumber(struct round *round);
 void round_raise_r(struct round *round, uint8_t r);
 /* Call on_wake at `at_ns`, unless a round starts before that. No round may be running. */
 void round_wake_at(struct round *round, uint64_t at_ns);
-/* Keep the chunks of a large value until round_release, because the owner may write it. */
-void round_pin(struct round *round, const struct blob_ref *ref);
 
 /* -- What a round sends. Each message is in the round's arena. */
 
@@ -243,9 +232,6 @@ bool round_ask_unreported(struct round *round, const struct merged *merged);
 /* Continue the round without the replicas in `mask`, until the others form `need`. May call back.
  * Return false, and change nothing, if the others are too few. */
 bool round_continue_without(struct round *round, uint32_t mask, struct tally need);
-/* Return true if this node lacks the large value of `version`. With little disk space, a response
- * arrives without a fetch of its large values. */
-bool round_lacks_large_value(const struct round *round, const struct version *version);
 /* Return the version with this dot from `local` or from a response, or NULL. */
 const struct version *round_find_version(const struct round *round, const struct object *local,
                                          struct dot dot);

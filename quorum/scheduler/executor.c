@@ -423,7 +423,6 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
         .write = {.key = entry->base.key,
                   .live = entry->live,
                   .type = entry->value.type,
-                  .large = entry->value.large,
                   .value = entry->value.bytes,
                   .expiry_ms = entry->value.expiry_ms},
     };

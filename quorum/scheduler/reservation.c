@@ -2,7 +2,6 @@
 #include "quorum/scheduler/reservation.h"
 
 #include "base/hash.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
@@ -31,8 +30,6 @@ struct delayed_write {
     uint64_t hash;
     uint64_t serial; /* Of the newest reservation when the write arrived. */
     uint64_t arrived_ns;
-    bool pins; /* The wait may last longer than the chunks of an unreferenced value are kept. */
-    struct blob_ref ref;
 };
 
 static int compare_hashes(const void *a, const void *b)
@@ -133,21 +130,16 @@ static void on_timer(void *context, struct timer *timer)
             continue;
         }
         end_delay(reservations, write);
-        if (write->pins) {
-            blob_unpin(reservations->blobs, &write->ref);
-        }
         free_write(reservations, write);
     }
     reservations->hooks.on_release(reservations->hooks.context);
 }
 
 void txn_reservations_init(struct txn_reservations *reservations, struct env *env,
-                           struct blobs *blobs, struct txn_reservation_hooks hooks)
+                           struct txn_reservation_hooks hooks)
 {
-    *reservations = (struct txn_reservations){.env = env,
-                                              .blobs = blobs,
-                                              .hooks = hooks,
-                                              .timer = {.fire = on_timer, .context = reservations}};
+    *reservations = (struct txn_reservations){
+        .env = env, .hooks = hooks, .timer = {.fire = on_timer, .context = reservations}};
     list_init(&reservations->active);
     list_init(&reservations->writes);
 }
@@ -292,8 +284,6 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
     write->op.value = arena_copy_bytes(&write->arena, op->value);
     write->op.context =
         arena_copy(&write->arena, op->context, op->context_count * sizeof(*op->context));
-    write->pins = op->large && blob_ref_decode(op->value, &write->ref) &&
-                  blob_pin(reservations->blobs, &write->ref);
     list_push_back(&reservations->writes, &write->link);
     reservations->writes_count++;
     env->stats.txn_writes_delayed++;

@@ -15,8 +15,6 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/scheduler/job.h"
 
-struct blobs;
-
 enum {
     TXN_RESERVATION_SMALL_MAX = 256, /* More keys make a reservation large. */
     /* An attempt that takes this long is too expensive to be repeated without a reservation. */
@@ -45,7 +43,6 @@ struct txn_reservation_hooks {
 
 struct txn_reservations {
     struct env *env;
-    struct blobs *blobs;
     struct txn_reservation_hooks hooks;
     struct list active, writes; /* Reservations and delayed writes, oldest first. */
     uint32_t active_count, writes_count;
@@ -55,7 +52,7 @@ struct txn_reservations {
 
 /* Initialize an empty set. */
 void txn_reservations_init(struct txn_reservations *reservations, struct env *env,
-                           struct blobs *blobs, struct txn_reservation_hooks hooks);
+                           struct txn_reservation_hooks hooks);
 /* Free all memory. Delayed writes are dropped without a callback. */
 void txn_reservations_release(struct txn_reservations *reservations);
 /* Return how long a reservation lasts in ns: its `hold_ms`, but at most twice txn-max-time-ms, plus
@@ -69,8 +66,7 @@ void txn_reservations_announce(struct txn_reservations *reservations,
 /* Apply MESSAGE_TXN_RESERVE, and return the reservation, which borrows its hashes. */
 struct txn_reservation txn_reservations_on_message(struct txn_reservations *reservations,
                                                    uint16_t from, const struct message *message);
-/* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. A large value
- * stays pinned meanwhile. */
+/* If `op` writes a reserved key, keep a copy for hooks.start_write and return true. */
 bool txn_reservations_delay_write(struct txn_reservations *reservations, const struct op *op,
                                   struct callback waiter);
 /* Start all delayed writes soon, because a graceful shutdown has begun. */

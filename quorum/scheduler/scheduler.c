@@ -679,7 +679,7 @@ bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)
     return list_empty(&scheduler->jobs) && scheduler->reservations.writes_count == 0;
 }
 
-void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes, struct blobs *blobs,
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                         struct coordinator *coordinator, struct txn_protocol *protocol)
 {
     struct env *env = vnodes->env;
@@ -696,7 +696,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes, 
         .turn = {.fire = on_turn, .context = scheduler},
     };
     txn_routes_init(&scheduler->routes, vnodes);
-    txn_reservations_init(&scheduler->reservations, env, blobs,
+    txn_reservations_init(&scheduler->reservations, env,
                           (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
     txn_batches_init(&scheduler->batches);
     list_init(&scheduler->jobs);

@@ -34,7 +34,7 @@ struct txn_scheduler {
 };
 
 /* Initialize the scheduler, which must stay at its address. */
-void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes, struct blobs *blobs,
+void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                         struct coordinator *coordinator, struct txn_protocol *protocol);
 /* Free all memory. Jobs are dropped without a callback, and the protocol must call no waiter
  * afterwards. */

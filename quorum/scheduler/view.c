@@ -296,9 +296,8 @@ static struct txn_value value_of(const struct txn_view_entry *entry)
     const struct txn_record *base = &entry->base;
 
     ASSERT(entry->written ? entry->live : base->live);
-    return entry->written
-               ? entry->value
-               : (struct txn_value){base->type, base->large, base->value, base->expiry_ms};
+    return entry->written ? entry->value
+                          : (struct txn_value){base->type, base->value, base->expiry_ms};
 }
 
 enum txn_get txn_view_get(struct txn_view *view, struct bytes key, struct txn_value *value)

@@ -20,7 +20,6 @@ struct txn_view;
 /* The value of a live key. */
 struct txn_value {
     uint8_t type;       /* enum value_type. */
-    bool large;         /* `bytes` is an encoded struct blob_ref. */
     struct bytes bytes; /* The contents. */
     int64_t expiry_ms;  /* Unix ms; 0: never. */
 };

@@ -12,7 +12,6 @@
 #include "quorum/scrub/disk_scan.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -87,7 +86,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     health_set_file_corrupt(disk_scan->health, true);
 }
 
-void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, struct blobs *blobs)
+void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
 {
     uint32_t partitions = layer->env->options.partitions_count;
 
@@ -98,7 +97,6 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, stru
         .summary = &layer->summary,
         .health = &layer->health,
         .store = &layer->store,
-        .blobs = blobs,
         .timer = {.fire = on_timer, .context = disk_scan, .rank = TIMER_RANK_DISK_SCAN},
     };
     timer_set(layer->env->background, &disk_scan->timer, 0);
@@ -267,7 +265,6 @@ void disk_scan_serve(struct disk_scan *disk_scan)
 /* Handle a record that the scan has decoded and that has not changed since. */
 static void check_object(struct disk_scan *disk_scan, struct bytes key, const struct object *object)
 {
-    blob_on_found(disk_scan->blobs, key, object);
     orphan_set_note(disk_scan->store->orphans, key, object, NULL);
     vnodes_notify_scrubbed(disk_scan->vnodes, key, object);
 }
@@ -289,7 +286,6 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
         return;
     }
     disk_scan->env->stats.corrupt_records++;
-    blob_on_found(disk_scan->blobs, entry->key, NULL);
     (void)store_restore_range_tombstone(disk_scan->store, entry->key); /* This changes the key. */
     if (recount_record(&disk_scan->recount, entry->key, NULL)) {
         health_on_unreadable(disk_scan->health, entry->key);
@@ -330,9 +326,6 @@ static void partition_end(struct disk_scan *disk_scan)
 
     ASSERT(disk_scan->scan_id == 0);
     recount_end(&disk_scan->recount);
-    if (!disk_scan->is_resumed) {
-        blob_on_all_found(disk_scan->blobs, partition);
-    }
     if (disk_scan->has_unreadable || disk_scan->has_mismatch) {
         env->stats.scrub_scan_mismatches++;
     } else if (!summary_has_unreliable(disk_scan->summary, partition)) {

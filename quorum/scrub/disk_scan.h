@@ -6,7 +6,6 @@
 #include "base/timers.h"
 #include "quorum/vnode/summary.h"
 
-struct blobs;
 struct group_commit;
 struct env;
 struct health;
@@ -22,7 +21,6 @@ struct disk_scan {
     struct summary *summary;
     struct health *health;
     struct store *store;
-    struct blobs *blobs;
 
     int64_t *read_ns; /* By partition: when its last scan ended. It can precede the start. */
     bool *due;        /* By partition: it is scanned before the others. */
@@ -52,7 +50,7 @@ struct disk_scan {
 };
 
 /* Initialize the module. All arguments must outlive it. */
-void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer, struct blobs *blobs);
+void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer);
 /* Free the module's memory. */
 void disk_scan_release(struct disk_scan *disk_scan);
 /* Restore the position of the pass from its meta record. An invalid one starts a new pass. */

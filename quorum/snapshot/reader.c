@@ -1,13 +1,12 @@
 #include "quorum/snapshot/reader.h"
 
-#include "quorum/blob/blob.h"
 #include "quorum/record/intent.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
 #include "ring/slot.h"
 
-enum { ARENA_BLOCK_SIZE = 64 * 1024, CHUNKS_IN_FLIGHT = 16, CHUNK_CHECKSUM_SIZE = 8 };
+enum { ARENA_BLOCK_SIZE = 64 * 1024 };
 
 /* The outcome of one use of a decision record. */
 struct decision {
@@ -273,59 +272,4 @@ bool snapshot_reader_scan(struct snapshot_reader *reader, uint16_t partition,
     buf_release(&from);
     arena_release(&arena);
     return is_ok;
-}
-
-/* -- Large values. */
-
-/* Append the chunks from `first` on that `copy` has intact, at most CHUNKS_IN_FLIGHT. Return their
- * number. */
-static uint32_t fetch_chunks(struct snapshot_reader *reader, struct snapshot_copy *copy,
-                             const struct blob_ref *ref, uint32_t first, struct buf *out)
-{
-    uint64_t total = (ref->size + ref->chunk_size - 1) / ref->chunk_size;
-    uint32_t count = (uint32_t)MIN(total - first, (uint64_t)CHUNKS_IN_FLIGHT), done = 0;
-    uint8_t key[BLOB_CHUNK_KEY_SIZE];
-    struct arena arena;
-
-    ASSERT(first < total);
-    arena_init(&arena, ARENA_BLOCK_SIZE);
-    memcpy(key, ref->id, BLOB_ID_SIZE);
-    for (uint32_t i = 0; i < count; i++) {
-        be32_set(key + BLOB_ID_SIZE, first + i);
-        reader->io.send(
-            reader->io.context, copy->source,
-            &(struct snapshot_request){.action = SNAPSHOT_CHUNK, .key = {key, sizeof(key)}});
-    }
-    for (uint32_t i = 0; i < count; i++) {
-        struct bytes stored = {NULL, 0}, chunk;
-        size_t size = CHUNK_CHECKSUM_SIZE + (size_t)blob_chunk_size(ref, first + i);
-        copy->is_failed = !reader->io.receive(reader->io.context, copy->source, &arena, &stored);
-        stored.size = MIN(stored.size, size); /* A file may pad its chunks. */
-        if (!copy->is_failed && done == i && blob_chunk_verify(ref, first + i, stored, &chunk)) {
-            buf_put_bytes(out, chunk);
-            done++;
-        }
-    }
-    arena_release(&arena);
-    return done;
-}
-
-bool snapshot_reader_get_large(struct snapshot_reader *reader, struct bytes key,
-                               const struct blob_ref *ref, struct buf *out)
-{
-    struct snapshot_copies copies = copies_of(reader, key);
-    unsigned turn = ref->id[BLOB_ID_SIZE - 1]; /* Spreads the values over the replicas. */
-    unsigned misses = 0;
-    uint32_t next = 0;
-
-    while ((uint64_t)next * ref->chunk_size < ref->size) {
-        if (misses == copies.count) {
-            return fail(reader, &copies);
-        }
-        uint32_t done = fetch_chunks(reader, &copies.items[turn % copies.count], ref, next, out);
-        next += done;
-        turn += done == 0;
-        misses = done == 0 ? misses + 1 : 0;
-    }
-    return true;
 }

@@ -10,7 +10,6 @@
 #pragma once
 
 #include "base/map.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/snapshot/request.h"
 #include "quorum/snapshot/sources.h"
 
@@ -30,7 +29,7 @@ struct snapshot_io {
 enum snapshot_failure {
     SNAPSHOT_FAILURE_NONE,
     SNAPSHOT_FAILURE_QUORUM,  /* Too many sources have failed. */
-    SNAPSHOT_FAILURE_CORRUPT, /* Too few replicas have a readable copy of some record or chunk. */
+    SNAPSHOT_FAILURE_CORRUPT, /* Too few replicas have a readable copy of some record. */
 };
 
 struct snapshot_reader {
@@ -62,7 +61,3 @@ MUST_CHECK bool snapshot_reader_scan(struct snapshot_reader *reader, uint16_t pa
  * with memory from `arena`. Return false with reader->failure set. */
 MUST_CHECK bool snapshot_reader_get(struct snapshot_reader *reader, const struct bytes *keys,
                                     unsigned count, struct arena *arena, struct object *objects);
-/* Append the large value of `key` to `out`, taking each chunk from any replica on which it is
- * intact. Return false with reader->failure set. */
-MUST_CHECK bool snapshot_reader_get_large(struct snapshot_reader *reader, struct bytes key,
-                                          const struct blob_ref *ref, struct buf *out);

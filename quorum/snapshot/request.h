@@ -15,7 +15,6 @@ enum snapshot_action {
     SNAPSHOT_RESUME, /* Lower the barrier. The reply is empty. */
     SNAPSHOT_SCAN,   /* The reply is a batch from [key, end), without the pages of collections. */
     SNAPSHOT_GET,    /* The reply is the record of `key`; empty if there is none. */
-    SNAPSHOT_CHUNK, /* The reply is the stored chunk `key` of a large value; empty if unreadable. */
 };
 
 struct snapshot_request {

@@ -11,7 +11,6 @@
 #include "quorum/transfer/send.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -52,26 +51,6 @@ struct send_job {
     uint64_t sequence;    /* The scan sees all batches before this one. */
 };
 
-/* The receiver fetches all large values of a chunk before it merges the chunk. */
-enum { LARGE_BYTES_MAX = 16 * 1024 * 1024 };
-
-/* Return the total size of the large values to which a record refers. */
-static uint64_t large_bytes(const struct transfers *transfers, const struct quorum_scanned *entry)
-{
-    struct object object;
-    struct blob_ref ref;
-    uint64_t size = 0;
-
-    if (transfers->blobs->all.count == 0 ||
-        object_decode(entry->value, entry->key, &transfers->env->step, &object) != OK) {
-        return 0;
-    }
-    for (uint32_t i = 0; i < object.versions_count; i++) {
-        size += version_blob(&object.versions[i], &ref) ? ref.size : 0;
-    }
-    return size;
-}
-
 /* Return how many of the scanned entries go into one chunk. The chunk ends at a slot boundary
  * unless its only slot is too large. `more` means that the scan stopped before the partition's
  * end. */
@@ -79,12 +58,10 @@ static size_t transfer_chunk_end(const struct transfers *transfers,
                                  const struct quorum_scanned *entries, size_t count, bool more)
 {
     size_t end = 0, bytes = 0;
-    uint64_t large = 0;
 
     while (end < count && end < transfers->env->config->transfer_chunk_keys) {
         bytes += entries[end].key.size + entries[end].value.size;
-        large += large_bytes(transfers, &entries[end]);
-        if (end > 0 && (bytes > TRANSFER_CHUNK_BYTES || large > LARGE_BYTES_MAX)) {
+        if (end > 0 && bytes > TRANSFER_CHUNK_BYTES) {
             break;
         }
         end++;
@@ -466,8 +443,7 @@ static size_t omit_held_values(const struct send_job *job, struct object *object
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct version *version = &object->versions[i];
-        if (version->kind == VERSION_VALUE && (version->flags & VERSION_LARGE) == 0 &&
-            dotset_has(&job->held, version->dot)) {
+        if (version->kind == VERSION_VALUE && dotset_has(&job->held, version->dot)) {
             size += version->payload.size;
             version->payload = (struct bytes){NULL, 0};
             version->payload_absent = true;

@@ -5,7 +5,6 @@
 #include "quorum/transfer/transfer.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -544,7 +543,6 @@ static bool drop_key(struct transfers *transfers, const struct quorum_scanned *e
         store_save(transfers->store, entry->key, &empty, &before);
         return true;
     }
-    blob_on_lost(transfers->blobs, entry->key);
     summary_on_lost(transfers->summary, entry->key);
     quarantine_on_saved(transfers->quarantine, entry->key);
     group_commit_put(transfers->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
@@ -1939,7 +1937,6 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .health = &layer->health,
         .store = &layer->store,
         .readiness = &layer->readiness,
-        .blobs = epochs->rounds->blobs,
         .fence = epochs->rounds->fence,
         .rounds = epochs->rounds,
         .epochs = epochs,
@@ -2430,7 +2427,7 @@ static bool chunk_is_valid(const struct transfers *transfers, const struct trans
             transfer_cursor_is_valid(transfers, transfer->partition, chunk->last));
 }
 
-/* Return the work of merging a chunk, which includes fetching its large values. */
+/* Return the work of merging a chunk. */
 static uint64_t chunk_cost(const struct message_chunk *chunk)
 {
     uint64_t cost = 0;

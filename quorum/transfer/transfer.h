@@ -20,7 +20,6 @@
 #include "quorum/transfer/send.h"
 #include "quorum/vnode/vnode.h"
 
-struct blobs;
 struct group_commit;
 struct rounds;
 struct env;
@@ -121,7 +120,6 @@ struct transfers {
     struct health *health;
     struct store *store;
     struct readiness *readiness;
-    struct blobs *blobs;
     struct fence *fence;
     struct rounds *rounds;
     struct store_epochs *epochs;

@@ -15,7 +15,6 @@ static struct version version_of(const struct txn_record *write)
     return (struct version){.dot = {0, 1},
                             .expiry_ms = write->expiry_ms,
                             .kind = VERSION_VALUE,
-                            .flags = write->large ? VERSION_LARGE : 0,
                             .type = write->type,
                             .payload_size = write->value.size,
                             .payload = write->value};
@@ -74,7 +73,6 @@ bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_
         const struct version *version = body->versions;
         out->access.write = (struct txn_record){.live = true,
                                                 .type = version->type,
-                                                .large = (version->flags & VERSION_LARGE) != 0,
                                                 .value = version->payload,
                                                 .expiry_ms = version->expiry_ms};
     }

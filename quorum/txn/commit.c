@@ -407,7 +407,6 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
     if (access->writes && write->live) {
         item.access.write = (struct txn_record){.live = true,
                                                 .type = write->type,
-                                                .large = write->large,
                                                 .value = arena_copy_bytes(arena, write->value),
                                                 .expiry_ms = write->expiry_ms};
     }

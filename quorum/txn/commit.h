@@ -23,8 +23,7 @@ struct txn_access {
     struct txn_record read; /* As txn_read returned it. Only `key`, `live` and `stamp` are used. */
     bool blind;             /* The key was not read, so only `read.key` is used. Needs `writes`. */
     bool writes;
-    /* The new state, if `writes`: `live` (false deletes), `type`, `large`, `value`, `expiry_ms`. A
-     * large value must be the key's current one, or must have been created for this key. */
+    /* The new state, if `writes`: `live` (false deletes), `type`, `value` and `expiry_ms`. */
     struct txn_record write;
 };
 

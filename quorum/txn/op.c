@@ -41,7 +41,7 @@ void txn_op_free(struct txn_op *op)
 {
     ASSERT(op->ops->count > 0);
     op->ops->count--;
-    round_release(&op->round);
+    round_leave(&op->round);
     arena_release(&op->arena);
     mem_free(op);
 }
@@ -304,7 +304,6 @@ static const struct round_owner OWNER = {
     .on_discard = on_discard,
     .on_wake = on_wake,
     .retries = true,
-    .stores_responses = true,
 };
 
 /* -- All operations. */

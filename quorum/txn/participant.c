@@ -2,7 +2,6 @@
 #include "quorum/txn/participant.h"
 
 #include "base/mutant.h"
-#include "quorum/blob/blob.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -222,24 +221,6 @@ static struct bytes causal_dots(const struct object *object, struct arena *arena
     return (struct bytes){dots, size};
 }
 
-/* A version may be stored only where its large value is. Return false while it is being fetched. */
-static bool has_large_value(const struct service *service)
-{
-    struct blobs *blobs = service->participant->blobs;
-    struct blob_ref ref;
-
-    if (!service->call.access.write.large) {
-        return true;
-    }
-    struct blob *blob = blob_ref_decode(service->call.access.write.value, &ref)
-                            ? blob_find_or_add(blobs, &ref, service->op.partition)
-                            : NULL;
-    if (blob != NULL && !blob->complete) {
-        blob_fetch(blobs, blob, QUORUM_MEMBER_NONE);
-    }
-    return blob != NULL && blob->complete;
-}
-
 /* Rule 7: issue an intent if this replica holds exactly what the transaction read, and no intent.
  */
 static void serve_intend(struct txn_op *op, const struct object *object)
@@ -257,9 +238,9 @@ static void serve_intend(struct txn_op *op, const struct object *object)
         conflict(op);
         return;
     }
-    enum outcome admitted = txn_op_admit(op, !write->live || write->large);
-    if (admitted != OUTCOME_DONE || !has_large_value(service)) {
-        finish(op, admitted != OUTCOME_DONE ? admitted : OUTCOME_CONFLICT);
+    enum outcome admitted = txn_op_admit(op, !write->live);
+    if (admitted != OUTCOME_DONE) {
+        finish(op, admitted);
         return;
     }
     const struct intent intent = {.decision = service->call.decision,
@@ -270,7 +251,6 @@ static void serve_intend(struct txn_op *op, const struct object *object)
                                   .value = write->value,
                                   .type = write->type};
     struct version version = {.kind = VERSION_INTENT,
-                              .flags = write->large ? VERSION_LARGE : 0,
                               .payload = intent_encode(&intent, &op->arena)};
     service->rank = intent_rank(op, object);
     rank_assign(&version, service->rank);

@@ -6,7 +6,6 @@
 
 #include "quorum/txn/call.h"
 
-struct blobs;
 struct txn_absences;
 struct txn_decisions;
 struct txn_ops;
@@ -14,7 +13,6 @@ struct txn_watches;
 
 struct txn_participant {
     struct env *env;
-    struct blobs *blobs;
     struct txn_ops *ops;
     struct txn_watches *watches;
     struct txn_absences *absences;

@@ -18,7 +18,6 @@ void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
     txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches, &protocol->calls);
     protocol->participant = (struct txn_participant){
         .env = layer->env,
-        .blobs = rounds->blobs,
         .ops = &protocol->ops,
         .watches = &protocol->watches,
         .absences = &protocol->absences,

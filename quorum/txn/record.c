@@ -35,7 +35,6 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
     ASSERT(!shown.payload_absent);
     record.live = true;
     record.type = shown.type;
-    record.large = shown.kind == VERSION_VALUE && (shown.flags & VERSION_LARGE) != 0;
     record.value = shown.payload;
     record.expiry_ms = shown.expiry_ms;
     record.stamp = (struct txn_stamp){shown.timestamp, version_origin(&shown), shown.revision, 0};

@@ -15,7 +15,6 @@ static struct version committed_version(const struct object *object, const struc
     const struct version *top = object_top(object);
     struct version version = {
         .kind = intent->live ? VERSION_VALUE : VERSION_TOMBSTONE,
-        .flags = held->flags & VERSION_LARGE,
         .type = intent->type,
         .expiry_ms = intent->expiry_ms,
         .payload = intent->value,
@@ -26,12 +25,10 @@ static struct version committed_version(const struct object *object, const struc
                      !MUTANT(txn_resolve_dominated);
 
     if (outranked) {
-        version =
-            (struct version){.kind = top->kind,
-                             .flags = top->kind == VERSION_VALUE ? top->flags & VERSION_LARGE : 0,
-                             .type = top->type,
-                             .expiry_ms = top->expiry_ms,
-                             .payload = top->payload};
+        version = (struct version){.kind = top->kind,
+                                   .type = top->type,
+                                   .expiry_ms = top->expiry_ms,
+                                   .payload = top->payload};
     }
     rank_assign(&version, rank_of(outranked ? top : held));
     return version;

@@ -6,7 +6,6 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
@@ -69,13 +68,7 @@ static uint64_t capped_expiry(int64_t expiry_ms)
 
 uint64_t version_cost(const struct version *version)
 {
-    struct blob_ref ref;
-
-    if (version->payload_absent) {
-        return VERSION_COST + version->payload_size;
-    }
-    bool large = (version->flags & VERSION_LARGE) != 0 && version_blob(version, &ref);
-    return VERSION_COST + (large ? ref.size : version->payload.size);
+    return VERSION_COST + (version->payload_absent ? version->payload_size : version->payload.size);
 }
 
 struct content summary_checksum(struct bytes key, const struct object *object)

@@ -23,7 +23,6 @@
 #include "redis/session/hold.h"
 #include "redis/session/inflight.h"
 #include "redis/session/keyspace_events.h"
-#include "redis/session/large_value.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/limits.h"
 #include "redis/session/login.h"
@@ -108,7 +107,6 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->inflight = inflight_new(clients);
     clients->admission = admission_new(clients);
     clients->calls = calls_new(clients);
-    clients->large_values = large_value_new(clients);
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
                                                         .context = clients},
@@ -143,7 +141,6 @@ void clients_free(struct clients *clients)
     command_stats_free(clients);
     runners_free(clients->runners);
     scripts_free(clients->scripts);
-    large_value_free(clients);
     operation_abandon_all(clients);
     calls_free(clients);
     admission_free(clients);
@@ -291,14 +288,6 @@ static void on_result(void *context, uint64_t token, const void *result)
     }
 }
 
-void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
-                      struct bytes chunk)
-{
-    enter(clients, now);
-    large_value_on_chunk(clients, token, err, chunk);
-    leave(clients);
-}
-
 void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key)
 {
     enter(clients, now);
@@ -435,7 +424,6 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     hold_drain(clients, was_serving);
     routing_drain(clients);
     calls_drain(clients);
-    large_value_drain(clients);
     blocked_drain(clients);
     leave(clients);
 }

@@ -62,9 +62,6 @@ void clients_on_key_changed(struct clients *clients, struct now now, struct byte
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output);
-/* Deliver a chunk of a large value that was read, or report the end of its replication. */
-void clients_on_chunk(struct clients *clients, struct now now, uint64_t token, enum err err,
-                      struct bytes chunk);
 /* Append this node's activity report for another node. Return false if `request` is malformed. */
 bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
                         struct buf *out);

@@ -36,12 +36,6 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
 
 enum run run_read_head(struct invocation *in)
 {
-    in->call->value_use = VALUE_UNUSED; /* A head is never stored in chunks. */
-    return run_value_read(in);
-}
-
-enum run run_value_read(struct invocation *in)
-{
     /* A command of arity 3, such as HGET or LINDEX, checks nothing before it asks for its key. */
     bool checks_arguments = in->argc > 2 && in->command->arity != 3;
 

@@ -6,7 +6,5 @@
 
 #include "redis/session/env.h"
 
-/* Run a command that reads one key of any type, such as DUMP. */
-enum run run_value_read(struct invocation *in);
-/* Run such a command that needs no bytes of a large string, such as HGET or MEMORY USAGE. */
+/* Run a command that reads one key of any type, such as HGET or DUMP. */
 enum run run_read_head(struct invocation *in);

@@ -20,7 +20,6 @@
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/key_order.h"
-#include "redis/session/large_argument.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
 #include "redis/session/pubsub.h"
@@ -166,15 +165,9 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
     const struct shell_stats *shell = in->clients->io.shell_stats(in->clients->io.context);
     const struct options *options = in->clients->options;
     bool is_delete = has_trait(in, COMMAND_DELETE);
-    bool discarded = large_argument_was_discarded(in->session);
 
-    if (view->disk_space == DISK_SPACE_OK && discarded) {
-        reply_error(&in->reply, "MISCONF free disk space fell below disk-reserve while this value "
-                                "was being received; nothing was applied");
-        return false;
-    }
     if (has_space(view->disk_space, is_delete) || shell == NULL ||
-        (!discarded && peer_has_space(view, is_delete))) {
+        peer_has_space(view, is_delete)) {
         return true;
     }
     reply_error_printf(&in->reply,

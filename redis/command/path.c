@@ -8,14 +8,14 @@ static bool has_trait(const struct invocation *in, unsigned traits)
     return (in->command->traits & traits) != 0;
 }
 
-/* The order of a stream is the order of submission. A large value is stored before its transaction
- * is submitted, and a session that has used weaker consistency may have to read first. */
+/* The order of a stream is the order of submission, and a session that has used weaker consistency
+ * may have to read first. A large request runs alone, so that a pipeline holds few of them. */
 static bool may_stream(const struct invocation *in)
 {
     const struct session *session = in->session;
 
     return !in->has_options && !has_trait(in, COMMAND_EXCLUSIVE) && session->guarantees == NULL &&
-           consistency_is_default(session) && session->large_argument == NULL &&
+           consistency_is_default(session) &&
            session->input.request_size < in->clients->options->large_value_bytes;
 }
 

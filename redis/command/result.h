@@ -11,6 +11,5 @@
  * they are either `results` or the contents of the empty buffer `copy`. */
 struct bytes result_publish(struct call *call, struct bytes results, struct buf *copy);
 /* Record one command's result in the statistics, MONITOR and ACL LOG, write its reply, and finish
- * `call`. Large values are fetched first, so the call may finish later, or with an error. `result`
- * is borrowed. */
+ * `call`. `result` is borrowed. */
 void result_reply(struct call *call, const struct program_result *result);

@@ -33,7 +33,7 @@
     {"getbit", 3, ACCESS, "readonly fast", "read bitmap fast", 1, 1, 1, "RO access", "", "2.2.0",
      "bitmap",
      "Reads one bit of a value.",
-     "key:key offset:integer", PATH_READ, run_getbit, 0, apply_getbit},
+     "key:key offset:integer", PATH_READ, run_read, 0, apply_getbit},
     {"setbit", 4, WRITE, "write denyoom", "write bitmap slow", 1, 1, 1, "RW access update", "",
      "2.2.0", "bitmap",
      "Changes one bit of a value and returns the previous bit.",

@@ -10,14 +10,11 @@
 #include "redis/session/guarantees.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
-#include "redis/session/large_argument.h"
-#include "redis/session/large_value.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 
-enum { LARGE_VALUES_MAX = 1024 }; /* Of one command. They are stored in parallel. */
-enum { WAITED_KEY_SIZE = 512 };   /* The queue entry and the subscription of a blocked client. */
-enum { WAITED_COPIES = 7 };       /* The measured copies of a blocked client's keys. */
+enum { WAITED_KEY_SIZE = 512 }; /* The queue entry and the subscription of a blocked client. */
+enum { WAITED_COPIES = 7 };     /* The measured copies of a blocked client's keys. */
 
 struct transact {
     struct call *call;
@@ -31,9 +28,6 @@ struct transact {
     uint64_t stream;
     uint32_t commands_count;
     uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
-    size_t *large_offsets;  /* The places of the references to large values in the program. */
-    uint32_t storing_count; /* The large values that are still being stored. */
-    struct op_result store_failure; /* Its outcome is OUTCOME_DONE if no large value has failed. */
     bool writes, has_script;
     bool has_scan;      /* A command needs a nested call, and therefore this node. */
     bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
@@ -129,27 +123,13 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
     return create(in, watches, ATTEMPT_NONE);
 }
 
-static bool has_pairs(const struct invocation *in)
-{
-    return (in->command->traits & COMMAND_PAIRS) != 0;
-}
-
-static void add_command(struct transact *transact, const struct invocation *in, uint8_t database,
-                        const uint32_t *large_indexes, uint32_t large_count)
+void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
 {
     unsigned traits = in->command->traits;
     struct command_keys keys = command_keys(in->command, in->argv, in->argc);
     uint32_t count = command_accesses_data(in->command) ? keys.count : 0;
 
-    if (large_count == 0) {
-        (void)program_add(&transact->program, database, in->argv, in->argc, 0);
-    } else if (has_pairs(in)) {
-        program_add_marked(&transact->program, database, in->argv, in->argc, large_indexes,
-                           large_count, transact->large_offsets);
-    } else {
-        transact->large_offsets[0] =
-            program_add(&transact->program, database, in->argv, in->argc, large_indexes[0]);
-    }
+    program_add(&transact->program, database, in->argv, in->argc);
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
@@ -167,11 +147,6 @@ static void add_command(struct transact *transact, const struct invocation *in, 
         struct bytes word = i == 0 ? bytes_of(in->command->name) : in->argv[i];
         transact->fingerprint = hash_seeded(word, transact->fingerprint + database);
     }
-}
-
-void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
-{
-    add_command(transact, in, database, NULL, 0);
 }
 
 /* ---- The result ---- */
@@ -317,7 +292,6 @@ static void repair_next_key(struct transact *transact)
         const struct cluster_view *view = clients_view(call->clients);
         if (guarantees_query_scope(guarantees, guarantees_key_hash(key), false,
                                    view->newest_epoch) != QUERY_DEFAULT) {
-            call->value_use = VALUE_UNUSED;
             operation_start(call, 0,
                             &(struct op){.kind = OP_GET,
                                          .key = key,
@@ -336,7 +310,7 @@ static void on_wake(struct call *call)
     repair_next_key(call->state);
 }
 
-/* Handle the result of a repairing read, or the failure to store a large value. */
+/* Handle the result of a repairing read. */
 static void on_op(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct transact *transact = call->state;
@@ -404,97 +378,6 @@ static void on_lone_end(struct call *call, const struct bytes *results)
     call_finish(call);
 }
 
-static void end_store(struct transact *transact)
-{
-    ASSERT(transact->storing_count > 0);
-    if (--transact->storing_count > 0) {
-        return;
-    }
-    if (transact->store_failure.outcome == OUTCOME_DONE) {
-        transact_start(transact, transact->on_end);
-    } else {
-        on_op(transact->call, 0, &transact->store_failure);
-    }
-}
-
-static void on_stored(struct call *call, uint32_t part, struct bytes reference)
-{
-    struct transact *transact = call->state;
-
-    ASSERT(reference.size == BLOB_REF_SIZE);
-    memcpy(transact->program.data + transact->large_offsets[part], reference.data, reference.size);
-    end_store(transact);
-}
-
-static void on_store_failed(struct call *call, uint32_t part, const struct op_result *result)
-{
-    struct transact *transact = call->state;
-
-    (void)part;
-    ASSERT(result->outcome != OUTCOME_DONE);
-    transact->store_failure = (struct op_result){.outcome = result->outcome, .slot = result->slot};
-    end_store(transact);
-}
-
-/* Find the arguments that must be stored in chunks first, and return their number. `indexes` has
- * room for LARGE_VALUES_MAX. Further values stay in the program. */
-static uint32_t find_large_values(const struct invocation *in, uint32_t *indexes)
-{
-    const struct options *options = in->clients->options;
-    bool is_mset = has_pairs(in);
-    uint32_t first = is_mset ? 2 : command_large_value_index(in->command);
-    uint32_t end = is_mset ? in->argc : first + 1, count = 0;
-
-    if (first == 0 || clients_quorum(in->clients) == NULL) {
-        return 0;
-    }
-    for (uint32_t i = first; i < end && count < LARGE_VALUES_MAX; i += 2) {
-        size_t size = in->argv[i].size;
-        if (large_argument_is_reference(in->session, i) ||
-            (size >= options->large_value_bytes && size <= options->max_value_bytes)) {
-            indexes[count++] = i;
-        }
-    }
-    return count;
-}
-
-/* Return false after an error reply if an MSET's large values cannot be in memory together. */
-static bool check_large_values(struct invocation *in, const uint32_t *indexes, uint32_t count)
-{
-    uint64_t size = 0;
-
-    for (uint32_t i = 0; i < count; i++) {
-        size += in->argv[indexes[i]].size;
-    }
-    if (has_pairs(in) && size > in->clients->options->client_output_max_bytes) {
-        reply_error(&in->reply, "ERR the large values of this command are together larger than "
-                                "client-output-max-bytes; nothing was applied");
-        return false;
-    }
-    return true;
-}
-
-/* Store the large values in chunks, and then start the transaction. */
-static void store_large_values(struct transact *transact, const struct invocation *in,
-                               const uint32_t *indexes, uint32_t count)
-{
-    bool is_mset = has_pairs(in);
-
-    transact->storing_count = count;
-    transact->store_failure.outcome = OUTCOME_DONE;
-    in->call->on_op = on_store_failed;
-    in->call->on_stored = on_stored;
-    for (uint32_t i = 0; i < count; i++) {
-        struct op op = {.kind = OP_SET,
-                        .key = is_mset ? keys_of(transact)[indexes[i] / 2 - 1] : in->key,
-                        .value = in->argv[indexes[i]],
-                        .large = large_argument_is_reference(in->session, indexes[i]),
-                        .w = (uint8_t)clients_view(in->clients)->w};
-        bool is_taken = large_value_takes_op(in->call, i, &op);
-        ASSERT(is_taken);
-    }
-}
-
 /* Return false after an error reply if a lone command cannot run as a transaction. */
 static bool check_lone(struct invocation *in)
 {
@@ -512,24 +395,14 @@ static bool check_lone(struct invocation *in)
 enum run run_transaction(struct invocation *in)
 {
     struct call *call = in->call;
-    uint32_t large_indexes[LARGE_VALUES_MAX];
-    uint32_t large_count = find_large_values(in, large_indexes);
 
-    if (!check_lone(in) || !check_large_values(in, large_indexes, large_count)) {
+    if (!check_lone(in)) {
         return RUN_REPLIED;
     }
     struct transact *transact = create(in, BYTES_LITERAL(""), ATTEMPT_NONE);
-    transact->on_end = on_lone_end;
-    if (large_count > 0) {
-        transact->large_offsets = ARENA_ARRAY(&transact->arena, size_t, large_count);
-    }
-    add_command(transact, in, call->database, large_indexes, large_count);
+    transact_add(transact, in, call->database);
     transact->stream = call->is_streamed ? in->session->number : 0;
-    if (large_count == 0) {
-        transact_start(transact, on_lone_end);
-    } else {
-        store_large_values(transact, in, large_indexes, large_count);
-    }
+    transact_start(transact, on_lone_end);
     return RUN_STARTED;
 }
 
@@ -563,7 +436,7 @@ static struct txn_request rebuild(struct call *call, struct bytes command, enum 
     transact->header.notify_events = keyspace_events_enabled(call->clients);
     buf_clear(&transact->program);
     program_begin(&transact->program, &transact->header);
-    (void)program_add(&transact->program, call->database, argv, argc, 0);
+    program_add(&transact->program, call->database, argv, argc);
     program_set_fingerprint(&transact->program, transact->fingerprint);
     buf_clear(&transact->results); /* `command` may point into this buffer. */
     /* A blocked command may wait through a pause of the process, so this is a new request. */

@@ -1,6 +1,6 @@
 /* redis/command/transact.h - runs a client's commands as a transaction.
  *
- *     build the program -> [store a large value] -> [repair the session's weak writes]
+ *     build the program -> [repair the session's weak writes]
  *         -> operation_transact -> validate the output -> publish -> reply
  *
  * A lone command is a program of one command, and EXEC (dispatch.c) builds longer ones. Pure. */

@@ -196,8 +196,7 @@ struct clients_io {
     bool (*subscribe)(void *context, struct bytes key);
     /* End a subscription. */
     void (*unsubscribe)(void *context, struct bytes key);
-    /* Return the quorum layer, for large values and changed options. If NULL, every value is small.
-     */
+    /* Return the quorum layer, or NULL if there is none. */
     struct quorum *(*quorum)(void *context);
     /* Report whether the replicas of the slots first..last are known to be identical. */
     void (*verify)(void *context, uint32_t first, uint32_t last, struct verify_result *out);

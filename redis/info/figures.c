@@ -3,7 +3,6 @@
 
 #include "redis/info/format.h"
 #include "redis/session/admission.h"
-#include "redis/session/large_value.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 

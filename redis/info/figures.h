@@ -66,8 +66,6 @@
         "Memory in use by the server's heap, which includes the record cache, and by RocksDB.") \
     SAMPLED(heap_bytes, mem_used(), GAUGE, NONE, "area=heap", NULL) \
     SAMPLED(storage_memory_bytes, shell->storage.memory_bytes, GAUGE, NONE, "area=storage", NULL) \
-    SAMPLED(large_bytes_in_memory, large_value_memory(clients), GAUGE, RINGFORT, NULL, \
-        "Bytes of large values that are held whole in memory.") \
     FAMILY(GAUGE, "ringfort_client_memory_bytes", \
         "Memory that counts toward maxmemory-clients: running commands, and the buffers of " \
         "connections.") \
@@ -163,7 +161,7 @@
         "Size of the data on disk.") \
     SAMPLED(disk_used_bytes, shell->storage.disk_bytes + shell->storage.unflushed_bytes, GAUGE, \
         NONE, "ringfort_disk_used_bytes", \
-        "Size of the table files, the large values and the data that is not yet flushed.") \
+        "Size of the table files and the data that is not yet flushed.") \
     SAMPLED(disk_free_bytes, shell->process_id != 0 ? shell->disk_free_bytes : FIGURE_UNKNOWN, \
         GAUGE, RINGFORT, "ringfort_disk_free_bytes", \
         "Free space on the file system of the data directory.") \

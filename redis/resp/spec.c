@@ -301,11 +301,6 @@ const char *command_key_flags(const struct command *command, const struct bytes 
     return "OW update";
 }
 
-uint32_t command_large_value_index(const struct command *command)
-{
-    return (command->traits & COMMAND_LARGE_VALUE) != 0 ? required_args(command) - 1 : 0;
-}
-
 enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc)
 {
     if (argc != required_args(command)) {

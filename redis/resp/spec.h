@@ -24,9 +24,8 @@ enum command_trait {
     /* Data access. A node that is not serving refuses reads and writes. */
     COMMAND_READ = 1 << 4,
     COMMAND_WRITE = 1 << 5,
-    COMMAND_DELETE = 1 << 6,      /* A write that is still allowed when disk space is low. */
-    COMMAND_PUBLISH = 1 << 7,     /* Publishes argument 2 on the channel in argument 1. */
-    COMMAND_LARGE_VALUE = 1 << 8, /* The last required argument may be stored in chunks. */
+    COMMAND_DELETE = 1 << 6,  /* A write that is still allowed when disk space is low. */
+    COMMAND_PUBLISH = 1 << 7, /* Publishes argument 2 on the channel in argument 1. */
 
     /* Scheduling. */
     COMMAND_EXCLUSIVE = 1 << 9,        /* Runs while no other call of the session is in flight. */
@@ -56,10 +55,8 @@ enum command_trait {
     COMMAND_SCRIPT = 1 << 26,
     COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE: also uses its key in another database. */
     COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
-    COMMAND_PAIRS = 1 << 29, /* MSET: each key is followed by a value, which may be large. */
     /* A plain read or write that has the same result as a transaction, so it may join the
-     * transactions of a pipeline. A transaction cannot look into a large value, as GETRANGE does.
-     */
+     * transactions of a pipeline. */
     COMMAND_MAY_JOIN = 1 << 30,
 };
 
@@ -209,8 +206,6 @@ uint32_t command_options_index(const struct command *command);
  * flags of SET and BITFIELD depend on their options. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
                               uint32_t argc, uint32_t key);
-/* Return the index of the argument that may be stored in chunks, or 0 if there is none. */
-uint32_t command_large_value_index(const struct command *command);
 /* Return the kind of operation that a request of `argc` arguments can share with others. */
 enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc);
 

@@ -15,19 +15,6 @@
 #define ERROR_NO_MEMORY                                                                            \
     "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"
 
-/* What a handler needs of a value that is stored in chunks (large_value.h). */
-enum value_use {
-    VALUE_WHOLE,    /* All bytes, in memory. */
-    VALUE_UNUSED,   /* No bytes; the handler gets the reference. */
-    VALUE_STREAMED, /* The value is the whole reply, and can be sent chunk by chunk. */
-    VALUE_RANGE,    /* Only the bytes of the struct value_range in call->state. */
-};
-
-/* An inclusive range of bytes. A negative offset counts from the end, as in GETRANGE. */
-struct value_range {
-    int64_t first, last;
-};
-
 /* call.c writes a call, with these exceptions. dispatch.c sets what it decides about the request:
  * `command`, `path`, `is_streamed`, `writes` and `consistency`. key_order.c owns `key`, outcome.c
  * `fallbacks`, and slowlog.c `slowlog_args`. Whichever module starts work for the call or waits for
@@ -49,7 +36,7 @@ struct call {
     bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
     bool lacks_memory;    /* call_claim has failed. */
     uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
-    uint32_t pending;     /* Operations and large values in flight. */
+    uint32_t pending;     /* Operations in flight. */
     uint64_t value_bytes; /* The largest value that the call has read or written. */
     uint64_t kept_bytes;  /* Values that the handler keeps for the reply; see call_keep_bytes. */
     uint64_t request_bytes;     /* See call_count_request. */
@@ -71,9 +58,6 @@ struct call {
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
     void (*on_wake)(struct call *);
-    /* If not NULL: takes the reference to a stored large value, and no write is submitted. */
-    void (*on_stored)(struct call *, uint32_t part, struct bytes reference);
-    enum value_use value_use;
     void *state;                    /* What the callbacks need; see call_set_state. */
     void (*on_free)(struct call *); /* Releases what `state` owns. May be NULL. */
 };

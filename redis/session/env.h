@@ -113,7 +113,6 @@ struct clients {
     struct admission *admission;
     struct calls *calls;
     struct coalesce_group *open_group; /* operation.c: the group that is collecting, or NULL. */
-    struct large_values *large_values;
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
     struct scripts *scripts; /* The interpreters of transactions. */

@@ -60,7 +60,7 @@ void key_order_hold(struct call *call, uint64_t position)
 
 /* ---- Choosing the calls that run next ---- */
 
-/* Large values are written asynchronously and session guarantees are checked per call, so neither
+/* Large values may need a transaction and session guarantees are checked per call, so neither
  * can be coalesced. */
 static enum coalesce_kind kind_of(const struct call *call)
 {
@@ -178,8 +178,7 @@ bool key_order_may_stream(struct session *session, uint64_t position)
 
 bool key_order_reserve(struct session *session, uint64_t position)
 {
-    if (session->large_argument == NULL &&
-        session->keys.deferred_bytes + session->input.request_size <= SESSION_BACKLOG_BYTES) {
+    if (session->keys.deferred_bytes + session->input.request_size <= SESSION_BACKLOG_BYTES) {
         return true;
     }
     session->keys.blocked_position = position;

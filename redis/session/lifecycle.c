@@ -4,7 +4,6 @@
 #include "redis/session/call.h"
 #include "redis/session/consistency.h"
 #include "redis/session/key_order.h"
-#include "redis/session/large_argument.h"
 #include "redis/session/login.h"
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
@@ -78,7 +77,6 @@ void lifecycle_detach(struct session *session)
     output_detach(session);
     admission_detach(session);
     login_detach(session);
-    large_argument_end(session, false);
     pubsub_unsubscribe_all(session);
     routing_detach(session);
     session->closing = true;

@@ -2,7 +2,6 @@
 
 #include "redis/session/call.h"
 #include "redis/session/guarantees.h"
-#include "redis/session/large_value.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
 #include "redis/session/output.h"
@@ -108,10 +107,9 @@ size_t limits_session_memory(const struct session *session)
     return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
            (size_t)session->calls.request_bytes + (size_t)session->calls.held_bytes +
            (size_t)session->backlog.unread_bytes + session->calls.count * sizeof(struct call) +
-           large_value_session_memory(session) + transaction_memory(session->transaction) +
-           session->watches.keys.capacity + (size_t)session->subscriptions.bytes +
-           (session->guarantees != NULL ? sizeof(*session->guarantees) : 0) +
-           (session->large_argument != NULL ? (size_t)BLOB_CHUNK_MAX : 0);
+           transaction_memory(session->transaction) + session->watches.keys.capacity +
+           (size_t)session->subscriptions.bytes +
+           (session->guarantees != NULL ? sizeof(*session->guarantees) : 0);
 }
 
 /* ---- Idle connections ---- */

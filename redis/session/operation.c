@@ -7,7 +7,6 @@
 #include "redis/session/inflight.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
-#include "redis/session/large_value.h"
 #include "redis/session/outcome.h"
 #include "redis/session/session.h"
 
@@ -361,6 +360,22 @@ struct op operation_for_request(const struct invocation *in, enum op_kind kind)
     return operation_for_key(in->call, kind, in->key);
 }
 
+bool operation_check_value(struct invocation *in, uint64_t size)
+{
+    if (!data_check_size(&in->reply, in->clients->options, size)) {
+        return false;
+    }
+    if (size > VALUE_RECORD_MAX) {
+        reply_error_printf(&in->reply,
+                           "ERR the value has %" PRIu64
+                           " bytes, but a causal value or a value in a "
+                           "quorum database can have at most 8 MB; nothing was applied",
+                           size);
+        return false;
+    }
+    return true;
+}
+
 enum run operation_run(struct invocation *in, const struct op *op,
                        void (*on_op)(struct call *, uint32_t, const struct op_result *))
 {
@@ -375,14 +390,6 @@ enum run operation_read_key(struct invocation *in,
     struct op op = operation_for_request(in, OP_GET);
 
     return operation_run(in, &op, on_op);
-}
-
-void operation_start(struct call *call, uint32_t part, const struct op *op)
-{
-    ASSERT(call->on_op != NULL);
-    if (!large_value_takes_op(call, part, op)) {
-        operation_submit(call, part, op);
-    }
 }
 
 /* Return true if Redis would count the operation in keyspace_hits or keyspace_misses. */
@@ -413,12 +420,13 @@ static bool is_overdue(const struct call *call)
     return quorum != NULL && quorum_is_overdue(quorum, call->arrived_ns);
 }
 
-void operation_submit(struct call *call, uint32_t part, const struct op *op)
+void operation_start(struct call *call, uint32_t part, const struct op *op)
 {
     struct clients *clients = call->clients;
     struct op sent = *op;
     uint64_t token;
 
+    ASSERT(call->on_op != NULL);
     begin_wait(call);
     if (op_is_write(op->kind) && is_overdue(call)) {
         struct op_result overdue = {
@@ -486,9 +494,6 @@ static void operation_complete(struct clients *clients, uint64_t token,
     if (entry.op.is_lookup && result->outcome == OUTCOME_DONE) {
         clients->stats.hits += result->found;
         clients->stats.misses += !result->found;
-    }
-    if (large_value_takes_result(call, entry.part, result)) {
-        return;
     }
     if (result->outcome == OUTCOME_NO_QUORUM &&
         call->consistency.waited_ms + result->waited_ms >= call->consistency.timeout_ms) {

@@ -1,7 +1,7 @@
 /* redis/session/operation.h - starts a call's operations and routes their results back.
  *
- *     operation_start -> [large value: store the chunks] -> operation_submit -> clients_io.query
- *     operation_on_result -> operation_complete -> [large value: read the chunks] -> call->on_op
+ *     operation_start -> clients_io.query
+ *     operation_on_result -> operation_complete -> call->on_op
  *
  * Session guarantees, keyspace events and coalescing attach here, so handlers need not know them.
  * Each callback runs exactly once, possibly before the starting function returns, and the call may
@@ -18,6 +18,9 @@ struct invocation;
 struct op operation_for_key(const struct call *call, enum op_kind kind, struct bytes key);
 /* Return an operation on the request's only key, with the call's consistency options. */
 struct op operation_for_request(const struct invocation *in, enum op_kind kind);
+/* Return true if a value of `size` bytes can be written by an operation, that is, as one record.
+ * Otherwise reply with an error that names max-value-bytes or VALUE_RECORD_MAX. */
+MUST_CHECK bool operation_check_value(struct invocation *in, uint64_t size);
 /* Start a handler's only operation, with `on_op` as its callback, and return RUN_STARTED. */
 enum run operation_run(struct invocation *in, const struct op *op,
                        void (*on_op)(struct call *, uint32_t, const struct op_result *));
@@ -27,8 +30,6 @@ enum run operation_read_key(struct invocation *in,
 /* Start an operation. call->on_op receives `part` and the result. `op` is borrowed for this call.
  */
 void operation_start(struct call *call, uint32_t part, const struct op *op);
-/* Start an operation like operation_start, but never split its value into chunks. */
-void operation_submit(struct call *call, uint32_t part, const struct op *op);
 /* Handle the result of the query or operation `token`, whose entry is `entry`. */
 void operation_on_result(struct clients *clients, struct inflight_entry *entry, uint64_t token,
                          const void *result);
@@ -47,7 +48,7 @@ void operation_on_result(struct clients *clients, struct inflight_entry *entry, 
  * key_order.c chooses the commands. */
 
 /* Open a group for at most `capacity` operations of one kind, key and session. Until
- * coalesce_start, operation_submit adds to the group instead of starting operations. No other group
+ * coalesce_start, operation_start adds to the group instead of starting operations. No other group
  * may be open. */
 void coalesce_open(struct clients *clients, enum coalesce_kind kind, uint32_t capacity);
 /* Close the open group and start its operation. The group frees itself after the last result. */

@@ -12,8 +12,9 @@
 static const char *const ERRORS[OUTCOME_END] = {
     [OUTCOME_BUSY] = "BUSY too many operations in flight; nothing was applied",
     [OUTCOME_TOO_MANY_SIBLINGS] =
-        "ERR too many siblings: this key holds as many concurrent versions as siblings-max allows; "
-        "read them with RF.GET and write with that context; nothing was written",
+        "ERR too many siblings: this key holds as many concurrent versions as siblings-max allows, "
+        "or they would be too large together; read them with RF.GET and write with that context; "
+        "nothing was written",
     [OUTCOME_SIBLINGS] = "ERR this key holds several concurrent versions; read them with RF.GET "
                          "and write one with that context first; nothing was written",
     [OUTCOME_NOT_INTEGER] = "ERR value is not an integer or out of range",
@@ -99,9 +100,6 @@ static void reply_unreadable(struct reply *reply, const struct failure *failure)
         reply_error_printf(reply,
                            "TRYAGAIN unreadable: too few replicas of partition %u can read the key",
                            failure->partition);
-    } else if (result->needed == 0) {
-        reply_error(reply, "TRYAGAIN unreadable: this node cannot fetch all chunks of the large "
-                           "value now; try another node");
     } else {
         reply_error_printf(
             reply, "TRYAGAIN unreadable: slot %u needs %u of its replicas, %u can read the key",

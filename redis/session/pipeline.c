@@ -6,8 +6,6 @@
 #include "redis/session/call.h"
 #include "redis/session/hold.h"
 #include "redis/session/key_order.h"
-#include "redis/session/large_argument.h"
-#include "redis/session/large_value.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
 #include "redis/session/operation.h"
@@ -113,7 +111,6 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
         input->consumed = input->request_start;
         return false;
     }
-    large_argument_end(session, true);
     return true;
 }
 
@@ -218,7 +215,7 @@ static void check_input_memory(struct session *session)
 
     if (input->buf.size <= SESSION_BACKLOG_BYTES || input->parser.args_left == 0 ||
         session->block != BLOCK_NONE || session->calls.count > 0 || session->closing ||
-        session->large_argument != NULL || session_may_buffer(session)) {
+        session_may_buffer(session)) {
         return;
     }
     if (session->transaction != NULL) {
@@ -228,31 +225,6 @@ static void check_input_memory(struct session *session)
     }
     input->is_refused = true;
     parse_buffered(session);
-}
-
-/* Move the received part of a large value out of the input buffer, and put the reference there. */
-static void substitute_reference(struct session *session, const struct blob_ref *ref)
-{
-    struct session_input *input = &session->input;
-    struct bytes received = {input->buf.data + input->parser.at,
-                             input->buf.size - input->parser.at};
-    size_t length_at = input->parser.at - 2; /* Becomes the offset of the digits after '$'. */
-    uint8_t reference[BLOB_REF_SIZE];
-
-    while (input->buf.data[length_at - 1] != '$') {
-        length_at--;
-    }
-    blob_ref_encode(ref, reference);
-    struct bytes rest = large_argument_take(session, received);
-    rest = arena_copy_bytes(&session->clients->arena, rest);
-    struct buf before = input->buf; /* Its capacity is not needed while the value bypasses it. */
-    buf_init(&input->buf, before.size_max);
-    buf_put(&input->buf, before.data, length_at - 1);
-    buf_release(&before);
-    buf_printf(&input->buf, "$%d\r\n", BLOB_REF_SIZE);
-    buf_put(&input->buf, reference, sizeof(reference));
-    buf_put_bytes(&input->buf, rest);
-    resp_parser_init(&input->parser);
 }
 
 /* Append to the input buffer. If the bytes do not fit, fail the session and return false. */
@@ -362,7 +334,7 @@ static void schedule(struct session *session)
     } else if (block == BLOCK_PEERS) {
         session_enqueue(session, SESSIONS_PUBLISHING);
     }
-    bool must_pause = block == BLOCK_FULL || is_backed_up || large_argument_is_throttled(session);
+    bool must_pause = block == BLOCK_FULL || is_backed_up;
     /* The socket of a blocked client is always read, so that a disconnection is noticed. */
     session_pause_reading(session, must_pause && session->wait.call == NULL);
     session_update_memory(session);
@@ -378,7 +350,6 @@ static void run(struct session *session, struct bytes bytes)
     if (session->closing) {
         return;
     }
-    bytes = large_argument_take(session, bytes);
     if (session->block == BLOCK_NONE && session->input.buf.size == 0) {
         size_t consumed = parse(session, bytes);
         if (consumed < bytes.size) {
@@ -390,10 +361,6 @@ static void run(struct session *session, struct bytes bytes)
         return;
     }
     if (session->input.buf.size > 0 && !session->closed && !session->input.is_refused) {
-        const struct blob_ref *ref = large_argument_try_begin(session);
-        if (ref != NULL) {
-            substitute_reference(session, ref);
-        }
         check_input_memory(session);
     }
     schedule(session);
@@ -442,7 +409,6 @@ void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
     session->backlog.unread_bytes = unread_bytes;
     session->backlog.reported_ns = session->clients->now.ns;
     session_update_memory(session);
-    large_value_wake(session->clients);
     if (unread_bytes > 0 && !login_is_authenticated(session)) {
         session->clients->stats.evicted++;
         lifecycle_close(session);

@@ -348,11 +348,12 @@ static void on_timer(void *context, struct timer *timer)
 
 /* ---- Redirections ---- */
 
-/* A deferred call must keep its place in the order of its key, and a large argument is too
- * expensive to send twice. */
+/* A deferred call must keep its place in the order of its key, and a large request is too expensive
+ * to send twice. */
 static bool can_be_resent(const struct invocation *in)
 {
-    return in->call == NULL && in->session->large_argument == NULL;
+    return in->call == NULL &&
+           in->session->input.request_size < in->clients->options->large_value_bytes;
 }
 
 /* Return true if this request should carry the MOVED that refreshes a stale map. ioredis passes a

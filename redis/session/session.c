@@ -216,8 +216,7 @@ void session_update_memory(struct session *session)
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
                     session->calls.request_bytes + session->calls.held_bytes +
                     session->backlog.unread_bytes + transaction_memory(session->transaction) +
-                    session->watches.keys.capacity +
-                    (session->large_argument != NULL ? BLOB_CHUNK_MAX : 0);
+                    session->watches.keys.capacity;
 
     size = session->closed ? 0 : size;
     if (size != session->buffer_bytes) {

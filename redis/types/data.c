@@ -1,14 +1,12 @@
 #include "redis/types/data.h"
 
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "redis/acl/acl.h"
 #include "redis/types/effects.h"
 
 #include <setjmp.h>
 
-/* A value that is not stored in chunks is replicated in one message, which delays all others. */
-enum { UNCHUNKED_SIZE_MAX = 8 * 1024 * 1024 };
 enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
@@ -311,15 +309,6 @@ uint64_t data_random(struct data_call *call)
 
 /* ---- Keys ---- */
 
-static NORETURN void abort_at_large_value(struct data_call *call)
-{
-    data_abort(call->context,
-               bytes_of(arena_printf(data_arena(call),
-                                     "ERR '%s' cannot use a value of large-value-bytes or more in "
-                                     "a transaction; nothing was applied",
-                                     call->command->name)));
-}
-
 static struct bytes encoded_key(struct data_call *call, uint8_t database, struct bytes name)
 {
     ASSERT(name.size <= KEY_USER_MAX);
@@ -354,9 +343,6 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
         if (!key.found) {
             data_notify(call, NOTIFY_MISS, "keymiss", &key);
         }
-    }
-    if (key.value.large && (access & DATA_CONTENTS) != 0) {
-        abort_at_large_value(call);
     }
     data_charge(call, 4);
     return key;
@@ -397,11 +383,10 @@ struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name
     return (struct data_key){.name = name, .database = call->context->database};
 }
 
-static void check_unchunked_size(struct data_call *call, const struct txn_value *value,
-                                 const char *error)
+static void check_record_size(struct data_call *call, const struct txn_value *value,
+                              const char *error)
 {
-    if (value->bytes.size > UNCHUNKED_SIZE_MAX &&
-        value->bytes.size >= call->context->host.options->large_value_bytes) {
+    if (value->bytes.size > VALUE_RECORD_MAX) {
         data_abort(call->context, bytes_of(error));
     }
 }
@@ -414,8 +399,8 @@ void data_put_record(struct data_call *call, struct bytes key, const struct txn_
         data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
                                                 "than max-value-bytes; nothing was applied"));
     }
-    check_unchunked_size(
-        call, value, "ERR an element of a collection can have at most 8 MB; nothing was applied");
+    check_record_size(call, value,
+                      "ERR an element of a collection can have at most 8 MB; nothing was applied");
     (void)txn_view_rewrite(data_view(call->context), key, value);
     data_charge(call, 4);
 }
@@ -427,9 +412,8 @@ void data_put(struct data_call *call, const struct data_key *key)
     if (key->value.type != VALUE_STRING) {
         data_put_record(call, encoded, &key->value);
     } else {
-        check_unchunked_size(call, &key->value,
-                             "ERR a value above 8 MB must be written by SET or MSET, outside MULTI "
-                             "and scripts; nothing was applied");
+        check_record_size(call, &key->value,
+                          "ERR a string can have at most 8 MB; nothing was applied");
         (void)txn_view_put(data_view(call->context), encoded, &key->value);
         data_charge(call, 4 + (uint32_t)(key->value.bytes.size / 256));
     }
@@ -461,30 +445,16 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
 
 uint64_t data_value_size(const struct txn_value *value)
 {
-    struct blob_ref ref;
-
-    return value->large && blob_ref_decode(value->bytes, &ref) ? ref.size : value->bytes.size;
+    return value->bytes.size;
 }
 
 /* ---- Replies and arguments ---- */
 
 void data_reply_value(struct data_call *call, const struct data_key *key)
 {
-    struct data_context *context = call->context;
-    struct buf *out = call->reply->buf;
-
     ASSERT(key->value.type == VALUE_STRING);
     if (!key->found) {
         reply_null(call->reply);
-    } else if (key->value.large && call->from_script) {
-        abort_at_large_value(call);
-    } else if (key->value.large) {
-        effects_add(context->effects,
-                    &(struct side_effect){.kind = EFFECT_LARGE_VALUE,
-                                          .number = out->size - context->reply_start,
-                                          .first = key->value.bytes,
-                                          .second = key->name});
-        buf_put_bytes(out, BYTES_LITERAL(EFFECT_PLACEHOLDER));
     } else {
         check_output_size(call, key->value.bytes.size);
         reply_bulk(call->reply, key->value.bytes);

@@ -100,8 +100,6 @@ struct data_call {
     const struct command *command; /* Set by data_execute. */
     const struct bytes *argv;      /* argv[0] is the name. */
     uint32_t argc;
-    uint32_t large_index;      /* The argument that is an encoded struct blob_ref; 0: none. */
-    const bool *is_large;      /* For MSET: the same for each argument; NULL: none. */
     bool from_script;          /* The caller is redis.call. */
     bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
     struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
@@ -136,7 +134,7 @@ struct data_key {
 
 enum data_access {
     DATA_LOOKUP = 1,   /* Count a keyspace hit or miss, and publish "keymiss". */
-    DATA_CONTENTS = 2, /* The caller needs the bytes, so a large value aborts the transaction. */
+    DATA_CONTENTS = 2, /* The caller needs the bytes. */
 };
 
 /* Read key `name` of the current database, whatever its type. `access` has bits of enum
@@ -154,8 +152,8 @@ void data_prefetch(struct data_call *call, struct bytes name);
 /* Return a key for a write that does not depend on the old value. The key is read only if the event
  * "new" is enabled. */
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name);
-/* Write key->value, and publish "new" unless key->found. A value that is too large to replicate
- * without chunks aborts the transaction. */
+/* Write key->value, and publish "new" unless key->found. A value above VALUE_RECORD_MAX aborts the
+ * transaction. */
 void data_put(struct data_call *call, const struct data_key *key);
 /* Write a page or a head under its encoded key. The value that the command has read from that key
  * becomes invalid. */
@@ -169,8 +167,7 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
 /* Return the size in bytes of a value, which may be large. */
 uint64_t data_value_size(const struct txn_value *value);
 
-/* Reply with a string's value, or with null. The client's node fetches a large value after the
- * commit. A large value in a script aborts the transaction. */
+/* Reply with a string's value, or with null. */
 void data_reply_value(struct data_call *call, const struct data_key *key);
 
 /* Return the view. A lone read has none, and is moved into a transaction (data_execute_fetched). */

@@ -1,6 +1,5 @@
 #include "redis/types/effects.h"
 
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "redis/acl/acl.h"
 
@@ -40,7 +39,6 @@ static bool is_packed_arguments(struct bytes packed)
 static bool is_valid(const struct side_effect *effect)
 {
     enum { EVENT_NAME_MAX = 32 };
-    struct blob_ref ref;
 
     switch (effect->kind) {
     case EFFECT_EVENT:
@@ -59,8 +57,6 @@ static bool is_valid(const struct side_effect *effect)
                is_packed_arguments(effect->second);
     case EFFECT_DENIED:
         return effect->tag >= ACL_DENIED_COMMAND && effect->tag <= ACL_DENIED_CHANNEL;
-    case EFFECT_LARGE_VALUE:
-        return blob_ref_decode(effect->first, &ref);
     case EFFECT_BLOCK:
     case EFFECT_UNDO:
         return is_packed_arguments(effect->first) && is_packed_arguments(effect->second);

@@ -18,9 +18,6 @@ enum side_effect_kind {
      * full name; second: for MONITOR, its arguments as command_args_pack writes them, or empty. */
     EFFECT_CALL,
     EFFECT_DENIED, /* tag: enum acl_denial; first: the command, key or channel that was denied. */
-    /* The reply has EFFECT_PLACEHOLDER at offset `number`, which stands for a large value. first:
-     * the encoded struct blob_ref; second: the key. */
-    EFFECT_LARGE_VALUE,
     /* The client is to block (blocking.h). tag: the type, and 128 if independent; number: the
      * timeout in ms; first: the group and the keys, packed; second: the command to retry, packed.
      */
@@ -32,8 +29,6 @@ enum side_effect_kind {
 };
 
 enum effect_call { EFFECT_CALL_OK, EFFECT_CALL_FAILED, EFFECT_CALL_REJECTED };
-
-#define EFFECT_PLACEHOLDER "$0\r\n\r\n"
 
 struct side_effect {
     enum side_effect_kind kind;

@@ -29,7 +29,7 @@ static bool read_header(struct data_call *call, struct bytes name, unsigned acce
     data_charge(call, SKETCH_WORK);
     if (!out->key.found) {
         sketch_init(&out->sketch);
-    } else if (out->key.value.large || !sketch_decode_header(&out->sketch, out->key.value.bytes)) {
+    } else if (!sketch_decode_header(&out->sketch, out->key.value.bytes)) {
         reply_error(call->reply, "WRONGTYPE Key is not a valid HyperLogLog string value.");
         return false;
     }

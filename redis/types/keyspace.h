@@ -1,7 +1,4 @@
-/* redis/types/keyspace.h - the commands for keys of any type, as pure functions (data.h).
- *
- * The chunks of a large value belong to one key, so RENAME, COPY and MOVE of such a value abort
- * their transaction. */
+/* redis/types/keyspace.h - the commands for keys of any type, as pure functions (data.h). */
 #pragma once
 
 #include "redis/types/data.h"

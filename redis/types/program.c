@@ -1,14 +1,12 @@
 #include "redis/types/program.h"
 
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "redis/types/blocking.h"
 #include "redis/types/effects.h"
 #include "redis/types/runner.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
-enum { ATTEMPT_SHIFT = 4 };        /* The higher bits of the flags are an enum attempt. */
-enum { LARGE_MARKED = UINT8_MAX }; /* In place of the index of the large argument. */
+enum { ATTEMPT_SHIFT = 4 }; /* The higher bits of the flags are an enum attempt. */
 
 #define ERROR_MALFORMED                                                                            \
     "ERR the coordinating node cannot decode the transaction; nothing was applied"
@@ -30,43 +28,13 @@ void program_begin(struct buf *program, const struct program_header *header)
     effects_put_string(program, header->watches);
 }
 
-size_t program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc,
-                   uint32_t large_index)
+void program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc)
 {
-    static const uint8_t ZEROS[BLOB_REF_SIZE];
-    size_t offset = 0;
-
-    ASSERT(large_index < MIN(argc, (uint32_t)UINT8_MAX));
     buf_put_u8(program, database);
-    buf_put_u8(program, (uint8_t)large_index);
     buf_put_varint(program, argc);
     for (uint32_t i = 0; i < argc; i++) {
-        bool is_large = i > 0 && i == large_index;
-        effects_put_string(program, is_large ? (struct bytes){ZEROS, sizeof(ZEROS)} : argv[i]);
-        offset = is_large ? program->size - sizeof(ZEROS) : offset;
+        effects_put_string(program, argv[i]);
     }
-    return offset;
-}
-
-void program_add_marked(struct buf *program, uint8_t database, const struct bytes *argv,
-                        uint32_t argc, const uint32_t *large_indexes, uint32_t large_count,
-                        size_t *offsets)
-{
-    static const uint8_t ZEROS[BLOB_REF_SIZE];
-    uint32_t done = 0;
-
-    buf_put_u8(program, database);
-    buf_put_u8(program, LARGE_MARKED);
-    buf_put_varint(program, argc);
-    for (uint32_t i = 0; i < argc; i++) {
-        bool is_large = done < large_count && large_indexes[done] == i;
-        buf_put_u8(program, is_large);
-        effects_put_string(program, is_large ? (struct bytes){ZEROS, sizeof(ZEROS)} : argv[i]);
-        if (is_large) {
-            offsets[done++] = program->size - sizeof(ZEROS);
-        }
-    }
-    ASSERT(done == large_count);
 }
 
 void program_set_fingerprint(struct buf *program, uint64_t fingerprint)
@@ -180,37 +148,22 @@ static bool begin_command(struct execution *execution)
 {
     struct data_context *context = &execution->context;
     struct reader *in = &execution->commands;
-    uint8_t database = reader_u8(in), large_index = reader_u8(in);
+    uint8_t database = reader_u8(in);
     uint64_t argc = reader_varint(in);
-    bool is_marked = large_index == LARGE_MARKED;
-    struct blob_ref ref;
 
-    large_index = is_marked ? 0 : large_index;
-    if (database >= QUORUM_DATABASES || large_index >= argc || argc > reader_left(in)) {
+    if (database >= QUORUM_DATABASES || argc == 0 || argc > reader_left(in)) {
         return false;
     }
     struct bytes *argv = ARENA_ARRAY(context->arena, struct bytes, argc);
-    bool *is_large = is_marked ? ARENA_ARRAY(context->arena, bool, argc) : NULL;
     for (uint64_t i = 0; i < argc; i++) {
-        bool has_mark = is_marked && reader_u8(in) != 0;
         argv[i] = effects_read_string(in);
-        if (has_mark && !blob_ref_decode(argv[i], &ref)) {
-            return false;
-        }
-        if (is_marked) {
-            is_large[i] = has_mark;
-        }
     }
-    execution->call = (struct data_call){.context = context,
-                                         .argv = argv,
-                                         .argc = (uint32_t)argc,
-                                         .large_index = large_index,
-                                         .is_large = is_large,
-                                         .reply = &execution->reply};
+    execution->call = (struct data_call){
+        .context = context, .argv = argv, .argc = (uint32_t)argc, .reply = &execution->reply};
     context->database = database;
     buf_put_be32(execution->reply.buf, 0);
     context->reply_start = execution->reply.buf->size;
-    return !in->failed && (large_index == 0 || blob_ref_decode(argv[large_index], &ref));
+    return !in->failed;
 }
 
 static void end_command(struct execution *execution)
@@ -381,22 +334,10 @@ static bool is_one_value(struct bytes reply)
 
 static bool is_valid_result(const struct program_result *result)
 {
-    const struct bytes placeholder = BYTES_LITERAL(EFFECT_PLACEHOLDER);
     struct reader in = reader_of(result->effects);
     struct side_effect effect;
-    uint64_t end = 0; /* Placeholders are in ascending order. */
 
     while (effects_next(&in, &effect)) {
-        if (effect.kind != EFFECT_LARGE_VALUE) {
-            continue;
-        }
-        struct reader reply = reader_of(result->reply);
-        (void)reader_bytes(&reply, (size_t)effect.number);
-        if (effect.number < end ||
-            !bytes_equal(reader_bytes(&reply, placeholder.size), placeholder)) {
-            return false;
-        }
-        end = effect.number + placeholder.size;
     }
     return !in.failed && is_one_value(result->reply);
 }

@@ -6,11 +6,9 @@
  *
  *     program   fingerprint u64 | resp u8 | flags u8 | events u32 | user | watches | command...
  *     watch     database u8 | key | stamp
- *     command   database u8 | index of the large argument u8 | argc varint | argument...
+ *     command   database u8 | argc varint | argument...
  *     output    fingerprint u64 | outcome u8 | result... or the text of an error
  *     result    reply size u32 | reply | effects (a string, see effects.h)
- *
- * The index 255 means that each argument follows a byte, which is 1 if the argument is large.
  *
  * Pure. */
 #pragma once
@@ -54,15 +52,8 @@ struct program_result {
 
 /* Start a program in the empty buffer `program`. Its fingerprint is 0. */
 void program_begin(struct buf *program, const struct program_header *header);
-/* Append a command. If `large_index` is not 0, that argument is replaced by BLOB_REF_SIZE zero
- * bytes, whose offset is returned; the caller stores the reference there. */
-size_t program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc,
-                   uint32_t large_index);
-/* Like program_add, for an MSET with `large_count` large arguments. `large_indexes` is in ascending
- * order, and `offsets` receives the offset of each. */
-void program_add_marked(struct buf *program, uint8_t database, const struct bytes *argv,
-                        uint32_t argc, const uint32_t *large_indexes, uint32_t large_count,
-                        size_t *offsets);
+/* Append a command. */
+void program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc);
 /* Set the number that the output repeats, by which a replayed output is matched to its request. */
 void program_set_fingerprint(struct buf *program, uint64_t fingerprint);
 /* Append a watched key to a list of watches. */

@@ -74,7 +74,6 @@ void apply_set(struct data_call *call)
         return;
     }
     value.bytes = call->argv[request.value_index];
-    value.large = call->large_index == request.value_index;
     if (!expiry_parse(call->reply, call->command, request.unit, request.expiry, context->now_ms,
                       &value.expiry_ms) ||
         !data_check_size(call->reply, context->host.options, value.bytes.size)) {
@@ -133,7 +132,6 @@ void apply_mset(struct data_call *call)
     for (uint32_t i = 1; i < call->argc; i += 2) {
         struct data_key key = data_get_for_overwrite(call, call->argv[i]);
         key.value = (struct txn_value){.type = VALUE_STRING, .bytes = call->argv[i + 1]};
-        key.value.large = call->is_large != NULL && call->is_large[i + 1];
         data_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);
     }
@@ -354,9 +352,7 @@ void apply_incr(struct data_call *call)
     if (!data_get_string(call, call->argv[1], 0, &key)) {
         return;
     }
-    struct bytes old = !key.found        ? BYTES_LITERAL("0")
-                       : key.value.large ? BYTES_LITERAL("") /* No number is that long. */
-                                         : key.value.bytes;
+    struct bytes old = key.found ? key.value.bytes : BYTES_LITERAL("0");
     enum number_error error = is_float
                                   ? number_increment_float(old, amount, arena, &key.value.bytes)
                                   : number_increment(old, amount, arena, &key.value.bytes);

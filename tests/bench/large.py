@@ -199,8 +199,7 @@ def print_large(name, times, size):
 
 @contextlib.contextmanager
 def ringfort(given):
-    options = {"n": 3, "r": 2, "w": 2, "sync": "always", "request-timeout-ms": 10000,
-               "large-bytes-per-second": given.pace}
+    options = {"n": 3, "r": 2, "w": 2, "sync": "always", "request-timeout-ms": 10000}
     with Cluster(given.ringfort, options=options) as cluster:
         cluster.wait_all_live()
         yield [node.pid for node in cluster], [node.port for node in cluster]
@@ -228,7 +227,6 @@ def parse_arguments():
     parser.add_argument("--rate", type=int, default=600, help="small GETs a second, all nodes together (600)")
     parser.add_argument("--connections", type=int, default=10, help="connections that use large values (10)")
     parser.add_argument("--size", type=int, default=64 * MIB, help="bytes of a large value (64 MiB)")
-    parser.add_argument("--pace", default="512mb", help="the nodes' large-bytes-per-second (512mb)")
     parser.add_argument("--redis", action="store_true", help="measure one redis-server instead")
     parser.add_argument("--check", action="store_true", help="exit status 1 when p99 exceeds 20 ms")
     parser.add_argument("--ringfort", type=os.path.abspath, default=os.path.join(ROOT, "build", "release", "ringfort"),

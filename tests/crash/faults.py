@@ -24,7 +24,7 @@ from cuts import SMALL
 # this.
 LOG_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open) N\.log")
 STORE_FILES = re.compile(r"(write|fsync|fdatasync|sync_file_range|open|rename) "
-                         r"(N\.log|N\.sst|BLOBS|MANIFEST-N|N\.dbtmp)")
+                         r"(N\.log|N\.sst|MANIFEST-N|N\.dbtmp)")
 IDLE_S = 6     # An idle node notices background errors well within this time.
 ADVICE = ("free disk space", "check the disk")
 AUDITS = 3    # Disks audited per fault: the disk as it is, and power failure variants.
@@ -67,8 +67,7 @@ def file_kind(words):
     """Return the type of file that an injected call affected: its name without numbers."""
     call, path = words.split(" /", 1)
     path = path.removesuffix(" (deleted)")
-    is_blob = os.path.basename(os.path.dirname(path)) == "blobs"
-    name = "BLOBS" if is_blob else re.sub(r"\d+", "N", os.path.basename(path))
+    name = re.sub(r"\d+", "N", os.path.basename(path))
     return f"{call} {name}"
 
 
@@ -240,7 +239,7 @@ def every_fault(rig, seed):
     """Return the names of all faults, to be run from last to first.
 
     Every call fails in one way before any fails in a second way. Persistently full disks come
-    later, and large values last. Most large-value writes are chunk slices, whose number varies with
+    later, and large values last. The number of their writes varies with
     load, so each gets only one fault."""
     rng = random.Random(seed)
     found = []

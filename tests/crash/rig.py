@@ -25,7 +25,7 @@ CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
 PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
-LARGE = 10**9  # Value numbers from here on can be large values, stored in chunk files.
+LARGE = 10**9  # Value numbers from here on can be large values, stored as pages.
 # Makes 4 KB values large.
 LARGE_OPTIONS = {"large-value-bytes": "4kb"}
 # Small limits speed up startup, which mostly allocates request tables and WAL blocks.

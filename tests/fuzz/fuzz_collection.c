@@ -129,7 +129,7 @@ static bool run(struct world *world, const struct bytes *argv, uint32_t argc)
     buf_init(&program, OUTPUT_SIZE_MAX);
     buf_init(&encoded, OUTPUT_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
-    (void)program_add(&program, 0, argv, argc, 0);
+    program_add(&program, 0, argv, argc);
     while (program_execute(world->host, buf_bytes(&program), world->view, &encoded) ==
            TXN_EXECUTION_YIELD) {
     }

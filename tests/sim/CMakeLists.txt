@@ -19,8 +19,6 @@ if(TARGET ringfort-sim)
   sim_regression(index_reused --aim members --nodes 4 --shape 3,2,2 --ops 10)
   # A node that starts during set-n must use the same replicas as the other nodes.
   sim_regression(start_during_set_n --aim members --with kill --nodes 4 --shape 3,2,2 --ops 10)
-  # A second unreadable chunk of a large value must not cancel the repair of the first.
-  sim_regression(second_chunk_unreadable --aim unreadable)
   # A node whose clone has advanced their store epoch must be told to rebuild.
   sim_regression(hello_with_stale_store_epoch --aim clone)
   # The checkers must accept three correct outcomes: a write that only one of two clones holds, a

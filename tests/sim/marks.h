@@ -139,9 +139,7 @@
     X(COLLECTION_COMMITTED, "transaction on collections committed")                                \
     X(TREE_DEEP, "collection has inner pages")                                                     \
     X(PAGES_COLLECTED, "pages of a deleted collection collected")                                  \
-    X(TOKEN_REPEATED, "token returned its first reply again")                                      \
-    X(LARGE_VALUE, "large value stored in chunks")                                                 \
-    X(CHUNK_FETCHED, "chunk of a large value fetched from another node")
+    X(TOKEN_REPEATED, "token returned its first reply again")
 
 enum mark {
 #define X(name, description) MARK_##name,

@@ -10,8 +10,6 @@
 #include "redis/resp/glob.h"
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
-#include "redis/session/large_argument.h"
-#include "redis/session/large_value.h"
 #include "redis/session/limits.h"
 
 #include <string.h>
@@ -449,10 +447,6 @@ static void apply_options(struct clients *clients, const struct options *options
     *clients->options = *options;
     limits_on_options_changed(clients);
     admission_on_options_changed(clients);
-    if (options->large_bytes_per_second != old->large_bytes_per_second) {
-        large_value_end_pauses(clients);
-        large_argument_end_pauses(clients);
-    }
     if (quorum != NULL) {
         quorum_on_options_changed(quorum, clients->now, old);
     }

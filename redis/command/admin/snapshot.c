@@ -62,10 +62,6 @@ enum run run_rf_snapshot(struct invocation *in)
     const struct snapshot_request request = {(enum snapshot_action)in->command->variant,
                                              invocation_arg(in, 2), invocation_arg(in, 3)};
 
-    if (request.action == SNAPSHOT_CHUNK && request.key.size != BLOB_CHUNK_KEY_SIZE) {
-        reply_error(&in->reply, "ERR the key of a chunk must have 20 bytes");
-        return RUN_REPLIED;
-    }
     if (request.action == SNAPSHOT_CREATE) {
         audit_log_command(in);
     }

@@ -12,7 +12,7 @@ enum run run_rf_snapshot_members(struct invocation *in);
  * to the others in the background. Errors: -ERR for a time that is not positive or in the future.
  */
 enum run run_rf_snapshot_complete(struct invocation *in);
-/* RF.SNAPSHOT CREATE, RESUME, SCAN, GET and CHUNK, whose variant is an enum snapshot_action: reply
+/* RF.SNAPSHOT CREATE, RESUME, SCAN and GET, whose variant is an enum snapshot_action: reply
  * with a bulk string (quorum/snapshot/request.h). Errors: -LOADING, -BUSY with too many snapshots,
- * -TRYAGAIN without a snapshot, and -ERR for an invalid key or an unreadable store. */
+ * -TRYAGAIN without a snapshot, and -ERR for an unreadable store. */
 enum run run_rf_snapshot(struct invocation *in);

@@ -8,7 +8,7 @@
 
 /* RF.BULKWRITE batch: replace the keys of a batch (quorum/record/bulk.h), without keyspace events.
  * Reply with the indexes of the entries that were not written. These are the entries that are out
- * of order or in another partition than the first, that need pages or chunks, or that SET or
+ * of order or in another partition than the first, that need pages, or that SET or
  * RESTORE would refuse; or all, if the partition's records prevent a bulk write. A malformed batch
  * and the cluster-mode port are errors, and the other errors are those of SET. */
 enum run run_rf_bulkwrite(struct invocation *in);

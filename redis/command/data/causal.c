@@ -151,8 +151,7 @@ enum run run_rf_set(struct invocation *in)
 
     op.value = in->argv[2];
     op.restores = in->session->mode.bulk_load;
-    if (!data_check_size(&in->reply, in->clients->options, op.value.size) ||
-        !causal_options(in, 3, true, &op)) {
+    if (!operation_check_value(in, op.value.size) || !causal_options(in, 3, true, &op)) {
         return RUN_REPLIED;
     }
     return operation_run(in, &op, outcome_on_written);

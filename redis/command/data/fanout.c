@@ -79,7 +79,6 @@ static void start_part(struct call *call, uint32_t index)
         op.value = part->value;
     }
     fanout->in_flight++;
-    call->value_use = fanout->keep_values ? VALUE_WHOLE : VALUE_UNUSED;
     operation_start(call, index, &op);
 }
 

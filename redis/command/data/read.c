@@ -4,17 +4,14 @@
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/types/bitmap.h"
 
 /* Do the work of read_apply. Set `has_missed` if the function asked for a key that is absent. */
 static bool apply(const struct call *call, const struct op_result *result, struct reply *reply,
                   bool *has_missed)
 {
     struct clients *clients = call->clients;
-    const struct txn_value value = {.type = result->type,
-                                    .large = result->large,
-                                    .bytes = result->value,
-                                    .expiry_ms = result->expiry_ms};
+    const struct txn_value value = {
+        .type = result->type, .bytes = result->value, .expiry_ms = result->expiry_ms};
     struct data_context context = {.host.options = clients->options,
                                    .fetched = result->found ? &value : NULL,
                                    .arena = &clients->arena,
@@ -70,40 +67,6 @@ enum run run_read(struct invocation *in)
     return operation_read_key(in, on_read);
 }
 
-enum run run_read_metadata(struct invocation *in)
-{
-    in->call->value_use = VALUE_UNUSED;
-    return run_read(in);
-}
-
-static enum run read_range(struct invocation *in, struct value_range range)
-{
-    *(struct value_range *)call_set_state(in->call, mem_alloc(sizeof(range)), NULL) = range;
-    in->call->value_use = VALUE_RANGE;
-    return run_read(in);
-}
-
-enum run run_getrange(struct invocation *in)
-{
-    struct value_range range;
-
-    if (!invocation_parse_i64(in, in->argv[2], &range.first) ||
-        !invocation_parse_i64(in, in->argv[3], &range.last)) {
-        return RUN_REPLIED;
-    }
-    return read_range(in, range);
-}
-
-enum run run_getbit(struct invocation *in)
-{
-    uint64_t offset;
-
-    if (!bitmap_parse_offset(&in->reply, in->argv[2], 0, &offset)) {
-        return RUN_REPLIED;
-    }
-    return read_range(in, (struct value_range){(int64_t)(offset / 8), (int64_t)(offset / 8)});
-}
-
 int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result)
 {
     return access_time_idle_s(call->clients, call->database, position,
@@ -127,6 +90,5 @@ static void on_idletime(struct call *call, uint32_t part, const struct op_result
 
 enum run run_object_idletime(struct invocation *in)
 {
-    in->call->value_use = VALUE_UNUSED;
     return operation_read_key(in, on_idletime);
 }

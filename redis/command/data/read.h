@@ -1,7 +1,5 @@
 /* redis/command/data/read.h - a lone read of one key: a quorum read, then the command's pure
- * function.
- *
- * The handlers differ in how much of a large value they fetch. */
+ * function. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -13,14 +11,8 @@ MUST_CHECK bool read_apply(const struct call *call, const struct op_result *resu
 /* If the pure function of `in`, whose arguments were kept, fails before it asks for its key, reply
  * with that error and return true. Such a request needs no read and counts as no lookup. */
 MUST_CHECK bool read_rejects_arguments(struct invocation *in);
-/* Run a command that needs the whole value. */
+/* Run a command that reads one key, such as GETRANGE or TTL. */
 enum run run_read(struct invocation *in);
-/* Run a command that needs no bytes of a large value, such as TTL or STRLEN. */
-enum run run_read_metadata(struct invocation *in);
-/* Run GETRANGE, which needs only its range. */
-enum run run_getrange(struct invocation *in);
-/* Run GETBIT, which needs only one byte. */
-enum run run_getbit(struct invocation *in);
 /* Return the idle time in seconds of a value that was found at the ring position `position`. */
 int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result);
 /* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */

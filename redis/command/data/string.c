@@ -1,7 +1,6 @@
 #include "redis/command/data/string.h"
 
 #include "redis/session/invocation.h"
-#include "redis/session/large_argument.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/dump.h"
@@ -35,7 +34,6 @@ enum run run_get(struct invocation *in)
 {
     struct op op = operation_for_request(in, OP_GET);
 
-    in->call->value_use = VALUE_STREAMED;
     return operation_run(in, &op, on_get);
 }
 
@@ -94,15 +92,13 @@ enum run run_set(struct invocation *in)
     }
     ASSERT(request.condition == SET_ALWAYS);
     op.value = in->argv[request.value_index];
-    op.large = large_argument_is_reference(in->session, request.value_index);
     op.keep_expiry = request.keep_expiry;
     op.want_old = op.string_only = request.get;
     if (!expiry_parse(&in->reply, in->command, request.unit, request.expiry,
                       in->clients->now.wall_ms, &op.expiry_ms) ||
-        !data_check_size(&in->reply, in->clients->options, op.value.size)) {
+        !operation_check_value(in, op.value.size)) {
         return RUN_REPLIED;
     }
-    in->call->value_use = request.get ? VALUE_WHOLE : VALUE_UNUSED;
     return operation_run(in, &op, request.get ? on_set_get : on_set);
 }
 
@@ -123,7 +119,7 @@ enum run run_restore(struct invocation *in)
     struct txn_value value;
 
     data.context = &context;
-    if (!dump_parse_plain_restore(&data, &value)) {
+    if (!dump_parse_plain_restore(&data, &value) || !operation_check_value(in, value.bytes.size)) {
         return RUN_REPLIED;
     }
     bool has_expired = value.expiry_ms != 0 && value.expiry_ms <= context.now_ms;

@@ -3,7 +3,7 @@
 
 #include "redis/session/env.h"
 
-/* GET key: reply with the value or null. A large value is streamed. */
+/* GET key: reply with the value or null. */
 enum run run_get(struct invocation *in);
 /* Return false for a SET with a condition. GET and KEEPTTL count as conditions if the database has
  * transactions. A syntax error is left to run_set. */

@@ -137,7 +137,6 @@ enum run run_del(struct invocation *in)
 {
     if (in->argc == 2) {
         struct op op = operation_for_request(in, OP_DEL);
-        in->call->value_use = VALUE_UNUSED;
         return operation_run(in, &op, on_del);
     }
     struct fanout *fanout = fanout_of_keys(in, 1, OP_DEL);
@@ -164,7 +163,7 @@ enum run run_mset(struct invocation *in)
         return RUN_REPLIED;
     }
     for (uint32_t i = 2; i < in->argc; i += 2) {
-        if (!data_check_size(&in->reply, in->clients->options, in->argv[i].size)) {
+        if (!operation_check_value(in, in->argv[i].size)) {
             return RUN_REPLIED;
         }
     }

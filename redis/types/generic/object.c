@@ -81,7 +81,7 @@ static const char *encoding_of(struct data_call *call, const struct data_key *ke
     case VALUE_STREAM:
         return "stream";
     default:
-        return key->value.large ? "raw" : object_string_encoding(key->value.bytes);
+        return object_string_encoding(key->value.bytes);
     }
 }
 
@@ -97,7 +97,7 @@ static int64_t idle_s(struct data_call *call, const struct data_key *key)
 void apply_object(struct data_call *call)
 {
     const struct data_key key = data_get(call, call->argv[2], 0);
-    bool is_small_string = key.value.type == VALUE_STRING && !key.value.large;
+    bool is_small_string = key.value.type == VALUE_STRING;
 
     if (!key.found) {
         reply_null(call->reply);

@@ -10,7 +10,6 @@ import random
 import subprocess
 import sys
 import tempfile
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -25,7 +24,6 @@ VALUE_SIZE = 64 * 1024
 INODES = 1024
 INODES_LEFT = 60      # Below the node's inode reserve.
 LATE_MAX = 20
-LARGE_MB = 48
 BEYOND = 200          # Consecutive writes sent through the full node.
 TRIES_AGAIN_S = 10
 KEYS_MAX = 2000       # More than fit on the disk.
@@ -135,27 +133,6 @@ def audit(cluster, nodes, step=4):
                 check_equal(connection.call("GET", key), value_of(key), f"{key} through {node.name}")
             for key in cluster.gone:
                 check_equal(connection.call("GET", key), None, f"deleted {key} through {node.name}")
-
-
-def a_large_value_that_does_not_fit_leaves_the_reserve_alone(cluster):
-    """The space runs out while the value arrives, and the partial value is deleted. This case runs
-    first, because a fuller store may compact at any time."""
-    before, started, replies = cluster.disk.free_mb(), starts(cluster[2]), []
-    cluster.disk.put_ballast(before - RESERVE_MB - LARGE_MB // 4, "beside")
-    with cluster[2].connect(60) as connection:
-        check_equal(connection.info()["disk_space_level"], "ok", "space when it begins")
-        sends = threading.Thread(target=lambda: replies.append(connection.call("SET", "large", bytes(LARGE_MB << 20))))
-        sends.start()
-        least = before
-        while sends.is_alive():
-            least = min(least, cluster.disk.free_mb())
-            sends.join(0.02)
-        check(replies and isinstance(replies[0], Error) and replies[0].startswith(FULL), f"the refusal: {replies}")
-        check(least > RESERVE_MB // 2, f"the reserve is kept: {least} MB were free at least")
-        check_equal(connection.call("GET", "large"), None, "GET of what was refused")
-    cluster.disk.drop_ballast("beside")
-    wait_until(lambda: room_of(cluster[2]) == "ok" and cluster.disk.free_mb() >= before - 4, "its chunks are gone")
-    check_equal(starts(cluster[2]), started, "starts of n3")
 
 
 def a_full_node_forwards_writes(cluster):
@@ -336,7 +313,6 @@ def body():
     run_claims([a_start_with_too_little_space_blocks_no_client], given.ringfort)
     with SmallDiskCluster(given.ringfort) as cluster:
         run_claims([
-            a_large_value_that_does_not_fit_leaves_the_reserve_alone,
             a_full_node_forwards_writes,
             reads_and_forwarded_writes_continue,
             deletes_continue_within_the_reserve,

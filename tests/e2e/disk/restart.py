@@ -235,9 +235,6 @@ def refuses(cluster, changes, words):
 def options_that_contradict_the_data_are_refused(cluster):
     """Another node's directory, different members or a different N would silently lose data."""
     node = cluster[2]
-    # This key's metadata sorts before the store's identity records.
-    with node.connect() as connection:
-        check_equal(connection.call("SET", "large", "x" * 300000), "OK", "SET of a large value")
     node.terminate()
     members = re.search(r"^initial-members = (.*)$", read_text(node.configuration), re.MULTILINE)[1]
     copy = os.path.join(cluster.root, "n1-copy")

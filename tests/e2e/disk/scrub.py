@@ -236,19 +236,6 @@ def an_sst_file_corrupted_while_the_node_is_down_is_replaced(cluster, _):
     begins_anew(cluster, node, log_from, node.pid)
 
 
-def a_large_value_without_metadata_is_fetched(cluster, given):
-    """After a truncated MANIFEST, records can exist without the metadata of their chunks."""
-    node, value = cluster[1], "large " * 50000
-    with cluster[0].connect(30) as connection:
-        check_equal(connection.call("SET", "large", value), "OK", "SET")
-        wait_until(lambda: all(held == ["string"] for held in connection.explain("large").values()), "all hold it")
-    node.terminate()
-    check(corrupt(given, node, "heads", "all") > 0, "notes that are gone")
-    restart(cluster, node)
-    with node.connect(30) as connection:
-        wait_until(lambda: connection.call("GET", "large") == value.encode(), "it is served")
-
-
 def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
     """The corruption is found at load time. The same process continues with an empty store and
     rebuilds it."""
@@ -263,20 +250,13 @@ def a_store_with_corrupt_metadata_is_set_aside(cluster, given):
 
 
 def a_store_of_another_format_is_left_alone(cluster, given):
-    """Unreferenced files are kept too, since another version may use them. This case stops the
-    node, so it runs last."""
+    """This case stops the node, so it runs last."""
     node = cluster[2]
-    with node.connect(30) as connection:
-        check_equal(connection.call("SET", "kept", "large " * 50000), "OK", "SET")
-        wait_until(lambda: all(held == ["string"] for held in connection.explain("kept").values()), "all hold it")
     node.terminate()
-    blobs = os.listdir(os.path.join(node.directory, "store", "blobs"))
-    check(corrupt(given, node, "heads", "all") > 0, "notes that are gone")
     check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
-    check("has a format that this version (format 4) cannot read: use the version that wrote it" in text, text)
-    check_equal(os.listdir(os.path.join(node.directory, "store", "blobs")), blobs, "files of large values")
+    check("has a format that this version (format 5) cannot read: use the version that wrote it" in text, text)
 
 
 def retired_actors_leave_the_version_vectors(cluster, given):
@@ -318,7 +298,6 @@ def body():
             a_corrupt_sst_file_is_found_and_replaced,
             an_sst_file_corrupted_while_the_node_is_down_is_replaced,
             retired_actors_leave_the_version_vectors,
-            a_large_value_without_metadata_is_fetched,
             a_store_with_corrupt_metadata_is_set_aside,
             a_store_of_another_format_is_left_alone,
         ], cluster, given)

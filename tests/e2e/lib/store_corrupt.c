@@ -9,7 +9,6 @@
  *     own NAME         Overwrite the node's metadata record NAME with garbage.
  *     actors COUNT [PARTITIONS]
  *                      Add COUNT actors of removed members to each partition's version vector.
- *     heads all        Delete the metadata of all large values.
  *
  * The program prints the number of affected records. The exit status is 0 unless the store cannot
  * be used. */
@@ -96,25 +95,6 @@ static enum err age_clock(struct storage *storage, uint16_t partition, unsigned 
     return err == ERR_NOT_FOUND ? OK : err;
 }
 
-/* Delete the metadata records of large values, whose keys are one letter and 16 bytes. */
-static enum err lose_heads(struct storage *storage, struct arena *arena, unsigned *lost)
-{
-    const struct storage_range range = {
-        .family = STORAGE_META, .entries_max = ENTRIES_MAX, .bytes_max = BYTES_MAX};
-    struct storage_entry *entries;
-    size_t count;
-    bool more;
-
-    enum err err = storage_scan(storage, &range, arena, &entries, &count, &more);
-    for (size_t i = 0; err == OK && i < count; i++) {
-        if (entries[i].key.size == 17 && entries[i].key.data[0] == 'b') {
-            storage_delete(storage, STORAGE_META, entries[i].key);
-            (*lost)++;
-        }
-    }
-    return err;
-}
-
 static enum err harm_all(struct storage *storage, char **arguments)
 {
     struct arena arena;
@@ -134,9 +114,6 @@ static enum err harm_all(struct storage *storage, char **arguments)
     } else if (err == OK && strcmp(arguments[2], "own") == 0) {
         storage_put(storage, STORAGE_META, bytes_of(arguments[3]), BYTES_LITERAL("?"));
         harmed = 1;
-        count = 0;
-    } else if (err == OK && strcmp(arguments[2], "heads") == 0) {
-        err = lose_heads(storage, &arena, &harmed);
         count = 0;
     }
     bool ages = strcmp(arguments[2], "actors") == 0;

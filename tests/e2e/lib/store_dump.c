@@ -12,8 +12,8 @@
 enum { PAGE_ENTRIES = 1000, PAGE_BYTES = 1024 * 1024 };
 
 static const char *const NAMES[STORAGE_FAMILIES_COUNT] = {
-    [STORAGE_DATA] = "data", [STORAGE_LOG] = "log",   [STORAGE_HINT] = "hint",
-    [STORAGE_META] = "meta", [STORAGE_BLOB] = "blob", [STORAGE_DUE] = "due",
+    [STORAGE_DATA] = "data", [STORAGE_LOG] = "log", [STORAGE_HINT] = "hint",
+    [STORAGE_META] = "meta", [STORAGE_DUE] = "due",
 };
 
 static bool holds(struct bytes bytes, const char *text)

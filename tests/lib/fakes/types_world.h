@@ -86,7 +86,7 @@ static inline void world_compile(struct world *world, const char *line)
     while (*line != '\0') {
         struct bytes argv[WORLD_ARGS_MAX];
         uint32_t argc = world_split(&line, argv);
-        (void)program_add(&world->program, 0, argv, argc, 0);
+        program_add(&world->program, 0, argv, argc);
     }
 }
 

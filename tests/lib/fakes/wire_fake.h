@@ -3,7 +3,6 @@
 
 #include "base/prng.h"
 #include "node/peer/control.h"
-#include "quorum/record/blob_ref.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
@@ -59,18 +58,6 @@ static inline struct dot *some_dots(struct maker *maker, uint32_t *count)
     return dots;
 }
 
-/* The reference of a large value. */
-static inline struct bytes some_ref(struct maker *maker)
-{
-    struct blob_ref ref = {.size = 1 + (number(maker) >> 33),
-                           .chunk_size = 1 + (uint32_t)prng_below(&maker->prng, BLOB_CHUNK_MAX)};
-    uint8_t *data = arena_alloc(maker->arena, BLOB_REF_SIZE);
-
-    be64_set(ref.id, number(maker));
-    blob_ref_encode(&ref, data);
-    return (struct bytes){data, BLOB_REF_SIZE};
-}
-
 static inline uint8_t some_type(struct maker *maker)
 {
     return (uint8_t)prng_below(&maker->prng, VALUE_TYPES_COUNT);
@@ -94,13 +81,7 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
         if (!versions[i].payload_absent) {
             versions[i].payload = some_bytes(maker, (size_t)versions[i].payload_size);
         }
-        if (!versions[i].payload_absent && prng_chance(&maker->prng, 4)) {
-            versions[i].flags |= VERSION_LARGE;
-            versions[i].payload = some_ref(maker);
-            versions[i].payload_size = BLOB_REF_SIZE;
-        }
-        if (versions[i].kind == VERSION_VALUE &&
-            (versions[i].flags & (VERSION_CAUSAL | VERSION_LARGE)) == 0) {
+        if (versions[i].kind == VERSION_VALUE && (versions[i].flags & VERSION_CAUSAL) == 0) {
             versions[i].type = some_type(maker);
         }
         if (versions[i].flags & VERSION_TTL_UPDATE) {
@@ -147,7 +128,6 @@ static inline struct bytes some_string(struct maker *maker, const struct schema_
         uint64_t form = prng_below(&maker->prng, 5);
         size_t size = field->shape == SCHEMA_LIST ? some(maker) : some_within(maker, field, 200);
         struct bytes bytes = form == 0   ? some_key(maker)
-                             : form == 1 ? some_ref(maker)
                              : form == 2 ? BYTES_LITERAL("sixteen.letters.")
                                          : some_bytes(maker, size);
         bool fits = field->shape == SCHEMA_LIST ||

@@ -323,17 +323,6 @@ static bool do_join(struct world *world, const struct line *line)
     return result.agreed;
 }
 
-static void lose_chunks(struct storage *storage)
-{
-    struct bytes key;
-
-    for (uint64_t i = 0; i < memory_keys(storage, STORAGE_BLOB); i++) {
-        bool lost = memory_pick(storage, STORAGE_BLOB, i, &key) &&
-                    memory_corrupt(storage, STORAGE_BLOB, key, MEMORY_CORRUPT_LOST, 0);
-        ASSERT(lost);
-    }
-}
-
 /* Replace the stored record of `user_key` by that of the node's copy. */
 static bool revert_record(struct world *world, unsigned node, struct bytes user_key)
 {
@@ -389,11 +378,6 @@ static bool do_directory(struct world *world, const struct line *line, unsigned 
     if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("sums"))) {
         print_line(world, "%s must recompute its slot checksums", it->name);
         return host->core == NULL && world_disk_invalidate_sums(host->directory.storage);
-    }
-    if (line_is(line, "lose", 3) && bytes_equal(line->words[2], BYTES_LITERAL("chunks"))) {
-        print_line(world, "%s loses the chunks of its large values", it->name);
-        lose_chunks(host->directory.storage);
-        return true;
     }
     static const struct {
         const char *command, *words;

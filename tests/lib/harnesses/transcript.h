@@ -43,7 +43,6 @@
  *     restore n2 commit-marker  restore only the commit marker file
  *     lose n2 commit-marker     delete the commit marker file
  *     lose n2 sums              mark the slot checksums as unreliable, so that they hide a loss
- *     lose n2 chunks            delete the chunks of all large values
  *     spoil n2 k                corrupt the record of k; * is the range tombstone of FLUSHALL
  *     vanish n2 k               silently lose the record of k
  *     revert n2 k               silently replace the record of k by that of the last `copy n2`

@@ -279,26 +279,6 @@ static void format_scan(struct world *world, struct buf *out, const struct messa
     }
 }
 
-/* Format the messages for large values. */
-static void format_blob(struct buf *out, const struct message *message)
-{
-    switch (message->type) {
-    case MESSAGE_BLOB_OFFER:
-        buf_printf(out, "I have a large value: fetch it");
-        return;
-    case MESSAGE_BLOB_OFFER_RESPONSE:
-        buf_printf(out, message->blob_offer_response.reason == 0
-                            ? "all of the large value is durable here"
-                            : "I do not take the large value");
-        return;
-    case MESSAGE_BLOB_REQUEST:
-        buf_printf(out, "send me chunk %llu", (unsigned long long)message->blob_request.index);
-        return;
-    default:
-        buf_printf(out, "chunk %llu", (unsigned long long)message->blob_chunk.index);
-    }
-}
-
 /* Format the messages of partition transfer and store epochs. */
 static void format_transfer(struct world *world, struct buf *out, const struct message *message)
 {
@@ -477,12 +457,6 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_CHUNK_REQUEST:
     case MESSAGE_CHUNK:
         format_transfer(world, out, message);
-        return;
-    case MESSAGE_BLOB_REQUEST:
-    case MESSAGE_BLOB_CHUNK:
-    case MESSAGE_BLOB_OFFER:
-    case MESSAGE_BLOB_OFFER_RESPONSE:
-        format_blob(out, message);
         return;
     case MESSAGE_SCAN:
     case MESSAGE_SCAN_PAGE:

@@ -11,7 +11,6 @@
 #include "quorum/record/key.h"
 #include "quorum/vnode/vnodes.h"
 #include "storage/memory.h"
-#include "tests/sim/check/blobs.h"
 #include "tests/sim/sim.h"
 
 enum { ACTOR_RANDOM_BITS = 44 };
@@ -93,7 +92,7 @@ void hints_on_put(struct sim *sim, unsigned node, const struct effect_disk_put *
     hint->stamp = sim->stamp;
     hint->sequence = kept.sequence;
     hint->key_hash = hash_xxh3(parts.user);
-    hint->value = blobs_value_id(sim, node, &kept.version);
+    hint->value = workload_value_id(sim, kept.version.payload);
     hint->target = kept.target;
     hint->dots[hint->dots_count++] = kept.version.dot;
     for (uint32_t i = 0; i < kept.joined_count; i++) {

@@ -23,7 +23,7 @@ static uint64_t work_of(const struct sim *sim)
         }
         quorum_stats(node_quorum(core), &stats);
         work += stats.records_read + stats.replica_reads + stats.anti_entropy_responses_sent +
-                stats.transfer_batches_received + stats.large_chunks_fetched;
+                stats.transfer_batches_received;
     }
     return work;
 }

@@ -8,7 +8,6 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
-#include "tests/sim/check/blobs.h"
 #include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
 #include "tests/sim/check/tombstones.h"
@@ -69,13 +68,13 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
 
 /* Record the timestamp of a value that RF.SET has written. Other payloads, such as intents and
  * decisions, are binary and can look like any value id. */
-static void note_causal(struct sim *sim, unsigned node, const struct version *version)
+static void note_causal(struct sim *sim, const struct version *version)
 {
     struct sim_invariants *invariants = &sim->invariants;
     if (version->kind != VERSION_VALUE || (version->flags & VERSION_CAUSAL) == 0) {
         return;
     }
-    uint64_t value = blobs_value_id(sim, node, version);
+    uint64_t value = workload_value_id(sim, version->payload);
     if (value >= invariants->timestamps_count) {
         uint64_t count = MAX((uint64_t)256, 2 * value);
         invariants->timestamps =
@@ -91,7 +90,7 @@ static void note_causal(struct sim *sim, unsigned node, const struct version *ve
 static void note_new(struct sim *sim, unsigned node, struct bytes key,
                      const struct version *version)
 {
-    note_causal(sim, node, version);
+    note_causal(sim, version);
     if ((version->flags & VERSION_TRANSACTIONAL) == 0 && !key_is_internal(key)) {
         net_partition_on_write(sim, node);
     }
@@ -262,7 +261,6 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     uint64_t *applied_max = &sim->nodes[node].applied_max;
     for (uint32_t i = 0; i < object.versions_count; i++) {
         check_version(sim, node, effect->key, &object.versions[i]);
-        blobs_on_version(sim, node, &object.versions[i]);
         *applied_max = MAX(*applied_max, object.versions[i].timestamp);
     }
     tombstones_on_change(sim, node, effect->key, &object);
@@ -362,7 +360,6 @@ void invariants_on_end(struct sim *sim, unsigned node)
         {stats.cleanup_keys_deleted, MARK_MOVE_DROPPED},
         {stats.older_epoch_requests, MARK_EPOCH_REFUSED},
         {stats.newer_epoch_messages, MARK_EPOCH_BEHIND},
-        {stats.large_chunks_fetched, MARK_CHUNK_FETCHED},
     };
     for (size_t i = 0; i < ARRAY_COUNT(REACHED); i++) {
         sim->marks.counts[REACHED[i].mark] += REACHED[i].count;
@@ -707,8 +704,7 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
             }
         }
     }
-    return blobs_are_referenced(sim, detail, detail_size) &&
-           pages_are_exact(sim, detail, detail_size) && logs_are_empty(sim, detail, detail_size) &&
+    return pages_are_exact(sim, detail, detail_size) && logs_are_empty(sim, detail, detail_size) &&
            expiries_are_indexed(sim, detail, detail_size) &&
            nothing_was_rebuilt(sim, detail, detail_size) &&
            clocks_are_short(sim, detail, detail_size) &&

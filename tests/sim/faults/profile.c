@@ -549,30 +549,6 @@ static void profile_siblings(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->outage_ns = 200 * MS;
 }
 
-/* Large values are written and fetched while nodes die, disks fill up or fail, and connections
- * break. */
-static void profile_large(struct swarm *swarm, struct prng *prng, bool any_shape)
-{
-    static const struct shape SHAPES[] = {{3, 3, 2, 2}, {5, 3, 2, 2}, {2, 2, 2, 1}, {4, 4, 2, 3}};
-    if (any_shape) {
-        swarm->shape = SHAPES[prng_below(prng, ARRAY_COUNT(SHAPES))];
-    }
-    only_faults(swarm, 0);
-    for (unsigned i = 0; i < FAULT_CLOCK; i++) {
-        swarm->faults[i] = prng_chance(prng, 3);
-    }
-    swarm->faults[FAULT_DISK_READ] = prng_chance(prng, 2);
-    swarm->faults[FAULT_DISK_SLOW] = prng_chance(prng, 2);
-    swarm->faults[FAULT_CLIENT] = prng_chance(prng, 2);
-    wide_limits(swarm);
-    busy(swarm, 300);
-    swarm->write_percent = 50;
-    swarm->down_max = 1;
-    swarm->faults_gap_ns = (30 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = (20 + prng_below(prng, 500)) * MS;
-    swarm->value_big_one_in = 3;
-}
-
 /* Repeated power failures leave enough time for actor GC, which then meets data loss, late hints
  * and broken links. */
 static void profile_actor_gc(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -787,7 +763,6 @@ static const struct {
     [PROFILE_CLONE] = {"clone", profile_clone},
     [PROFILE_PIPELINE] = {"pipeline", profile_pipeline},
     [PROFILE_SIBLINGS] = {"siblings", profile_siblings},
-    [PROFILE_LARGE] = {"large", profile_large},
     [PROFILE_ACTOR_GC] = {"retire", profile_actor_gc},
     [PROFILE_MSETS] = {"msets", profile_msets},
     [PROFILE_TRANSACTIONS] = {"transactions", profile_transactions},

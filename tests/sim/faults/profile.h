@@ -37,7 +37,6 @@ enum profile {
     PROFILE_CLONE,           /* A clone of a node runs beside the original. */
     PROFILE_PIPELINE,        /* Clients pipeline many commands for one key. */
     PROFILE_SIBLINGS,        /* A key has more siblings than a context can name. */
-    PROFILE_LARGE,           /* Values are stored in chunks while disks and links fail. */
     PROFILE_ACTOR_GC,        /* Power failures create unused actors, and actor GC runs early. */
     PROFILE_MSETS,           /* Multi-key commands run at both consistency levels under faults. */
     PROFILE_TRANSACTIONS,    /* Multi-key transactions run under the generated faults. */

@@ -226,21 +226,6 @@ static void draw_ttl_updates(struct swarm *swarm, enum profile profile)
     }
 }
 
-/* Choose the size from which values are stored in chunks. */
-static void draw_large_values(struct swarm *swarm, enum profile profile)
-{
-    struct prng prng;
-    prng_init(&prng, swarm->seed ^ 0x4c41524745ULL);
-    swarm->large_value_bytes = PICK(&prng, 8, 20, 1 << 20, 1 << 20, 1 << 20, 1 << 20);
-    if (profile == PROFILE_LARGE) {
-        swarm->large_value_bytes = PICK(&prng, 8, 20);
-    } else if (swarm->keys[KEY_COUNTER] + swarm->keys[KEY_SEQUENCE] + swarm->keys[KEY_LIST] +
-                   swarm->keys[KEY_ACCOUNT] >
-               0) {
-        swarm->large_value_bytes = 1 << 20; /* INCRBY and APPEND need ordinary values. */
-    }
-}
-
 static void draw_counters(struct swarm *swarm, enum profile profile)
 {
     struct prng prng;
@@ -284,7 +269,6 @@ static void draw_collections(struct swarm *swarm, enum profile profile)
     if (profile == PROFILE_COLLECTIONS ||
         (profile == PROFILE_RANDOM && swarm->flush_percent == 0 && prng_chance(&prng, 8))) {
         swarm->collection_percent = profile == PROFILE_COLLECTIONS ? 90 : 30;
-        swarm->large_value_bytes = 1 << 20; /* A page is never stored in chunks. */
         /* The pages of one transaction must fit in the queue of a peer connection. */
         swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 1ULL << 20);
     }
@@ -439,7 +423,6 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_ttl_updates(swarm, profile);
     draw_counters(swarm, profile);
     draw_transactions(swarm, profile);
-    draw_large_values(swarm, profile);
     draw_flush(swarm, profile);
     draw_collections(swarm, profile);
     limit_silent_loss(swarm);

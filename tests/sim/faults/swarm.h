@@ -122,7 +122,6 @@ struct swarm {
     uint32_t request_timeout_ms, anti_entropy_interval_ms, hedge_ms, peer_alive_ms;
     uint32_t requests_max, siblings_max, client_pipeline_max;
     uint64_t peer_queue_max_bytes, log_bytes, cache_bytes, hint_bytes_max;
-    uint64_t large_value_bytes; /* Values of at least this size are stored in chunks. */
     bool secret;
     uint64_t moves_gap_ns; /* Mean time between replica set changes; 0 for none. */
     bool log_small;        /* The dot log is small, so partition transfers are needed. */

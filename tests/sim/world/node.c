@@ -3,10 +3,8 @@
 #include "base/mutant.h"
 #include "node/wiring.h"
 #include "quorum/quorum.h"
-#include "quorum/record/blob_ref.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
-#include "tests/sim/check/blobs.h"
 #include "tests/sim/check/catch_up.h"
 #include "tests/sim/check/restart.h"
 #include "tests/sim/check/tombstones.h"
@@ -132,7 +130,6 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
         options->write_buffer_bytes = swarm->seed % 3 == 1 ? 16 * 1024 : 128 * 1024;
     }
     options->hint_bytes_max = swarm->hint_bytes_max;
-    options->large_value_bytes = swarm->large_value_bytes;
     if (swarm->secret) {
         options->secret_size = 32;
         memset(options->secret, 0x5a, options->secret_size);
@@ -924,8 +921,8 @@ static void copy_one(void *context, struct bytes key, struct bytes value)
 
 void disk_copy(struct sim *sim, unsigned from, unsigned to)
 {
-    static const enum storage_family FAMILIES[] = {STORAGE_DATA, STORAGE_LOG,  STORAGE_HINT,
-                                                   STORAGE_META, STORAGE_BLOB, STORAGE_DUE};
+    static const enum storage_family FAMILIES[] = {STORAGE_DATA, STORAGE_LOG, STORAGE_HINT,
+                                                   STORAGE_META, STORAGE_DUE};
     struct sim_disk *disk = sim->nodes[to].disk;
     struct storage *storage = sim->nodes[to].storage;
 

@@ -102,21 +102,5 @@ TEST(hint_delivery_follows_its_rate)
         (struct scenario){HINTS("2mb"), "n3 config set hint-bytes-per-second 64kb", after, done});
 }
 
-#define LARGE "nodes 2 n=2 r=2 w=2\nhide replication\n"
-#define SLOW(node) node ":cluster config set large-bytes-per-second 64kb\n"
-#define FAST(node) node ":cluster config set large-bytes-per-second 1gb\n"
-#define VALUE "v~5000000"
-
-TEST(large_values_follow_their_rate)
-{
-    expect_faster((struct scenario){LARGE SLOW("n1") "n1 set k " VALUE " get &\nwait 10",
-                                    FAST("n1"), "wait 500", "n1 > (nil)"});
-    expect_faster((struct scenario){LARGE SLOW("n2") "n1 set k " VALUE " get &\nwait 100",
-                                    FAST("n2"), "wait 500", "n1 > (nil)"});
-    expect_faster((struct scenario){LARGE "n1 set k " VALUE "\n" SLOW("n1") "n1 get k &\nwait 10",
-                                    FAST("n1"), "n1 ping &\nwait 500", "n1 > PONG"});
-}
-
 UNIT_MAIN(a_transfer_follows_its_rate, a_scrub_follows_its_rate,
-          a_shorter_period_applies_to_the_current_pause, hint_delivery_follows_its_rate,
-          large_values_follow_their_rate)
+          a_shorter_period_applies_to_the_current_pause, hint_delivery_follows_its_rate)

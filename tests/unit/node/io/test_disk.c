@@ -107,11 +107,6 @@ static enum err store_scan(struct storage *storage, const struct storage_range *
                            struct arena *arena, struct storage_entry **entries,
                            size_t *entries_count, bool *more)
 {
-    if (range->family == STORAGE_META) { /* Startup scans for large values. */
-        *entries_count = 0;
-        *more = false;
-        return OK;
-    }
     noting(storage)->scans++;
     noting(storage)->commits_at_scan = noting(storage)->commits;
     *entries = arena_alloc(arena, sizeof(**entries));
@@ -502,57 +497,6 @@ static int status_of_run(void)
     return WEXITSTATUS(status);
 }
 
-static void a_large_value_that_goes_again(void)
-{
-    static const uint8_t KEY[BLOB_FILE_KEY_SIZE];
-
-    disk_put(&disk, &(struct effect_disk_put){.family = STORAGE_BLOB,
-                                              .key = {KEY, sizeof(KEY)},
-                                              .value = BYTES_LITERAL("piece")});
-    disk_delete(&disk, STORAGE_BLOB, (struct bytes){KEY, sizeof(KEY)});
-    a_later_commit();
-}
-
-static void a_large_value_that_goes_after_a_snapshot(void)
-{
-    disk.snapshots[0] = disk.committed + 1; /* disk_snapshot needs a RocksDB store. */
-    a_large_value_that_goes_again();
-}
-
-/* Return whether the value's file still exists after the disk is closed. */
-static bool is_left(void (*first)(void), enum sync_mode sync)
-{
-    char path[OPTIONS_TEXT_MAX + 64], directory[] = "/tmp/ringfort-large-XXXXXX";
-
-    ck_assert_ptr_nonnull(mkdtemp(directory));
-    options_init(&options);
-    (void)snprintf(options.data_dir, sizeof(options.data_dir), "%s", directory);
-    options.sync = sync;
-    options.sync_interval_ms = 60000; /* Longer than the test. */
-    run(first, 1);
-    (void)snprintf(path, sizeof(path), "%s/store/blobs/%032d", directory, 0);
-    bool left = unlink(path) == 0;
-    (void)snprintf(path, sizeof(path), "%s/store/blobs", directory);
-    ck_assert_int_eq(rmdir(path), 0);
-    (void)snprintf(path, sizeof(path), "%s/store", directory);
-    ck_assert_int_eq(rmdir(path), 0);
-    ck_assert_int_eq(rmdir(directory), 0);
-    return left;
-}
-
-/* A power failure could restore the record without its file. */
-TEST(a_large_value_is_deleted_only_after_its_removal_is_synced)
-{
-    ck_assert(!is_left(a_large_value_that_goes_again, SYNC_ALWAYS));
-    store.commits = 0;
-    ck_assert(is_left(a_large_value_that_goes_again, SYNC_INTERVAL));
-}
-
-TEST(a_snapshot_keeps_the_file_of_a_large_value)
-{
-    ck_assert(is_left(a_large_value_that_goes_after_a_snapshot, SYNC_ALWAYS));
-}
-
 TEST(the_first_failed_commit_or_sync_ends_the_process)
 {
     ck_assert_int_eq(status_of_run(), 0);
@@ -572,7 +516,4 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
-          a_scan_sees_the_batch_that_precedes_it,
-          a_large_value_is_deleted_only_after_its_removal_is_synced,
-          a_snapshot_keeps_the_file_of_a_large_value,
-          the_first_failed_commit_or_sync_ends_the_process)
+          a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)

@@ -2,7 +2,6 @@
  * its own layer and those below it. The test plays the disk and the two other replicas. */
 #include "quorum/coordinator/coordinator.h"
 
-#include "quorum/blob/blob.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
@@ -24,7 +23,6 @@ struct fixture {
     struct arena arena;
     struct env env;
     struct vnode_layer layer;
-    struct blobs blobs;
     struct fence fence;
     struct rounds rounds;
     struct coordinator coordinator;
@@ -95,9 +93,8 @@ static void fixture_init_with(struct fixture *f, uint8_t r, uint8_t w)
     };
     env_init(&f->env, &f->config, &options, (struct dispatcher){0});
     vnode_layer_init(&f->layer, &f->env);
-    blobs_init(&f->blobs, &f->layer);
     fence_init(&f->fence, &f->layer);
-    rounds_init(&f->rounds, &f->layer, &f->blobs, &f->fence);
+    rounds_init(&f->rounds, &f->layer, &f->fence);
     coordinator_init(&f->coordinator, &f->rounds, NULL /* bulk_writes */);
     for (uint16_t member = 1; member < MEMBERS; member++) {
         member_set_reach(&f->env, member, REACH_LIVE, true /* new connection */);
@@ -114,7 +111,6 @@ static void fixture_release(struct fixture *f)
 {
     coordinator_release(&f->coordinator);
     fence_release(&f->fence);
-    blobs_release(&f->blobs);
     vnode_layer_release(&f->layer);
     env_release(&f->env);
     place_release(&f->place);

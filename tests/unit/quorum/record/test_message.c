@@ -95,7 +95,7 @@ TEST(a_version_is_consistent)
     ck_assert(!accepts_version(VERSION(.kind = VERSION_PROMISE + 1)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_INTENT)));
     ck_assert(!accepts_version(VERSION(.flags = 0x20)));
-    ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .flags = VERSION_LARGE)));
+    ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .flags = 4)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_TOMBSTONE, .type = VALUE_HASH)));
     ck_assert(
@@ -136,10 +136,6 @@ TEST(a_required_field_is_present)
     ck_assert(!ACCEPTS(PULL, .pull = {NULL}));
     ck_assert(!ACCEPTS(PULL_RESPONSE, .pull_response = {NULL}));
     ck_assert(!ACCEPTS(CHUNK, .chunk.complete = true));
-    ck_assert(!ACCEPTS(BLOB_REQUEST, .blob_request.ref = TEXT));
-    ck_assert(!ACCEPTS(BLOB_CHUNK, .blob_chunk.ref = TEXT));
-    ck_assert(!ACCEPTS(BLOB_OFFER, .blob_offer.ref = TEXT));
-    ck_assert(!ACCEPTS(BLOB_OFFER_RESPONSE, .blob_offer_response.reason = REFUSE_BUSY));
 }
 
 TEST(an_operation_and_its_result_are_within_their_limits)
@@ -153,10 +149,8 @@ TEST(an_operation_and_its_result_are_within_their_limits)
     ck_assert(!ACCEPTS(FORWARD, .forward.op.r = REPLICA_SET_MAX + 1));
     ck_assert(!ACCEPTS(FORWARD, .forward.op.w = REPLICA_SET_MAX + 1));
     ck_assert(!ACCEPTS(FORWARD, .forward.op.timeout_ms = 3600001));
-    ck_assert(!ACCEPTS(FORWARD, .forward.op = {.large = true, .value = TEXT}));
     ck_assert(!ACCEPTS(RESULT, .result.outcome = OUTCOME_END));
     ck_assert(!ACCEPTS(RESULT, .result.type = VALUE_TYPES_COUNT));
-    ck_assert(!ACCEPTS(RESULT, .result.large = true));
     ck_assert(!ACCEPTS(SCAN, .scan.database = QUORUM_DATABASES));
     ck_assert(!ACCEPTS(SCAN_PAGE,
                        .scan_page.listed = &(struct message_listed){.type = VALUE_TYPES_COUNT},
@@ -184,7 +178,7 @@ TEST(a_step_of_a_transaction_has_the_arguments_of_its_kind)
     ck_assert(!ACCEPTS(TXN_CALL, .txn_call.kind = TXN_CALL_KINDS));
     ck_assert(ACCEPTS(TXN_REPLY, .txn_reply.outcome = OUTCOME_CONFLICT));
     ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.outcome = OUTCOME_UNCERTAIN));
-    ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.record.large = true));
+    ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.record.type = VALUE_TYPES_COUNT));
 }
 
 TEST(forwarded_transactions_are_within_their_limits)

@@ -415,7 +415,7 @@ TEST(replies_of_mget_are_bounded_together)
 }
 END_TEST
 
-/* A chunked value must not raise the estimate of the session's typical value size. */
+/* A large value must not raise the estimate of the session's typical value size. */
 TEST(a_pipeline_is_as_deep_after_a_large_value_as_before)
 {
     enum { VALUE_SIZE = 2 << 20 };

@@ -9,7 +9,7 @@ static const struct command ROWS[] = {
     {.name = "client", .arity = -2, .traits = COMMAND_CONTAINER},
     {.name = "client|id", .arity = 2},
     {.name = "mset", .arity = -3, .first = 1, .last = -1, .step = 2},
-    {.name = "set", .arity = -3, .traits = COMMAND_COALESCE_SET | COMMAND_LARGE_VALUE},
+    {.name = "set", .arity = -3, .traits = COMMAND_COALESCE_SET},
 };
 static const struct command_table TABLE = {ROWS, ARRAY_COUNT(ROWS)};
 
@@ -89,8 +89,6 @@ TEST(traits_refer_to_the_required_arguments)
 {
     ck_assert_int_eq(command_coalesce_kind(&ROWS[3], 3), COALESCE_SET);
     ck_assert_int_eq(command_coalesce_kind(&ROWS[3], 4), COALESCE_NONE);
-    ck_assert_uint_eq(command_large_value_index(&ROWS[3]), 2);
-    ck_assert_uint_eq(command_large_value_index(&ROWS[2]), 0);
 }
 END_TEST
 

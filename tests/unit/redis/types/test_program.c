@@ -2,7 +2,6 @@
  *
  * tests/compat/differential compares the replies of the commands with those of redis-server. */
 #include "base/prng.h"
-#include "quorum/record/blob_ref.h"
 #include "redis/acl/acl.h"
 #include "tests/lib/fakes/types_world.h"
 
@@ -35,24 +34,6 @@ TEST(commands_give_their_replies_and_events)
         ck_assert_str_eq(world_run(world, CASES[i][0]), CASES[i][1]);
         world_free(world);
     }
-}
-END_TEST
-
-TEST(a_large_value_keeps_its_reference_and_cannot_be_edited)
-{
-    struct world *world = world_new();
-    uint8_t reference[BLOB_REF_SIZE];
-
-    blob_ref_encode(&(struct blob_ref){.id = {1, 1}, .size = 1 << 20, .chunk_size = 1 << 16},
-                    reference);
-    ck_assert(
-        txn_view_put(world->view, txn_view_key(world->view, 0, bytes_of("a")),
-                     &(struct txn_value){.large = true, .bytes = {reference, BLOB_REF_SIZE}}));
-    ck_assert_str_eq(world_run(world, "EXPIRE a 5;STRLEN a;DELIFEQ a x;GET a"),
-                     ":1 [expire]:1048576 :0 $0  ");
-    ck_assert_ptr_nonnull(strstr(world_run(world, "APPEND a x"), "large-value-bytes"));
-    ck_assert_ptr_nonnull(strstr(world_run(world, "RENAME a b"), "large-value-bytes"));
-    world_free(world);
 }
 END_TEST
 
@@ -148,6 +129,5 @@ TEST(a_reply_must_be_exactly_one_value)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events,
-          a_large_value_keeps_its_reference_and_cannot_be_edited, a_call_from_a_script_is_checked,
+UNIT_MAIN(commands_give_their_replies_and_events, a_call_from_a_script_is_checked,
           damaged_programs_and_outputs_are_rejected_or_harmless, a_reply_must_be_exactly_one_value)
