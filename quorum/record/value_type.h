@@ -1,6 +1,8 @@
 /* quorum/record/value_type.h - the data type of a stored value. */
 #pragma once
 
+#include <stdbool.h>
+
 /* The numbers are on disk and on the wire. The payload of every type but VALUE_STRING is the head
  * of a collection (quorum/record/page.h). */
 enum value_type {
@@ -10,8 +12,15 @@ enum value_type {
     VALUE_ZSET = 3,
     VALUE_HASH = 4,
     VALUE_STREAM = 5,
+    VALUE_PAGED_STRING = 6, /* See redis/types/string_value.h. */
     VALUE_TYPES_COUNT,
 };
+
+/* Return true for the two types that clients see as a string. */
+static inline bool value_type_is_string(enum value_type type)
+{
+    return type == VALUE_STRING || type == VALUE_PAGED_STRING;
+}
 
 /* Return the name that TYPE gives a type, such as "zset". */
 const char *value_type_name(enum value_type type);

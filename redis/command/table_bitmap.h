@@ -22,7 +22,7 @@
      PATH_READ, run_read, 1, apply_bitfield},
     {"bitop", -4, WRITE, "write denyoom", "write bitmap slow", 2, -1, 1, "OW update", "", "2.6.0",
      "bitmap",
-     "Stores the bitwise AND, OR, XOR or NOT of values.",
+     "Stores the bitwise AND, OR, XOR, NOT, ONE, DIFF, DIFF1 or ANDOR of values.",
      "operation:string destkey:key key:key1...",
      PATH_TRANSACTION, NULL, 0, apply_bitop, "RO access"},
     {"bitpos", -3, ACCESS, "readonly", "read bitmap slow", 1, 1, 1, "RO access", "", "2.8.7",

@@ -87,6 +87,18 @@ uint64_t rdb_read_length(struct rdb_input *input)
     return read_length_after(input, reader_u8(&input->reader));
 }
 
+uint64_t rdb_peek_string_size(struct bytes encoded)
+{
+    struct rdb_input input = {.reader = reader_of(encoded)};
+    uint8_t first = reader_u8(&input.reader);
+
+    if (first == ENCODING_LZF) {
+        (void)rdb_read_length(&input); /* The compressed size. */
+        first = reader_u8(&input.reader);
+    }
+    return read_length_after(&input, first);
+}
+
 uint64_t rdb_read_count(struct rdb_input *input, size_t item_size_min)
 {
     uint64_t count = rdb_read_length(input);

@@ -153,11 +153,21 @@ void reply_integer(struct reply *reply, int64_t value)
     put_number_line(reply->buf, ':', negative ? 0 - (uint64_t)value : (uint64_t)value, negative);
 }
 
+void reply_bulk_begin(struct reply *reply, size_t size)
+{
+    put_number_line(reply->buf, '$', size, false);
+}
+
+void reply_bulk_end(struct reply *reply)
+{
+    buf_put(reply->buf, "\r\n", 2);
+}
+
 void reply_bulk(struct reply *reply, struct bytes value)
 {
-    put_number_line(reply->buf, '$', value.size, false);
+    reply_bulk_begin(reply, value.size);
     buf_put(reply->buf, value.data, value.size);
-    buf_put(reply->buf, "\r\n", 2);
+    reply_bulk_end(reply);
 }
 
 void reply_wrap_bulk(struct reply *reply, size_t start)

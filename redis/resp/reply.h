@@ -62,6 +62,9 @@ void reply_subcommand_syntax_error(struct reply *reply, const char *container,
 void reply_integer(struct reply *reply, int64_t value);
 /* Append a copy of `value` as a bulk string. */
 void reply_bulk(struct reply *reply, struct bytes value);
+/* Begin a bulk string. The caller must append `size` bytes to the buffer, and then end it. */
+void reply_bulk_begin(struct reply *reply, size_t size);
+void reply_bulk_end(struct reply *reply);
 /* Turn the bytes that the caller has appended to the buffer from offset `start` on into a bulk
  * string. */
 void reply_wrap_bulk(struct reply *reply, size_t start);

@@ -232,9 +232,7 @@ void call_finish(struct call *call)
     calls->exclusive = calls->exclusive && !call->exclusive;
     calls->held_bytes += call->reply.size;
     calls->typical_bytes -= calls->typical_bytes / TYPICAL_DECAY;
-    if (call->value_bytes < call->clients->options->large_value_bytes) {
-        calls->typical_bytes = MAX(calls->typical_bytes, call->value_bytes);
-    }
+    calls->typical_bytes = MAX(calls->typical_bytes, call->value_bytes);
     key_order_release(call);
     bool changes_memory = calls->held_bytes > 0 || call->request_bytes > 0;
     calls->request_bytes -= call->request_bytes;

@@ -70,7 +70,7 @@ struct session_calls {
     bool exclusive;         /* An exclusive call is in flight. */
     uint64_t request_bytes; /* The sum of call->request_bytes. */
     uint64_t held_bytes;    /* Complete replies that wait for an older call. */
-    uint64_t typical_bytes; /* A decaying maximum of value sizes, except large ones. */
+    uint64_t typical_bytes; /* A decaying maximum of value sizes. */
 };
 
 /* The result of the session's last write, for WAIT and RF.FALLBACKS. Written by outcome.c. */

@@ -1,7 +1,6 @@
 #include "redis/types/bitfield.h"
 
 #include "redis/types/bitmap.h"
-#include "redis/types/string.h"
 
 enum field_action { FIELD_GET, FIELD_SET, FIELD_INCRBY, FIELD_OVERFLOW, FIELD_ACTIONS_COUNT };
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL, OVERFLOWS_COUNT };
@@ -82,16 +81,6 @@ static int64_t wrap(const struct field *field, uint64_t bits)
     return (int64_t)(is_negative ? bits | ~mask : bits & mask);
 }
 
-static int64_t read_field(const struct field *field, struct bytes value)
-{
-    uint64_t bits = 0;
-
-    for (unsigned i = 0; i < field->width; i++) {
-        bits = bits << 1 | bitmap_get(value, field->offset + i);
-    }
-    return wrap(field, bits);
-}
-
 /* Compute the field's new value. Return false if it overflows under OVERFLOW FAIL. */
 static bool next_value(const struct field *field, int64_t old, int64_t *next)
 {
@@ -112,12 +101,10 @@ static bool next_value(const struct field *field, int64_t old, int64_t *next)
     return field->overflow != OVERFLOW_FAIL;
 }
 
-/* Run a subcommand on `value`, whose bytes are `data` if there are writes. Return true if a field
- * has changed. */
-static bool run_field(struct reply *reply, const struct field *field, struct bytes value,
-                      uint8_t *data)
+/* Run a subcommand. Return true if a field has changed. */
+static bool run_field(struct reply *reply, const struct field *field, struct string_value *string)
 {
-    int64_t old = read_field(field, value), next;
+    int64_t old = wrap(field, bitmap_read(string, field->offset, field->width)), next;
 
     if (field->action == FIELD_GET) {
         reply_integer(reply, old);
@@ -127,8 +114,8 @@ static bool run_field(struct reply *reply, const struct field *field, struct byt
         reply_null(reply);
         return false;
     }
-    for (unsigned i = 0; i < field->width; i++) {
-        bitmap_set(data, field->offset + i, ((uint64_t)next >> (field->width - 1 - i) & 1) != 0);
+    if (next != old) {
+        bitmap_write(string, field->offset, field->width, (uint64_t)next);
     }
     reply_integer(reply, field->action == FIELD_SET ? old : next);
     return next != old;
@@ -139,7 +126,7 @@ void apply_bitfield(struct data_call *call)
     struct field field = {.overflow = OVERFLOW_WRAP};
     uint64_t size = 0; /* The bytes that the writes need. */
     size_t count = 0;
-    struct data_key key;
+    struct string_value string;
 
     for (uint32_t at = 2; at < call->argc; count += field.action != FIELD_OVERFLOW) {
         if (!parse_field(call, &at, &field)) {
@@ -153,26 +140,21 @@ void apply_bitfield(struct data_call *call)
         reply_error(call->reply, "ERR BITFIELD_RO only supports the GET subcommand");
         return;
     }
-    if (!data_check_size(call->reply, call->context->host.options, size)) {
+    if (!string_value_open(call, call->argv[1], size == 0 ? DATA_LOOKUP : 0, &string)) {
         return;
     }
-    if (!data_get_string(call, call->argv[1], DATA_CONTENTS | (size == 0 ? DATA_LOOKUP : 0U),
-                         &key)) {
-        return;
+    bool changed = size > string.size;
+    if (changed) {
+        string_value_write(&string, size, BYTES_LITERAL(""));
     }
-    bool changed = size > key.value.bytes.size;
-    uint8_t *data =
-        size == 0 ? NULL : string_copy_padded(call, key.value.bytes, size, &key.value.bytes);
     reply_array(call->reply, count);
     field.overflow = OVERFLOW_WRAP;
     for (uint32_t at = 2; at < call->argc && parse_field(call, &at, &field);) {
-        if (field.action != FIELD_OVERFLOW &&
-            run_field(call->reply, &field, key.value.bytes, data)) {
+        if (field.action != FIELD_OVERFLOW && run_field(call->reply, &field, &string)) {
             changed = true;
         }
     }
     if (changed) {
-        data_put(call, &key);
-        data_notify(call, NOTIFY_STRING, "setbit", &key);
+        string_value_save(&string, "setbit");
     }
 }

@@ -1,18 +1,18 @@
 /* redis/types/bitmap.h - the commands that treat a string as an array of bits. Pure.
  *
- * Bit 0 is the most significant bit of the first byte. A write pads the value with zeros, and is an
- * error if the value would exceed max-value-bytes. */
+ * Bit 0 is the most significant bit of the first byte. A write pads the value with zeros. All
+ * offsets are allowed whatever max-value-bytes is, and no command but BITOP NOT visits a hole. */
 #pragma once
 
-#include "redis/types/data.h"
+#include "redis/types/string_value.h"
 
 /* Parse a bit offset below 2^32. If `width` is not 0, "#n" means n times `width`. Return false
  * after replying with an error. */
 bool bitmap_parse_offset(struct reply *reply, struct bytes text, unsigned width, uint64_t *offset);
-/* Return the bit at `offset`, which is 0 past the end of `value`. */
-bool bitmap_get(struct bytes value, uint64_t offset);
-/* Set the bit at `offset`, which must lie inside `data`. */
-void bitmap_set(uint8_t *data, uint64_t offset, bool bit);
+/* Return the `width` bits, 1 to 64, from `offset` on as a number. Bits past the end are 0. */
+uint64_t bitmap_read(const struct string_value *string, uint64_t offset, unsigned width);
+/* Replace those bits by the lowest ones of `bits`, with string_value_write. */
+void bitmap_write(struct string_value *string, uint64_t offset, unsigned width, uint64_t bits);
 
 /* GETBIT key offset: reply with the bit. */
 void apply_getbit(struct data_call *call);
@@ -22,5 +22,6 @@ void apply_setbit(struct data_call *call);
 void apply_bitcount(struct data_call *call);
 /* BITPOS key bit [start [end [BYTE|BIT]]]: reply with the offset of the first such bit, or -1. */
 void apply_bitpos(struct data_call *call);
-/* BITOP AND|OR|XOR|NOT destination key ...: store the result, and reply with its size. */
+/* BITOP AND|OR|XOR|NOT|ONE|DIFF|DIFF1|ANDOR destination key ...: store the result, and reply with
+ * its size. NOT of a string above max-value-bytes is an error. */
 void apply_bitop(struct data_call *call);

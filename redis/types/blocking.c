@@ -144,7 +144,7 @@ void blocking_report_writes(struct data_context *context)
 
     for (uint32_t i = 0; i < count; i++) {
         const struct txn_view_entry *entry = txn_view_entry(context->view, used[i]);
-        if (entry->written && entry->live && entry->value.type != VALUE_STRING &&
+        if (entry->written && entry->live && !value_type_is_string(entry->value.type) &&
             entry->value.type != VALUE_HASH && entry->value.type != VALUE_SET &&
             !key_is_internal(entry->base.key)) {
             effects_add(context->effects,

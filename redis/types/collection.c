@@ -196,15 +196,22 @@ struct collection *collection_open(struct data_call *call, struct bytes name, en
     return call->opened;
 }
 
-struct collection *collection_create(struct data_call *call, struct bytes name,
-                                     enum value_type type)
+struct collection *collection_create_for(struct data_call *call, const struct data_key *key,
+                                         enum value_type type)
 {
-    const struct data_key key = data_get(call, name, 0);
-    struct collection *collection = collection_new(call, &key, type);
+    struct collection *collection = collection_new(call, key, type);
 
     collection->is_created = true;
     call->opened = NULL;
     return collection;
+}
+
+struct collection *collection_create(struct data_call *call, struct bytes name,
+                                     enum value_type type)
+{
+    const struct data_key key = data_get(call, name, 0);
+
+    return collection_create_for(call, &key, type);
 }
 
 /* Write the head and the pages that have changed. */

@@ -31,12 +31,15 @@ struct collection_iterator {
  * opens one key twice in a row gets the same collection, as LMOVE needs. */
 struct collection *collection_open(struct data_call *call, struct bytes name, enum value_type type,
                                    unsigned access);
-/* Open a key that data_get has found and that is no string. */
+/* Open a key that data_get has found and that is no VALUE_STRING. */
 struct collection *collection_open_found(struct data_call *call, const struct data_key *key);
 /* Return a new, empty collection without a TTL that will replace whatever `name` holds. Until
  * collection_save, the command can still read the old collection of that key. */
 struct collection *collection_create(struct data_call *call, struct bytes name,
                                      enum value_type type);
+/* Do the same as collection_create for a key from data_get or data_get_for_overwrite. */
+struct collection *collection_create_for(struct data_call *call, const struct data_key *key,
+                                         enum value_type type);
 /* Write the collection, and publish `event` unless it is NULL. A collection without elements and
  * without a header deletes its key; "del" is then published if the key existed, and `event` is
  * omitted for a collection from collection_create. The collection stays open. */

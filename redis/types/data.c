@@ -134,8 +134,7 @@ static void record_call(const struct data_call *call, enum effect_call outcome, 
     buf_release(&args);
 }
 
-/* Abort the transaction if the replies and the side effects, with `more` bytes, are too large. */
-static void check_output_size(struct data_call *call, size_t more)
+void data_check_output_size(struct data_call *call, size_t more)
 {
     struct data_context *context = call->context;
     size_t size = call->reply->buf->size + (context->effects == NULL ? 0 : context->effects->size);
@@ -264,7 +263,7 @@ void data_charge(struct data_call *call, uint32_t units)
 {
     struct data_context *context = call->context;
 
-    check_output_size(call, 0);
+    data_check_output_size(call, 0);
     check_arena_size(call, 0);
     data_claim_memory(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
@@ -286,14 +285,19 @@ int data_compare(struct data_call *call, struct bytes left, struct bytes right)
     return bytes_compare(left, right);
 }
 
-void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
+void data_reserve(struct data_call *call, uint64_t size)
 {
-    ASSERT(item_size > 0);
-    check_arena_size(call, MIN(count, INT64_MAX / item_size) * item_size);
-    data_claim_memory(call, count * item_size);
+    check_arena_size(call, size);
+    data_claim_memory(call, size);
     if (data_has_failed(call->context)) {
         data_suspend(call->context);
     }
+}
+
+void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size)
+{
+    ASSERT(item_size > 0);
+    data_reserve(call, MIN(count, INT64_MAX / item_size) * item_size);
     return arena_alloc(data_arena(call), count * item_size);
 }
 
@@ -353,17 +357,6 @@ struct data_key data_get(struct data_call *call, struct bytes name, unsigned acc
     return data_get_in(call, call->context->database, name, access);
 }
 
-bool data_get_string(struct data_call *call, struct bytes name, unsigned access,
-                     struct data_key *key)
-{
-    *key = data_get(call, name, access);
-    if (key->value.type != VALUE_STRING) {
-        reply_error(call->reply, ERROR_WRONG_TYPE);
-        return false;
-    }
-    return true;
-}
-
 void data_prefetch(struct data_call *call, struct bytes name)
 {
     struct txn_view *view = data_view(call->context);
@@ -383,14 +376,6 @@ struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name
     return (struct data_key){.name = name, .database = call->context->database};
 }
 
-static void check_record_size(struct data_call *call, const struct txn_value *value,
-                              const char *error)
-{
-    if (value->bytes.size > VALUE_RECORD_MAX) {
-        data_abort(call->context, bytes_of(error));
-    }
-}
-
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
 {
     /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
@@ -399,24 +384,17 @@ void data_put_record(struct data_call *call, struct bytes key, const struct txn_
         data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
                                                 "than max-value-bytes; nothing was applied"));
     }
-    check_record_size(call, value,
-                      "ERR an element of a collection can have at most 8 MB; nothing was applied");
+    if (value->bytes.size > VALUE_RECORD_MAX) {
+        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection can have at most "
+                                                "8 MB; nothing was applied"));
+    }
     (void)txn_view_rewrite(data_view(call->context), key, value);
-    data_charge(call, 4);
+    data_charge(call, 4 + (uint32_t)(value->bytes.size / 256));
 }
 
 void data_put(struct data_call *call, const struct data_key *key)
 {
-    struct bytes encoded = encoded_key(call, key->database, key->name);
-
-    if (key->value.type != VALUE_STRING) {
-        data_put_record(call, encoded, &key->value);
-    } else {
-        check_record_size(call, &key->value,
-                          "ERR a string can have at most 8 MB; nothing was applied");
-        (void)txn_view_put(data_view(call->context), encoded, &key->value);
-        data_charge(call, 4 + (uint32_t)(key->value.bytes.size / 256));
-    }
+    data_put_record(call, encoded_key(call, key->database, key->name), &key->value);
     if (!key->found) {
         data_notify(call, NOTIFY_NEW, "new", key);
     }
@@ -443,23 +421,7 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
     }
 }
 
-uint64_t data_value_size(const struct txn_value *value)
-{
-    return value->bytes.size;
-}
-
 /* ---- Replies and arguments ---- */
-
-void data_reply_value(struct data_call *call, const struct data_key *key)
-{
-    ASSERT(key->value.type == VALUE_STRING);
-    if (!key->found) {
-        reply_null(call->reply);
-    } else {
-        check_output_size(call, key->value.bytes.size);
-        reply_bulk(call->reply, key->value.bytes);
-    }
-}
 
 bool data_parse_i64(struct reply *reply, struct bytes text, int64_t *out)
 {

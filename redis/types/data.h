@@ -133,8 +133,7 @@ struct data_key {
 };
 
 enum data_access {
-    DATA_LOOKUP = 1,   /* Count a keyspace hit or miss, and publish "keymiss". */
-    DATA_CONTENTS = 2, /* The caller needs the bytes. */
+    DATA_LOOKUP = 1, /* Count a keyspace hit or miss, and publish "keymiss". */
 };
 
 /* Read key `name` of the current database, whatever its type. `access` has bits of enum
@@ -143,20 +142,16 @@ struct data_key data_get(struct data_call *call, struct bytes name, unsigned acc
 /* Read a key of another database like data_get. */
 struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
                             unsigned access);
-/* Read a key like data_get. If it exists and is no string, reply with WRONGTYPE and return false.
- */
-MUST_CHECK bool data_get_string(struct data_call *call, struct bytes name, unsigned access,
-                                struct data_key *key);
 /* Start to load a key that the command is going to read and has not declared. */
 void data_prefetch(struct data_call *call, struct bytes name);
 /* Return a key for a write that does not depend on the old value. The key is read only if the event
  * "new" is enabled. */
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name);
-/* Write key->value, and publish "new" unless key->found. A value above VALUE_RECORD_MAX aborts the
- * transaction. */
+/* Write key->value like data_put_record, and publish "new" unless key->found. A string from a
+ * client needs string_value_put. */
 void data_put(struct data_call *call, const struct data_key *key);
-/* Write a page or a head under its encoded key. The value that the command has read from that key
- * becomes invalid. */
+/* Write a record under its encoded key. The value that the command has read from that key becomes
+ * invalid. A value above VALUE_RECORD_MAX aborts the transaction. */
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value);
 /* Delete a key of any type. A command that promises the key's absence calls this even if the key
  * was not found, because an unreachable replica may hold an older write. */
@@ -164,16 +159,16 @@ void data_delete(struct data_call *call, const struct data_key *key);
 /* Buffer the keyspace event `event` if its class is enabled. */
 void data_notify(struct data_call *call, enum notify_class class, const char *event,
                  const struct data_key *key);
-/* Return the size in bytes of a value, which may be large. */
-uint64_t data_value_size(const struct txn_value *value);
-
-/* Reply with a string's value, or with null. */
-void data_reply_value(struct data_call *call, const struct data_key *key);
 
 /* Return the view. A lone read has none, and is moved into a transaction (data_execute_fetched). */
 struct txn_view *data_view(struct data_context *context);
 /* Return memory that lives until the command ends. */
 struct arena *data_arena(const struct data_call *call);
+/* Prepare for taking `size` bytes from data_arena. Abort the transaction if data_arena would
+ * outgrow its limit, or the node lacks the memory. */
+void data_reserve(struct data_call *call, uint64_t size);
+/* Abort the transaction if `more` bytes of reply would exceed client-output-max-bytes. */
+void data_check_output_size(struct data_call *call, size_t more);
 /* Allocate `count` items in data_arena, for an array whose size depends on the size of a
  * collection. If data_arena would outgrow its limit, abort the transaction instead. */
 void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size);

@@ -1,6 +1,7 @@
 #include "redis/types/expire.h"
 
 #include "quorum/record/op.h"
+#include "redis/types/string_value.h"
 
 /* ---- Parsing ---- */
 
@@ -183,7 +184,7 @@ void apply_persist(struct data_call *call)
 void apply_getex(struct data_call *call)
 {
     struct getex_request request;
-    struct data_key key;
+    struct string_value string;
     int64_t expiry_ms = 0;
 
     if (!expire_parse_getex(call->argv, call->argc, &request)) {
@@ -191,16 +192,16 @@ void apply_getex(struct data_call *call)
         return;
     }
     /* As in Redis, an invalid time is an error only if the key exists. */
-    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key) ||
-        (key.found && !expiry_parse(call->reply, call->command, request.unit, request.expiry,
-                                    call->context->now_ms, &expiry_ms))) {
+    if (!string_value_open(call, call->argv[1], DATA_LOOKUP, &string) ||
+        (string.key.found && !expiry_parse(call->reply, call->command, request.unit, request.expiry,
+                                           call->context->now_ms, &expiry_ms))) {
         return;
     }
-    data_reply_value(call, &key);
-    if (key.found && request.unit != EXPIRY_NONE) {
-        set_expiry(call, &key, expiry_ms);
+    string_value_reply(&string);
+    if (string.key.found && request.unit != EXPIRY_NONE) {
+        set_expiry(call, &string.key, expiry_ms);
     } else if (request.persist) {
-        (void)remove_expiry(call, &key);
+        (void)remove_expiry(call, &string.key);
     }
 }
 

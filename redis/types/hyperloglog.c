@@ -1,10 +1,12 @@
 #include "redis/types/hyperloglog.h"
 
 #include "redis/types/sketch.h"
+#include "redis/types/string_value.h"
 
 enum {
     SKETCH_WORK = 256, /* The units of data_charge for one pass over the registers. */
     RUN_TEXT_MAX = 8,  /* The longest text of a run in PFDEBUG DECODE is "Z:16384 ". */
+    TOO_LONG = 4 * SKETCH_REGISTERS, /* No valid sketch has this many bytes. */
 };
 
 /* A key and its decoded value. */
@@ -23,9 +25,14 @@ static struct hyperloglog *hyperloglog_new(struct data_call *call)
 static bool read_header(struct data_call *call, struct bytes name, unsigned access,
                         struct hyperloglog *out)
 {
-    if (!data_get_string(call, name, access, &out->key)) {
+    struct string_value string;
+
+    if (!string_value_open(call, name, access, &string)) {
         return false;
     }
+    out->key = string.key;
+    out->key.value.type = VALUE_STRING;
+    out->key.value.bytes = string_value_bytes(&string, TOO_LONG);
     data_charge(call, SKETCH_WORK);
     if (!out->key.found) {
         sketch_init(&out->sketch);

@@ -44,7 +44,7 @@ void apply_type(struct data_call *call)
 static bool get_both(struct data_call *call, unsigned access, struct data_key *source,
                      struct data_key *target)
 {
-    *source = data_get(call, call->argv[1], access | DATA_CONTENTS);
+    *source = data_get(call, call->argv[1], access);
     target->value = source->value;
     return data_get_in(call, target->database, target->name, 0).found;
 }

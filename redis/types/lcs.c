@@ -1,5 +1,7 @@
 #include "redis/types/lcs.h"
 
+#include "redis/types/string_value.h"
+
 struct lcs_options {
     bool only_size, indexes, with_sizes; /* LEN, IDX, WITHMATCHLEN */
     int64_t match_min;
@@ -155,12 +157,15 @@ void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, str
 
 void apply_lcs(struct data_call *call)
 {
-    struct data_key a = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS);
-    struct data_key b = data_get(call, call->argv[2], DATA_LOOKUP | DATA_CONTENTS);
+    const struct data_key a = data_get(call, call->argv[1], DATA_LOOKUP);
+    const struct data_key b = data_get(call, call->argv[2], DATA_LOOKUP);
 
-    if (a.value.type != VALUE_STRING || b.value.type != VALUE_STRING) {
+    if (!value_type_is_string(a.value.type) || !value_type_is_string(b.value.type)) {
         reply_error(call->reply, "ERR The specified keys must contain string values");
-    } else {
-        lcs_reply(call->reply, call->argv, call->argc, a.value.bytes, b.value.bytes);
+        return;
     }
+    const struct string_value left = string_value_of(call, &a), right = string_value_of(call, &b);
+    const struct bytes left_bytes = string_value_bytes(&left, left.size);
+    lcs_reply(call->reply, call->argv, call->argc, left_bytes,
+              string_value_bytes(&right, right.size));
 }

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "quorum/record/number.h"
+#include "redis/types/string_value.h"
 
 #include <inttypes.h>
 
@@ -55,19 +56,12 @@ bool string_parse_set(const struct command *command, const struct bytes *argv, u
     return parse_set_options(argv, argc, request);
 }
 
-/* Return true if a string has the value `expected`. */
-static bool has_value(struct data_call *call, const struct data_key *key, struct bytes expected)
-{
-    return key->found && data_value_size(&key->value) == expected.size &&
-           bytes_equal(data_get(call, key->name, DATA_CONTENTS).value.bytes, expected);
-}
-
 void apply_set(struct data_call *call)
 {
     const struct data_context *context = call->context;
     struct set_request request;
     struct txn_value value = {.type = VALUE_STRING};
-    struct data_key key;
+    struct string_value old;
 
     if (!string_parse_set(call->command, call->argv, call->argc, &request)) {
         reply_error(call->reply, ERROR_SYNTAX);
@@ -80,17 +74,18 @@ void apply_set(struct data_call *call)
         return;
     }
     if (!request.get && request.condition != SET_IFEQ) {
-        key = request.condition != SET_ALWAYS || request.keep_expiry
-                  ? data_get(call, call->argv[1], 0)
-                  : data_get_for_overwrite(call, call->argv[1]);
-    } else if (!data_get_string(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &key)) {
+        old.key = request.condition != SET_ALWAYS || request.keep_expiry
+                      ? data_get(call, call->argv[1], 0)
+                      : data_get_for_overwrite(call, call->argv[1]);
+    } else if (!string_value_open(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &old)) {
         return;
     }
-    bool writes = request.condition == SET_IFEQ ? has_value(call, &key, request.expected)
+    struct data_key key = old.key;
+    bool writes = request.condition == SET_IFEQ ? string_value_equals(&old, request.expected)
                                                 : request.condition == SET_ALWAYS ||
                                                       key.found == (request.condition == SET_XX);
     if (request.get) {
-        data_reply_value(call, &key);
+        string_value_reply(&old);
     } else if (call->command->variant == SET_SETNX) {
         reply_integer(call->reply, writes);
     } else if (writes) {
@@ -101,7 +96,7 @@ void apply_set(struct data_call *call)
     if (writes) {
         value.expiry_ms = request.keep_expiry ? key.value.expiry_ms : value.expiry_ms;
         key.value = value;
-        data_put(call, &key);
+        string_value_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);
         if (request.unit != EXPIRY_NONE) {
             data_notify(call, NOTIFY_GENERIC, "expire", &key);
@@ -132,7 +127,7 @@ void apply_mset(struct data_call *call)
     for (uint32_t i = 1; i < call->argc; i += 2) {
         struct data_key key = data_get_for_overwrite(call, call->argv[i]);
         key.value = (struct txn_value){.type = VALUE_STRING, .bytes = call->argv[i + 1]};
-        data_put(call, &key);
+        string_value_put(call, &key);
         data_notify(call, NOTIFY_STRING, "set", &key);
     }
     if (only_new) {
@@ -146,10 +141,10 @@ void apply_mset(struct data_call *call)
 
 void apply_get(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
-        data_reply_value(call, &key);
+    if (string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
+        string_value_reply(&string);
     }
 }
 
@@ -157,9 +152,10 @@ void apply_mget(struct data_call *call)
 {
     reply_array(call->reply, call->argc - 1);
     for (uint32_t i = 1; i < call->argc; i++) {
-        struct data_key key = data_get(call, call->argv[i], DATA_LOOKUP);
-        if (key.value.type == VALUE_STRING) {
-            data_reply_value(call, &key);
+        const struct data_key key = data_get(call, call->argv[i], DATA_LOOKUP);
+        if (value_type_is_string(key.value.type)) {
+            const struct string_value string = string_value_of(call, &key);
+            string_value_reply(&string);
         } else {
             reply_null(call->reply);
         }
@@ -168,44 +164,41 @@ void apply_mget(struct data_call *call)
 
 void apply_strlen(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
-        return;
+    if (string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
+        reply_integer(call->reply, (int64_t)string.size);
     }
-    reply_integer(call->reply, (int64_t)data_value_size(&key.value));
 }
 
 void apply_getrange(struct data_call *call)
 {
-    struct bytes range = {NULL, 0};
-    struct data_key key;
+    struct string_value string;
     int64_t first, last;
 
     if (!data_parse_i64(call->reply, call->argv[2], &first) ||
-        !data_parse_i64(call->reply, call->argv[3], &last)) {
-        return;
-    }
-    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+        !data_parse_i64(call->reply, call->argv[3], &last) ||
+        !string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
         return;
     }
     bool is_backwards = first < 0 && last < 0 && first > last;
-    if (!is_backwards && data_clamp_range(&first, &last, (int64_t)key.value.bytes.size)) {
-        range = (struct bytes){key.value.bytes.data + first, (size_t)(last - first + 1)};
+    if (!is_backwards && data_clamp_range(&first, &last, (int64_t)string.size)) {
+        string_value_reply_range(&string, (uint64_t)first, (uint64_t)(last - first + 1));
+    } else {
+        reply_bulk_text(call->reply, "");
     }
-    reply_bulk(call->reply, range);
 }
 
 void apply_digest(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (!data_get_string(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS, &key)) {
+    if (!string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
         return;
     }
-    if (key.found) {
-        reply_bulk_text(call->reply,
-                        arena_printf(data_arena(call), "%016" PRIx64, hash_xxh3(key.value.bytes)));
+    if (string.key.found) {
+        uint64_t hash = hash_xxh3(string_value_bytes(&string, string.size));
+        reply_bulk_text(call->reply, arena_printf(data_arena(call), "%016" PRIx64, hash));
     } else {
         reply_null(call->reply);
     }
@@ -215,78 +208,66 @@ void apply_digest(struct data_call *call)
 
 void apply_getdel(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (!data_get_string(call, call->argv[1], DATA_LOOKUP, &key)) {
+    if (!string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
         return;
     }
-    data_reply_value(call, &key);
-    data_delete(call, &key);
-    if (key.found) {
-        data_notify(call, NOTIFY_GENERIC, "del", &key);
+    string_value_reply(&string);
+    data_delete(call, &string.key);
+    if (string.key.found) {
+        data_notify(call, NOTIFY_GENERIC, "del", &string.key);
     }
 }
 
 void apply_delifeq(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (!data_get_string(call, call->argv[1], 0, &key)) {
+    if (!string_value_open(call, call->argv[1], 0, &string)) {
         return;
     }
-    bool equal = has_value(call, &key, call->argv[2]);
+    bool equal = string_value_equals(&string, call->argv[2]);
     if (equal) {
-        data_delete(call, &key);
-        data_notify(call, NOTIFY_GENERIC, "del", &key);
+        data_delete(call, &string.key);
+        data_notify(call, NOTIFY_GENERIC, "del", &string.key);
     }
     reply_integer(call->reply, equal);
 }
 
 /* ---- Updates ---- */
 
-uint8_t *string_copy_padded(const struct data_call *call, struct bytes value, size_t size,
-                            struct bytes *copy)
+/* Write `part` at `offset`, and reply with the new size. */
+static void write_range(struct string_value *string, uint64_t offset, struct bytes part)
 {
-    size = MAX(size, value.size);
-    uint8_t *data = arena_alloc_zero(data_arena(call), size + 1);
+    struct data_call *call = string->call;
+    uint64_t end = offset + part.size;
 
-    if (value.size > 0) {
-        memcpy(data, value.data, value.size);
-    }
-    *copy = (struct bytes){data, size};
-    return data;
-}
-
-/* Write `part` at `offset` of a key's value, and reply with the new size. */
-static void write_range(struct data_call *call, struct data_key *key, uint64_t offset,
-                        struct bytes part)
-{
-    if (!data_check_size(call->reply, call->context->host.options, offset + part.size)) {
+    if (end > STRING_SIZE_MAX) {
+        reply_error(call->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
         return;
     }
-    uint8_t *data =
-        string_copy_padded(call, key->value.bytes, offset + part.size, &key->value.bytes);
-    if (part.size > 0) {
-        memcpy(data + offset, part.data, part.size);
+    if (end > string->size && !data_check_size(call->reply, call->context->host.options,
+                                               MIN(end, string_value_stored(string) + part.size))) {
+        return;
     }
-    data_put(call, key);
-    data_notify(call, NOTIFY_STRING, call->command->name, key);
-    reply_integer(call->reply, (int64_t)key->value.bytes.size);
+    string_value_write(string, offset, part);
+    string_value_save(string, call->command->name);
+    reply_integer(call->reply, (int64_t)string->size);
 }
 
 void apply_append(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
 
-    if (!data_get_string(call, call->argv[1], DATA_CONTENTS, &key)) {
-        return;
+    if (string_value_open(call, call->argv[1], 0, &string)) {
+        write_range(&string, string.size, call->argv[2]);
     }
-    write_range(call, &key, key.value.bytes.size, call->argv[2]);
 }
 
 void apply_setrange(struct data_call *call)
 {
-    struct data_key key;
+    struct string_value string;
     int64_t offset;
 
     if (!data_parse_i64(call->reply, call->argv[2], &offset)) {
@@ -296,13 +277,13 @@ void apply_setrange(struct data_call *call)
         reply_error(call->reply, "ERR offset is out of range");
         return;
     }
-    if (!data_get_string(call, call->argv[1], DATA_CONTENTS, &key)) {
+    if (!string_value_open(call, call->argv[1], 0, &string)) {
         return;
     }
     if (call->argv[3].size == 0) {
-        reply_integer(call->reply, (int64_t)key.value.bytes.size);
+        reply_integer(call->reply, (int64_t)string.size);
     } else {
-        write_range(call, &key, (uint64_t)offset, call->argv[3]);
+        write_range(&string, (uint64_t)offset, call->argv[3]);
     }
 }
 
@@ -335,6 +316,7 @@ bool string_parse_increment(const struct command *command, const struct bytes *a
 
 void apply_incr(struct data_call *call)
 {
+    enum { TOO_LONG = 8 * 1024 }; /* No number has this many bytes. */
     static const char *const ERRORS[] = {
         [NUMBER_NOT_INTEGER] = ERROR_NOT_INTEGER,
         [NUMBER_OVERFLOW] = "ERR increment or decrement would overflow",
@@ -344,15 +326,17 @@ void apply_incr(struct data_call *call)
     struct arena *arena = data_arena(call);
     bool is_float = call->command->variant == COUNT_INCRBYFLOAT;
     struct bytes amount;
-    struct data_key key;
+    struct string_value string;
 
     if (!string_parse_increment(call->command, call->argv, arena, call->reply, &amount)) {
         return;
     }
-    if (!data_get_string(call, call->argv[1], 0, &key)) {
+    if (!string_value_open(call, call->argv[1], 0, &string)) {
         return;
     }
-    struct bytes old = key.found ? key.value.bytes : BYTES_LITERAL("0");
+    struct data_key key = string.key;
+    struct bytes old = key.found ? string_value_bytes(&string, TOO_LONG) : BYTES_LITERAL("0");
+    key.value.type = VALUE_STRING;
     enum number_error error = is_float
                                   ? number_increment_float(old, amount, arena, &key.value.bytes)
                                   : number_increment(old, amount, arena, &key.value.bytes);

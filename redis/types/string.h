@@ -47,17 +47,14 @@ void apply_delifeq(struct data_call *call);
 void apply_strlen(struct data_call *call);
 /* GETRANGE key start end: reply with the bytes of an inclusive range. */
 void apply_getrange(struct data_call *call);
-/* APPEND key value: extend or create the value, and reply with its size. */
+/* APPEND key value: extend or create the value, and reply with its size. It is an error to
+ * lengthen a string beyond STRING_SIZE_MAX, or its stored bytes beyond max-value-bytes. */
 void apply_append(struct data_call *call);
-/* SETRANGE key offset value: overwrite bytes, padding with zeros, and reply with the size. */
+/* SETRANGE key offset value: overwrite bytes, padding with zeros, and reply with the size. The
+ * errors are those of APPEND. */
 void apply_setrange(struct data_call *call);
 /* INCR, DECR, INCRBY, DECRBY and INCRBYFLOAT: add to a number and reply with the result. A
  * non-numeric argument or value, or an overflow, is an error. */
 void apply_incr(struct data_call *call);
 /* DIGEST key (Redis 8.4): reply with the value's XXH3 hash in hexadecimal, or with null. */
 void apply_digest(struct data_call *call);
-
-/* Return a copy of `value` that is padded with zeros to at least `size` bytes, and set `*copy` to
- * all of it. The memory is from data_arena. */
-uint8_t *string_copy_padded(const struct data_call *call, struct bytes value, size_t size,
-                            struct bytes *copy);

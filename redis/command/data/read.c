@@ -1,11 +1,13 @@
 #include "redis/command/data/read.h"
 
 #include "redis/command/data/access_time.h"
+#include "redis/command/transact.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 
-/* Do the work of read_apply. Set `has_missed` if the function asked for a key that is absent. */
+/* Run the pure function of `call` over the result of a read. Return false, without a reply, if it
+ * needs a transaction. Set `has_missed` if it has asked for a key that is absent. */
 static bool apply(const struct call *call, const struct op_result *result, struct reply *reply,
                   bool *has_missed)
 {
@@ -26,26 +28,41 @@ static bool apply(const struct call *call, const struct op_result *result, struc
     return is_done;
 }
 
-bool read_apply(const struct call *call, const struct op_result *result, struct reply *reply)
+void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses)
 {
-    bool has_missed;
+    struct clients *clients = call->clients;
+    struct invocation in = {.clients = clients,
+                            .session = call->session,
+                            .call = call,
+                            .command = call->command,
+                            .reply = call_reply(call)};
 
-    return apply(call, result, reply, &has_missed);
+    in.argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &in.argc);
+    clients->stats.hits -= MIN(clients->stats.hits, (uint64_t)hits);
+    clients->stats.misses -= MIN(clients->stats.misses, (uint64_t)misses);
+    (void)call_set_state(call, NULL, NULL);
+    if (call->session == NULL || run_transaction(&in) == RUN_REPLIED) {
+        call_finish(call);
+    }
 }
 
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
+    bool has_missed;
 
     ASSERT(part == 0);
-    if (!call_reply_if_refused(call, &reply) && outcome_check(&reply, result, false) &&
-        !read_apply(call, result, &reply)) {
-        reply_error(&reply, "ERR the value is malformed; delete or overwrite the key");
+    if (call_reply_if_refused(call, &reply) || !outcome_check(&reply, result, false) ||
+        apply(call, result, &reply, &has_missed)) {
+        call_finish(call);
+    } else {
+        read_again_as_transaction(call, result->found, !result->found);
     }
-    call_finish(call);
 }
 
-bool read_rejects_arguments(struct invocation *in)
+/* If the pure function fails before it asks for its key, reply with that error and return true.
+ * Such a request needs no read and counts as no lookup. */
+static bool rejects_arguments(struct invocation *in)
 {
     const struct op_result missing = {.found = false};
     struct buf ignored;
@@ -55,16 +72,24 @@ bool read_rejects_arguments(struct invocation *in)
     buf_init(&ignored, CLIENTS_BUF_SIZE_MAX);
     bool is_done = apply(in->call, &missing, &trial, &has_missed);
     buf_release(&ignored);
-    return is_done && failed && !has_missed && read_apply(in->call, &missing, &in->reply);
+    return is_done && failed && !has_missed && apply(in->call, &missing, &in->reply, &has_missed);
+}
+
+static enum run start_read(struct invocation *in, bool checks_arguments)
+{
+    invocation_keep_args(in);
+    return checks_arguments && rejects_arguments(in) ? RUN_REPLIED
+                                                     : operation_read_key(in, on_read);
 }
 
 enum run run_read(struct invocation *in)
 {
-    invocation_keep_args(in);
-    if (in->argc > 2 && read_rejects_arguments(in)) {
-        return RUN_REPLIED;
-    }
-    return operation_read_key(in, on_read);
+    return start_read(in, in->argc > 2);
+}
+
+enum run run_read_head(struct invocation *in)
+{
+    return start_read(in, in->argc > 2 && in->command->arity != 3);
 }
 
 int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result)

@@ -1,18 +1,20 @@
 /* redis/command/data/read.h - a lone read of one key: a quorum read, then the command's pure
- * function. */
+ * function.
+ *
+ * The record that the read returns is all of a small string or collection. A command that needs a
+ * page becomes a transaction. */
 #pragma once
 
 #include "redis/session/env.h"
 
-/* Run the pure function of `call`, whose arguments were kept, over the result of a successful read.
- * Return false, without a reply, if the function needs a transaction. */
-MUST_CHECK bool read_apply(const struct call *call, const struct op_result *result,
-                           struct reply *reply);
-/* If the pure function of `in`, whose arguments were kept, fails before it asks for its key, reply
- * with that error and return true. Such a request needs no read and counts as no lookup. */
-MUST_CHECK bool read_rejects_arguments(struct invocation *in);
 /* Run a command that reads one key, such as GETRANGE or TTL. */
 enum run run_read(struct invocation *in);
+/* Do the same for a command such as HGET, which checks nothing before it asks for its key if its
+ * arity is 3. */
+enum run run_read_head(struct invocation *in);
+/* Run a read, whose arguments were kept, again as a transaction, which finishes the call. The hits
+ * and misses that it has counted so far are taken back. */
+void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses);
 /* Return the idle time in seconds of a value that was found at the ring position `position`. */
 int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result);
 /* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */

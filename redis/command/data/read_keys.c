@@ -23,15 +23,35 @@ static void on_end_exists(struct call *call)
 enum run run_exists(struct invocation *in)
 {
     if (in->argc == 2) {
-        return run_read_metadata(in);
+        return run_read(in);
     }
     fanout_of_keys(in, 1, OP_GET)->on_end = on_end_exists;
     fanout_pump(in->call);
     return RUN_STARTED;
 }
 
+/* If a string has pages, run the command again as a transaction and return true. */
+static bool moves_to_transaction(struct call *call)
+{
+    const struct fanout *fanout = call->state;
+    uint32_t hits = 0;
+    bool has_pages = false;
+
+    for (uint32_t i = 0; i < fanout->parts_count && !fanout->failed; i++) {
+        hits += fanout->parts[i].found;
+        has_pages = has_pages || fanout->parts[i].type == VALUE_PAGED_STRING;
+    }
+    if (has_pages) {
+        read_again_as_transaction(call, hits, fanout->parts_count - hits);
+    }
+    return has_pages;
+}
+
 static void on_end_mget(struct call *call)
 {
+    if (moves_to_transaction(call)) {
+        return;
+    }
     struct fanout *fanout = call->state;
     struct reply reply = call_reply(call);
 
@@ -51,6 +71,8 @@ static void on_end_mget(struct call *call)
 enum run run_mget(struct invocation *in)
 {
     struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
+
+    invocation_keep_args(in);
     fanout->keep_values = true;
     fanout->on_end = on_end_mget;
     fanout_pump(in->call);
@@ -59,6 +81,9 @@ enum run run_mget(struct invocation *in)
 
 static void on_end_lcs(struct call *call)
 {
+    if (moves_to_transaction(call)) {
+        return;
+    }
     const struct fanout *fanout = call->state;
     const struct fanout_part *parts = fanout->parts;
     struct reply reply = call_reply(call);

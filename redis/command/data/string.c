@@ -1,5 +1,7 @@
 #include "redis/command/data/string.h"
 
+#include "redis/command/data/read.h"
+#include "redis/rdb/scalar.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
@@ -21,9 +23,12 @@ static void reply_value(struct reply *reply, const struct op_result *result)
 
 static void on_get(struct call *call, uint32_t part, const struct op_result *result)
 {
-    struct reply reply = call_reply(call);
-
     ASSERT(part == 0);
+    if (result->outcome == OUTCOME_DONE && result->type == VALUE_PAGED_STRING) {
+        read_again_as_transaction(call, 1 /* hits */, 0 /* misses */);
+        return;
+    }
+    struct reply reply = call_reply(call);
     if (!call_reply_if_refused(call, &reply) && outcome_check_string(&reply, result, false)) {
         reply_value(&reply, result);
     }
@@ -32,9 +37,8 @@ static void on_get(struct call *call, uint32_t part, const struct op_result *res
 
 enum run run_get(struct invocation *in)
 {
-    struct op op = operation_for_request(in, OP_GET);
-
-    return operation_run(in, &op, on_get);
+    invocation_keep_args(in);
+    return operation_read_key(in, on_get);
 }
 
 /* ---- SET ---- */
@@ -70,14 +74,28 @@ static void on_set_get(struct call *call, uint32_t part, const struct op_result 
     call_finish(call);
 }
 
+/* Return true if a value must be written as pages. A request with its own consistency keeps that
+ * for as long as the value fits into one record. */
+static bool needs_pages(const struct invocation *in, uint64_t size)
+{
+    const struct options *options = in->clients->options;
+
+    return size >= options->large_value_bytes &&
+           options_has_transactions(options, in->session->database) &&
+           (size > VALUE_RECORD_MAX || (!in->has_options && consistency_is_default(in->session)));
+}
+
 bool set_is_plain(const struct invocation *in)
 {
     struct set_request set;
 
-    if (in->argc == 3 || !string_parse_set(in->command, in->argv, in->argc, &set)) {
+    if (in->argc == 3) {
+        return !needs_pages(in, in->argv[2].size);
+    }
+    if (!string_parse_set(in->command, in->argv, in->argc, &set)) {
         return true;
     }
-    return set.condition == SET_ALWAYS &&
+    return set.condition == SET_ALWAYS && !needs_pages(in, in->argv[set.value_index].size) &&
            ((!set.get && !set.keep_expiry) ||
             !options_has_transactions(in->clients->options, in->session->database));
 }
@@ -106,7 +124,11 @@ enum run run_set(struct invocation *in)
 
 bool restore_is_plain(const struct invocation *in)
 {
-    return dump_restore_is_plain(in->argv, in->argc);
+    struct reader payload = reader_of(in->argv[3]);
+
+    (void)reader_u8(&payload); /* The type. */
+    return dump_restore_is_plain(in->argv, in->argc) &&
+           !needs_pages(in, rdb_peek_string_size(reader_bytes(&payload, reader_left(&payload))));
 }
 
 enum run run_restore(struct invocation *in)

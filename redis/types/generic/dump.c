@@ -3,6 +3,7 @@
 
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/serialize.h"
+#include "redis/types/string_value.h"
 
 #include <setjmp.h>
 
@@ -19,7 +20,7 @@ struct restore {
 /* The payload is built in the reply, so that it counts toward client-output-max-bytes. */
 void apply_dump(struct data_call *call)
 {
-    const struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP | DATA_CONTENTS);
+    const struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
     struct buf *out = call->reply->buf;
     size_t start = out->size;
 
@@ -30,6 +31,12 @@ void apply_dump(struct data_call *call)
     if (key.value.type == VALUE_STRING) {
         rdb_object_put_type(out, VALUE_STRING);
         rdb_put_string(out, key.value.bytes);
+    } else if (key.value.type == VALUE_PAGED_STRING) {
+        const struct string_value string = string_value_of(call, &key);
+        data_check_output_size(call, string.size);
+        rdb_object_put_type(out, VALUE_STRING);
+        rdb_put_length(out, string.size);
+        string_value_read(&string, 0, string.size, out);
     } else {
         serialize_collection(call, collection_open_found(call, &key), out);
     }
@@ -182,7 +189,7 @@ static bool write_value(struct data_call *call, struct restore *restore, struct 
     if (restore->type == VALUE_STRING) {
         bool is_valid = read_string(call, restore, &key.value);
         if (is_valid) {
-            data_put(call, &key);
+            string_value_put(call, &key);
         }
         return is_valid;
     }

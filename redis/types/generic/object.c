@@ -80,6 +80,8 @@ static const char *encoding_of(struct data_call *call, const struct data_key *ke
         return is_compact(call, key, HASH_LISTPACK_COUNT_MAX) ? "listpack" : "hashtable";
     case VALUE_STREAM:
         return "stream";
+    case VALUE_PAGED_STRING:
+        return "raw";
     default:
         return object_string_encoding(key->value.bytes);
     }
@@ -137,7 +139,7 @@ static bool parse_samples(struct data_call *call)
 static uint64_t value_usage(struct data_call *call, const struct data_key *key)
 {
     if (key->value.type == VALUE_STRING) {
-        return data_value_size(&key->value);
+        return key->value.bytes.size;
     }
     struct collection *collection = collection_open_found(call, key);
     if (!collection_has_pages(collection)) {

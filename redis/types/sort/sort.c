@@ -4,6 +4,7 @@
 #include "redis/acl/acl.h"
 #include "redis/types/merge_sort.h"
 #include "redis/types/set.h"
+#include "redis/types/string_value.h"
 #include "redis/types/zset/zset.h"
 
 #include <errno.h>
@@ -185,14 +186,16 @@ static bool look_up(struct data_call *call, const struct pattern *pattern, struc
         return false;
     }
     bool in_hash = pattern->field.size > 0;
-    struct data_key key = data_get(call, name, in_hash ? DATA_LOOKUP : DATA_LOOKUP | DATA_CONTENTS);
-    if (!key.found || key.value.type != (in_hash ? VALUE_HASH : VALUE_STRING)) {
+    struct data_key key = data_get(call, name, DATA_LOOKUP);
+    if (!key.found ||
+        (in_hash ? key.value.type != VALUE_HASH : !value_type_is_string(key.value.type))) {
         return false;
     }
     if (in_hash) {
         return member_get(call, collection_open_found(call, &key), pattern->field, value);
     }
-    *value = key.value.bytes;
+    const struct string_value string = string_value_of(call, &key);
+    *value = string_value_bytes(&string, string.size);
     return true;
 }
 

@@ -1,0 +1,364 @@
+/* redis/types/string_value.c - reads and writes ranges of a string, and chooses its extents. */
+#include "redis/types/string_value.h"
+
+enum {
+    /* An aligned block of zeros is a hole, so a lone bit costs one block. */
+    BLOCK_SIZE = 1024,
+    /* A small write replaces the aligned window around it, and cuts that out of a larger extent. */
+    WINDOW_SIZE = TREE_PAGE_SIZE,
+    /* Each page costs an intent and a resolution, so a large write makes larger extents. */
+    EXTENT_SIZE_MAX = 64 * 1024,
+    /* Up to this size, rewriting one record is cheaper than writing a head and a page. */
+    REWRITTEN_SIZE_MAX = 16 * 1024,
+    ZEROS_STEP = 1024 * 1024,
+};
+
+static uint64_t round_down(uint64_t offset, uint64_t unit)
+{
+    return offset - offset % unit;
+}
+
+static uint64_t next_boundary(uint64_t offset, uint64_t unit)
+{
+    return round_down(offset, unit) + unit;
+}
+
+static uint64_t large_size(const struct data_call *call)
+{
+    return call->context->host.options->large_value_bytes;
+}
+
+/* ---- Extents ---- */
+
+struct extent extent_slice(struct extent extent, uint64_t first, uint64_t end)
+{
+    first = MIN(MAX(first, extent.offset), extent_end(extent));
+    end = MAX(MIN(end, extent_end(extent)), first);
+    return (struct extent){first, {extent.bytes.data + (first - extent.offset), end - first}};
+}
+
+static struct extent decode_extent(const struct string_value *string, struct element element)
+{
+    if (element.key.size != sizeof(uint32_t) || element.value.size == 0 ||
+        be32_at(element.key.data) + element.value.size > string->size) {
+        collection_fail_corrupt(string->extents);
+    }
+    return (struct extent){be32_at(element.key.data), element.value};
+}
+
+static struct extent extent_at(const struct string_value *string, uint64_t rank)
+{
+    return decode_extent(string, collection_at(string->extents, rank));
+}
+
+/* Return the number of extents that begin before `offset`. */
+static uint64_t count_before(const struct string_value *string, uint64_t offset)
+{
+    uint8_t key[sizeof(uint32_t)];
+
+    be32_set(key, (uint32_t)offset);
+    return collection_rank(string->extents, (struct bytes){key, sizeof(key)});
+}
+
+static void put_extent(const struct string_value *string, struct extent extent)
+{
+    uint8_t key[sizeof(uint32_t)];
+
+    be32_set(key, (uint32_t)extent.offset);
+    (void)collection_put(string->extents, (struct bytes){key, sizeof(key)}, extent.bytes);
+}
+
+/* ---- Reading ---- */
+
+struct string_value string_value_of(struct data_call *call, const struct data_key *key)
+{
+    struct string_value string = {.call = call, .key = *key, .size = key->value.bytes.size};
+
+    ASSERT(value_type_is_string(key->value.type));
+    if (key->value.type == VALUE_PAGED_STRING) {
+        string.extents = collection_open_found(call, key);
+        struct reader header = reader_of(collection_header(string.extents));
+        string.size = reader_varint(&header);
+        if (!reader_done(&header) || string.size > STRING_END_MAX) {
+            collection_fail_corrupt(string.extents);
+        }
+    }
+    return string;
+}
+
+bool string_value_open(struct data_call *call, struct bytes name, unsigned access,
+                       struct string_value *string)
+{
+    const struct data_key key = data_get(call, name, access);
+
+    if (!value_type_is_string(key.value.type)) {
+        reply_error(call->reply, ERROR_WRONG_TYPE);
+        return false;
+    }
+    *string = string_value_of(call, &key);
+    return true;
+}
+
+uint64_t string_value_stored(const struct string_value *string)
+{
+    return string->extents == NULL ? string->size
+                                   : collection_size(string->extents) -
+                                         collection_count(string->extents) * sizeof(uint32_t);
+}
+
+struct extent_iterator string_value_iterate(const struct string_value *string, uint64_t first,
+                                            uint64_t end)
+{
+    struct extent_iterator iterator = {
+        .string = string, .first = first, .end = MIN(end, string->size)};
+
+    if (string->extents != NULL && first < iterator.end) {
+        uint64_t low = count_before(string, first + 1), high = count_before(string, iterator.end);
+        low -= low > 0;
+        iterator.elements = collection_iterate(string->extents, low, MAX(high, low) - low, false);
+    }
+    return iterator;
+}
+
+bool string_value_next(struct extent_iterator *iterator, struct extent *extent)
+{
+    const struct string_value *string = iterator->string;
+    struct extent stored = {.bytes = string->key.value.bytes};
+    struct element element;
+
+    do {
+        if (iterator->first >= iterator->end ||
+            (string->extents != NULL && !collection_next(&iterator->elements, &element))) {
+            return false;
+        }
+        stored = string->extents != NULL ? decode_extent(string, element) : stored;
+        *extent = extent_slice(stored, iterator->first, iterator->end);
+    } while (extent->bytes.size == 0);
+    iterator->first = extent_end(*extent);
+    if (string->call->context->view != NULL) { /* A quorum database could not go on in a view. */
+        data_charge_bytes(string->call, extent->bytes.size);
+    }
+    return true;
+}
+
+static void put_zeros(struct data_call *call, uint64_t size, struct buf *out)
+{
+    while (size > 0) {
+        size_t step = MIN(size, (uint64_t)ZEROS_STEP);
+        memset(buf_reserve(out, step), 0, step);
+        size -= step;
+        data_charge_bytes(call, step);
+    }
+}
+
+void string_value_read(const struct string_value *string, uint64_t offset, uint64_t size,
+                       struct buf *out)
+{
+    uint64_t end = offset + size;
+    struct extent_iterator extents = string_value_iterate(string, offset, end);
+    struct extent extent;
+
+    for (; string_value_next(&extents, &extent); offset = extent_end(extent)) {
+        put_zeros(string->call, extent.offset - offset, out);
+        buf_put_bytes(out, extent.bytes);
+    }
+    put_zeros(string->call, end - offset, out);
+}
+
+struct bytes string_value_bytes(const struct string_value *string, uint64_t size_max)
+{
+    uint64_t size = MIN(string->size, size_max);
+
+    if (string->extents == NULL) {
+        return (struct bytes){string->key.value.bytes.data, size};
+    }
+    data_reserve(string->call, size);
+    struct buf out = arena_buf(data_arena(string->call), size + 1);
+    string_value_read(string, 0, size, &out);
+    return buf_bytes(&out);
+}
+
+bool string_value_equals(const struct string_value *string, struct bytes expected)
+{
+    return string->key.found && string->size == expected.size &&
+           data_compare(string->call, string_value_bytes(string, string->size), expected) == 0;
+}
+
+void string_value_reply_range(const struct string_value *string, uint64_t offset, uint64_t size)
+{
+    struct data_call *call = string->call;
+
+    if (string->extents != NULL || call->context->view != NULL) {
+        data_check_output_size(call, size);
+    }
+    reply_bulk_begin(call->reply, size);
+    string_value_read(string, offset, size, call->reply->buf);
+    reply_bulk_end(call->reply);
+}
+
+void string_value_reply(const struct string_value *string)
+{
+    if (string->key.found) {
+        string_value_reply_range(string, 0, string->size);
+    } else {
+        reply_null(string->call->reply);
+    }
+}
+
+/* ---- Writing extents ---- */
+
+/* Split the extent that spans `offset`, if any. Return the number of extents before `offset`. */
+static uint64_t split_at(const struct string_value *string, uint64_t offset)
+{
+    uint64_t count = count_before(string, offset + 1);
+
+    if (count == 0) {
+        return 0;
+    }
+    const struct extent extent = extent_at(string, count - 1);
+    if (extent.offset < offset && offset < extent_end(extent)) {
+        put_extent(string, extent_slice(extent, 0, offset));
+        put_extent(string, extent_slice(extent, offset, UINT64_MAX));
+    }
+    return count - (extent.offset == offset);
+}
+
+/* Replace all that is stored in the range of `run` by that one extent, or by a hole. */
+static void replace_run(const struct string_value *string, struct extent run, bool is_hole)
+{
+    uint64_t low = split_at(string, run.offset), high = split_at(string, extent_end(run));
+
+    /* An extent that is overwritten in place keeps its page. */
+    low += !is_hole && low < high && extent_at(string, low).offset == run.offset;
+    if (low < high) {
+        collection_remove_range(string->extents, low, high - low);
+    }
+    if (!is_hole) {
+        put_extent(string, run);
+    }
+}
+
+static bool is_zero(struct bytes bytes)
+{
+    return bytes.data[0] == 0 && memcmp(bytes.data, bytes.data + 1, bytes.size - 1) == 0;
+}
+
+/* Store a part of the string as alternating runs of extents and holes. */
+static void replace(const struct string_value *string, struct extent part)
+{
+    uint64_t first = part.offset;
+    bool was_hole = false;
+
+    for (uint64_t at = first; at < extent_end(part); at = next_boundary(at, BLOCK_SIZE)) {
+        bool is_hole = is_zero(extent_slice(part, at, next_boundary(at, BLOCK_SIZE)).bytes);
+        if (at > first && is_hole != was_hole) {
+            replace_run(string, extent_slice(part, first, at), was_hole);
+            first = at;
+        }
+        was_hole = is_hole;
+    }
+    replace_run(string, extent_slice(part, first, UINT64_MAX), was_hole);
+    data_charge_bytes(string->call, part.bytes.size);
+}
+
+/* Replace the window that contains `part` by its old contents with `part` written over them. */
+static void patch_window(struct string_value *string, struct extent part)
+{
+    uint64_t first = round_down(part.offset, WINDOW_SIZE);
+    struct buf *window = &string->window;
+
+    if (window->data == NULL) {
+        *window = arena_buf(data_arena(string->call), WINDOW_SIZE);
+    }
+    buf_clear(window);
+    string_value_read(string, first, MIN((uint64_t)WINDOW_SIZE, string->size - first), window);
+    memcpy(window->data + (part.offset - first), part.bytes.data, part.bytes.size);
+    replace(string, (struct extent){first, buf_bytes(window)});
+}
+
+static void write_extents(struct string_value *string, struct extent data)
+{
+    uint64_t quarter = round_down(large_size(string->call) / 4, WINDOW_SIZE);
+    uint64_t extent_size = MIN(MAX(quarter, (uint64_t)WINDOW_SIZE), (uint64_t)EXTENT_SIZE_MAX);
+    /* A large append must not cut the last window out of the previous one. */
+    bool is_large_append = data.offset == string->size && data.bytes.size >= WINDOW_SIZE;
+
+    string->size = MAX(string->size, extent_end(data));
+    for (uint64_t at = data.offset, end; at < extent_end(data); at = end) {
+        end = MIN(extent_end(data), next_boundary(at, extent_size));
+        end = end < string->size ? round_down(end, WINDOW_SIZE) : end;
+        if (end > at && (at % WINDOW_SIZE == 0 || is_large_append)) {
+            replace(string, extent_slice(data, at, end));
+        } else {
+            end = next_boundary(at, WINDOW_SIZE);
+            patch_window(string, extent_slice(data, at, end));
+        }
+    }
+}
+
+/* ---- Writing ---- */
+
+static void move_to_extents(struct string_value *string)
+{
+    string->extents = collection_create_for(string->call, &string->key, VALUE_PAGED_STRING);
+    collection_set_expiry(string->extents, string->key.value.expiry_ms);
+    string->size = 0;
+    write_extents(string, (struct extent){.bytes = string->key.value.bytes});
+}
+
+static void write_record(struct string_value *string, struct extent data)
+{
+    const struct bytes old = string->key.value.bytes;
+
+    if (string->copy == NULL || extent_end(data) > old.size) {
+        string->size = MAX(old.size, extent_end(data));
+        string->copy = arena_alloc_zero(data_arena(string->call), string->size + 1);
+        if (old.size > 0) {
+            memcpy(string->copy, old.data, old.size);
+        }
+        string->key.value.bytes = (struct bytes){string->copy, string->size};
+    }
+    if (data.bytes.size > 0) {
+        memcpy(string->copy + data.offset, data.bytes.data, data.bytes.size);
+    }
+}
+
+void string_value_write(struct string_value *string, uint64_t offset, struct bytes bytes)
+{
+    const struct extent data = {offset, bytes};
+    uint64_t size = MAX(string->size, extent_end(data));
+
+    ASSERT(size <= STRING_END_MAX);
+    if (string->extents == NULL &&
+        (size > REWRITTEN_SIZE_MAX || size >= large_size(string->call))) {
+        move_to_extents(string);
+    }
+    (string->extents == NULL ? write_record : write_extents)(string, data);
+}
+
+void string_value_save(struct string_value *string, const char *event)
+{
+    if (string->extents == NULL) {
+        data_put(string->call, &string->key);
+    } else {
+        struct buf header = arena_buf(data_arena(string->call), 2 * sizeof(uint64_t));
+        buf_put_varint(&header, string->size);
+        collection_set_header(string->extents, buf_bytes(&header));
+        collection_save(string->extents, NOTIFY_STRING, NULL);
+    }
+    if (event != NULL) {
+        data_notify(string->call, NOTIFY_STRING, event, &string->key);
+    }
+}
+
+void string_value_put(struct data_call *call, const struct data_key *key)
+{
+    ASSERT(key->value.type == VALUE_STRING);
+    if (key->value.bytes.size < large_size(call)) {
+        data_put(call, key);
+        return;
+    }
+    struct string_value string = string_value_of(call, key);
+    move_to_extents(&string);
+    string_value_save(&string, NULL);
+}
