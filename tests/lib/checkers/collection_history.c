@@ -39,9 +39,9 @@ struct step {
 
 unsigned collection_position(enum value_type type, uint8_t element)
 {
-    return type == VALUE_ZSET   ? element * 37U % 251
-           : type == VALUE_HASH ? element % (unsigned)HASH_FIELDS
-                                : element;
+    return type == VALUE_ZSET                                 ? element * 37U % 251
+           : type == VALUE_HASH || type == VALUE_PAGED_STRING ? element % (unsigned)HASH_FIELDS
+                                                              : element;
 }
 
 static bool exists(const struct value *value)
@@ -122,6 +122,18 @@ static struct collection_result add_all(struct step *step)
     return number(step->type == VALUE_LIST ? step->value->count : added);
 }
 
+static struct collection_result overwrite(struct step *step, unsigned rank)
+{
+    struct value *value = step->value;
+
+    ASSERT(rank + step->op->count <= LENGTH_MAX);
+    for (unsigned i = 0; i < step->op->count; i++) {
+        value->elements[rank + i] = (uint8_t)(step->op->first + i);
+    }
+    value->count = (uint16_t)MAX(value->count, rank + step->op->count);
+    return number(value->count);
+}
+
 static struct collection_result remove_all(struct step *step)
 {
     uint32_t removed = 0;
@@ -157,7 +169,10 @@ static struct collection_result apply_to_elements(struct step *step)
     switch (op->kind) {
     case COLLECTION_ADD:
     case COLLECTION_PREPEND:
-        return add_all(step);
+        return step->type == VALUE_PAGED_STRING ? overwrite(step, step->value->count)
+                                                : add_all(step);
+    case COLLECTION_OVERWRITE:
+        return overwrite(step, collection_position(step->type, op->first));
     case COLLECTION_POP:
     case COLLECTION_BLOCKING_POP:
         return take(step, 0, op->count, true);
@@ -188,7 +203,12 @@ static struct collection_result apply(struct step *step, struct state *state)
     case COLLECTION_DELETE:
     case COLLECTION_FLUSH:
     case COLLECTION_SET:
-        *step->value = (struct value){.is_string = op->kind == COLLECTION_SET};
+        *step->value = (struct value){0};
+        if (op->kind == COLLECTION_SET && step->type == VALUE_PAGED_STRING) {
+            (void)overwrite(step, 0);
+        } else {
+            step->value->is_string = op->kind == COLLECTION_SET;
+        }
         return op->kind == COLLECTION_DELETE ? number(existed) : (struct collection_result){0};
     case COLLECTION_RENAME:
     case COLLECTION_COPY:
@@ -324,9 +344,10 @@ static bool extend(struct search *search, uint64_t ordered, const struct state *
 static void print_txn(const struct collection_txn *txn, bool ordered, struct buf *out)
 {
     static const char *const STATUSES[] = {"unknown", "committed", "aborted"};
-    static const char *const OPS[] = {
-        "add",    "prepend", "pop",    "blocking-pop", "remove",   "trim", "move",  "delete", "set",
-        "rename", "copy",    "expire", "flush",        "undo-pop", "read", "range", "lookup"};
+    static const char *const OPS[] = {"add",    "prepend", "pop",       "blocking-pop", "remove",
+                                      "trim",   "move",    "overwrite", "delete",       "set",
+                                      "rename", "copy",    "expire",    "flush",        "undo-pop",
+                                      "read",   "range",   "lookup"};
     static const char *const RESULTS[] = {"OK", "number", "elements", "WRONGTYPE", "no-such-key"};
 
     buf_printf(out, "%c %" PRIu64 "..%" PRIu64 " %s:", ordered ? '+' : ' ', txn->invoke, txn->ret,

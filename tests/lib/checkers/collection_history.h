@@ -6,6 +6,8 @@
  * 1993, with the cache of Lowe, "Testing for linearizability", 2017). Elements are unique, so such
  * an order also shows that no element was delivered twice or lost.
  *
+ * A paged string counts as an array of elements of one size, in which 0 stands for zero bytes.
+ *
  * A key with a TTL may appear absent to any transaction. The search is exponential in the number of
  * transactions that are concurrent or have an unknown outcome, so callers must keep that small. */
 #pragma once
@@ -31,8 +33,9 @@ enum collection_op_kind {
     COLLECTION_REMOVE,       /* Remove the elements. */
     COLLECTION_TRIM,         /* Remove `count` ranks from `first` on. */
     COLLECTION_MOVE, /* Move the front of a list, or element `first` of a set, to the other key. */
+    COLLECTION_OVERWRITE, /* Write the elements into a paged string, at collection_position. */
     COLLECTION_DELETE,
-    COLLECTION_SET,    /* Overwrite the key with a string. */
+    COLLECTION_SET,    /* Overwrite the key with a string; a paged one consists of the elements. */
     COLLECTION_RENAME, /* To the other key. */
     COLLECTION_COPY,   /* To the other key, which is replaced. */
     COLLECTION_EXPIRE,
@@ -74,15 +77,16 @@ struct collection_txn {
 
 /* Both keys are absent at first. */
 struct collection_history {
-    enum value_type type; /* A list, set, sorted set or hash. */
+    enum value_type type; /* A list, set, sorted set, hash or paged string. */
     uint32_t count;
     struct collection_txn txns[COLLECTION_TXNS_MAX];
 };
 
 enum collection_verdict { COLLECTION_SERIALIZABLE, COLLECTION_ANOMALY, COLLECTION_GAVE_UP };
 
-/* Return an element's score in a sorted set, its field in a hash, and otherwise the element. An
- * element replaces one with the same position, except in a list. */
+/* Return an element's score in a sorted set, its field in a hash, its rank for
+ * COLLECTION_OVERWRITE, and otherwise the element. An element replaces one with the same position,
+ * except in a list. */
 unsigned collection_position(enum value_type type, uint8_t element);
 /* Check a history. Unless it is serializable, append a line about the failure to `out`, followed by
  * one line for each transaction. */

@@ -1,4 +1,5 @@
-/* tests/sim/check/collections.c - the workload of lists, sets, hashes and sorted sets.
+/* tests/sim/check/collections.c - the workload of lists, sets, hashes, sorted sets and paged
+ * strings.
  *
  * In a command, `ops[0]` is the pair and `ops[1]` the transaction. An audit has the key there
  * instead, and its invocation time in `marker`. A FLUSHDB has its index in `ops[0]`. */
@@ -21,10 +22,12 @@ enum {
 #define SET (1U << VALUE_SET)
 #define ZSET (1U << VALUE_ZSET)
 #define HASH (1U << VALUE_HASH)
-#define ALL (LIST | SET | ZSET | HASH)
+#define STRING (1U << VALUE_PAGED_STRING)
+#define ALL (LIST | SET | ZSET | HASH | STRING)
 
 /* The commands. In their text, K is the key, O the other key, N the count, F the first rank, L the
- * last rank, T a TTL, E the elements, and M the elements or their fields. */
+ * last rank, T a TTL, E the elements, and M the elements or their fields. For a string, S is the
+ * elements as one word, P the offset to write them at, and B and Z the first and the last byte. */
 static const struct form {
     enum collection_op_kind kind;
     unsigned types;
@@ -35,6 +38,8 @@ static const struct form {
     {COLLECTION_ADD, SET, "sadd K E", 30, ADD_MAX},
     {COLLECTION_ADD, ZSET, "zadd K E", 30, ADD_MAX},
     {COLLECTION_ADD, HASH, "hset K E", 30, ADD_MAX},
+    {COLLECTION_ADD, STRING, "append K S", 20, ADD_MAX},
+    {COLLECTION_OVERWRITE, STRING, "setrange K P S", 30, ADD_MAX},
     {COLLECTION_PREPEND, LIST, "lpush K E", 6, ADD_MAX},
     {COLLECTION_POP, LIST, "lpop K N", 10, 20},
     {COLLECTION_POP, ZSET, "zpopmin K N", 8, 20},
@@ -49,7 +54,8 @@ static const struct form {
     {COLLECTION_MOVE, LIST, "lmove K O left right", 10, 1},
     {COLLECTION_MOVE, SET, "smove K O M", 8, 1},
     {COLLECTION_DELETE, ALL, "del K", 4, 1},
-    {COLLECTION_SET, ALL, "set K text", 1, 1},
+    {COLLECTION_SET, ALL & ~STRING, "set K text", 1, 1},
+    {COLLECTION_SET, STRING, "set K S", 10, ADD_MAX},
     {COLLECTION_RENAME, ALL, "rename K O", 5, 1},
     {COLLECTION_COPY, ALL, "copy K O replace", 2, 1},
     {COLLECTION_EXPIRE, ALL, "pexpire K T", 2, 1},
@@ -57,6 +63,8 @@ static const struct form {
     {COLLECTION_READ, SET, "smembers K", 14, 1},
     {COLLECTION_READ, ZSET, "zrange K 0 -1", 14, 1},
     {COLLECTION_READ, HASH, "hgetall K", 14, 1},
+    {COLLECTION_READ, STRING, "get K", 14, 1},
+    {COLLECTION_RANGE, STRING, "getrange K B Z", 8, 4},
     {COLLECTION_RANGE, LIST, "lrange K F L", 8, 4},
     {COLLECTION_RANGE, ZSET, "zrange K F L", 8, 4},
     {COLLECTION_LOOKUP, SET, "sismember K M", 8, 1},
@@ -97,10 +105,11 @@ static void add_number(struct words *words, uint64_t number)
 static struct bytes element_text(const struct collection_pair *pair, uint8_t element,
                                  struct arena *arena)
 {
-    size_t size = 2 + element * 7919U % pair->element_size_max;
+    bool is_string = pair->history.type == VALUE_PAGED_STRING;
+    size_t size = is_string ? pair->element_size_max : 2 + element * 7919U % pair->element_size_max;
     uint8_t *text = memset(arena_alloc(arena, size), element, size);
 
-    text[0] = '#';
+    text[0] = is_string && element == 0 ? 0 : '#';
     return (struct bytes){text, size};
 }
 
@@ -118,6 +127,24 @@ static void add_elements(struct words *words, const struct collection_pair *pair
             add_word(words, element_text(pair, element, &words->arena));
         }
     }
+}
+
+static void add_string_word(struct words *words, const struct collection_pair *pair,
+                            const struct collection_op *op, char letter)
+{
+    uint64_t size = pair->element_size_max;
+
+    if (letter != 'S') {
+        add_number(words, letter == 'P' ? collection_position(VALUE_PAGED_STRING, op->first) * size
+                          : letter == 'B' ? op->first * size
+                                          : (uint64_t)(op->first + op->count) * size - 1);
+        return;
+    }
+    struct buf text = arena_buf(&words->arena, op->count * size);
+    for (unsigned i = 0; i < op->count; i++) {
+        buf_put_bytes(&text, element_text(pair, (uint8_t)(op->first + i), &words->arena));
+    }
+    add_word(words, buf_bytes(&text));
 }
 
 static void send_op(struct sim *sim, struct sim_client *client, const struct command *command,
@@ -138,6 +165,8 @@ static void send_op(struct sim *sim, struct sim_client *client, const struct com
         } else if (*at == 'N' || *at == 'F' || *at == 'L') {
             add_number(&words,
                        *at == 'N' ? op->count : op->first + (*at == 'L' ? op->count - 1U : 0));
+        } else if (strchr("SPBZ", *at) != NULL) {
+            add_string_word(&words, pair, op, *at);
         } else if (*at == 'T') {
             add_number(&words, 1 + prng_below(&sim->prng, 1500));
         } else {
@@ -173,7 +202,8 @@ static struct collection_op draw_op(struct sim *sim, struct collection_pair *pai
         .count = (uint8_t)(1 + prng_below(&sim->prng, count_max)),
     };
 
-    if (op.kind == COLLECTION_ADD || op.kind == COLLECTION_PREPEND) {
+    if (op.kind == COLLECTION_ADD || op.kind == COLLECTION_PREPEND ||
+        strchr(form->text, 'S') != NULL) {
         op.first = (uint8_t)(pair->elements_count + 1);
         pair->elements_count += op.count;
         ASSERT(pair->elements_count <= COLLECTION_ELEMENT_MAX);
@@ -200,8 +230,9 @@ static bool has_room(const struct collection_pair *pair)
 
 static void begin_pair(struct sim *sim)
 {
-    static const enum value_type TYPES[] = {VALUE_LIST, VALUE_LIST, VALUE_SET, VALUE_ZSET,
-                                            VALUE_HASH};
+    static const enum value_type TYPES[] = {VALUE_LIST,        VALUE_LIST, VALUE_SET,
+                                            VALUE_ZSET,        VALUE_HASH, VALUE_PAGED_STRING,
+                                            VALUE_PAGED_STRING};
     static const unsigned SIZES[] = {500, 1500, 1500, 5000};
     struct sim_collections *all = &sim->collections;
     struct collection_pair *pair = arena_alloc_zero(&all->arena, sizeof(*pair));
@@ -304,7 +335,13 @@ static bool find_elements(const struct collection_pair *pair, const struct resp_
     for (uint32_t i = 0; i < reply->items_count; i++) {
         good = good && find_elements(pair, &reply->items[i], out, scratch);
     }
-    if (reply->type == RESP_BULK && reply->text.size >= 2 && reply->text.data[0] == '#') {
+    if (reply->type == RESP_BULK && pair->history.type == VALUE_PAGED_STRING) {
+        for (struct reader in = reader_of(reply->text); good && reader_left(&in) > 0;) {
+            const struct bytes text = reader_bytes(&in, pair->element_size_max);
+            good = !in.failed && bytes_equal(text, element_text(pair, text.data[1], scratch));
+            buf_put_u8(out, good ? text.data[1] : 0);
+        }
+    } else if (reply->type == RESP_BULK && reply->text.size >= 2 && reply->text.data[0] == '#') {
         buf_put_u8(out, reply->text.data[1]);
         good = bytes_equal(reply->text, element_text(pair, reply->text.data[1], scratch));
     }
@@ -338,9 +375,13 @@ bool collections_is_result(const struct sim *sim, const struct resp_value *reply
 
 /* Return false if the reply can be no result. */
 static bool take_result(struct sim *sim, const struct collection_pair *pair,
-                        const struct resp_value *reply, struct collection_result *result)
+                        const struct resp_value *reply, struct collection_op *op)
 {
+    struct collection_result *result = &op->result;
     enum value_type type = pair->history.type;
+    bool is_size = type == VALUE_PAGED_STRING &&
+                   (op->kind == COLLECTION_ADD || op->kind == COLLECTION_OVERWRITE);
+    uint32_t unit = is_size ? pair->element_size_max : 1;
     struct arena scratch;
     struct buf elements;
 
@@ -351,8 +392,9 @@ static bool take_result(struct sim *sim, const struct collection_pair *pair,
     }
     if (reply->type == RESP_SIMPLE || reply->type == RESP_INTEGER) {
         result->kind = reply->type == RESP_SIMPLE ? COLLECTION_RESULT_OK : COLLECTION_RESULT_NUMBER;
-        result->number = reply->type == RESP_SIMPLE ? 0 : (uint32_t)reply->integer;
-        return reply->type == RESP_INTEGER || resp_is_simple(reply, "OK");
+        result->number = reply->type == RESP_SIMPLE ? 0 : (uint32_t)reply->integer / unit;
+        return (reply->type == RESP_INTEGER && reply->integer % unit == 0) ||
+               resp_is_simple(reply, "OK");
     }
     arena_init(&scratch, 16384);
     buf_init(&elements, SIZE_MAX);
@@ -407,8 +449,8 @@ bool collections_on_reply(struct sim *sim, const struct command *command,
     }
     sim_mark(sim, MARK_COLLECTION_COMMITTED);
     for (uint32_t i = 0; i < txn->ops_count; i++) {
-        good = good && take_result(sim, pair, txn->ops_count > 1 ? &reply->items[i] : reply,
-                                   &txn->ops[i].result);
+        good = good &&
+               take_result(sim, pair, txn->ops_count > 1 ? &reply->items[i] : reply, &txn->ops[i]);
     }
     return good;
 }

@@ -1,4 +1,5 @@
-/* tests/sim/check/collections.h - the workload of lists, sets, hashes and sorted sets.
+/* tests/sim/check/collections.h - the workload of lists, sets, hashes, sorted sets and paged
+ * strings.
  *
  * The clients work on a pair of keys of one type, alone and inside MULTI: they add, pop, move, trim
  * and read elements, and use DEL, SET, RENAME, COPY, PEXPIRE and FLUSHDB. Elements are large, so a
@@ -15,7 +16,7 @@ enum { COLLECTION_PAIRS_MAX = 64, COLLECTION_FLUSHES_MAX = 3 };
 struct collection_pair {
     struct collection_history history;
     unsigned elements_count;
-    unsigned element_size_max; /* In bytes. */
+    unsigned element_size_max; /* In bytes. All elements of a string have this size. */
     bool audited[COLLECTION_KEYS];
 };
 

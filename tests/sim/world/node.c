@@ -130,6 +130,9 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
         options->write_buffer_bytes = swarm->seed % 3 == 1 ? 16 * 1024 : 128 * 1024;
     }
     options->hint_bytes_max = swarm->hint_bytes_max;
+    if (swarm->collection_percent > 0) { /* Short strings then have many pages. */
+        options->large_value_bytes = swarm->seed % 2 == 0 ? 4 * 1024 : 24 * 1024;
+    }
     if (swarm->secret) {
         options->secret_size = 32;
         memset(options->secret, 0x5a, options->secret_size);
