@@ -89,8 +89,7 @@ static void member_send(struct member *member, const struct snapshot_request *re
     } COMMANDS[] = {[SNAPSHOT_CREATE] = {"CREATE", 2},
                     [SNAPSHOT_RESUME] = {"RESUME", 2},
                     [SNAPSHOT_SCAN] = {"SCAN", 4},
-                    [SNAPSHOT_GET] = {"GET", 3},
-                    [SNAPSHOT_CHUNK] = {"CHUNK", 3}};
+                    [SNAPSHOT_GET] = {"GET", 3}};
     const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"),
                                       bytes_of(COMMANDS[request->action].name), request->key,
                                       request->end};

@@ -75,8 +75,8 @@ static void debug_dump_start(struct call *call, uint8_t database, struct bytes n
 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
-    (void)program_add(&program, database, encoding, ARRAY_COUNT(encoding), 0);
-    (void)program_add(&program, database, dump, ARRAY_COUNT(dump), 0);
+    program_add(&program, database, encoding, ARRAY_COUNT(encoding));
+    program_add(&program, database, dump, ARRAY_COUNT(dump));
     operation_transact(call,
                        &(struct txn_request){.program = buf_bytes(&program),
                                              .keys = &key,

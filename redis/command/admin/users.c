@@ -259,7 +259,7 @@ static enum run start(struct invocation *in, const struct bytes *argv, uint32_t 
 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
-    (void)program_add(&program, 0, without_passwords(&in->clients->arena, argv, argc), argc, 0);
+    program_add(&program, 0, without_passwords(&in->clients->arena, argv, argc), argc);
     in->session->changes_users = true;
     operation_transact(in->call,
                        &(struct txn_request){.program = buf_bytes(&program),
