@@ -51,10 +51,11 @@ static struct extent extent_at(const struct string_value *string, uint64_t rank)
     return decode_extent(string, collection_at(string->extents, rank));
 }
 
-/* Return the number of extents that begin before `offset`. */
-static uint64_t count_before(const struct string_value *string, uint64_t offset)
+/* Return the number of extents that begin at or before `offset`. A search for the next offset would
+ * give the same number, but could read the page of the next extent. */
+static uint64_t count_through(const struct string_value *string, uint64_t offset)
 {
-    uint8_t key[sizeof(uint32_t)];
+    uint8_t key[sizeof(uint32_t) + 1] = {0};
 
     be32_set(key, (uint32_t)offset);
     return collection_rank(string->extents, (struct bytes){key, sizeof(key)});
@@ -113,7 +114,7 @@ struct extent_iterator string_value_iterate(const struct string_value *string, u
         .string = string, .first = first, .end = MIN(end, string->size)};
 
     if (string->extents != NULL && first < iterator.end) {
-        uint64_t low = count_before(string, first + 1), high = count_before(string, iterator.end);
+        uint64_t low = count_through(string, first), high = count_through(string, iterator.end - 1);
         low -= low > 0;
         iterator.elements = collection_iterate(string->extents, low, MAX(high, low) - low, false);
     }
@@ -207,10 +208,11 @@ void string_value_reply(const struct string_value *string)
 
 /* ---- Writing extents ---- */
 
-/* Split the extent that spans `offset`, if any. Return the number of extents before `offset`. */
-static uint64_t split_at(const struct string_value *string, uint64_t offset)
+/* Split the extent that spans `offset`, if any, and return the number of extents before `offset`.
+ * The extent is searched at `inside`, the adjacent byte that is about to be written. */
+static uint64_t split_at(const struct string_value *string, uint64_t offset, uint64_t inside)
 {
-    uint64_t count = count_before(string, offset + 1);
+    uint64_t count = count_through(string, inside);
 
     if (count == 0) {
         return 0;
@@ -226,7 +228,8 @@ static uint64_t split_at(const struct string_value *string, uint64_t offset)
 /* Replace all that is stored in the range of `run` by that one extent, or by a hole. */
 static void replace_run(const struct string_value *string, struct extent run, bool is_hole)
 {
-    uint64_t low = split_at(string, run.offset), high = split_at(string, extent_end(run));
+    uint64_t low = split_at(string, run.offset, run.offset);
+    uint64_t high = split_at(string, extent_end(run), extent_end(run) - 1);
 
     /* An extent that is overwritten in place keeps its page. */
     low += !is_hole && low < high && extent_at(string, low).offset == run.offset;
