@@ -341,8 +341,7 @@ static inline void world_init(uint8_t n)
         node->vnodes = (struct vnodes){
             .env = &node->env,
             .partitions = arena_alloc_zero(&world.arena, 1024 * sizeof(struct vnode))};
-        txn_scheduler_init(&node->scheduler, &node->vnodes, NULL, NULL,
-                           (struct txn_protocol *)node);
+        txn_scheduler_init(&node->scheduler, &node->vnodes, NULL, (struct txn_protocol *)node);
         for (uint16_t peer = 0; peer < NODES; peer++) {
             member_set_reach(&node->env, peer, REACH_LIVE, true /* fresh */);
         }
