@@ -26,7 +26,7 @@ static const char USAGE[] =
     "  --aim NAME        use one fault profile (see docs/internals/simulator.md): resend,\n"
     "                    holes, ties, crash, blackout, restart, deletes, unreadable, expiry,\n"
     "                    sloppy, strict, logs, clocks, forget, old, members, moves, count, rot,\n"
-    "                    heal, vanish, clone, pipeline, siblings, large, retire, msets,\n"
+    "                    heal, vanish, clone, pipeline, siblings, retire, msets,\n"
     "                    transactions, recovery, isolation, ballots, outages, overload,\n"
     "                    collections, settling\n"
     "  --with A,B,...    add these faults if the cluster can tolerate them: kill, power,\n"
