@@ -2,8 +2,8 @@
 
 #include "config/address.h"
 #include "redis/command/admin/help.h"
+#include "redis/command/data/access_time.h"
 #include "redis/command/data/key_scan.h"
-#include "redis/command/data/read.h"
 #include "redis/rdb/object.h"
 #include "redis/rdb/payload.h"
 #include "redis/session/call.h"
@@ -543,8 +543,8 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     struct bytes user = command_args_unpack(arena, buf_bytes(&call->args), &argc)[2];
 
     ASSERT(part == 0);
-    *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) =
-        object_idle_s(call, key_position(key_encode(arena, call->database, user)), result);
+    *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) = access_time_idle_of_result(
+        call, key_position(key_encode(arena, call->database, user)), result);
     if (result->outcome != OUTCOME_DONE) {
         struct reply reply = call_reply(call);
         (void)outcome_check(&reply, result, false);

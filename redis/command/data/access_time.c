@@ -1,5 +1,6 @@
 #include "redis/command/data/access_time.h"
 
+#include "redis/session/call.h"
 #include "redis/session/env.h"
 
 enum { ENTRIES_COUNT = 32768 };
@@ -44,4 +45,11 @@ int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint
     int64_t uptime_ms = (int64_t)((clients->now.ns - clients->started_ns) / 1000000);
 
     return MIN(MAX(clients->now.wall_ms - used_ms, (int64_t)0), uptime_ms) / 1000;
+}
+
+int64_t access_time_idle_of_result(const struct call *call, uint64_t position,
+                                   const struct op_result *result)
+{
+    return access_time_idle_s(call->clients, call->database, position,
+                              (int64_t)(result->timestamp >> 16));
 }

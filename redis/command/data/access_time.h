@@ -7,7 +7,9 @@
 
 #include <stdint.h>
 
+struct call;
 struct clients;
+struct op_result;
 
 /* Return a new clients->access_times. */
 struct access_time *access_time_new(void);
@@ -19,3 +21,6 @@ void access_time_record(struct clients *clients, uint8_t database, uint64_t posi
  * of this node. */
 int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint64_t position,
                            int64_t written_ms);
+/* Return the idle time in seconds of a value that was found at the ring position `position`. */
+int64_t access_time_idle_of_result(const struct call *call, uint64_t position,
+                                   const struct op_result *result);

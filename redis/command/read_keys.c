@@ -1,7 +1,7 @@
-#include "redis/command/data/read_keys.h"
+#include "redis/command/read_keys.h"
 
 #include "redis/command/data/fanout.h"
-#include "redis/command/data/read.h"
+#include "redis/command/read.h"
 #include "redis/session/invocation.h"
 #include "redis/types/lcs.h"
 

@@ -1,4 +1,4 @@
-/* redis/command/data/read_keys.h - reads that take several keys, as one quorum read for each key.
+/* redis/command/read_keys.h - reads that take several keys, as one quorum read for each key.
  *
  * These handlers serve requests with one key, and those in the `quorum` mode. A read fails if any
  * of its keys fails. */

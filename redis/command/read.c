@@ -1,4 +1,4 @@
-#include "redis/command/data/read.h"
+#include "redis/command/read.h"
 
 #include "redis/command/data/access_time.h"
 #include "redis/command/transact.h"
@@ -92,12 +92,6 @@ enum run run_read_head(struct invocation *in)
     return start_read(in, in->argc > 2 && in->command->arity != 3);
 }
 
-int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result)
-{
-    return access_time_idle_s(call->clients, call->database, position,
-                              (int64_t)(result->timestamp >> 16));
-}
-
 static void on_idletime(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
@@ -105,7 +99,7 @@ static void on_idletime(struct call *call, uint32_t part, const struct op_result
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {
         if (result->found) {
-            reply_integer(&reply, object_idle_s(call, call->key.position, result));
+            reply_integer(&reply, access_time_idle_of_result(call, call->key.position, result));
         } else {
             reply_null(&reply);
         }

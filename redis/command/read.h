@@ -1,4 +1,4 @@
-/* redis/command/data/read.h - a lone read of one key: a quorum read, then the command's pure
+/* redis/command/read.h - a lone read of one key: a quorum read, then the command's pure
  * function.
  *
  * The record that the read returns is all of a small string or collection. A command that needs a
@@ -15,7 +15,5 @@ enum run run_read_head(struct invocation *in);
 /* Run a read, whose arguments were kept, again as a transaction, which finishes the call. The hits
  * and misses that it has counted so far are taken back. */
 void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses);
-/* Return the idle time in seconds of a value that was found at the ring position `position`. */
-int64_t object_idle_s(const struct call *call, uint64_t position, const struct op_result *result);
 /* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */
 enum run run_object_idletime(struct invocation *in);

@@ -1,6 +1,6 @@
-#include "redis/command/data/string.h"
+#include "redis/command/string.h"
 
-#include "redis/command/data/read.h"
+#include "redis/command/read.h"
 #include "redis/rdb/scalar.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"

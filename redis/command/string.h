@@ -1,4 +1,4 @@
-/* redis/command/data/string.h - GET, SET and RESTORE as quorum operations. */
+/* redis/command/string.h - GET, SET and RESTORE as quorum operations. */
 #pragma once
 
 #include "redis/session/env.h"
