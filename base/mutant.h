@@ -70,6 +70,8 @@
     X(page_descriptor_kept, 0, "RENAME rewrites the descriptor")                                   \
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
+    X(field_due_not_moved, 0, "the entry of a hash in the due index follows its first field")      \
+    X(field_expiry_no_retry, 0, "a replica repeats an expiry of fields that has not succeeded")    \
     X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \
     X(mset_partial_ok, 17, "MSET returns OK only if every key was written")                        \

@@ -3,6 +3,7 @@
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
 #include "quorum/quorum.h"
+#include "redis/command/data/field_purge.h"
 
 #include <string.h>
 
@@ -350,6 +351,17 @@ static void io_expired(void *context, struct bytes key)
     clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
 }
 
+static void io_purge_program(void *context, struct bytes key, int64_t until_ms, uint64_t size,
+                             struct buf *program)
+{
+    field_purge_put_program(node_of(context)->clients, key, until_ms, size, program);
+}
+
+static struct purge_result io_purged(void *context, struct bytes output)
+{
+    return clients_on_purged(node_of(context)->clients, env_of(context)->now, output);
+}
+
 static void io_key_changed(void *context, struct bytes key)
 {
     clients_on_key_changed(node_of(context)->clients, env_of(context)->now, key);
@@ -370,6 +382,8 @@ static struct quorum_io quorum_io_of(struct node *node)
         .behind = io_newer_epoch,
         .suspect_wait = io_suspect_wait,
         .expired = io_expired,
+        .purge_program = io_purge_program,
+        .purged = io_purged,
         .key_changed = io_key_changed,
     };
 }

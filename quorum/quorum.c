@@ -39,7 +39,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
-    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator);
+    sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator, &quorum->scheduler);
     flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
                       &quorum->coordinator);
@@ -58,6 +58,7 @@ void quorum_free(struct quorum *quorum)
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
     flush_sweep_release(&quorum->flush_sweep);
+    sweep_release(&quorum->sweep);
     page_gc_release(&quorum->page_gc);
     transfers_release(&quorum->transfers);
     dbsize_release(&quorum->dbsize);

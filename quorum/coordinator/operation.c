@@ -8,6 +8,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
+#include "quorum/record/page.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/orphan_set.h"
@@ -65,6 +66,9 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     const struct version *winner = merged_winner(merged, request->wall_ms);
 
     ASSERT(request->state == REQUEST_DECIDING);
+    if (winner != NULL && page_head_has_ended(winner->type, winner->payload, request->wall_ms)) {
+        winner = NULL;
+    }
     result->found = winner != NULL;
     result->plain = is_plain(&merged->object);
     result->valueless = winner != NULL && winner->kind == VERSION_COUNTER;

@@ -42,6 +42,12 @@ struct quorum_scanned {
     struct bytes key, value;
 };
 
+/* What one transaction of active expiry has done to a hash. */
+struct purge_result {
+    uint64_t removed_count;
+    bool has_more; /* Further fields have expired. */
+};
+
 /* The callbacks of the quorum. They run only inside a quorum_* call, and borrow all arguments. */
 struct quorum_io {
     void *context;
@@ -73,6 +79,12 @@ struct quorum_io {
     void (*suspect_wait)(void *context);
     /* The local copy of a key has expired. */
     void (*expired)(void *context, struct bytes key);
+    /* Append the program of a transaction that removes fields of the hash `key` that have expired
+     * by `until_ms`, with about `size` bytes of memory. The function must not call the quorum. */
+    void (*purge_program)(void *context, struct bytes key, int64_t until_ms, uint64_t size,
+                          struct buf *program);
+    /* Such a program has committed with `output`, which may come from a peer. */
+    struct purge_result (*purged)(void *context, struct bytes output);
     /* A key of quorum_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
 };

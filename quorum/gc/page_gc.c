@@ -173,9 +173,8 @@ static void on_suspect(struct page_gc *gc, struct bytes key, const struct collec
 {
     uint16_t partition = partition_of_key(gc->env, key);
     int64_t turn = MAX(1, gc->env->replicas[partition].self);
-    int64_t wait_ms = page_reclaims_is_responsible(&gc->reclaims, partition)
-                          ? 0
-                          : head_start_ms + turn * CANDIDATE_DELAY_MS;
+    int64_t wait_ms =
+        vnode_runs_deletes(gc->vnodes, partition) ? 0 : head_start_ms + turn * CANDIDATE_DELAY_MS;
 
     (void)enqueue(gc, id, reason, CANDIDATE_DELAY_MS + wait_ms);
 }
@@ -221,7 +220,7 @@ static void on_scrubbed(void *context, struct bytes key, const struct object *ob
 
     if (!page_key_parse(key, &id, &number) || !has_value(object) ||
         (number != PAGE_DESCRIPTOR && memcmp(&id, &gc->scrubbed, sizeof(id)) == 0) ||
-        !page_reclaims_is_responsible(&gc->reclaims, partition_of_key(gc->env, key))) {
+        !vnode_runs_deletes(gc->vnodes, partition_of_key(gc->env, key))) {
         return;
     }
     gc->scrubbed = id;

@@ -199,7 +199,7 @@ static void on_scanned(void *context, uint64_t token, enum err err,
     }
     if (reclaim->pages_count == 0) {
         next_batch(reclaim);
-    } else if (page_reclaims_is_responsible(reclaim->all, partition_of_pages(reclaim))) {
+    } else if (vnode_runs_deletes(reclaim->all->vnodes, partition_of_pages(reclaim))) {
         schedule(reclaim, delete_pages, throttle(reclaim->all, reclaim->pages_count));
     } else {
         end(reclaim, false /* is_complete */);
@@ -409,21 +409,6 @@ void page_reclaims_release(struct page_reclaims *all)
             arena_release(&all->entries[i].arena);
         }
     }
-}
-
-bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t partition)
-{
-    const struct replica_list *replicas = &all->env->replicas[partition];
-
-    ASSERT(partition < all->env->options.partitions_count);
-    for (int i = 0; i <= replicas->self; i++) {
-        if (replica_is_current(all->vnodes, partition, (unsigned)i) &&
-            !replica_is_joining(all->env, partition, (unsigned)i) &&
-            disk_space_at(all->env, replicas->members[i], true /* deletes */)) {
-            return i == replicas->self;
-        }
-    }
-    return false;
 }
 
 struct page_reclaim *page_reclaims_find(struct page_reclaims *all, const struct collection_id *id)

@@ -63,9 +63,6 @@ void page_reclaims_init(struct page_reclaims *all, struct vnodes *vnodes,
                         struct page_reclaim_hooks hooks);
 /* Free all memory, without a callback. */
 void page_reclaims_release(struct page_reclaims *all);
-/* Return true if this node collects for `partition`: it is the first replica that is ready and has
- * disk space for deletes. Nodes can disagree for a moment, which only repeats or delays work. */
-bool page_reclaims_is_responsible(const struct page_reclaims *all, uint16_t partition);
 /* Return the reclaim of collection `id` that is in progress, or NULL. */
 struct page_reclaim *page_reclaims_find(struct page_reclaims *all, const struct collection_id *id);
 /* Start to reclaim a collection, which may turn out to be live. Fewer than PAGE_RECLAIMS_MAX

@@ -54,7 +54,19 @@ static void set_next(struct sweep *sweep, uint64_t at_ns)
     timer_set(sweep->env->background, &sweep->timer, at_ns);
 }
 
-void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator)
+static void on_fields_room(void *context, uint64_t token, const void *result)
+{
+    struct sweep *sweep = context;
+
+    (void)token, (void)result;
+    if (!sweep->reader.busy) {
+        timer_set_by(sweep->env->background, &sweep->timer,
+                     sweep->env->now.ns + (uint64_t)SWEEP_PERIOD_MS * 1000000);
+    }
+}
+
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator,
+                struct txn_scheduler *scheduler)
 {
     *sweep = (struct sweep){
         .env = layer->env,
@@ -76,7 +88,14 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
     };
     vnodes_observe(sweep->vnodes,
                    (struct vnode_observer){.context = sweep, .on_scrubbed = on_scrubbed});
+    field_expiry_init(&sweep->fields, layer, scheduler,
+                      (struct callback){on_fields_room, sweep, 0});
     set_next(sweep, 0);
+}
+
+void sweep_release(struct sweep *sweep)
+{
+    field_expiry_release(&sweep->fields);
 }
 
 /* -- One record. */
@@ -205,6 +224,11 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
         retry_load(sweep, key);
         return;
     }
+    if (sweep->reader.queue == DUE_FIELDS &&
+        object_fields_due_ms(&object) <= sweep_schedule_expired_ms(sweep->schedule)) {
+        field_expiry_visit(&sweep->fields, key);
+        return;
+    }
     if (journal_kind_of(key, &object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
         journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);
     }
@@ -314,7 +338,8 @@ static bool read_queue(struct sweep *sweep, uint16_t queue, int64_t until)
         return false;
     }
     uint64_t retry_ns = 0;
-    uint32_t keys = allowed_keys(sweep, batch_keys_max(sweep), &retry_ns);
+    uint32_t room = queue == DUE_FIELDS ? field_expiry_room(&sweep->fields) : UINT32_MAX;
+    uint32_t keys = allowed_keys(sweep, MIN(batch_keys_max(sweep), room), &retry_ns);
     if (keys == 0) {
         set_next(sweep, retry_ns);
         return true;
@@ -327,6 +352,12 @@ static bool read_queue(struct sweep *sweep, uint16_t queue, int64_t until)
 static bool read_expiries(struct sweep *sweep)
 {
     return read_queue(sweep, DUE_EXPIRY, sweep_schedule_expired_ms(sweep->schedule));
+}
+
+static bool read_fields(struct sweep *sweep)
+{
+    return field_expiry_room(&sweep->fields) > 0 &&
+           read_queue(sweep, DUE_FIELDS, sweep_schedule_expired_ms(sweep->schedule));
 }
 
 static bool read_retries(struct sweep *sweep)
@@ -355,7 +386,8 @@ static bool read_backlogs(struct sweep *sweep)
 
 static void on_timer(void *context, struct timer *timer)
 {
-    static bool (*const READERS[])(struct sweep *) = {read_expiries, read_retries, read_backlogs};
+    static bool (*const READERS[])(struct sweep *) = {read_expiries, read_fields, read_retries,
+                                                      read_backlogs};
     struct sweep *sweep = context;
 
     (void)timer;

@@ -8,6 +8,7 @@
 #include "base/bytes.h"
 #include "base/timers.h"
 #include "quorum/env/throttle.h"
+#include "quorum/gc/field_expiry.h"
 #include "quorum/vnode/due_index.h"
 
 struct group_commit;
@@ -35,6 +36,7 @@ struct sweep {
     struct intent_index *intents;
     struct coordinator *coordinator;
 
+    struct field_expiry fields;
     struct timer timer; /* Starts the next scan. */
 
     struct due_reader reader;
@@ -51,7 +53,10 @@ struct sweep {
 };
 
 /* Initialize the sweep. All arguments must outlive it. */
-void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator);
+void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator,
+                struct txn_scheduler *scheduler);
+/* Free all memory. */
+void sweep_release(struct sweep *sweep);
 /* Record that recovery has ended, and the sweep may begin. */
 void sweep_serve(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded.

@@ -3,12 +3,15 @@
 
 #include "base/hash.h"
 #include "quorum/record/key.h"
+#include "quorum/record/value_type.h"
 #include "ring/slot.h"
 
 enum {
     ID_OFFSET = KEY_PREFIX_SIZE + 1,
     TAG_OFFSET = ID_OFFSET + COLLECTION_ID_SIZE,
 };
+
+enum { HEAD_HAS_PAGES = 1, HEAD_HAS_TTLS = 2 };
 
 _Static_assert(TAG_OFFSET + 1 + sizeof(uint64_t) == KEY_PAGE_SIZE, "the layout in page.h");
 
@@ -52,26 +55,77 @@ bool page_key_parse(struct bytes key, struct collection_id *id, uint64_t *number
 
 void page_head_begin(struct buf *out, const struct collection_id *id)
 {
-    buf_put_u8(out, id != NULL);
+    buf_put_u8(out, id != NULL ? HEAD_HAS_PAGES : 0);
     if (id != NULL) {
         buf_put(out, id->bytes, COLLECTION_ID_SIZE);
     }
 }
 
-bool page_head_read(struct reader *in, struct collection_id *id)
+void page_head_put_ttls(struct buf *out, const struct field_ttls *ttls)
 {
-    uint8_t has_pages = reader_u8(in);
+    if (ttls->count > 0) {
+        out->data[0] |= HEAD_HAS_TTLS;
+        buf_put_varint(out, ttls->count);
+        buf_put_be64(out, (uint64_t)ttls->first_ms);
+        buf_put_be64(out, (uint64_t)ttls->end_ms);
+    }
+}
 
-    if (has_pages == 0) {
+/* Read the start of a head like page_head_read, and set `*ttls` if it has field TTLs. */
+static bool read_start(struct reader *in, struct collection_id *id, struct field_ttls *ttls)
+{
+    uint8_t flags = reader_u8(in);
+
+    if (flags == 0) {
         return false;
     }
-    struct bytes bytes = reader_bytes(in, COLLECTION_ID_SIZE);
-    if (in->failed || has_pages != 1 || be16_at(bytes.data) >= SLOTS_COUNT) {
-        in->failed = true;
+    struct bytes bytes = reader_bytes(in, (flags & HEAD_HAS_PAGES) != 0 ? COLLECTION_ID_SIZE : 0);
+    if ((flags & HEAD_HAS_TTLS) != 0) {
+        ttls->count = reader_varint(in);
+        ttls->first_ms = (int64_t)reader_be64(in);
+        ttls->end_ms = (int64_t)reader_be64(in);
+        in->failed |= ttls->count == 0 || ttls->first_ms <= 0 ||
+                      (ttls->end_ms != 0 && ttls->end_ms < ttls->first_ms);
+    }
+    in->failed |= flags > (HEAD_HAS_PAGES | HEAD_HAS_TTLS) ||
+                  (bytes.size > 0 && be16_at(bytes.data) >= SLOTS_COUNT);
+    if (in->failed || bytes.size == 0) {
         return false;
     }
     memcpy(id->bytes, bytes.data, COLLECTION_ID_SIZE);
     return true;
+}
+
+bool page_head_read(struct reader *in, struct collection_id *id)
+{
+    struct field_ttls ignored;
+
+    return read_start(in, id, &ignored);
+}
+
+static bool has_ttls(uint8_t type, struct bytes value)
+{
+    return type == VALUE_HASH && value.size > 0 && (value.data[0] & HEAD_HAS_TTLS) != 0;
+}
+
+struct field_ttls page_head_ttls(uint8_t type, struct bytes value)
+{
+    struct field_ttls ttls = {0};
+
+    if (!has_ttls(type, value)) {
+        return ttls;
+    }
+    struct reader in = reader_of(value);
+    struct collection_id ignored;
+    (void)read_start(&in, &ignored, &ttls);
+    return in.failed ? (struct field_ttls){0} : ttls;
+}
+
+bool page_head_has_ended(uint8_t type, struct bytes value, int64_t now_ms)
+{
+    int64_t end_ms = has_ttls(type, value) ? page_head_ttls(type, value).end_ms : 0;
+
+    return end_ms != 0 && end_ms <= now_ms;
 }
 
 struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name)

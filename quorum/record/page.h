@@ -4,7 +4,8 @@
  * pages, which are ordinary records of an internal database and are written by the transaction that
  * writes the head. The pages carry the collection's id, which is never used again.
  *
- *     head         0 | contents, or  1 | id | contents
+ *     head         flags u8 | if flags & 1: id | if flags & 2: field TTLs | contents
+ *     field TTLs   count varint | first i64 | end i64
  *     id           slot u16 | 14 random bytes
  *     page key     slot u16 | KEY_DATABASE_PAGES | hash u32 | 16 | id | KEY_TAG_PAGE | number u64
  *     descriptor   database u8 | the name of the key that holds the head
@@ -17,10 +18,18 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
-enum { COLLECTION_ID_SIZE = 16, PAGE_DESCRIPTOR = 0 };
+enum { COLLECTION_ID_SIZE = 16, PAGE_DESCRIPTOR = 0, FIELD_TTLS_SIZE_MAX = 26 };
 
 struct collection_id {
     uint8_t bytes[COLLECTION_ID_SIZE];
+};
+
+/* What the head of a hash says about the TTLs of its fields. Times are in Unix ms. All is 0 if no
+ * field has a TTL. The fields that have expired count until they are removed. */
+struct field_ttls {
+    uint64_t count;   /* The fields that have a TTL. */
+    int64_t first_ms; /* The earliest expiry time. */
+    int64_t end_ms;   /* The latest expiry time if all fields have one, and otherwise 0. */
 };
 
 /* Return the id of a collection whose pages are in `slot`. Both numbers must be random. */
@@ -31,9 +40,16 @@ struct bytes page_key(struct arena *arena, const struct collection_id *id, uint6
 bool page_key_parse(struct bytes key, struct collection_id *id, uint64_t *number);
 /* Append the start of a head. `id` is NULL for a collection without pages. */
 void page_head_begin(struct buf *out, const struct collection_id *id);
+/* Append the field TTLs, if there are any, to `out`, which has only what page_head_begin wrote. */
+void page_head_put_ttls(struct buf *out, const struct field_ttls *ttls);
 /* Read the start of a head. Return true and set `*id` if the collection has pages. Malformed input
  * sets `in->failed` and gives false. */
 bool page_head_read(struct reader *in, struct collection_id *id);
+/* Return the field TTLs of a value of any enum value_type. A malformed head has none. */
+struct field_ttls page_head_ttls(uint8_t type, struct bytes value);
+/* Return true if a value is a hash whose fields have all expired by `now_ms`. Clients do not see
+ * such a key, although its record stays live until active expiry deletes it. */
+bool page_head_has_ended(uint8_t type, struct bytes value, int64_t now_ms);
 /* Return the value of a descriptor, allocated from `arena`. */
 struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name);
 /* Decode a descriptor, with `*name` pointing into it. Return false if it is malformed. */

@@ -9,6 +9,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/page.h"
 #include "quorum/scan/scan.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
@@ -105,7 +106,8 @@ static uint32_t list_record(struct key_scans *scans, const struct quorum_scanned
     }
     range_tombstone_apply(scans->vnodes, entry->key, &object, false);
     const struct version *winner = object_winner(&object, env->now.wall_ms);
-    items[0].live = winner != NULL;
+    items[0].live =
+        winner != NULL && !page_head_has_ended(winner->type, winner->payload, env->now.wall_ms);
     items[0].type = winner != NULL ? winner->type : VALUE_STRING;
     return 1;
 }

@@ -229,7 +229,8 @@ static void count_down(struct due_reader *reader)
     }
     int64_t idle_ms = (int64_t)((index->env->now.ns - queue->active_ns) / 1000000);
     int64_t horizon = reader->end + LOOKAHEAD_MIN_MS + LOOKAHEAD_FACTOR * idle_ms;
-    scan(reader, reader->queue == DUE_EXPIRY ? MIN(horizon, DUE_TIME_MAX + 1) : DUE_TIME_MAX + 1, 1,
+    bool is_cancelled_often = reader->queue == DUE_EXPIRY || reader->queue == DUE_FIELDS;
+    scan(reader, is_cancelled_often ? MIN(horizon, DUE_TIME_MAX + 1) : DUE_TIME_MAX + 1, 1,
          (struct scan_waiter){on_next_found, reader, 0});
 }
 

@@ -24,6 +24,7 @@ enum due_queue_id {
     DUE_EXPIRY, /* A version expires. The time is its expiry time in Unix ms. */
     DUE_RETRY,  /* A visit has left work undone. The time is that of the next attempt. */
     DUE_PAGES,  /* A collection may have ended: gc/page_gc.h. */
+    DUE_FIELDS, /* A field of a hash has expired by this time, in Unix ms: gc/field_expiry.h. */
     /* Plus the partition: a tombstone waits for the other replicas. The time is only an order. */
     DUE_TOMBSTONES = 16,
 };

@@ -8,6 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
@@ -17,6 +18,7 @@ enum {
     TOMBSTONES_NOTED_MAX = 64 * 1024, /* Bytes per vnode; the rest goes to the backlog. */
     TOMBSTONES_NOTED_SUM_MAX = 64 * 1024 * 1024, /* Bytes of all vnodes. */
     RETRY_PERIOD_MS = 5000,
+    FIELDS_PERIOD_MS = 100, /* The fields that expire within this time share a visit. */
     UNSWEPT_RETRY_MS = 500,
 };
 
@@ -46,6 +48,67 @@ static struct sweep_partition *partition_of(const struct sweep_schedule *schedul
     return &schedule->partitions[index];
 }
 
+/* -- The fields of hashes. */
+
+static int64_t fields_visit_ms(int64_t expiry_ms)
+{
+    return expiry_ms > DUE_TIME_MAX - FIELDS_PERIOD_MS
+               ? DUE_NEVER
+               : (expiry_ms + FIELDS_PERIOD_MS - 1) / FIELDS_PERIOD_MS * FIELDS_PERIOD_MS;
+}
+
+int64_t object_fields_due_ms(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        int64_t first_ms = page_head_ttls(version->type, version->payload).first_ms;
+        if (first_ms != 0 && version == object_top(object)) {
+            return fields_visit_ms(first_ms);
+        }
+    }
+    return DUE_NEVER;
+}
+
+/* An entry in the past would take the cursor back over the entries that were removed since. */
+void sweep_schedule_fields(struct sweep_schedule *schedule, struct bytes key, int64_t expiry_ms)
+{
+    int64_t due_ms = expiry_ms == DUE_NEVER
+                         ? DUE_NEVER
+                         : fields_visit_ms(MAX(expiry_ms, sweep_schedule_expired_ms(schedule)));
+
+    if (due_ms != DUE_NEVER) {
+        due_index_add(schedule->due, (struct due_entry){DUE_FIELDS, due_ms, key});
+    }
+}
+
+static bool has_hash(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (object->versions[i].type == VALUE_HASH) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An entry that is already due is left to the sweep. If the time stays the same, the record keeps
+ * its entry, or the entry in DUE_RETRY that has replaced it. */
+static void change_fields(struct sweep_schedule *schedule, struct bytes key,
+                          const struct object *before, const struct object *after)
+{
+    int64_t old_ms = object_fields_due_ms(before), new_ms = object_fields_due_ms(after);
+
+    if (old_ms == new_ms) {
+        return;
+    }
+    if (old_ms != DUE_NEVER && old_ms > sweep_schedule_expired_ms(schedule)) {
+        due_index_remove(schedule->due, (struct due_entry){DUE_FIELDS, old_ms, key});
+    }
+    if (!MUTANT(field_due_not_moved) || old_ms == DUE_NEVER) {
+        sweep_schedule_fields(schedule, key, new_ms);
+    }
+}
+
 /* -- Expiry. */
 
 int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule)
@@ -61,7 +124,8 @@ int64_t sweep_schedule_next_expiry_ms(const struct sweep_schedule *schedule)
 
 uint64_t sweep_schedule_lag_ms(const struct sweep_schedule *schedule)
 {
-    int64_t next_ms = sweep_schedule_next_expiry_ms(schedule);
+    int64_t next_ms =
+        MIN(sweep_schedule_next_expiry_ms(schedule), due_index_cursor(schedule->due, DUE_FIELDS));
 
     /* A rewound cursor says nothing about the first entry. */
     return next_ms == 0 ? 0 : (uint64_t)MAX(sweep_schedule_expired_ms(schedule) - next_ms, 0);
@@ -103,6 +167,7 @@ void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object)
 {
     change_entries(schedule, key, object, &(struct object){0}, due_index_add);
+    sweep_schedule_fields(schedule, key, object_fields_due_ms(object));
 }
 
 /* Return true if a value has expired by `limit_ms`, or an expiry by then has hidden a counter. A
@@ -251,6 +316,9 @@ void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
     if (has_expiry(before) || has_expiry(after)) {
         change_expiries(schedule, key, before, after);
     }
+    if (has_hash(before) || has_hash(after)) {
+        change_fields(schedule, key, before, after);
+    }
     if (object_has_tombstone(after) || after->residual_count > 0) {
         queue_for_gc(schedule, key, true /* fresh */);
     }
@@ -263,6 +331,10 @@ void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
 
     if (has_expired(object, MIN(expired_ms, sweep_schedule_next_expiry_ms(schedule) - 1))) {
         due_index_add(schedule->due, (struct due_entry){DUE_EXPIRY, expired_ms, key});
+    }
+    if (object_fields_due_ms(object) <
+        MIN(expired_ms, due_index_cursor(schedule->due, DUE_FIELDS))) {
+        sweep_schedule_fields(schedule, key, expired_ms);
     }
     if (object_has_tombstone(object) || object->residual_count > 0) {
         queue_for_gc(schedule, key, true /* fresh */);

@@ -5,6 +5,7 @@
  *
  *     The record has            It is found through
  *     an expiry time            DUE_EXPIRY, with one entry for each time
+ *     hash fields with TTLs     DUE_FIELDS, with one entry for the earliest time
  *     a tombstone, or           the vnode's queue in memory, or if that is full, the partition's
  *     residual dots             backlog in DUE_TOMBSTONES
  *     work that has failed      DUE_RETRY
@@ -63,9 +64,14 @@ void sweep_schedule_release(struct sweep_schedule *schedule);
  * `after`, and cancel the expiries that no longer apply. */
 void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *before, const struct object *after);
-/* Schedule the expiries of `object` that are still to come. */
+/* Schedule the expiries of `object` that are still to come, and that of its first hash field. */
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object);
+/* Schedule a visit to a key with a field that expires at `expiry_ms`, which may have passed. */
+void sweep_schedule_fields(struct sweep_schedule *schedule, struct bytes key, int64_t expiry_ms);
+/* Return the time in Unix ms at which a record is due because its hash has an expired field, or
+ * DUE_NEVER. That is the earliest expiry time, rounded up so that one visit finds several. */
+int64_t object_fields_due_ms(const struct object *object);
 /* If the object holds a tombstone, queue the key for tombstone GC, or add it to the backlog if the
  * queue is full. Residual dots are queued only while there is ample room. `fresh` is as in
  * vnode_note_tombstone. */

@@ -2,6 +2,7 @@
 #include "quorum/vnode/vnodes.h"
 
 #include "base/mutant.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
@@ -433,6 +434,22 @@ bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigne
                          : (vnodes->partitions[partition].peers_behind >> replica & 1) != 0;
 
     return replica_is_ready(vnodes, partition, replica) && !is_behind;
+}
+
+bool vnode_runs_deletes(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct env *env = vnodes->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+
+    ASSERT(partition < env->options.partitions_count);
+    for (int i = 0; i <= replicas->self; i++) {
+        if (replica_is_current(vnodes, partition, (unsigned)i) &&
+            !replica_is_joining(env, partition, (unsigned)i) &&
+            disk_space_at(env, replicas->members[i], true /* deletes */)) {
+            return i == replicas->self;
+        }
+    }
+    return false;
 }
 
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)

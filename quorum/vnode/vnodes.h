@@ -156,6 +156,10 @@ bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition);
 bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
 /* Return true if the replica is ready, and not known to be catching up after log truncation. */
 bool replica_is_current(const struct vnodes *vnodes, uint16_t partition, unsigned replica);
+/* Return true if this node runs the background transactions that delete pages and expired fields
+ * in `partition`: it is the first replica that is ready and has disk space for deletes. Nodes can
+ * disagree for a moment, which only repeats or delays work. */
+bool vnode_runs_deletes(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if the vnode is being rebuilt or deleted, so that its data must not be sent to
  * others. */
 bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition);

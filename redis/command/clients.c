@@ -10,6 +10,7 @@
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/data/field_purge.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/table.h"
 #include "redis/command/transact.h"
@@ -367,6 +368,14 @@ void clients_on_expired(struct clients *clients, struct now now, struct bytes ke
     enter(clients, now);
     keyspace_events_on_expired(clients, key);
     leave(clients);
+}
+
+struct purge_result clients_on_purged(struct clients *clients, struct now now, struct bytes output)
+{
+    enter(clients, now);
+    struct purge_result purged = field_purge_on_output(clients, output);
+    leave(clients);
+    return purged;
 }
 
 /* ---- Time, HTTP and the cluster ---- */

@@ -23,6 +23,7 @@
  * flight, are ignored. */
 #pragma once
 
+#include "quorum/env/io.h"
 #include "redis/host/cluster_view.h"
 
 struct clients;
@@ -85,6 +86,8 @@ void clients_on_peers_writable(struct clients *clients, struct now now);
 void clients_set_peer_notify_events(struct clients *clients, uint32_t events);
 /* Report that this replica has found an encoded key to be expired. */
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
+/* Publish the events of a transaction that has removed expired hash fields (quorum_io.purged). */
+struct purge_result clients_on_purged(struct clients *clients, struct now now, struct bytes output);
 
 /* ---- Time, HTTP and the cluster ---- */
 

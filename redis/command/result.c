@@ -130,6 +130,7 @@ static void record_effects(struct call *call, struct bytes effects)
     while (effects_next(&in, &effect)) {
         clients->stats.hits += effect.kind == EFFECT_HITS ? effect.number : 0;
         clients->stats.misses += effect.kind == EFFECT_MISSES ? effect.number : 0;
+        clients->stats.expired_fields += effect.kind == EFFECT_EXPIRED_FIELDS ? effect.number : 0;
         if (effect.kind == EFFECT_CALL) {
             record_script_call(call, &effect);
         } else if (effect.kind == EFFECT_DENIED && call->session != NULL) {

@@ -46,6 +46,7 @@
 #include "redis/types/generic/dump.h"
 #include "redis/types/generic/object.h"
 #include "redis/types/hash.h"
+#include "redis/types/hash_ttl.h"
 #include "redis/types/hyperloglog.h"
 #include "redis/types/keyspace.h"
 #include "redis/types/lcs.h"

@@ -302,6 +302,8 @@ void redis_sections_put_stats(struct clients *clients, struct buf *out)
                (ull)stats->connections_rejected);
     buf_printf(out, "expired_keys:%llu\r\nevicted_keys:0\r\nevicted_clients:%llu\r\n",
                (ull)(quorum.versions_expired - stats->expired_before), (ull)stats->evicted);
+    buf_printf(out, "expired_fields:%llu\r\nexpired_subkeys:%llu\r\n", (ull)stats->expired_fields,
+               (ull)stats->expired_fields); /* The names in Valkey and in Redis. */
     buf_printf(out, "keyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n", (ull)stats->hits,
                (ull)stats->misses);
     buf_printf(out, "total_reads_processed:%llu\r\ntotal_writes_processed:%llu\r\n",

@@ -66,6 +66,7 @@ struct clients_stats {
     uint64_t reads, writes;  /* Buffers received from and sent to clients. */
     uint64_t evicted;        /* Connections closed to free memory. */
     uint64_t expired_before; /* Versions that had expired before the last reset. */
+    uint64_t expired_fields; /* Hash fields that this node's transactions removed as expired. */
     uint32_t clients_peak;
     uint64_t memory_peak;
     uint64_t sample_ns, sample_commands, sample_in, sample_out; /* Totals at the last sample. */

@@ -10,7 +10,6 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
-#include "quorum/record/page.h"
 
 enum {
     PAGE_VERSION_SIZE = 8,
@@ -24,6 +23,7 @@ struct collection {
     struct data_key key;
     struct tree *tree;
     struct bytes header;
+    struct field_ttls ttls;
     struct collection_id id;
     bool has_id;     /* The descriptor exists. */
     bool is_created; /* The collection is from collection_create, and has not been saved. */
@@ -172,7 +172,9 @@ struct collection *collection_open_found(struct data_call *call, const struct da
     collection->header = reader_bytes(&in, reader_varint(&in));
     const struct bytes root = reader_bytes(&in, reader_left(&in));
     collection->tree = tree_open(&root, data_arena(call), &STORE, collection);
-    if (collection->has_id != tree_has_pages(collection->tree)) {
+    collection->ttls = page_head_ttls(key->value.type, key->value.bytes);
+    if (collection->has_id != tree_has_pages(collection->tree) ||
+        collection->ttls.count > tree_count(collection->tree) / 2) {
         collection_fail_corrupt(collection);
     }
     data_charge(call, 1 + (uint32_t)(root.size * PAGE_WORK / TREE_PAGE_SIZE));
@@ -220,8 +222,8 @@ static void write_records(struct collection *collection)
     struct data_call *call = collection->call;
     struct data_key *key = &collection->key;
     bool has_pages = tree_has_pages(collection->tree);
-    struct buf start =
-        arena_buf(data_arena(call), COLLECTION_ID_SIZE + 11 + collection->header.size);
+    struct buf start = arena_buf(data_arena(call), COLLECTION_ID_SIZE + FIELD_TTLS_SIZE_MAX + 11 +
+                                                       collection->header.size);
 
     if (has_pages && !collection->has_id) {
         uint16_t slot = key_slot(key_encode(data_arena(call), key->database, key->name));
@@ -231,6 +233,7 @@ static void write_records(struct collection *collection)
         write_descriptor(call, &collection->id, key);
     }
     page_head_begin(&start, has_pages ? &collection->id : NULL);
+    page_head_put_ttls(&start, &collection->ttls);
     buf_put_varint(&start, collection->header.size);
     buf_put_bytes(&start, collection->header);
     key->value.bytes = tree_save(collection->tree, buf_bytes(&start));
@@ -240,6 +243,7 @@ static void write_records(struct collection *collection)
     }
     data_put(call, key);
     key->found = true;
+    key->has_ended = false;
 }
 
 void collection_save(struct collection *collection, enum notify_class class, const char *event)
@@ -303,6 +307,11 @@ struct bytes collection_header(const struct collection *collection)
 void collection_set_header(struct collection *collection, struct bytes header)
 {
     collection->header = arena_copy_bytes(data_arena(collection->call), header);
+}
+
+struct field_ttls *collection_ttls(struct collection *collection)
+{
+    return &collection->ttls;
 }
 
 /* ---- Elements ---- */
@@ -433,6 +442,7 @@ void collection_put_copied(struct data_call *call, const struct data_key *from,
         tree_insert_at(copy->tree, tree_count(copy->tree), element);
     }
     copy->header = source->header;
+    copy->ttls = source->ttls;
     collection_set_expiry(copy, from->value.expiry_ms);
     write_records(copy);
 }

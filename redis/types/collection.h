@@ -11,6 +11,7 @@
  * Pure. */
 #pragma once
 
+#include "quorum/record/page.h"
 #include "redis/types/data.h"
 #include "redis/types/tree/tree.h"
 
@@ -61,6 +62,9 @@ bool collection_has_pages(const struct collection *collection);
 struct bytes collection_header(const struct collection *collection);
 /* Replace the header. */
 void collection_set_header(struct collection *collection, struct bytes header);
+/* Return the field TTLs that collection_save stores in the head of a hash. member.h changes them.
+ */
+struct field_ttls *collection_ttls(struct collection *collection);
 /* End the transaction with an error, because an element or the header cannot be decoded. */
 NORETURN void collection_fail_corrupt(struct collection *collection);
 

@@ -2,6 +2,7 @@
 
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "quorum/record/page.h"
 #include "redis/acl/acl.h"
 #include "redis/types/effects.h"
 
@@ -168,6 +169,10 @@ void data_execute(struct data_call *call)
         (call->command->apply != NULL ? call->command->apply : context->host.run_handler)(call);
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
         record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);
+        if (call->expired_count > 0) {
+            effects_add(context->effects, &(struct side_effect){.kind = EFFECT_EXPIRED_FIELDS,
+                                                                .number = call->expired_count});
+        }
     }
     data_charge(call, 8);
 }
@@ -341,6 +346,10 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
         }
     }
     key.found = got == TXN_GET_FOUND;
+    if (page_head_has_ended(key.value.type, key.value.bytes, context->now_ms) &&
+        (access & DATA_ENDED) == 0) {
+        key = (struct data_key){.name = name, .database = database, .has_ended = true};
+    }
     if ((access & DATA_LOOKUP) != 0) {
         context->hits += key.found;
         context->misses += !key.found;
@@ -392,8 +401,24 @@ void data_put_record(struct data_call *call, struct bytes key, const struct txn_
     data_charge(call, 4 + (uint32_t)(value->bytes.size / 256));
 }
 
+/* Report the expiry of the ended hash that a write is about to replace, unless the command has
+ * replaced it already. */
+static void report_ended(struct data_call *call, const struct data_key *key)
+{
+    const struct data_key now = data_get_in(call, key->database, key->name, DATA_ENDED);
+
+    if (page_head_has_ended(now.value.type, now.value.bytes, call->context->now_ms)) {
+        call->expired_count += page_head_ttls(now.value.type, now.value.bytes).count;
+        data_notify(call, NOTIFY_HASH, "hexpired", key);
+        data_notify(call, NOTIFY_GENERIC, "del", key);
+    }
+}
+
 void data_put(struct data_call *call, const struct data_key *key)
 {
+    if (key->has_ended) {
+        report_ended(call, key);
+    }
     data_put_record(call, encoded_key(call, key->database, key->name), &key->value);
     if (!key->found) {
         data_notify(call, NOTIFY_NEW, "new", key);
@@ -405,7 +430,11 @@ void data_delete(struct data_call *call, const struct data_key *key)
     struct txn_view *view = data_view(call->context);
     struct bytes encoded = encoded_key(call, key->database, key->name);
 
-    (void)(key->found ? txn_view_delete(view, encoded) : txn_view_delete_absent(view, encoded));
+    if (key->has_ended) {
+        report_ended(call, key);
+    }
+    (void)(key->found || key->has_ended ? txn_view_delete(view, encoded)
+                                        : txn_view_delete_absent(view, encoded));
     data_charge(call, 4);
 }
 

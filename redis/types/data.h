@@ -104,6 +104,7 @@ struct data_call {
     bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
     struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
     struct collection *opened; /* The collection that the command opened last. */
+    uint64_t expired_count;    /* The expired hash fields that the command has removed. */
 };
 
 /* Look up call->argv, check it, and run it. `argc` must be positive. An unknown command, a wrong
@@ -129,11 +130,15 @@ struct data_key {
     struct bytes name; /* As the client sent it. */
     uint8_t database;
     bool found;
+    /* The key is not `found`, but still holds a hash whose fields have all expired. data_put and
+     * data_delete publish the events of that expiry. */
+    bool has_ended;
     struct txn_value value; /* Zero unless `found`. */
 };
 
 enum data_access {
     DATA_LOOKUP = 1, /* Count a keyspace hit or miss, and publish "keymiss". */
+    DATA_ENDED = 2,  /* Find a hash even if all its fields have expired. */
 };
 
 /* Read key `name` of the current database, whatever its type. `access` has bits of enum

@@ -48,6 +48,7 @@ static bool is_valid(const struct side_effect *effect)
         return effect->tag <= 1;
     case EFFECT_HITS:
     case EFFECT_MISSES:
+    case EFFECT_EXPIRED_FIELDS:
     case EFFECT_WRITTEN:
         return true;
     case EFFECT_FLUSH:

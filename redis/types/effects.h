@@ -25,6 +25,7 @@ enum side_effect_kind {
     EFFECT_UNDO,    /* second: the packed command that reverses a blocking pop. */
     EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
     EFFECT_FLUSH,   /* For the audit log. tag: the current database; first: the command's name. */
+    EFFECT_EXPIRED_FIELDS, /* number: the expired hash fields that were removed. */
     EFFECT_KINDS_COUNT,
 };
 

@@ -30,19 +30,40 @@ static void reply_invalid_time(struct reply *reply, const struct command *comman
     reply_error_printf(reply, "ERR invalid expire time in '%s' command", command->name);
 }
 
-bool expiry_parse(struct reply *reply, const struct command *command, enum expiry_unit unit,
-                  struct bytes number, int64_t now_ms, int64_t *out)
+unsigned expiry_unit_variant(enum expiry_unit unit)
 {
     static const unsigned VARIANTS[] = {[EXPIRY_PX] = EXPIRE_IN_MS,
                                         [EXPIRY_EXAT] = EXPIRE_AT,
                                         [EXPIRY_PXAT] = EXPIRE_AT | EXPIRE_IN_MS};
+
+    return VARIANTS[unit];
+}
+
+bool expire_parse_field_time(const struct data_call *call, struct bytes number, unsigned variant,
+                             int64_t *expiry_ms)
+{
+    int64_t time;
+
+    if (!data_parse_i64(call->reply, number, &time)) {
+        return false;
+    }
+    if (time < 0 || !to_unix_ms(time, variant, call->context->now_ms, expiry_ms)) {
+        reply_invalid_time(call->reply, call->command);
+        return false;
+    }
+    return true;
+}
+
+bool expiry_parse(struct reply *reply, const struct command *command, enum expiry_unit unit,
+                  struct bytes number, int64_t now_ms, int64_t *out)
+{
     int64_t time = 0;
 
     if (unit == EXPIRY_NONE) {
         return true;
     }
     bool is_integer = bytes_to_i64(number, &time);
-    if (time > 0 && to_unix_ms(time, VARIANTS[unit], now_ms, &time)) {
+    if (time > 0 && to_unix_ms(time, expiry_unit_variant(unit), now_ms, &time)) {
         *out = time;
         return true;
     }
@@ -54,7 +75,7 @@ bool expiry_parse(struct reply *reply, const struct command *command, enum expir
     return false;
 }
 
-static bool parse_conditions(const struct data_call *call, uint8_t *ttl_flags)
+bool expire_parse_conditions(const struct data_call *call, uint32_t end, uint8_t *ttl_flags)
 {
     static const struct {
         const char *word;
@@ -62,7 +83,7 @@ static bool parse_conditions(const struct data_call *call, uint8_t *ttl_flags)
     } CONDITIONS[] = {{"NX", TTL_NX}, {"XX", TTL_XX}, {"GT", TTL_GT}, {"LT", TTL_LT}};
 
     *ttl_flags = 0;
-    for (uint32_t i = 3; i < call->argc; i++) {
+    for (uint32_t i = 3; i < end; i++) {
         uint8_t found = 0;
         for (size_t j = 0; j < ARRAY_COUNT(CONDITIONS); j++) {
             if (bytes_match_option(call->argv[i], CONDITIONS[j].word)) {
@@ -92,7 +113,8 @@ bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *ttl_fla
 {
     int64_t time;
 
-    if (!parse_conditions(call, ttl_flags) || !data_parse_i64(call->reply, call->argv[2], &time)) {
+    if (!expire_parse_conditions(call, call->argc, ttl_flags) ||
+        !data_parse_i64(call->reply, call->argv[2], &time)) {
         return false;
     }
     if (!to_unix_ms(time, call->command->variant, now_ms, expiry_ms)) {
@@ -147,8 +169,7 @@ static bool remove_expiry(struct data_call *call, struct data_key *key)
     return true;
 }
 
-/* No TTL, which is 0, counts as later than any time. */
-static bool conditions_hold(uint8_t ttl_flags, int64_t old_ms, int64_t new_ms)
+bool expire_conditions_hold(uint8_t ttl_flags, int64_t old_ms, int64_t new_ms)
 {
     if (old_ms == 0) {
         return (ttl_flags & (TTL_XX | TTL_GT)) == 0;
@@ -167,7 +188,7 @@ void apply_expire(struct data_call *call)
         return;
     }
     key = data_get(call, call->argv[1], 0);
-    bool changes = key.found && conditions_hold(ttl_flags, key.value.expiry_ms, expiry_ms);
+    bool changes = key.found && expire_conditions_hold(ttl_flags, key.value.expiry_ms, expiry_ms);
     if (changes) {
         set_expiry(call, &key, expiry_ms);
     }
@@ -205,18 +226,23 @@ void apply_getex(struct data_call *call)
     }
 }
 
-void apply_ttl(struct data_call *call)
+void expire_reply_ttl(struct data_call *call, bool exists, int64_t ms)
 {
     uint8_t variant = call->command->variant;
-    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
-    int64_t ms = key.value.expiry_ms;
 
     if (ms == 0) {
-        reply_integer(call->reply, key.found ? -1 : -2);
+        reply_integer(call->reply, exists ? -1 : -2);
         return;
     }
     if ((variant & EXPIRE_AT) == 0) {
         ms = ms > call->context->now_ms ? ms - call->context->now_ms : 0;
     }
     reply_integer(call->reply, (variant & EXPIRE_IN_MS) != 0 ? ms : ms / 1000 + (ms % 1000 >= 500));
+}
+
+void apply_ttl(struct data_call *call)
+{
+    struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
+
+    expire_reply_ttl(call, key.found, key.value.expiry_ms);
 }

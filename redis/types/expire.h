@@ -31,6 +31,21 @@ bool expire_parse(const struct data_call *call, int64_t now_ms, uint8_t *ttl_fla
                   int64_t *expiry_ms);
 /* Parse the options of GETEX, of which the last counts. Return false for a syntax error. */
 bool expire_parse_getex(const struct bytes *argv, uint32_t argc, struct getex_request *request);
+/* Return the flags EXPIRE_IN_MS and EXPIRE_AT of a unit. */
+unsigned expiry_unit_variant(enum expiry_unit unit);
+/* Convert the time of a hash field, with those flags, to Unix ms. Return false after replying with
+ * an error if it is negative or no integer, or overflows. */
+bool expire_parse_field_time(const struct data_call *call, struct bytes number, unsigned variant,
+                             int64_t *expiry_ms);
+/* Parse NX, XX, GT and LT in arguments 3 to `end` - 1 into bits of enum ttl_flag. Return false
+ * after replying with an error. */
+bool expire_parse_conditions(const struct data_call *call, uint32_t end, uint8_t *ttl_flags);
+/* Return true if those bits allow a change of the expiry time. An old time of 0, which is no TTL,
+ * counts as later than any other. */
+bool expire_conditions_hold(uint8_t ttl_flags, int64_t old_ms, int64_t new_ms);
+/* Reply with the expiry time `ms` as the command's variant asks. If it is 0, reply with -1, or with
+ * -2 unless the key or field `exists`. */
+void expire_reply_ttl(struct data_call *call, bool exists, int64_t ms);
 
 /* EXPIRE, PEXPIRE, EXPIREAT and PEXPIREAT key time [NX|XX|GT|LT]: reply with 1 if the TTL was set,
  * else 0. A time in the past deletes the key. */

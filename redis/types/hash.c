@@ -81,8 +81,8 @@ void apply_hdel(struct data_call *call)
     for (uint32_t i = 2; i < call->argc; i++) {
         removed += member_remove(call, hash, call->argv[i]);
     }
-    if (removed > 0) {
-        collection_save(hash, NOTIFY_HASH, "hdel");
+    if (removed > 0 || call->expired_count > 0) {
+        collection_save(hash, NOTIFY_HASH, removed > 0 ? "hdel" : NULL);
     }
     reply_integer(call->reply, removed);
 }
@@ -111,7 +111,7 @@ static bool increment_field(struct data_call *call, bool is_float, struct bytes 
         reply_error(call->reply, ERRORS[error]);
         return false;
     }
-    member_put(call, hash, call->argv[2], *sum);
+    member_store(call, hash, call->argv[2], (struct member){*sum, MEMBER_KEEP_TTL});
     collection_save(hash, NOTIFY_HASH, call->command->name);
     return true;
 }
@@ -204,7 +204,7 @@ void apply_hlen(struct data_call *call)
     struct collection *hash = open_hash(call, DATA_LOOKUP);
 
     if (hash != NULL) {
-        reply_integer(call->reply, (int64_t)collection_count(hash));
+        reply_integer(call->reply, (int64_t)member_count(call, hash, &HASH_MEMBERS));
     }
 }
 
@@ -216,13 +216,17 @@ void apply_hgetall(struct data_call *call)
     if (hash == NULL) {
         return;
     }
+    uint64_t left = member_count(call, hash, &HASH_MEMBERS);
     if (parts == (HASH_FIELDS | HASH_VALUES)) {
-        reply_map(call->reply, collection_count(hash));
+        reply_map(call->reply, left);
     } else {
-        reply_array(call->reply, collection_count(hash));
+        reply_array(call->reply, left);
     }
     struct member_iterator fields = member_iterate(call, hash, &HASH_MEMBERS);
-    for (struct element field; member_next(&fields, &field);) {
+    for (struct element field; left > 0; left--) {
+        if (!member_next(&fields, &field)) {
+            collection_fail_corrupt(hash);
+        }
         if ((parts & HASH_FIELDS) != 0) {
             reply_bulk(call->reply, field.key);
         }

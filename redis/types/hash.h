@@ -3,7 +3,8 @@
  * A hash is a collection with one member per field (member.h). Other modules build a hash with
  * member_put, and read one with member_get, or with member_iterate and member_value. A hash of up
  * to 512 fields is listed in insertion order, like a listpack in Redis. Replies, errors and
- * keyspace events are those of Redis 7.0; every command answers WRONGTYPE for another type. */
+ * keyspace events are those of Redis 7.0; every command answers WRONGTYPE for another type.
+ * hash_ttl.h has the commands for the TTLs of fields. */
 #pragma once
 
 #include "redis/types/member.h"

@@ -9,6 +9,8 @@ enum {
     SCAN_COUNT_DEFAULT = 10,
     SMALL_SIZE_MAX = 128 * 1024, /* Above the size of every listpack with Redis's defaults. */
     VARINT_SIZE_MAX = 10,
+    TTL_TAG = 1,
+    TTL_PREFIX_SIZE = 9, /* A tag and a time, in a key of the index and in a stored value. */
 };
 
 /* ---- Keys ---- */
@@ -43,11 +45,184 @@ struct bytes member_name(struct collection *collection, struct bytes key)
     return (struct bytes){key.data + MEMBER_PREFIX_SIZE, key.size - MEMBER_PREFIX_SIZE};
 }
 
+/* ---- Stored values ---- */
+
+static struct bytes encode_stored(struct data_call *call, uint64_t sequence, struct member member)
+{
+    struct buf out =
+        arena_buf(data_arena(call), TTL_PREFIX_SIZE + VARINT_SIZE_MAX + member.value.size);
+
+    if (member.expiry_ms != 0) {
+        buf_put_u8(&out, 0);
+        buf_put_be64(&out, (uint64_t)member.expiry_ms);
+    }
+    buf_put_varint(&out, sequence);
+    buf_put_bytes(&out, member.value);
+    return buf_bytes(&out);
+}
+
+/* Read a stored value up to the value. Return its sequence number, and set `*expiry_ms`. */
+static uint64_t read_stored(struct reader *in, int64_t *expiry_ms)
+{
+    uint64_t sequence = reader_varint(in);
+
+    *expiry_ms = 0;
+    if (sequence == 0) {
+        *expiry_ms = (int64_t)reader_be64(in);
+        sequence = reader_varint(in);
+        in->failed |= *expiry_ms <= 0;
+    }
+    return sequence;
+}
+
+static uint64_t sequence_of(struct bytes stored)
+{
+    struct reader in = reader_of(stored);
+    int64_t ignored;
+
+    return read_stored(&in, &ignored);
+}
+
+struct member member_decode(struct collection *collection, struct bytes stored)
+{
+    struct reader in = reader_of(stored);
+    struct member member;
+
+    (void)read_stored(&in, &member.expiry_ms);
+    if (in.failed) {
+        collection_fail_corrupt(collection);
+    }
+    member.value = reader_bytes(&in, reader_left(&in));
+    return member;
+}
+
+struct bytes member_value(struct collection *collection, struct bytes stored)
+{
+    return member_decode(collection, stored).value;
+}
+
+static bool has_expired(struct member member, int64_t now_ms)
+{
+    return member.expiry_ms != 0 && member.expiry_ms <= now_ms;
+}
+
+/* ---- The index of expiry times ---- */
+
+/* Return the key in the index of the member whose own key is `key`. */
+static struct bytes ttl_key(struct data_call *call, int64_t expiry_ms, struct bytes key)
+{
+    struct buf out = arena_buf(data_arena(call), TTL_PREFIX_SIZE + key.size);
+
+    buf_put_u8(&out, TTL_TAG);
+    buf_put_be64(&out, (uint64_t)expiry_ms);
+    buf_put(&out, key.data + 1, key.size - 1);
+    return buf_bytes(&out);
+}
+
+/* Return the expiry time in a key of the index. */
+static int64_t ttl_key_time(struct collection *collection, struct bytes key)
+{
+    if (key.size < TTL_PREFIX_SIZE + MEMBER_PREFIX_SIZE - 1 || key.data[0] != TTL_TAG ||
+        (int64_t)be64_at(key.data + 1) <= 0) {
+        collection_fail_corrupt(collection);
+    }
+    return (int64_t)be64_at(key.data + 1);
+}
+
+/* Return the number of elements that precede the index. */
+static uint64_t ttl_index_rank(struct collection *collection)
+{
+    return collection_count(collection) - collection_ttls(collection)->count;
+}
+
+/* Return the number of stored members that expire by `until_ms`. */
+static uint64_t count_expired(struct data_call *call, struct collection *collection,
+                              int64_t until_ms)
+{
+    const struct field_ttls *ttls = collection_ttls(collection);
+
+    if (ttls->count == 0 || ttls->first_ms > until_ms) {
+        return 0;
+    }
+    struct bytes next = ttl_key(call, MIN(until_ms, INT64_MAX - 1) + 1, BYTES_LITERAL("\0"));
+    uint64_t count = collection_rank(collection, next) - ttl_index_rank(collection);
+    if (count > ttls->count) {
+        collection_fail_corrupt(collection);
+    }
+    return count;
+}
+
+/* Bring the first and the last time in the head up to date. `removed_ms` and `added_ms` are the
+ * times that the index has lost and gained, or 0. An end of the index is read only if it may have
+ * moved inward. */
+static void update_ttls(struct collection *collection, int64_t removed_ms, int64_t added_ms)
+{
+    struct field_ttls *ttls = collection_ttls(collection);
+    uint64_t count = collection_count(collection);
+
+    if (ttls->count > count / 2) {
+        collection_fail_corrupt(collection);
+    }
+    if (ttls->count == 0) {
+        *ttls = (struct field_ttls){0};
+        return;
+    }
+    if (added_ms != 0 && (ttls->first_ms == 0 || added_ms <= ttls->first_ms)) {
+        ttls->first_ms = added_ms;
+    } else if (removed_ms == ttls->first_ms) {
+        ttls->first_ms =
+            ttl_key_time(collection, collection_at(collection, count - ttls->count).key);
+    }
+    if (2 * ttls->count < count) {
+        ttls->end_ms = 0;
+    } else if (ttls->end_ms != 0 && added_ms >= ttls->end_ms) {
+        ttls->end_ms = added_ms;
+    } else if (ttls->end_ms == 0 || removed_ms == ttls->end_ms) {
+        ttls->end_ms = ttl_key_time(collection, collection_at(collection, count - 1).key);
+    }
+}
+
+/* Follow a change of the member with `key`. A time of 0 means no TTL, or no member. */
+static void change_ttl(struct data_call *call, struct collection *collection, struct bytes key,
+                       int64_t old_ms, int64_t new_ms)
+{
+    struct field_ttls *ttls = collection_ttls(collection);
+
+    if (ttls->count == 0 && old_ms == 0 && new_ms == 0) {
+        return;
+    }
+    if (old_ms != new_ms) {
+        if ((old_ms != 0 && !collection_remove(collection, ttl_key(call, old_ms, key))) ||
+            (new_ms != 0 &&
+             !collection_put(collection, ttl_key(call, new_ms, key), (struct bytes){0}))) {
+            collection_fail_corrupt(collection);
+        }
+        ttls->count = ttls->count + (new_ms != 0) - (old_ms != 0);
+    }
+    update_ttls(collection, old_ms == new_ms ? 0 : old_ms, new_ms);
+}
+
 /* ---- Iteration ---- */
 
-static uint64_t count_members(const struct collection *collection, const struct member_type *type)
+/* Return the number of stored members, including those that have expired. */
+static uint64_t count_members(struct collection *collection, const struct member_type *type)
 {
-    return collection_count(collection) / type->elements_per_member;
+    return ttl_index_rank(collection) / type->elements_per_member;
+}
+
+uint64_t member_count(struct data_call *call, struct collection *collection,
+                      const struct member_type *type)
+{
+    return count_members(collection, type) - count_expired(call, collection, call->context->now_ms);
+}
+
+/* Iterate in the order of the tree over those of `count` stored members that have not expired. */
+static struct member_iterator iterate_stored(struct data_call *call, struct collection *collection,
+                                             uint64_t first, uint64_t count)
+{
+    return (struct member_iterator){
+        .large = collection_iterate(collection, first, count, false),
+        .expired_ms = collection_ttls(collection)->count > 0 ? call->context->now_ms : 0};
 }
 
 static struct element member_at(struct collection *collection, uint64_t rank)
@@ -65,7 +240,7 @@ struct member_iterator member_iterate(struct data_call *call, struct collection 
 
     iterator.is_small = type->list_small(call, collection, &iterator.small);
     if (!iterator.is_small) {
-        iterator.large = collection_iterate(collection, 0, count_members(collection, type), false);
+        iterator = iterate_stored(call, collection, 0, count_members(collection, type));
     }
     return iterator;
 }
@@ -80,10 +255,14 @@ bool member_next(struct member_iterator *iterator, struct element *member)
         *member = *iterator->small.items++;
         return true;
     }
-    if (!collection_next(&iterator->large, member)) {
-        return false;
-    }
-    member->key = member_name(iterator->large.collection, member->key);
+    struct collection *collection = iterator->large.collection;
+    do {
+        if (!collection_next(&iterator->large, member)) {
+            return false;
+        }
+    } while (iterator->expired_ms != 0 &&
+             has_expired(member_decode(collection, member->value), iterator->expired_ms));
+    member->key = member_name(collection, member->key);
     return true;
 }
 
@@ -165,8 +344,7 @@ static struct member_list scan_large(struct data_call *call, struct collection *
     }
     scan->cursor = end == total ? 0 : scan->cursor;
     struct member_list list = {data_alloc_array(call, end - first, sizeof(struct element)), 0};
-    struct member_iterator members = {
-        .large = collection_iterate(collection, first, end - first, false)};
+    struct member_iterator members = iterate_stored(call, collection, first, end - first);
     for (struct element member; member_next(&members, &member);) {
         list.items[list.count++] = member;
     }
@@ -319,23 +497,66 @@ static void reply_distinct(const struct sample *sample, uint64_t count, uint64_t
     }
 }
 
+/* Return a random member. While some have expired, this takes several draws. The rank must also be
+ * new to the set `slots`, unless that is NULL. */
+static struct element draw_member(const struct sample *sample, uint64_t *slots, size_t slots_count)
+{
+    struct collection *collection = sample->collection;
+
+    for (;;) {
+        uint64_t rank = member_random_below(sample->call, count_members(collection, sample->type));
+        struct element member = member_at(collection, rank);
+        if ((collection_ttls(collection)->count == 0 ||
+             !has_expired(member_decode(collection, member.value),
+                          sample->call->context->now_ms)) &&
+            (slots == NULL || rank_set_add(slots, slots_count, rank))) {
+            return member;
+        }
+    }
+}
+
+/* Reply with `count` different members of `total`, among which expired ones are stored. Most of
+ * them are picked in one pass (Knuth, TAOCP 3.4.2, Algorithm S), and a few by drawing. */
+static void reply_distinct_unexpired(const struct sample *sample, uint64_t count, uint64_t total)
+{
+    struct data_call *call = sample->call;
+
+    if (count > total / 2) {
+        struct member_iterator members = member_iterate(call, sample->collection, sample->type);
+        for (struct element member; count > 0 && member_next(&members, &member); total--) {
+            if (member_random_below(call, total) < count) {
+                reply_sampled(sample, member);
+                count--;
+            }
+        }
+        return;
+    }
+    uint64_t *slots = data_alloc_array(call, 2 * count, sizeof(*slots));
+    memset(slots, 0, 2 * count * sizeof(*slots));
+    for (uint64_t i = 0; i < count; i++) {
+        reply_sampled(sample, draw_member(sample, slots, 2 * count));
+    }
+}
+
 /* Reply with `count` different members, or with -count members that may repeat. */
 static void reply_sample(const struct sample *sample, int64_t count)
 {
     struct data_call *call = sample->call;
-    uint64_t total = count_members(sample->collection, sample->type);
+    uint64_t total = member_count(call, sample->collection, sample->type);
     uint64_t size = count < 0 && total > 0 ? (uint64_t)-count : MIN((uint64_t)count, total);
 
     reply_array(call->reply, sample->with_values && call->reply->resp < 3 ? 2 * size : size);
     if (count < 0) {
         for (uint64_t i = 0; i < size; i++) {
-            reply_sampled(sample, member_at(sample->collection, member_random_below(call, total)));
+            reply_sampled(sample, draw_member(sample, NULL, 0));
         }
     } else if (size == total) {
         struct member_iterator members = member_iterate(call, sample->collection, sample->type);
         for (struct element member; member_next(&members, &member);) {
             reply_sampled(sample, member);
         }
+    } else if (size > 0 && total < count_members(sample->collection, sample->type)) {
+        reply_distinct_unexpired(sample, size, total);
     } else if (size > 0) {
         reply_distinct(sample, size, total);
     }
@@ -353,72 +574,92 @@ void member_random(struct data_call *call, const struct member_type *type)
     if (sample.collection == NULL) {
         return;
     }
-    uint64_t total = count_members(sample.collection, type);
     if (call->argc > 2) {
         reply_sample(&sample, count);
-    } else if (total == 0) {
+    } else if (member_count(call, sample.collection, type) == 0) {
         reply_null(call->reply);
     } else {
-        reply_sampled(&sample, member_at(sample.collection, member_random_below(call, total)));
+        reply_sampled(&sample, draw_member(&sample, NULL, 0));
     }
 }
 
 /* ---- Insertion order ---- */
 
-/* Return `sequence varint | value`. */
-static struct bytes encode_stored(struct data_call *call, uint64_t sequence, struct bytes value)
+bool member_find(struct data_call *call, struct collection *collection, struct bytes name,
+                 struct member *member)
 {
-    struct buf out = arena_buf(data_arena(call), VARINT_SIZE_MAX + value.size);
+    struct bytes stored;
 
-    buf_put_varint(&out, sequence);
-    buf_put_bytes(&out, value);
-    return buf_bytes(&out);
-}
-
-static uint64_t sequence_of(struct bytes stored)
-{
-    struct reader in = reader_of(stored);
-
-    return reader_varint(&in);
-}
-
-struct bytes member_value(struct collection *collection, struct bytes stored)
-{
-    struct reader in = reader_of(stored);
-
-    reader_varint(&in);
-    if (in.failed) {
-        collection_fail_corrupt(collection);
+    if (!collection_get(collection, member_key(call, name), &stored)) {
+        return false;
     }
-    return reader_bytes(&in, reader_left(&in));
+    const struct member found = member_decode(collection, stored);
+    if (has_expired(found, call->context->now_ms)) {
+        return false;
+    }
+    *member = found;
+    return true;
 }
 
 bool member_get(struct data_call *call, struct collection *collection, struct bytes name,
                 struct bytes *value)
 {
-    struct bytes stored;
-    bool found = collection_get(collection, member_key(call, name), &stored);
+    struct member member;
+    bool found = member_find(call, collection, name, &member);
 
     if (found && value != NULL) {
-        *value = member_value(collection, stored);
+        *value = member.value;
     }
     return found;
+}
+
+/* Return true if a member that is being replaced or removed has expired, and then report that. */
+static bool report_if_expired(struct data_call *call, struct collection *collection,
+                              struct member member)
+{
+    if (!has_expired(member, call->context->now_ms)) {
+        return false;
+    }
+    if (call->expired_count++ == 0) {
+        data_notify(call, NOTIFY_HASH, "hexpired", collection_key(collection));
+    }
+    return true;
+}
+
+static uint64_t next_sequence(struct data_call *call, struct collection *collection)
+{
+    struct reader header = reader_of(collection_header(collection));
+    uint64_t sequence = reader_varint(&header) % INT64_MAX + 1; /* Never 0. */
+    struct buf out = arena_buf(data_arena(call), VARINT_SIZE_MAX);
+
+    buf_put_varint(&out, sequence);
+    collection_set_header(collection, buf_bytes(&out));
+    return sequence;
+}
+
+bool member_store(struct data_call *call, struct collection *collection, struct bytes name,
+                  struct member member)
+{
+    struct bytes key = member_key(call, name), stored;
+    bool is_stored = collection_get(collection, key, &stored);
+    const struct member old = is_stored ? member_decode(collection, stored) : (struct member){0};
+    bool is_new = !is_stored || report_if_expired(call, collection, old);
+
+    if (member.expiry_ms == MEMBER_KEEP_TTL) {
+        member.expiry_ms = is_new ? 0 : old.expiry_ms;
+    }
+    if (is_new || old.expiry_ms != member.expiry_ms || !bytes_equal(old.value, member.value)) {
+        uint64_t sequence = is_new ? next_sequence(call, collection) : sequence_of(stored);
+        collection_put(collection, key, encode_stored(call, sequence, member));
+        change_ttl(call, collection, key, old.expiry_ms, member.expiry_ms);
+    }
+    return is_new;
 }
 
 bool member_put(struct data_call *call, struct collection *collection, struct bytes name,
                 struct bytes value)
 {
-    struct bytes key = member_key(call, name), stored;
-    bool is_new = !collection_get(collection, key, &stored);
-    uint64_t sequence = sequence_of(is_new ? collection_header(collection) : stored);
-
-    if (is_new) {
-        collection_set_header(collection, encode_stored(call, sequence + 1, (struct bytes){0}));
-    }
-    if (is_new || !bytes_equal(member_value(collection, stored), value)) {
-        collection_put(collection, key, encode_stored(call, sequence, value));
-    }
-    return is_new;
+    return member_store(call, collection, name, (struct member){.value = value});
 }
 
 /* Drop the header of an empty collection, so that collection_save deletes the key. */
@@ -431,10 +672,19 @@ static void drop_unused_header(struct collection *collection)
 
 bool member_remove(struct data_call *call, struct collection *collection, struct bytes name)
 {
-    bool existed = collection_remove(collection, member_key(call, name));
+    struct bytes key = member_key(call, name), stored;
+    struct member old = {0};
 
+    if (collection_ttls(collection)->count > 0 && collection_get(collection, key, &stored)) {
+        old = member_decode(collection, stored);
+    }
+    /* An expired member is removed too, or it would return if the clocks were set back. */
+    if (!collection_remove(collection, key)) {
+        return false;
+    }
+    change_ttl(call, collection, key, old.expiry_ms, 0);
     drop_unused_header(collection);
-    return existed;
+    return !report_if_expired(call, collection, old);
 }
 
 void member_remove_range(struct collection *collection, uint64_t first, uint64_t count)
@@ -454,16 +704,55 @@ static int compare_sequences(const void *left, const void *right)
 bool member_list_inserted(struct data_call *call, struct collection *collection, uint64_t count_max,
                           struct member_list *list)
 {
-    uint64_t count = collection_count(collection);
+    uint64_t count = ttl_index_rank(collection);
 
     if (count > count_max || collection_size(collection) > SMALL_SIZE_MAX) {
         return false;
     }
     *list = (struct member_list){ARENA_ARRAY(data_arena(call), struct element, count), 0};
-    struct member_iterator members = {.large = collection_iterate(collection, 0, count, false)};
+    struct member_iterator members = iterate_stored(call, collection, 0, count);
     for (struct element member; member_next(&members, &member);) {
         list->items[list->count++] = member;
     }
     qsort(list->items, list->count, sizeof(*list->items), compare_sequences);
     return true;
+}
+
+/* ---- Active expiry ---- */
+
+static bool may_purge_more(struct data_call *call, uint64_t size_max)
+{
+    uint32_t records_count;
+
+    (void)txn_view_used(data_view(call->context), &records_count);
+    return data_arena(call)->used < size_max &&
+           records_count < call->context->host.options->txn_keys_max / 4;
+}
+
+/* Members with the same time are in the same order in both parts of the tree, so a mass expiry
+ * reads and writes each page about once. */
+bool member_purge(struct data_call *call, struct collection *collection, int64_t until_ms,
+                  uint64_t size_max)
+{
+    struct field_ttls *ttls = collection_ttls(collection);
+    uint64_t due = count_expired(call, collection, until_ms), done = 0;
+
+    for (; done < due && (done == 0 || may_purge_more(call, size_max)); done++) {
+        struct bytes entry = collection_at(collection, ttl_index_rank(collection) + done).key;
+        (void)ttl_key_time(collection, entry);
+        size_t size = entry.size - TTL_PREFIX_SIZE + 1;
+        uint8_t *key = arena_copy(data_arena(call), entry.data + TTL_PREFIX_SIZE - 1, size);
+        key[0] = MEMBER_TAG;
+        if (!collection_remove(collection, (struct bytes){key, size})) {
+            collection_fail_corrupt(collection);
+        }
+    }
+    if (done > 0) {
+        collection_remove_range(collection, ttl_index_rank(collection), done);
+        ttls->count -= done;
+        update_ttls(collection, ttls->first_ms, 0);
+        drop_unused_header(collection);
+        call->expired_count += done;
+    }
+    return done < due;
 }

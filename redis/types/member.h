@@ -41,6 +41,7 @@ struct member_iterator {
     bool is_small;
     struct member_list small;         /* If is_small: the members that are left. */
     struct collection_iterator large; /* Otherwise. */
+    int64_t expired_ms; /* If not 0, `large` skips the members that expire by this time. */
 };
 
 /* Return the element key of member `name`. */
@@ -48,6 +49,9 @@ struct bytes member_key(struct data_call *call, struct bytes name);
 /* Return the name in an element key of `collection`. A malformed key ends the transaction. */
 struct bytes member_name(struct collection *collection, struct bytes key);
 
+/* Return the number of members. If some have expired, this reads O(log n) pages. */
+uint64_t member_count(struct data_call *call, struct collection *collection,
+                      const struct member_type *type);
 /* Iterate over all members: in Redis's order if the collection is small, and otherwise by hash. */
 struct member_iterator member_iterate(struct data_call *call, struct collection *collection,
                                       const struct member_type *type);
@@ -69,18 +73,19 @@ uint64_t member_random_below(struct data_call *call, uint64_t end);
 
 /* ---- Insertion order, for hashes and sets ----
  *
- * The stored value of a member is `sequence varint | value`, and the header of the collection is
- * the next sequence number. */
+ * The stored value of a member is `sequence varint | value`. Sequence numbers begin at 1, and the
+ * header of the collection is the last one. */
 
 /* Return true if member `name` exists, and then set `*value` unless `value` is NULL. */
 bool member_get(struct data_call *call, struct collection *collection, struct bytes name,
                 struct bytes *value);
-/* Add a member, or replace its value and keep its position. Return true if it is new. */
+/* Add a member without a TTL, or replace its value, remove its TTL and keep its position. Return
+ * true if it is new. */
 bool member_put(struct data_call *call, struct collection *collection, struct bytes name,
                 struct bytes value);
 /* Remove a member. Return true if it existed. */
 bool member_remove(struct data_call *call, struct collection *collection, struct bytes name);
-/* Remove `count` members from rank `first` on. */
+/* Remove `count` members from rank `first` on. No member of the collection may have a TTL. */
 void member_remove_range(struct collection *collection, uint64_t first, uint64_t count);
 /* Return the value within a stored value. A malformed one ends the transaction. */
 struct bytes member_value(struct collection *collection, struct bytes stored);
@@ -88,3 +93,37 @@ struct bytes member_value(struct collection *collection, struct bytes stored);
  * with their stored values, in the order of their insertion, and return true. */
 bool member_list_inserted(struct data_call *call, struct collection *collection, uint64_t count_max,
                           struct member_list *list);
+
+/* ---- TTLs, for hashes ----
+ *
+ * The stored value of a member with a TTL begins with `0 | expiry time i64`. Such a member has a
+ * second element, without a value, so that the tree also lists these members by time:
+ *
+ *     tag u8 = 1 | expiry time i64 | hash u32 | name
+ *
+ * The head has their number and their first and last time (struct field_ttls). All functions of
+ * this module treat a member as absent once the time of the transaction has reached its expiry
+ * time. The member stays stored until member_purge, member_put or member_remove removes it. They
+ * count it in call->expired_count, and the last two publish "hexpired" once per command. */
+
+/* In place of an expiry time: an existing member keeps its TTL. */
+enum { MEMBER_KEEP_TTL = -1 };
+
+struct member {
+    struct bytes value;
+    int64_t expiry_ms; /* Unix ms; 0: never. */
+};
+
+/* Return true if member `name` exists, and then set `*member`. */
+bool member_find(struct data_call *call, struct collection *collection, struct bytes name,
+                 struct member *member);
+/* Write a member like member_put, with an expiry time, which may have passed. */
+bool member_store(struct data_call *call, struct collection *collection, struct bytes name,
+                  struct member member);
+/* Decode a stored value. A malformed one ends the transaction. */
+struct member member_decode(struct collection *collection, struct bytes stored);
+/* Remove members that expire by `until_ms`, earliest first, until the command has used about
+ * `size_max` bytes of data_arena or a quarter of txn-max-keys. Remove at least one, if any is due.
+ * Return true if more are due. */
+bool member_purge(struct data_call *call, struct collection *collection, int64_t until_ms,
+                  uint64_t size_max);

@@ -59,7 +59,7 @@ static bool is_compact(struct data_call *call, const struct data_key *key, uint6
     uint64_t count = type == VALUE_ZSET ? zset_count(collection) : collection_count(collection);
     struct collection_iterator members = collection_iterate(collection, 0, count, false);
     struct element member;
-    bool compact = count <= count_max;
+    bool compact = count <= count_max && collection_ttls(collection)->count == 0;
 
     while (compact && collection_next(&members, &member)) {
         compact = member_is_compact(collection, type, member);

@@ -62,6 +62,20 @@ static inline void world_free(struct world *world)
     mem_free(world);
 }
 
+/* Let `ms` milliseconds pass. The keys move into a view with the new time. */
+static inline void world_wait(struct world *world, int64_t ms)
+{
+    struct txn_view *later = txn_view_new(&(struct txn_view_options){
+        .now_ms = txn_view_now_ms(world->view) + ms, .prng = &world->prng});
+
+    for (uint32_t i = 0; i < txn_view_count(world->view); i++) {
+        const struct txn_view_entry *entry = txn_view_entry(world->view, i);
+        ck_assert(!entry->live || txn_view_put(later, entry->base.key, &entry->value));
+    }
+    txn_view_free(world->view);
+    world->view = later;
+}
+
 /* Split the first command of `line` into `argv`, and return its number of arguments. */
 static inline uint32_t world_split(const char **line, struct bytes argv[WORLD_ARGS_MAX])
 {

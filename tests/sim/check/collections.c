@@ -16,6 +16,7 @@ enum {
     ADD_MAX = 30,
     WORDS_MAX = 2 + 2 * ADD_MAX,
     FLUSH_ONE_IN = 150,
+    FIELDS_ONE_IN = 6, /* The share of the commands on field TTLs. */
 };
 
 #define LIST (1U << VALUE_LIST)
@@ -268,6 +269,45 @@ static void send_txn(struct sim *sim, struct sim_client *client, unsigned index)
     client_send(sim, client, &command, &BYTES_LITERAL("EXEC"), 1);
 }
 
+/* Change fields and their TTLs in one of a few hashes, which are in no history. A TTL ends within
+ * the run, or never. */
+static void send_fields(struct sim *sim, struct sim_client *client)
+{
+    static const char *const COMMANDS[][3] = {
+        {"hsetex", "px", "T"}, {"hsetex", "px", "T"}, {"hsetex", "keepttl"},
+        {"hpexpire", "T"},     {"hpersist"},          {"hsetex", "pxat", "9000000000000"},
+        {"hgetdel"},           {"hgetex", "px", "T"}};
+    const char *const *command = COMMANDS[prng_below(&sim->prng, ARRAY_COUNT(COMMANDS))];
+    const struct collection_pair sizes = {.element_size_max = 1500};
+    unsigned first = (unsigned)prng_below(&sim->prng, 20);
+    unsigned count = 1 + (unsigned)prng_below(&sim->prng, 12);
+    struct words words = {0};
+
+    arena_init(&words.arena, 16384);
+    add_word(&words, bytes_of(command[0]));
+    add_word(&words,
+             bytes_of(arena_printf(&words.arena, "%sfields%u", sim->swarm.one_slot ? "{t}" : "",
+                                   (unsigned)prng_below(&sim->prng, 3))));
+    for (size_t i = 1; i < 3 && command[i] != NULL; i++) {
+        if (*command[i] == 'T') {
+            add_number(&words, 1 + prng_below(&sim->prng, 1500));
+        } else {
+            add_word(&words, bytes_of(command[i]));
+        }
+    }
+    add_word(&words, BYTES_LITERAL("fields"));
+    add_number(&words, count);
+    for (unsigned i = first; i < first + count; i++) {
+        add_number(&words, i);
+        if (strcmp(command[0], "hsetex") == 0) {
+            add_word(&words, element_text(&sizes, (uint8_t)i, &words.arena));
+        }
+    }
+    client_send(sim, client, &(struct command){.kind = COMMAND_COLLECTION_FIELDS}, words.items,
+                words.count);
+    arena_release(&words.arena);
+}
+
 void collections_send(struct sim *sim, struct sim_client *client)
 {
     struct sim_collections *all = &sim->collections;
@@ -287,7 +327,11 @@ void collections_send(struct sim *sim, struct sim_client *client)
         }
         begin_pair(sim);
     }
-    send_txn(sim, client, all->pairs_count - 1);
+    if (prng_chance(&sim->prng, FIELDS_ONE_IN)) {
+        send_fields(sim, client);
+    } else {
+        send_txn(sim, client, all->pairs_count - 1);
+    }
 }
 
 /* Return 2 * pair + key for the first key that the audit must still read, or -1. */
@@ -428,6 +472,9 @@ bool collections_on_reply(struct sim *sim, const struct command *command,
     struct collection_pair *pair = sim->collections.pairs[command->ops[0]];
     bool good = true;
 
+    if (command->kind == COMMAND_COLLECTION_FIELDS) {
+        return reply->type != RESP_ERROR || !collections_are_guaranteed(sim);
+    }
     if (txn == NULL) {
         if (pair->audited[command->ops[1]]) {
             return true; /* Another node has answered first. */

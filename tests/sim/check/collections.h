@@ -5,7 +5,8 @@
  * and read elements, and use DEL, SET, RENAME, COPY, PEXPIRE and FLUSHDB. Elements are large, so a
  * collection spans many pages. The clients go on to a new pair before the history of the current
  * one becomes too hard to check (tests/lib/checkers/collection_history.h). The audit reads every
- * key at the end. pages.h checks the stored records. */
+ * key at the end. pages.h checks the stored records. Other commands change the TTLs of fields
+ * in hashes of their own, which due.h checks. */
 #pragma once
 
 #include "tests/lib/checkers/collection_history.h"

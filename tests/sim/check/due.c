@@ -8,9 +8,10 @@
 #include "quorum/modules.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
+#include "quorum/record/page.h"
 #include "tests/sim/sim.h"
 
-enum { ENTRY_HEADER_SIZE = 10 };
+enum { ENTRY_HEADER_SIZE = 10, FIELD_TTL_MAX_MS = 3000 };
 
 struct table {
     struct storage_entry *entries;
@@ -48,6 +49,23 @@ static bool is_indexed(const struct quorum *quorum, struct table due, struct byt
     return false;
 }
 
+/* Return what is wrong with the expiry of a hash's fields, or NULL. A field that expires soon is
+ * awaited, so that its removal is seen. */
+static const char *check_fields(const struct sim *sim, const struct quorum *quorum,
+                                struct table due, struct bytes key, const struct object *object)
+{
+    const struct version *top = object_top(object);
+    int64_t first_ms = top != NULL ? page_head_ttls(top->type, top->payload).first_ms : 0;
+
+    if (first_ms == 0 || !collections_are_guaranteed(sim)) {
+        return NULL;
+    }
+    if (first_ms <= wall_clock_ms(&quorum->env) + FIELD_TTL_MAX_MS) {
+        return "still stores";
+    }
+    return is_indexed(quorum, due, key, first_ms) ? NULL : "will not visit";
+}
+
 static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char *detail,
                        size_t detail_size)
 {
@@ -60,6 +78,12 @@ static bool check_node(struct sim *sim, unsigned node, struct arena *arena, char
         struct object object;
         if (object_decode(data.entries[i].value, key, arena, &object) != OK) {
             continue;
+        }
+        const char *problem = check_fields(sim, quorum, due, key, &object);
+        if (problem != NULL) {
+            (void)snprintf(detail, detail_size, "n%u %s a hash field of slot %u that expires",
+                           node + 1, problem, key_slot(key));
+            return false;
         }
         for (uint32_t j = 0; j < object.versions_count; j++) {
             const struct version *version = &object.versions[j];

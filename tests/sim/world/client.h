@@ -54,7 +54,8 @@ enum command_kind {
     COMMAND_TRANSFER,   /* The EXEC of a transfer. */
     COMMAND_TOTAL,      /* MGET of all accounts. */
     COMMAND_BALANCE,    /* GET of one account. */
-    COMMAND_COLLECTION, /* This kind and the next two: check/collections.h. */
+    COMMAND_COLLECTION, /* This kind and the next three: check/collections.h. */
+    COMMAND_COLLECTION_FIELDS,
     COMMAND_COLLECTION_FLUSH,
     COMMAND_COLLECTION_AUDIT,
     COMMAND_CAUSAL_GET,

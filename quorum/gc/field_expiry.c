@@ -1,0 +1,141 @@
+/* quorum/gc/field_expiry.c - active expiry of hash fields. */
+#include "quorum/gc/field_expiry.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/scheduler/scheduler.h"
+#include "quorum/vnode/layer.h"
+
+enum {
+    TIMEOUT_MS = 5000,
+    /* The memory of a transaction: this is shared by those in flight, down to the minimum. */
+    SIZE_SHARED = 1024 * 1024,
+    SIZE_MIN = 64 * 1024,
+};
+
+static void on_result(void *context, uint64_t index, const void *answer);
+
+static void start(struct field_expiry *expiry, uint32_t index)
+{
+    struct field_purge *purge = &expiry->purges[index];
+    const struct quorum_io *io = &expiry->env->options.io;
+    const struct bytes key = arena_copy_bytes(&expiry->env->step, buf_bytes(&purge->key));
+    struct buf program;
+
+    purge->is_waiting = purge->is_visited = false;
+    buf_init(&program, SIZE_MAX);
+    io->purge_program(io->context, key, sweep_schedule_expired_ms(expiry->schedule),
+                      MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), &program);
+    const struct txn_request request = {
+        .program = buf_bytes(&program), .keys = &key, .keys_count = 1, .timeout_ms = TIMEOUT_MS};
+    txn_scheduler_start(expiry->scheduler, &request, (struct callback){on_result, expiry, index});
+    buf_release(&program);
+}
+
+static void end(struct field_expiry *expiry, struct field_purge *purge)
+{
+    buf_clear_shrink(&purge->key, 1024);
+    if (expiry->count-- == FIELD_PURGES_MAX) {
+        callback_run(&expiry->on_room, NULL);
+    }
+}
+
+/* After a failure, the visit that field_expiry_visit has scheduled makes the next attempt. */
+static void on_result(void *context, uint64_t index, const void *answer)
+{
+    const struct txn_result *result = answer;
+    struct field_expiry *expiry = context;
+    struct field_purge *purge = &expiry->purges[index];
+    const struct quorum_io *io = &expiry->env->options.io;
+
+    if (result->outcome != OUTCOME_DONE) {
+        end(expiry, purge);
+        return;
+    }
+    const struct purge_result purged = io->purged(io->context, result->output);
+    if (purged.has_more) {
+        throttle_begin(expiry->env, &expiry->stream);
+        throttle_end(&expiry->stream, MIN(purged.removed_count, (uint64_t)SIZE_SHARED));
+    }
+    if (purged.has_more && expiry->count < FIELD_PURGES_MAX) {
+        purge->is_waiting = true;
+        timer_set_by(expiry->env->background, &expiry->timer, expiry->env->now.ns);
+        return;
+    }
+    if (purged.has_more || purge->is_visited) { /* The hashes that wait for a slot go first. */
+        sweep_schedule_fields(expiry->schedule, buf_bytes(&purge->key), 0);
+    }
+    end(expiry, purge);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct field_expiry *expiry = context;
+    uint64_t retry_ns = expiry->env->now.ns;
+
+    for (uint32_t i = 1; i <= FIELD_PURGES_MAX; i++) {
+        uint32_t index = (expiry->turn + i) % FIELD_PURGES_MAX;
+        if (expiry->purges[index].is_waiting) {
+            if (throttle_permits(expiry->env, &expiry->stream, &retry_ns)) {
+                expiry->turn = index;
+                start(expiry, index);
+            }
+            timer_set_by(expiry->env->background, timer, retry_ns);
+            return;
+        }
+    }
+}
+
+void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
+{
+    uint32_t free_index = FIELD_PURGES_MAX;
+
+    if (!MUTANT(field_expiry_no_retry)) {
+        sweep_schedule_retry_key(expiry->schedule, key);
+    }
+    if (!vnode_runs_deletes(expiry->vnodes, partition_of_key(expiry->env, key))) {
+        return;
+    }
+    for (uint32_t i = FIELD_PURGES_MAX; i-- > 0;) {
+        struct field_purge *purge = &expiry->purges[i];
+        if (bytes_equal(buf_bytes(&purge->key), key)) {
+            purge->is_visited = true;
+            return;
+        }
+        free_index = purge->key.size == 0 ? i : free_index;
+    }
+    if (free_index < FIELD_PURGES_MAX) {
+        buf_put_bytes(&expiry->purges[free_index].key, key);
+        expiry->count++;
+        start(expiry, free_index);
+    }
+}
+
+uint32_t field_expiry_room(const struct field_expiry *expiry)
+{
+    return FIELD_PURGES_MAX - expiry->count;
+}
+
+void field_expiry_init(struct field_expiry *expiry, struct vnode_layer *layer,
+                       struct txn_scheduler *scheduler, struct callback on_room)
+{
+    *expiry = (struct field_expiry){
+        .env = layer->env,
+        .vnodes = &layer->vnodes,
+        .schedule = &layer->schedule,
+        .scheduler = scheduler,
+        .on_room = on_room,
+        .timer = {.fire = on_timer, .context = expiry, .rank = TIMER_RANK_SWEEP},
+    };
+    for (uint32_t i = 0; i < FIELD_PURGES_MAX; i++) {
+        buf_init(&expiry->purges[i].key, SIZE_MAX);
+    }
+}
+
+void field_expiry_release(struct field_expiry *expiry)
+{
+    for (uint32_t i = 0; i < FIELD_PURGES_MAX; i++) {
+        buf_release(&expiry->purges[i].key);
+    }
+}
