@@ -155,12 +155,19 @@ int restore_main(int count, char **arguments)
 int export_main(int count, char **arguments)
 {
     struct request request = {0};
-    const struct flag flags[] = {{"--nodes", .text = &request.cluster.nodes}, {0}};
+    const char *format = "redis";
+    const struct flag flags[] = {
+        {"--format", .text = &format}, {"--nodes", .text = &request.cluster.nodes}, {0}};
     const struct syntax syntax = {"export", flags, 1, 1, .missing = "FILE is missing"};
     struct dump_result result;
     struct stat status;
 
     if (!request_parse(&request, &syntax, count, arguments)) {
+        return 2;
+    }
+    bool is_for_valkey = strcmp(format, "valkey") == 0;
+    if (!is_for_valkey && strcmp(format, "redis") != 0) {
+        fprintf(stderr, "ringfort export: --format must be redis or valkey\n");
         return 2;
     }
     /* The finished file is renamed into place, which would replace a link such as /dev/stdout. */
@@ -169,13 +176,21 @@ int export_main(int count, char **arguments)
         return 1;
     }
     catch_signals();
-    const struct dump_options options = {
-        .cluster = request.cluster, .verb = "exporting", .data_path = request.path};
+    const struct dump_options options = {.cluster = request.cluster,
+                                         .verb = "exporting",
+                                         .data_path = request.path,
+                                         .is_for_valkey = is_for_valkey};
     if (!dump_cluster(&options, &result)) {
         return 1;
     }
     printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys,
            result.libraries, request.path);
+    if (result.keys_with_field_ttls > 0) {
+        printf("%" PRIu64 " hashes have field TTLs, so the file needs %s.\n",
+               result.keys_with_field_ttls,
+               is_for_valkey ? "Valkey 9 or later"
+                             : "Redis 7.4 or later; for Valkey 9, use --format valkey");
+    }
     int status_of_keys = report_corrupt_keys(&request, result.corrupt_keys);
     if (result.incomplete_keys > 0) {
         (void)fflush(stdout);

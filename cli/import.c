@@ -6,6 +6,7 @@
 #include "cli/common/target.h"
 #include "cli/import/follower.h"
 #include "cli/import/replication/expiries.h"
+#include "redis/rdb/file.h"
 
 #include <errno.h>
 #include <inttypes.h>
@@ -186,9 +187,12 @@ static struct snapshot *receive_snapshot(struct import *import)
     return snapshot;
 }
 
-static void on_expiry(void *context, unsigned database, struct bytes key, int64_t expiry_ms)
+static void on_expiry(void *context, const struct rdb_record *record)
 {
-    expiries_set(context, (struct replicated_key){database, key}, expiry_ms);
+    const struct replicated_key key = {(unsigned)record->database, record->key};
+
+    expiries_set(context, key, record->expiry_ms);
+    expiries_set_fields(context, key, record->type_byte, record->body);
 }
 
 static bool load_snapshot(struct import *import, struct snapshot *snapshot)

@@ -102,11 +102,13 @@ static const struct subcommand SUBCOMMANDS[] = {
      "if the backup is damaged or incomplete, or if the cluster has any key.\n"
      "The key ringfort:restore-in-progress exists until the restore has finished. After an "
      "interruption, run the same command again."},
-    {"export", export_main, "export [-h HOST] [-p PORT] [--nodes LIST] FILE",
+    {"export", export_main, "export [-h HOST] [-p PORT] [--nodes LIST] [--format NAME] FILE",
      "Write all data to an RDB file that Redis can load.",
      "Writes a consistent snapshot of the cluster's keys and function libraries to FILE, for Redis "
      "7.0 or later and Valkey. The options are those of `ringfort backup`. An existing FILE is "
      "replaced once the new one is complete.\n"
+     "If a hash has field TTLs, the file needs Redis 7.4 or later, or with --format valkey, Valkey "
+     "9 or later. Neither server reads the other's format. The default is --format redis.\n"
      "RDB has one value per key. A key with several siblings is exported with the value that GET "
      "returns, and is listed on standard error. The exit status is then 3."},
     {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",

@@ -3,6 +3,7 @@
 #include "cli/bulk/rdb_writer.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "redis/rdb/object.h"
 #include "redis/script/catalog.h"
 #include "redis/types/generic/export.h"
@@ -49,11 +50,23 @@ static bool proceed(struct dump *dump)
            (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
 }
 
+/* Return the dialect of the hashes that have field TTLs. */
+static enum rdb_dialect dialect_of(const struct dump *dump)
+{
+    return dump->options->is_for_valkey ? RDB_VALKEY : RDB_REDIS;
+}
+
 static void begin_key(struct dump *dump, struct rdb_writer *file, const struct key_parts *key,
                       const struct version *value)
 {
     buf_clear_shrink(&dump->text, KEEP_SIZE);
-    rdb_object_put_type(&dump->text, value->type);
+    if (page_head_ttls(value->type, value->payload).count > 0) {
+        buf_put_u8(&dump->text, rdb_hash_type_byte(dialect_of(dump)));
+        rdb_writer_set_dialect(file, dialect_of(dump));
+        dump->result->keys_with_field_ttls++;
+    } else {
+        rdb_object_put_type(&dump->text, value->type);
+    }
     rdb_writer_begin_key(file, key->database, key->user, value->expiry_ms, dump->text.data[0]);
     buf_clear(&dump->text);
 }
@@ -157,7 +170,8 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
 
     arena_reset(&dump->arena);
     if (key_decode(stored_key, &key) != OK ||
-        !object_visible_value(object, dump->result->wall_ms, &dump->arena, &shown)) {
+        !object_visible_value(object, dump->result->wall_ms, &dump->arena, &shown) ||
+        page_head_has_ended(shown.type, shown.payload, dump->result->wall_ms)) {
         return true;
     }
     dump->slot = key.slot;
@@ -207,7 +221,7 @@ static bool write_snapshot(struct dump *dump)
 
     *dump->result = (struct dump_result){.wall_ms = sources->wall_ms};
     memcpy(dump->result->cluster_id, sources->cluster_id, sizeof(sources->cluster_id));
-    dump->exporter = exporter_new(dump->reader);
+    dump->exporter = exporter_new(dump->reader, dialect_of(dump));
     buf_init(&dump->text, SIZE_MAX);
     arena_init(&dump->arena, 4096);
     progress_begin(dump->progress);

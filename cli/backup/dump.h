@@ -16,6 +16,7 @@ struct dump_options {
     struct cluster_snapshot_options cluster;
     const char *verb; /* For the progress line. */
     const char *data_path;
+    bool is_for_valkey;        /* Field TTLs are written for Valkey 9 instead of Redis 7.4. */
     const char *siblings_path; /* NULL for an export. */
     struct buf *users;         /* If not NULL, it receives the lines of ACL LIST. */
     /* If not NULL, this function makes the written files a backup, whose time is then recorded in
@@ -28,7 +29,8 @@ struct dump_result {
     uint64_t keys, libraries;
     uint64_t incomplete_keys; /* The keys whose further siblings were left out. */
     uint64_t corrupt_keys;    /* The corrupt collections, which were left out. */
-    int64_t wall_ms;          /* When the snapshot was taken, in Unix ms. */
+    uint64_t keys_with_field_ttls;
+    int64_t wall_ms; /* When the snapshot was taken, in Unix ms. */
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
 };
 

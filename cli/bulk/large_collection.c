@@ -193,6 +193,26 @@ static void report_progress(struct upload *upload)
 
 /* ---- Lists, hashes, sets and sorted sets ---- */
 
+static struct bytes number_text(struct upload *upload, int64_t number)
+{
+    return bytes_of(arena_printf(&upload->arena, "%" PRId64, number));
+}
+
+static void add_field_with_ttl(struct upload *upload, const struct rdb_element *field)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("HSETEX"),
+                                 upload->record->key,
+                                 BYTES_LITERAL("PXAT"),
+                                 number_text(upload, field->expiry_ms),
+                                 BYTES_LITERAL("FIELDS"),
+                                 BYTES_LITERAL("1"),
+                                 field->name,
+                                 field->value};
+
+    add_item(upload,
+             (struct item){hash_xxh3(field->name), NULL, keep(upload, argv, ARRAY_COUNT(argv))});
+}
+
 static bool on_element(void *context, const struct rdb_element *element)
 {
     static const char *const COMMANDS[VALUE_TYPES_COUNT] = {
@@ -201,6 +221,11 @@ static bool on_element(void *context, const struct rdb_element *element)
     enum value_type type = upload->record->type;
     struct bytes argv[] = {element->name, element->value};
 
+    report_progress(upload);
+    if (element->expiry_ms != 0) {
+        add_field_with_ttl(upload, element);
+        return true;
+    }
     if (upload->prefix == NULL) {
         set_prefix(upload, (struct bytes[]){bytes_of(COMMANDS[type]), upload->record->key}, 2);
     }
@@ -211,7 +236,6 @@ static bool on_element(void *context, const struct rdb_element *element)
     add_item(upload,
              (struct item){hash_xxh3(element->name), upload->prefix,
                            keep(upload, argv, type == VALUE_HASH || type == VALUE_ZSET ? 2 : 1)});
-    report_progress(upload);
     return true;
 }
 
@@ -220,11 +244,6 @@ static bool on_element(void *context, const struct rdb_element *element)
 static struct bytes id_text(struct upload *upload, struct rdb_stream_id id)
 {
     return bytes_of(arena_printf(&upload->arena, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
-}
-
-static struct bytes number_text(struct upload *upload, int64_t number)
-{
-    return bytes_of(arena_printf(&upload->arena, "%" PRId64, number));
 }
 
 static void on_entry(void *context, const struct rdb_stream_entry *entry)

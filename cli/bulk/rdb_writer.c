@@ -1,4 +1,4 @@
-/* cli/bulk/rdb_writer.c - writes an RDB file that Redis 7.0 and later can load. */
+/* cli/bulk/rdb_writer.c - writes an RDB file that Redis or Valkey can load. */
 #include "cli/bulk/rdb_writer.h"
 
 #include "redis/rdb/crc64.h"
@@ -20,6 +20,7 @@ struct rdb_writer {
     int file;
     int error; /* The errno of the first failure. */
     bool is_renamed;
+    enum rdb_dialect dialect;
     unsigned database; /* Of the last key; UINT_MAX before the first one. */
     struct buf buffer;
     uint64_t written_size, crc; /* Of the bytes that have left the buffer. */
@@ -44,7 +45,7 @@ struct rdb_writer *rdb_writer_new(const char *path)
     }
     writer->database = UINT_MAX;
     buf_init(&writer->buffer, SIZE_MAX);
-    rdb_file_put_header(&writer->buffer);
+    rdb_file_put_header(&writer->buffer, RDB_COMMON);
     return writer;
 }
 
@@ -129,6 +130,11 @@ void rdb_writer_append(struct rdb_writer *writer, struct bytes part)
     }
 }
 
+void rdb_writer_set_dialect(struct rdb_writer *writer, enum rdb_dialect dialect)
+{
+    writer->dialect = dialect;
+}
+
 void rdb_writer_put_library(struct rdb_writer *writer, struct bytes code)
 {
     rdb_payload_put_library(&writer->buffer, code);
@@ -152,9 +158,31 @@ static int sync_parent(char *path)
     return error;
 }
 
+/* Replace the header by that of the file's dialect. The buffer must be empty. A CRC is linear, so
+ * the checksum changes by that of the difference between the two files. */
+static void replace_header(struct rdb_writer *writer)
+{
+    struct buf *headers = &writer->buffer;
+    const size_t size = RDB_FILE_HEADER_SIZE;
+
+    rdb_file_put_header(headers, writer->dialect);
+    rdb_file_put_header(headers, RDB_COMMON);
+    uint64_t difference = crc64_update(0, (struct bytes){headers->data, size}) ^
+                          crc64_update(0, (struct bytes){headers->data + size, size});
+    writer->crc ^= crc64_append_zeros(difference, writer->written_size - size);
+    errno = EIO; /* For a short write. */
+    if (writer->error == 0 && pwrite(writer->file, headers->data, size, 0) != (ssize_t)size) {
+        writer->error = errno;
+    }
+    buf_clear(headers);
+}
+
 int rdb_writer_finish(struct rdb_writer *writer)
 {
     flush(writer);
+    if (writer->dialect != RDB_COMMON) {
+        replace_header(writer);
+    }
     rdb_file_put_end(&writer->buffer, writer->crc);
     flush(writer);
     if (writer->error != 0) {

@@ -1,4 +1,4 @@
-/* cli/bulk/rdb_writer.h - writes an RDB file that Redis 7.0 and later can load.
+/* cli/bulk/rdb_writer.h - writes an RDB file that Redis or Valkey can load.
  *
  * The writer buffers at most 1 MB. It fills a temporary file beside the destination and renames it
  * at the end, so the destination is never incomplete. Databases and libraries may come in any
@@ -6,7 +6,7 @@
  * nothing, and rdb_writer_finish reports the error. */
 #pragma once
 
-#include "base/bytes.h"
+#include "redis/rdb/object.h"
 
 struct rdb_writer;
 
@@ -23,6 +23,8 @@ void rdb_writer_begin_key(struct rdb_writer *writer, unsigned database, struct b
 void rdb_writer_append(struct rdb_writer *writer, struct bytes part);
 /* Remove the current key, with the parts of its body that were appended. */
 void rdb_writer_cancel_key(struct rdb_writer *writer);
+/* Record that the file has an object of `dialect`. Until then it has the header of RDB_COMMON. */
+void rdb_writer_set_dialect(struct rdb_writer *writer, enum rdb_dialect dialect);
 /* Append a library of functions, between two keys. */
 void rdb_writer_put_library(struct rdb_writer *writer, struct bytes code);
 

@@ -386,9 +386,9 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
     } else if (record->database >= OPTIONS_DATABASES_COUNT) {
         loader_report_key(loader, record->database, record->key, "only databases 0 to 15 exist");
     } else {
-        if (record->expiry_ms != 0 && options->on_expiry != NULL) {
-            options->on_expiry(options->context, (unsigned)record->database, record->key,
-                               record->expiry_ms);
+        if (options->on_expiry != NULL &&
+            (record->expiry_ms != 0 || rdb_object_has_field_ttls(record->type_byte))) {
+            options->on_expiry(options->context, record);
         }
         if (record->expiry_ms != 0 && record->expiry_ms <= progress_unix_ms()) {
             counts->expired++;

@@ -19,11 +19,13 @@ struct snapshot_counts {
     uint64_t libraries; /* Libraries of functions. */
 };
 
+struct rdb_record;
+
 struct snapshot_options {
     /* The directory in which the keys are sorted; NULL if the file is in the order of slots. */
     const char *temporary_directory;
-    /* If not NULL: take a key that has a TTL, even if it has expired. `expiry_ms` is Unix ms. */
-    void (*on_expiry)(void *context, unsigned database, struct bytes key, int64_t expiry_ms);
+    /* If not NULL: take a key that has a TTL, even if it has expired, or has field TTLs. */
+    void (*on_expiry)(void *context, const struct rdb_record *record);
     void *context;
 };
 

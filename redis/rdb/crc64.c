@@ -23,3 +23,25 @@ uint64_t crc64_update(uint64_t crc, struct bytes bytes)
     }
     return crc;
 }
+
+/* Return the product of two polynomials modulo that of the CRC. The highest bit stands for 1. */
+static uint64_t multiply(uint64_t a, uint64_t b)
+{
+    uint64_t product = 0;
+
+    for (; a != 0; a <<= 1) {
+        product ^= a >> 63 != 0 ? b : 0;
+        b = (b >> 1) ^ ((b & 1) != 0 ? TABLE[128] : 0);
+    }
+    return product;
+}
+
+/* Each zero byte multiplies the checksum by x^8. */
+uint64_t crc64_append_zeros(uint64_t crc, uint64_t size)
+{
+    for (uint64_t power = (uint64_t)1 << 55; size != 0; size >>= 1) {
+        crc = (size & 1) != 0 ? multiply(crc, power) : crc;
+        power = multiply(power, power);
+    }
+    return crc;
+}

@@ -9,3 +9,5 @@
 /* Return the checksum of the data whose checksum is `crc`, followed by `bytes`. The checksum of no
  * data is 0. */
 uint64_t crc64_update(uint64_t crc, struct bytes bytes);
+/* Return what crc64_update returns for `size` zero bytes, in O(log size) steps. */
+uint64_t crc64_append_zeros(uint64_t crc, uint64_t size);

@@ -4,7 +4,8 @@
 #include "redis/rdb/crc64.h"
 
 enum opcode {
-    OPCODE_SLOT_IMPORT = 0xf3, /* Only in Valkey. */
+    OPCODE_SLOT_IMPORT = 0xf3,  /* In Valkey. */
+    OPCODE_KEY_METADATA = 0xf3, /* In Redis: what modules have attached to the next key. */
     OPCODE_SLOT_INFO = 0xf4,
     OPCODE_LIBRARY = 0xf5,
     OPCODE_MODULE_DATA = 0xf7,
@@ -18,18 +19,19 @@ enum opcode {
     OPCODE_END = 0xff,
 };
 
-/* The types that the reader can only step over. */
 enum {
     TYPE_MODULE = 7,
-    TYPE_VALKEY_HASH_TTLS = 22,  /* count | (field | value | expiry i64)... */
-    TYPE_HASH_TTLS = 24,         /* earliest expiry i64 | count | (TTL | field | value)... */
-    TYPE_HASH_LISTPACK_TTLS = 25 /* earliest expiry i64 | listpack */
+    TYPE_COMMON_MAX = 21, /* Each server has its own meanings for the higher type bytes. */
+    TYPE_ARRAY = 28,
 };
+
+/* An element of an array is a string, or with these tags a number of 8 bytes. */
+enum { ARRAY_INTEGER = 1, ARRAY_DOUBLE = 2 };
 
 /* A module writes a sequence of tagged values. */
 enum { MODULE_END, MODULE_SIGNED, MODULE_UNSIGNED, MODULE_FLOAT, MODULE_DOUBLE, MODULE_STRING };
 
-enum { HEADER_SIZE = 9, TIME_SIZE = 8, CRC_SIZE = 8, CRC_VERSION_MIN = 5, KEY_SHOWN_MAX = 100 };
+enum { TIME_SIZE = 8, CRC_SIZE = 8, CRC_VERSION_MIN = 5, KEY_SHOWN_MAX = 100 };
 
 /* Counts the elements of one value. */
 struct census {
@@ -46,12 +48,12 @@ void rdb_file_init(struct rdb_file *file, struct bytes bytes)
                   .size_max = RDB_FILE_STRING_MAX},
     };
     arena_init(&file->arena, 4096);
-    struct bytes header = reader_bytes(&file->input.reader, HEADER_SIZE);
-    bool is_valid = header.size == HEADER_SIZE;
+    struct bytes header = reader_bytes(&file->input.reader, RDB_FILE_HEADER_SIZE);
+    bool is_valid = header.size == RDB_FILE_HEADER_SIZE;
 
     file->is_valkey = is_valid && memcmp(header.data, "VALKEY", 6) == 0;
     is_valid = is_valid && (file->is_valkey || memcmp(header.data, "REDIS", 5) == 0);
-    for (size_t i = file->is_valkey ? 6 : 5; is_valid && i < HEADER_SIZE; i++) {
+    for (size_t i = file->is_valkey ? 6 : 5; is_valid && i < RDB_FILE_HEADER_SIZE; i++) {
         is_valid = header.data[i] >= '0' && header.data[i] <= '9';
         file->version = 10 * file->version + (header.data[i] & 0x0fU);
     }
@@ -134,19 +136,11 @@ static void skip_lengths(struct rdb_input *input, uint64_t count)
     }
 }
 
-/* Step over a module's id and data. Return the name of its type, which the id holds in 9 digits of
- * 6 bits. */
-static const char *skip_module(struct rdb_file *file)
+static void skip_module_values(struct rdb_file *file)
 {
-    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
     struct rdb_input *input = &file->input;
     struct rdb_text text = {0};
-    uint64_t id = rdb_read_length(input);
-    char *name = arena_alloc_zero(&file->arena, 10);
 
-    for (unsigned i = 0; i < 9; i++) {
-        name[i] = DIGITS[id >> (58 - 6 * i) & 63];
-    }
     for (uint64_t tag; (tag = rdb_read_length(input)) != MODULE_END && !input->reader.failed;) {
         if (tag == MODULE_SIGNED || tag == MODULE_UNSIGNED) {
             skip_lengths(input, 1);
@@ -157,40 +151,66 @@ static const char *skip_module(struct rdb_file *file)
         }
         report_progress(file);
     }
+}
+
+/* Step over a module's id and data. Return the name of its type, which the id holds in 9 digits of
+ * 6 bits. */
+static const char *skip_module(struct rdb_file *file)
+{
+    static const char DIGITS[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_";
+    uint64_t id = rdb_read_length(&file->input);
+    char *name = arena_alloc_zero(&file->arena, 10);
+
+    for (unsigned i = 0; i < 9; i++) {
+        name[i] = DIGITS[id >> (58 - 6 * i) & 63];
+    }
+    skip_module_values(file);
     return name;
 }
 
-static void skip_hash_with_ttls(struct rdb_file *file, uint8_t type_byte)
+/* count | (class u32 | values of a module)... */
+static void skip_key_metadata(struct rdb_file *file)
 {
     struct rdb_input *input = &file->input;
+
+    for (uint64_t left = rdb_read_count(input, 5); left > 0 && !input->reader.failed; left--) {
+        (void)reader_bytes(&input->reader, 4);
+        skip_module_values(file);
+    }
+}
+
+/* count | 0, or 1 and a cursor | (index | tag | element)... */
+static void skip_array(struct rdb_file *file)
+{
+    struct rdb_input *input = &file->input;
+    uint64_t left = rdb_read_count(input, 3);
     struct rdb_text text = {0};
 
-    (void)reader_bytes(&input->reader, file->is_valkey ? 0 : TIME_SIZE);
-    if (type_byte == TYPE_HASH_LISTPACK_TTLS) {
-        (void)rdb_read_string(input, &text);
-        return;
-    }
-    for (uint64_t left = rdb_read_count(input, 3); left > 0 && !input->reader.failed; left--) {
-        skip_lengths(input, file->is_valkey ? 0 : 1);
-        (void)rdb_read_string(input, &text);
-        (void)rdb_read_string(input, &text);
-        (void)reader_bytes(&input->reader, file->is_valkey ? TIME_SIZE : 0);
+    skip_lengths(input, rdb_read_length(input) != 0);
+    for (; left > 0 && !input->reader.failed; left--) {
+        skip_lengths(input, 1);
+        uint64_t tag = rdb_read_length(input);
+        if (tag == ARRAY_INTEGER || tag == ARRAY_DOUBLE) {
+            (void)reader_bytes(&input->reader, 8);
+        } else {
+            (void)rdb_read_string(input, &text);
+        }
         report_progress(file);
     }
 }
 
 static void skip_value(struct rdb_file *file, struct rdb_record *record)
 {
-    uint8_t type = record->type_byte;
-
     record->kind = RDB_RECORD_UNSUPPORTED_KEY;
-    if (type == TYPE_MODULE) {
+    if (record->type_byte == TYPE_MODULE) {
+        const char *name = skip_module(file);
         record->reason =
-            arena_printf(&file->arena, "the module type %s is not supported", skip_module(file));
-    } else if (file->is_valkey ? type == TYPE_VALKEY_HASH_TTLS
-                               : type == TYPE_HASH_TTLS || type == TYPE_HASH_LISTPACK_TTLS) {
-        skip_hash_with_ttls(file, type);
-        record->reason = "TTLs on hash fields are not supported";
+            strcmp(name, "vectorset") == 0
+                ? "vector sets are not supported"
+                : arena_printf(&file->arena, "the module type %s is not supported", name);
+    } else if (record->type_byte == TYPE_ARRAY && !file->is_valkey) {
+        skip_array(file);
+        record->reason = "arrays are not supported";
     } else {
         rdb_fail(&file->input, RDB_UNSUPPORTED_TYPE);
     }
@@ -231,6 +251,8 @@ static bool read_setting(struct rdb_file *file, uint8_t opcode, struct rdb_recor
     } else if (opcode == OPCODE_SLOT_IMPORT && file->is_valkey) {
         (void)rdb_read_string(input, &(struct rdb_text){0});
         skip_lengths(input, 2 * rdb_read_count(input, 2));
+    } else if (opcode == OPCODE_KEY_METADATA) {
+        skip_key_metadata(file);
     } else {
         return false;
     }
@@ -254,7 +276,9 @@ static bool read_record(struct rdb_file *file, uint8_t opcode, struct rdb_record
         return true;
     }
     record->key = rdb_read_string(&file->input, &(struct rdb_text){0});
-    if (!rdb_object_type(opcode, &record->type)) {
+    bool is_foreign =
+        opcode > TYPE_COMMON_MAX && (opcode == rdb_hash_type_byte(RDB_VALKEY)) != file->is_valkey;
+    if (is_foreign || !rdb_object_type(opcode, &record->type)) {
         skip_value(file, record);
         return true;
     }
@@ -345,9 +369,10 @@ bool rdb_file_check_crc(struct rdb_file *file)
 
 /* ---- Writing ---- */
 
-void rdb_file_put_header(struct buf *out)
+void rdb_file_put_header(struct buf *out, enum rdb_dialect dialect)
 {
-    buf_put_bytes(out, BYTES_LITERAL("REDIS0010"));
+    buf_printf(out, dialect == RDB_VALKEY ? "VALKEY%03u" : "REDIS%04u",
+               rdb_dialect_version(dialect));
 }
 
 void rdb_file_put_database(struct buf *out, uint64_t database)

@@ -7,12 +7,13 @@
  *
  * The reader is an iterator over the file's bytes, which are usually mapped from disk. It validates
  * each value, and keeps at most one string or compact sequence of it in memory. It can step over
- * module values and hashes with field TTLs, and returns them as unsupported. Pure. */
+ * module values and arrays, and returns them as unsupported. Pure. */
 #pragma once
 
 #include "redis/rdb/object.h"
 
 enum {
+    RDB_FILE_HEADER_SIZE = 9,
     RDB_FILE_STRING_MAX = 1 << 30,     /* The limit for one string, after decompression. */
     RDB_FILE_PROGRESS_BYTES = 4 << 20, /* The distance between two calls of `on_progress`. */
 };
@@ -68,8 +69,8 @@ MUST_CHECK bool rdb_file_check_crc(struct rdb_file *file);
 /* Return the number of bytes that have been read. */
 size_t rdb_file_offset(const struct rdb_file *file);
 
-/* Append the header of a file that Redis 7.0 and later can load. */
-void rdb_file_put_header(struct buf *out);
+/* Append the header of a file, which has RDB_FILE_HEADER_SIZE bytes. */
+void rdb_file_put_header(struct buf *out, enum rdb_dialect dialect);
 /* Append the item that selects the database of the following keys. */
 void rdb_file_put_database(struct buf *out, uint64_t database);
 /* Append a key up to its body. `expiry_ms` is in Unix ms, or 0 for none. */

@@ -26,6 +26,12 @@ enum type_byte {
     TYPE_STREAM_2 = 19,
     TYPE_SET_LISTPACK = 20,
     TYPE_STREAM_3 = 21,
+    TYPE_VALKEY_HASH_TTLS = 22,
+    /* The following types are those of Redis. */
+    TYPE_HASH_TTLS = 24,
+    TYPE_HASH_LISTPACK_TTLS = 25,
+    TYPE_STREAM_4 = 26,
+    TYPE_STREAM_5 = 27,
 };
 
 enum layout {
@@ -44,6 +50,9 @@ enum {
     SCORE_INFINITY = 254,
     SCORE_MINUS_INFINITY = 255,
 };
+
+enum { TIME_SIZE = 8 };
+#define REDIS_FIELD_TIME_MAX (((int64_t)1 << 46) - 1)
 
 static const struct encoding {
     enum value_type type;
@@ -70,6 +79,11 @@ static const struct encoding {
     [TYPE_STREAM_2] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 2},
     [TYPE_SET_LISTPACK] = {VALUE_SET, LAYOUT_PACKED, .packing = RDB_LISTPACK},
     [TYPE_STREAM_3] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 3},
+    [TYPE_VALKEY_HASH_TTLS] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
+    [TYPE_HASH_TTLS] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
+    [TYPE_HASH_LISTPACK_TTLS] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_LISTPACK},
+    [TYPE_STREAM_4] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 4},
+    [TYPE_STREAM_5] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 5},
 };
 
 struct decoder {
@@ -80,6 +94,7 @@ struct decoder {
     void *context;
     struct rdb_text name, value; /* `name` also holds a compact sequence. */
     uint64_t count;              /* The elements that the sink has received. */
+    int64_t first_ms;            /* The earliest time in a hash of Redis with field TTLs. */
 };
 
 /* ---- Decoding ---- */
@@ -93,9 +108,15 @@ bool rdb_object_type(uint8_t type_byte, enum value_type *type)
     return true;
 }
 
+bool rdb_object_has_field_ttls(uint8_t type_byte)
+{
+    return type_byte == TYPE_VALKEY_HASH_TTLS || type_byte == TYPE_HASH_TTLS ||
+           type_byte == TYPE_HASH_LISTPACK_TTLS;
+}
+
 static void emit(struct decoder *decoder, const struct rdb_element *element)
 {
-    if (rdb_require(decoder->input, !isnan(element->score))) {
+    if (rdb_require(decoder->input, !isnan(element->score) && element->expiry_ms >= 0)) {
         (void)rdb_require(decoder->input, decoder->sink->element(decoder->context, element));
         decoder->count++;
     }
@@ -132,14 +153,31 @@ static double read_score(struct decoder *decoder)
                                            : parse_score(reader_bytes(in, first));
 }
 
+/* Read the expiry time before a field of TYPE_HASH_TTLS. Return -1 if it is out of range. */
+static int64_t read_relative_time(struct decoder *decoder)
+{
+    uint64_t after = rdb_read_length(decoder->input);
+    int64_t time;
+
+    return after == 0                                                    ? 0
+           : __builtin_add_overflow(decoder->first_ms, after - 1, &time) ? -1
+                                                                         : MAX(time, (int64_t)1);
+}
+
 static void read_element(struct decoder *decoder)
 {
-    struct rdb_element element = {.name = rdb_read_string(decoder->input, &decoder->name)};
+    struct rdb_element element = {
+        .expiry_ms = decoder->type_byte == TYPE_HASH_TTLS ? read_relative_time(decoder) : 0};
 
+    element.name = rdb_read_string(decoder->input, &decoder->name);
     if (decoder->encoding->type == VALUE_HASH) {
         element.value = rdb_read_string(decoder->input, &decoder->value);
     } else if (decoder->encoding->type == VALUE_ZSET) {
         element.score = read_score(decoder);
+    }
+    if (decoder->type_byte == TYPE_VALKEY_HASH_TTLS) {
+        int64_t time = rdb_read_signed(&decoder->input->reader, TIME_SIZE);
+        element.expiry_ms = time == -1 ? 0 : time == 0 ? 1 : time;
     }
     emit(decoder, &element);
 }
@@ -160,6 +198,9 @@ static void read_packed(struct decoder *decoder)
         } else if (type == VALUE_ZSET) {
             rdb_packed_take(&packed, &value);
             element.score = value.is_integer ? (double)value.integer : parse_score(value.string);
+        }
+        if (decoder->type_byte == TYPE_HASH_LISTPACK_TTLS) {
+            element.expiry_ms = rdb_packed_take_integer(&packed);
         }
         (void)rdb_require(input, !packed.reader.failed);
         emit(decoder, &element);
@@ -200,6 +241,9 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
         return rdb_status(input);
     }
     decoder.encoding = &ENCODINGS[type_byte];
+    if (type_byte == TYPE_HASH_TTLS || type_byte == TYPE_HASH_LISTPACK_TTLS) {
+        decoder.first_ms = rdb_read_signed(&input->reader, TIME_SIZE);
+    }
     switch (decoder.encoding->layout) {
     case LAYOUT_PLAIN:
         read_each(&decoder, read_element);
@@ -245,5 +289,43 @@ void rdb_object_put_element(struct buf *out, enum value_type type,
         uint64_t bits;
         memcpy(&bits, &element->score, sizeof(bits));
         rdb_put_le(out, bits, sizeof(bits));
+    }
+}
+
+unsigned rdb_dialect_version(enum rdb_dialect dialect)
+{
+    static const unsigned VERSIONS[] = {[RDB_COMMON] = 10, [RDB_REDIS] = 12, [RDB_VALKEY] = 80};
+
+    return VERSIONS[dialect];
+}
+
+uint8_t rdb_hash_type_byte(enum rdb_dialect dialect)
+{
+    static const uint8_t TYPES[] = {[RDB_COMMON] = TYPE_HASH,
+                                    [RDB_REDIS] = TYPE_HASH_TTLS,
+                                    [RDB_VALKEY] = TYPE_VALKEY_HASH_TTLS};
+
+    return TYPES[dialect];
+}
+
+void rdb_hash_put_count(struct buf *out, struct rdb_hash_format format, uint64_t count)
+{
+    if (format.dialect == RDB_REDIS) {
+        rdb_put_le(out, (uint64_t)MIN(format.first_ms, REDIS_FIELD_TIME_MAX), TIME_SIZE);
+    }
+    rdb_put_length(out, count);
+}
+
+void rdb_hash_put_field(struct buf *out, struct rdb_hash_format format,
+                        const struct rdb_element *field)
+{
+    if (format.dialect == RDB_REDIS) {
+        int64_t after = MIN(field->expiry_ms, REDIS_FIELD_TIME_MAX) -
+                        MIN(format.first_ms, REDIS_FIELD_TIME_MAX);
+        rdb_put_length(out, field->expiry_ms == 0 ? 0 : (uint64_t)MAX(after, (int64_t)0) + 1);
+    }
+    rdb_object_put_element(out, VALUE_HASH, field);
+    if (format.dialect == RDB_VALKEY) {
+        rdb_put_le(out, field->expiry_ms == 0 ? UINT64_MAX : (uint64_t)field->expiry_ms, TIME_SIZE);
     }
 }

@@ -3,10 +3,17 @@
  * An object is a type byte, which also selects the encoding, and a body. In a DUMP payload the body
  * follows at once, and in an RDB file the key lies between them.
  *
- * The decoder reads all encodings of Redis 2.6 to 7.2, and of Valkey 7 and 8. It passes one element
- * at a time to a sink, and keeps at most one compact sequence (packed.h) in memory. The encoder
- * writes the plain encodings, a count and the elements, which all those versions read. Neither
- * knows how Ringfort stores values. Pure. */
+ * The decoder reads all encodings of the data types in Redis 2.6 to 8.8 and Valkey 7 to 9.1. It
+ * passes one element at a time to a sink, and keeps at most one compact sequence (packed.h) in
+ * memory. The encoder writes the plain encodings, a count and the elements, which all those
+ * versions read. The exception is a hash with field TTLs, for which the two servers have different
+ * encodings:
+ *
+ *     Valkey 9    count | (field | value | expiry time i64, or -1)...
+ *     Redis 7.4   earliest time i64 | count | (1 + time since then, or 0 | field | value)...
+ *                 or  earliest time i64 | listpack of (field | value | expiry time, or 0)...
+ *
+ * Neither knows how Ringfort stores values. Pure. */
 #pragma once
 
 #include "quorum/record/value_type.h"
@@ -17,6 +24,20 @@ struct rdb_element {
     struct bytes name;  /* The string, list element, member or field. */
     struct bytes value; /* Only in a hash. */
     double score;       /* Only in a sorted set. It is never NaN. */
+    int64_t expiry_ms;  /* Only in a hash. Unix ms; 0: never. */
+};
+
+/* The servers that can read an object or a file. */
+enum rdb_dialect {
+    RDB_COMMON, /* Redis 7.0 and later, and Valkey. This dialect has no field TTLs. */
+    RDB_REDIS,  /* Redis 7.4 and later. */
+    RDB_VALKEY, /* Valkey 9 and later. */
+};
+
+/* How the encoder writes a hash. */
+struct rdb_hash_format {
+    enum rdb_dialect dialect;
+    int64_t first_ms; /* Unless RDB_COMMON: the earliest expiry time of a field. */
 };
 
 /* Receives an object. After an error, it has received a part, which the caller must discard. */
@@ -29,6 +50,8 @@ struct rdb_sink {
 
 /* Set `*type` to the data type of a type byte. Return false if the decoder does not know it. */
 MUST_CHECK bool rdb_object_type(uint8_t type_byte, enum value_type *type);
+/* Return true if the fields of an object with this type byte can have TTLs. */
+bool rdb_object_has_field_ttls(uint8_t type_byte);
 /* Decode the body of an object into `sink`. Return RDB_MALFORMED (also for a duplicate or for NaN),
  * RDB_UNSUPPORTED_TYPE, RDB_TOO_LARGE, RDB_EMPTY or RDB_OK. */
 MUST_CHECK enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
@@ -41,3 +64,14 @@ void rdb_object_put_type(struct buf *out, enum value_type type);
 /* Append an element of an object that is no stream. */
 void rdb_object_put_element(struct buf *out, enum value_type type,
                             const struct rdb_element *element);
+
+/* Return the RDB version of a dialect. */
+unsigned rdb_dialect_version(enum rdb_dialect dialect);
+/* Return the type byte of a hash. The next two functions append its body. */
+uint8_t rdb_hash_type_byte(enum rdb_dialect dialect);
+/* Append the start of the body of a hash with `count` fields. */
+void rdb_hash_put_count(struct buf *out, struct rdb_hash_format format, uint64_t count);
+/* Append a field. RDB_REDIS lowers an expiry time to the year 4199, which is that server's limit.
+ */
+void rdb_hash_put_field(struct buf *out, struct rdb_hash_format format,
+                        const struct rdb_element *field);

@@ -4,7 +4,6 @@
 #include "redis/rdb/crc64.h"
 
 enum {
-    RDB_VERSION = 10, /* The version that Redis 7.0 writes. */
     OPCODE_LIBRARY = 0xf5,
     VERSION_SIZE = 2,
     CHECKSUM_SIZE = 8,
@@ -13,8 +12,13 @@ enum {
 
 void rdb_payload_seal(struct buf *out, size_t start)
 {
+    rdb_payload_seal_for(out, start, RDB_COMMON);
+}
+
+void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect)
+{
     ASSERT(start <= out->size);
-    rdb_put_le(out, RDB_VERSION, VERSION_SIZE);
+    rdb_put_le(out, rdb_dialect_version(dialect), VERSION_SIZE);
     rdb_put_le(out, crc64_update(0, (struct bytes){out->data + start, out->size - start}),
                CHECKSUM_SIZE);
 }
@@ -41,7 +45,7 @@ bool rdb_payload_open(struct bytes payload, struct reader *contents)
 
 bool rdb_payload_is_newer(struct bytes payload)
 {
-    return read_footer(payload, FOOTER_SIZE, VERSION_SIZE) > RDB_VERSION;
+    return read_footer(payload, FOOTER_SIZE, VERSION_SIZE) > rdb_dialect_version(RDB_COMMON);
 }
 
 void rdb_payload_put_library(struct buf *out, struct bytes code)

@@ -8,13 +8,15 @@
  * servers. Pure. */
 #pragma once
 
-#include "redis/rdb/scalar.h"
+#include "redis/rdb/object.h"
 
 /* The most bytes that a payload adds to a string: type, length, version and checksum. */
 enum { RDB_OVERHEAD_MAX = 1 + 9 + 2 + 8 };
 
 /* Append the footer for the contents that `out` has from offset `start` on. */
 void rdb_payload_seal(struct buf *out, size_t start);
+/* Do the same for contents that only the servers of `dialect` can read. */
+void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect);
 /* Set `*contents` to the part of a payload before its footer. Return false if the checksum is
  * wrong. */
 MUST_CHECK bool rdb_payload_open(struct bytes payload, struct reader *contents);

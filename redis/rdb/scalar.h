@@ -17,7 +17,7 @@ enum rdb_result {
     RDB_OK,
     RDB_BAD_CHECKSUM,     /* The checksum is wrong, or the payload is too short for one. */
     RDB_MALFORMED,        /* The value is truncated or inconsistent. */
-    RDB_UNSUPPORTED_TYPE, /* A module value, or a type that is newer than Redis 7.2. */
+    RDB_UNSUPPORTED_TYPE, /* A module value, or another type that Ringfort lacks. */
     RDB_TOO_LARGE,        /* A string or a stream entry needs more than `size_max` bytes. */
     RDB_EMPTY,            /* A list, set, sorted set or hash has no elements. */
 };

@@ -198,6 +198,25 @@ static int pending_compare(const void *id, const void *pending)
                       ((const struct pending *)pending)->entry.id);
 }
 
+/* Read the IDs of `count` pending entries, which belong to the last consumer. */
+static void assign_pending(struct decoder *decoder, uint64_t count)
+{
+    struct rdb_input *input = decoder->input;
+
+    for (uint64_t i = 0; i < count; i++) {
+        const struct rdb_stream_id id = read_binary_id(&input->reader);
+        struct pending *pending = bsearch(&id, decoder->pending, decoder->pending_count,
+                                          sizeof(*pending), pending_compare);
+        if (!rdb_require(input, pending != NULL && !pending->has_consumer)) {
+            break;
+        }
+        pending->has_consumer = true;
+        if (decoder->sink->pending != NULL) {
+            decoder->sink->pending(decoder->context, &pending->entry);
+        }
+    }
+}
+
 /* Return the number of the consumer's pending entries. */
 static uint64_t read_consumer(struct decoder *decoder)
 {
@@ -212,18 +231,20 @@ static uint64_t read_consumer(struct decoder *decoder)
     (void)rdb_require(input, !input->reader.failed &&
                                  (decoder->sink->consumer == NULL ||
                                   decoder->sink->consumer(decoder->context, &consumer)));
-    for (uint64_t i = 0; i < count; i++) {
-        const struct rdb_stream_id id = read_binary_id(&input->reader);
-        struct pending *pending = bsearch(&id, decoder->pending, decoder->pending_count,
-                                          sizeof(*pending), pending_compare);
-        if (!rdb_require(input, pending != NULL && !pending->has_consumer)) {
-            break;
-        }
-        pending->has_consumer = true;
-        if (decoder->sink->pending != NULL) {
-            decoder->sink->pending(decoder->context, &pending->entry);
-        }
+    assign_pending(decoder, count);
+    return count;
+}
+
+/* Return the number of the group's pending entries that have no consumer. */
+static uint64_t read_released(struct decoder *decoder)
+{
+    uint64_t count = rdb_read_count(decoder->input, ID_SIZE);
+
+    if (count > 0 && decoder->sink->consumer != NULL) { /* The group may have that name already. */
+        (void)decoder->sink->consumer(decoder->context,
+                                      &(struct rdb_stream_consumer){.name = BYTES_LITERAL("")});
     }
+    assign_pending(decoder, count);
     return count;
 }
 
@@ -243,7 +264,23 @@ static void read_group(struct decoder *decoder)
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         assigned += read_consumer(decoder);
     }
+    assigned += decoder->format >= 5 ? read_released(decoder) : 0;
     (void)rdb_require(input, assigned == decoder->pending_count);
+}
+
+static void skip_producers(struct decoder *decoder)
+{
+    struct rdb_input *input = decoder->input;
+
+    (void)read_id(input); /* Any two numbers. */
+    for (uint64_t left = rdb_read_count(input, 2); left > 0 && !input->reader.failed; left--) {
+        (void)rdb_read_string(input, &decoder->text);
+        for (uint64_t ids = rdb_read_count(input, 3); ids > 0 && !input->reader.failed; ids--) {
+            (void)rdb_read_string(input, &decoder->text);
+            (void)read_id(input);
+        }
+    }
+    (void)read_id(input);
 }
 
 void rdb_stream_read(struct rdb_input *input, unsigned format, const struct rdb_stream_sink *sink,
@@ -251,7 +288,7 @@ void rdb_stream_read(struct rdb_input *input, unsigned format, const struct rdb_
 {
     struct decoder decoder = {.input = input, .format = format, .sink = sink, .context = context};
 
-    ASSERT(format >= 1 && format <= 3);
+    ASSERT(format >= 1 && format <= 5);
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         read_node(&decoder);
     }
@@ -261,6 +298,9 @@ void rdb_stream_read(struct rdb_input *input, unsigned format, const struct rdb_
     read_summary(&decoder);
     for (uint64_t left = rdb_read_count(input, 1); left > 0 && !input->reader.failed; left--) {
         read_group(&decoder);
+    }
+    if (format >= 4) {
+        skip_producers(&decoder);
     }
 }
 

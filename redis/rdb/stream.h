@@ -1,16 +1,20 @@
 /* redis/rdb/stream.h - streams in the RDB format, with their consumer groups.
  *
  *     stream     count | nodes | length | last ID | (2) first ID | (2) greatest deleted ID
- *                | (2) entries added | count | groups
+ *                | (2) entries added | count | groups | (4) producers
  *     node       string with the 16 bytes of the master ID | listpack
  *     listpack   live count | deleted count | count | master fields | 0 | entries
  *     entry      flags | ms and sequence, relative to the master ID
  *                | count, fields and values, or only values | number of the preceding items
  *     group      name | last ID | (2) entries read | count | pending entries | count | consumers
+ *                | (5) count | 16 bytes of the ID of each pending entry that XNACK has released
  *     pending    16 bytes of ID | delivery time i64 | deliveries
  *     consumer   name | seen time i64 | (3) active time i64 | count | 16 bytes of each pending ID
+ *     producers  two limits | count | (name | count | (idempotency token | ID)...)... | two totals
  *
- * (2) and (3) mark the additions of Redis 7.0 and 7.2. The encoder writes format 2. Pure. */
+ * (2) to (5) mark the additions of Redis 7.0, 7.2, 8.6 and 8.8. The decoder skips the producers,
+ * and gives the released entries to a consumer with an empty name. The encoder writes format 2.
+ * Pure. */
 #pragma once
 
 #include "redis/rdb/scalar.h"
@@ -66,7 +70,7 @@ struct rdb_stream_sink {
     void (*pending)(void *context, const struct rdb_stream_pending *pending);
 };
 
-/* Decode a stream of `format` 1, 2 or 3. It is RDB_MALFORMED if a count is wrong, an ID is out of
+/* Decode a stream of `format` 1 to 5. It is RDB_MALFORMED if a count is wrong, an ID is out of
  * order, or a pending entry has not exactly one consumer. The memory needed is proportional to the
  * largest node and to the pending entries. */
 void rdb_stream_read(struct rdb_input *input, unsigned format, const struct rdb_stream_sink *sink,

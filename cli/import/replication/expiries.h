@@ -5,7 +5,10 @@
  * own clock. A command that the source ran just before a key's expiry, such as PERSIST, can
  * therefore reach Ringfort after it, and find no key. This table holds the expiry time of every key
  * that has one, in 16 bytes and by the key's hash, so that an import notices such a command and can
- * copy the key again. An entry can outlive its key, which causes only a needless copy. Pure. */
+ * copy the key again. An entry can outlive its key, which causes only a needless copy.
+ *
+ * A hash field with a TTL has an entry too, by the hash of the key and the field. So has the hash
+ * as a whole, with the latest time of any of its fields. Pure. */
 #pragma once
 
 #include "base/map.h"
@@ -34,6 +37,9 @@ enum expiries_effect {
 void expiries_release(struct expiries *expiries);
 /* Set a key's expiry time in Unix ms, or remove it if `expiry_ms` is 0. */
 void expiries_set(struct expiries *expiries, struct replicated_key key, int64_t expiry_ms);
+/* Record the TTLs of the fields in the body of an RDB object, if it has any. */
+void expiries_set_fields(struct expiries *expiries, struct replicated_key key, uint8_t type_byte,
+                         struct bytes body);
 /* Record a REPLICATED_FLUSH. */
 void expiries_flush(struct expiries *expiries, const struct replicated *flush);
 /* Record a REPLICATED_WRITE with the keys from replicated_keys. The cluster has applied it between

@@ -33,6 +33,8 @@ static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
             argc = remove_arguments(argv, argc, i, 2);
         } else if (bytes_equal_nocase(argv[i], "KEEPREF")) {
             argc = remove_arguments(argv, argc, i, 1);
+        } else if (i + 2 < argc && command_has_word("idmp idmpauto", argv[i])) {
+            argc = remove_arguments(argv, argc, i, bytes_equal_nocase(argv[i], "IDMP") ? 3 : 2);
         } else if (i + 1 < argc && command_has_word("maxlen minid", argv[i])) {
             i += command_has_word("= ~", argv[i + 1]) ? 3 : 2;
         } else if (bytes_equal_nocase(argv[i], "NOMKSTREAM")) {
@@ -44,20 +46,42 @@ static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
     return argc;
 }
 
-/* Redis 8 replicates HINCRBYFLOAT as HSETEX key KEEPTTL FIELDS 1 field value. Without a condition
- * or a TTL, HSETEX equals HSET on a hash whose fields have no TTLs, and the import reports every
- * other hash. Rewrite that form, and return the new number of arguments. */
-static uint32_t rewrite_hsetex(struct bytes *argv, uint32_t argc)
+/* A SET is replicated only if its comparison with the old value has succeeded. Remove that
+ * comparison, and return the new number of arguments. */
+static uint32_t remove_comparison(struct bytes *argv, uint32_t argc)
 {
-    uint32_t at = argc > 2 && bytes_equal_nocase(argv[2], "KEEPTTL") ? 3 : 2;
-    int64_t fields_count;
-
-    if (argc < at + 4 || (argc - at) % 2 != 0 || !bytes_equal_nocase(argv[at], "FIELDS") ||
-        !bytes_to_i64(argv[at + 1], &fields_count) || fields_count != (argc - at - 2) / 2) {
-        return argc;
+    for (uint32_t i = 3; i + 1 < argc; i++) {
+        if (command_has_word("ifeq ifne ifdeq ifdne", argv[i])) {
+            return remove_arguments(argv, argc, i, 2);
+        }
     }
-    argv[0] = BYTES_LITERAL("HSET");
-    return remove_arguments(argv, argc, 2, at);
+    return argc;
+}
+
+/* XNACK key group mode IDS count id ... [options] of Redis 8.8 releases pending entries. Return an
+ * XCLAIM that gives them to the consumer with an empty name, as in a snapshot (redis/rdb/stream.h),
+ * and update `*argc`. The mode SILENT does not lower their number of deliveries. */
+static struct bytes *translate_xnack(const struct bytes *argv, uint32_t *argc, struct arena *arena)
+{
+    const struct bytes options[] = {BYTES_LITERAL("TIME"), BYTES_LITERAL("0"),
+                                    BYTES_LITERAL("JUSTID"), BYTES_LITERAL("RETRYCOUNT"),
+                                    BYTES_LITERAL("9223372036854775807")};
+    uint32_t options_count = bytes_equal_nocase(argv[3], "FATAL") ? 5 : 3, ids_end = 6;
+    struct bytes *claim = ARENA_ARRAY(arena, struct bytes, *argc + options_count);
+
+    while (ids_end < *argc && !command_has_word("retrycount force", argv[ids_end])) {
+        ids_end++;
+    }
+    claim[0] = BYTES_LITERAL("XCLAIM");
+    claim[1] = argv[1];
+    claim[2] = argv[2];
+    claim[3] = BYTES_LITERAL("");
+    claim[4] = BYTES_LITERAL("0");
+    memcpy(claim + 5, argv + 6, (ids_end - 6) * sizeof(*argv));
+    memcpy(claim + ids_end - 1, options, options_count * sizeof(*argv));
+    memcpy(claim + ids_end - 1 + options_count, argv + ids_end, (*argc - ids_end) * sizeof(*argv));
+    *argc += options_count - 1;
+    return claim;
 }
 
 /* Return the database into which MOVE or COPY writes, or -1 if the command names none. */
@@ -77,8 +101,8 @@ struct replicated replication_stream_classify(const struct replication_stream *s
 {
     if (command_has_word("xadd xtrim", argv[0])) {
         argc = remove_trim_options(argv, argc);
-    } else if (bytes_equal_nocase(argv[0], "HSETEX")) {
-        argc = rewrite_hsetex(argv, argc);
+    } else if (bytes_equal_nocase(argv[0], "SET")) {
+        argc = remove_comparison(argv, argc);
     }
     const struct command *command = command_find_called(&stream->index, argv, argc);
     struct replicated out = {
@@ -123,7 +147,9 @@ static bool add_command(struct replication_stream *stream, struct unit *unit, st
     uint32_t argc = stream->args.count;
     int64_t database;
 
-    if (argc == 0 || command_has_word("ping replconf publish spublish", argv[0])) {
+    /* The last two concern the idempotent producers of a stream, which are not imported. */
+    if (argc == 0 ||
+        command_has_word("ping replconf publish spublish xcfgset xidmprecord", argv[0])) {
         return true;
     }
     if (command_has_word("multi exec", argv[0])) {
@@ -131,8 +157,10 @@ static bool add_command(struct replication_stream *stream, struct unit *unit, st
         stream->error = is_multi == unit->is_in_multi ? "MULTI and EXEC do not match" : NULL;
         unit->is_in_multi = is_multi;
     } else if (!bytes_equal_nocase(argv[0], "SELECT")) {
-        struct replicated command = replication_stream_classify(
-            stream, unit->database, arena_copy(arena, argv, argc * sizeof(*argv)), argc);
+        struct bytes *copy = argc > 6 && bytes_equal_nocase(argv[0], "XNACK")
+                                 ? translate_xnack(argv, &argc, arena)
+                                 : arena_copy(arena, argv, argc * sizeof(*argv));
+        struct replicated command = replication_stream_classify(stream, unit->database, copy, argc);
         buf_put(out, &command, sizeof(command));
     } else if (argc == 2 && bytes_to_i64(argv[1], &database) && database >= 0) {
         unit->database = (uint64_t)database;

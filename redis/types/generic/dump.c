@@ -23,6 +23,7 @@ void apply_dump(struct data_call *call)
     const struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
     struct buf *out = call->reply->buf;
     size_t start = out->size;
+    enum rdb_dialect dialect = RDB_COMMON;
 
     if (!key.found) {
         reply_null(call->reply);
@@ -38,9 +39,9 @@ void apply_dump(struct data_call *call)
         rdb_put_length(out, string.size);
         string_value_read(&string, 0, string.size, out);
     } else {
-        serialize_collection(call, collection_open_found(call, &key), out);
+        dialect = serialize_collection(call, collection_open_found(call, &key), out);
     }
-    rdb_payload_seal(out, start);
+    rdb_payload_seal_for(out, start, dialect);
     reply_wrap_bulk(call->reply, start);
 }
 
@@ -116,8 +117,8 @@ static bool check_result(struct reply *reply, enum rdb_result result)
         [RDB_BAD_CHECKSUM] = "ERR DUMP payload version or checksum are wrong",
         [RDB_MALFORMED] = "ERR Bad data format",
         [RDB_EMPTY] = "ERR Bad data format",
-        [RDB_UNSUPPORTED_TYPE] = "ERR the payload has a module type or a type that is newer than "
-                                 "Redis 7.2; nothing was written",
+        [RDB_UNSUPPORTED_TYPE] = "ERR the payload has a module type, or another type that Ringfort "
+                                 "does not have; nothing was written",
         [RDB_TOO_LARGE] = "ERR string exceeds maximum allowed size (max-value-bytes)",
     };
 

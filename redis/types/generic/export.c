@@ -10,6 +10,7 @@ enum { PART_SIZE = 2 << 20, ARENA_BLOCK_SIZE = 16 * 1024 };
 
 struct exporter {
     struct snapshot_reader *reader;
+    enum rdb_dialect dialect;
     struct options limits; /* The limits of a command, which do not apply here. */
     struct data_context context;
     struct buf part;
@@ -22,11 +23,12 @@ struct exporter {
     unsigned wanted_count;
 };
 
-struct exporter *exporter_new(struct snapshot_reader *reader)
+struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect)
 {
     struct exporter *exporter = mem_alloc_zero(1, sizeof(*exporter));
 
     exporter->reader = reader;
+    exporter->dialect = dialect;
     exporter->limits.client_output_max_bytes = INT64_MAX;
     exporter->limits.txn_bytes_max = INT64_MAX / 4;
     buf_init(&exporter->part, SIZE_MAX);
@@ -129,8 +131,8 @@ static bool convert_parts(struct exporter *exporter, const struct version *head,
         map_init(&exporter->pages);
         arena_reset(&exporter->arena);
         buf_clear(&exporter->part);
-        has_more = serialize_part(&call, collection_open_found(&call, &key), &rank, PART_SIZE,
-                                  &exporter->part);
+        has_more = serialize_part(&call, collection_open_found(&call, &key), exporter->dialect,
+                                  &rank, PART_SIZE, &exporter->part);
         if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
             return false;
         }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "quorum/record/object.h"
+#include "redis/rdb/object.h"
 
 struct exporter;
 struct snapshot_reader;
@@ -16,8 +17,9 @@ struct export_sink {
     void *context;
 };
 
-/* Return an exporter that reads pages through `reader`, which is borrowed. */
-struct exporter *exporter_new(struct snapshot_reader *reader);
+/* Return an exporter that reads pages through `reader`, which is borrowed. It writes the hashes
+ * with field TTLs in `dialect`, including the fields that have expired and are still stored. */
+struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect);
 /* Free an exporter. */
 void exporter_free(struct exporter *exporter);
 /* Pass the body of the collection with this `head` to `sink`. Return false if the sink did, if the

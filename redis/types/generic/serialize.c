@@ -28,6 +28,7 @@ struct part {
     struct buf *out;
     size_t start, size_max;
     uint64_t rank; /* Of the next element. */
+    struct rdb_hash_format hash;
 };
 
 static bool is_full(const struct part *part)
@@ -37,7 +38,11 @@ static bool is_full(const struct part *part)
 
 static void put_element(struct part *part, enum value_type type, struct rdb_element element)
 {
-    rdb_object_put_element(part->out, type, &element);
+    if (type == VALUE_HASH) {
+        rdb_hash_put_field(part->out, part->hash, &element);
+    } else {
+        rdb_object_put_element(part->out, type, &element);
+    }
     part->rank++;
 }
 
@@ -65,9 +70,9 @@ static void put_members(struct data_call *call, struct collection *collection, u
     }
     /* A small collection is not listed by rank, so it cannot be continued. */
     while ((all.is_small || !is_full(part)) && member_next(&all, &member)) {
+        const struct member stored = member_decode(collection, member.value);
         put_element(part, type,
-                    (struct rdb_element){.name = member.key,
-                                         .value = member_value(collection, member.value)});
+                    (struct rdb_element){member.key, stored.value, .expiry_ms = stored.expiry_ms});
     }
 }
 
@@ -152,20 +157,25 @@ static void put_stream_end(struct stream *stream, struct buf *out)
     }
 }
 
-bool serialize_part(struct data_call *call, struct collection *collection, uint64_t *rank,
-                    size_t size_max, struct buf *out)
+bool serialize_part(struct data_call *call, struct collection *collection, enum rdb_dialect dialect,
+                    uint64_t *rank, size_t size_max, struct buf *out)
 {
     enum value_type type = type_of(collection);
     struct stream *stream = type == VALUE_STREAM ? stream_of(call, collection) : NULL;
     uint64_t count = stream != NULL       ? stream->length
                      : type == VALUE_ZSET ? zset_count(collection)
+                     : type == VALUE_HASH ? member_count(call, collection, &HASH_MEMBERS)
                                           : collection_count(collection);
+    const struct field_ttls *ttls = collection_ttls(collection);
+    const struct rdb_hash_format hash = {ttls->count > 0 ? dialect : RDB_COMMON, ttls->first_ms};
 
     ASSERT(size_max > 0);
-    if (*rank == 0) {
+    if (*rank == 0 && type == VALUE_HASH) {
+        rdb_hash_put_count(out, hash, count);
+    } else if (*rank == 0) {
         (stream != NULL ? rdb_stream_put_nodes_count : rdb_put_length)(out, count);
     }
-    struct part part = {out, out->size, size_max, *rank};
+    struct part part = {out, out->size, size_max, *rank, hash};
     if (stream != NULL) {
         put_entries(stream, &part);
     } else if (type == VALUE_LIST) {
@@ -182,12 +192,19 @@ bool serialize_part(struct data_call *call, struct collection *collection, uint6
     return part.rank < count;
 }
 
-void serialize_collection(struct data_call *call, struct collection *collection, struct buf *out)
+enum rdb_dialect serialize_collection(struct data_call *call, struct collection *collection,
+                                      struct buf *out)
 {
+    enum rdb_dialect dialect = collection_ttls(collection)->count > 0 ? RDB_VALKEY : RDB_COMMON;
     uint64_t rank = 0;
 
-    rdb_object_put_type(out, type_of(collection));
-    (void)serialize_part(call, collection, &rank, SIZE_MAX, out);
+    if (dialect == RDB_COMMON) {
+        rdb_object_put_type(out, type_of(collection));
+    } else {
+        buf_put_u8(out, rdb_hash_type_byte(dialect));
+    }
+    (void)serialize_part(call, collection, dialect, &rank, SIZE_MAX, out);
+    return dialect;
 }
 
 /* ---- Into a collection ---- */
@@ -217,7 +234,9 @@ static bool add_element(void *context, const struct rdb_element *element)
                         (struct zset_entry){element->name, element->score});
     default:
         ASSERT(type_of(collection) == VALUE_HASH);
-        return member_put(builder->call, collection, element->name, element->value);
+        /* An expired field is stored too. Active expiry removes it, once all clocks agree. */
+        return member_store(builder->call, collection, element->name,
+                            (struct member){element->value, element->expiry_ms});
     }
 }
 

@@ -151,10 +151,9 @@ def keyed(key, body):
     return body[:1] + string(key) + body[1:]
 
 
-# A module value, both hashes with field TTLs of Redis 7.4, an expired key, a valid key, and a key in database 16.
+# A module value, an array of Redis 8.8, an expired key, a valid key with metadata of a module, and a key in database 16.
 UNSUPPORTED_FILE = file(
     keyed(b"module", b"\x07" + length(2**63, 2, 9, 5) + string(b"x") + length(4) + bytes(8) + length(0)) +
-    keyed(b"ttls", b"\x18" + bytes(8) + length(1, 5) + string(b"f", b"v")) +
-    keyed(b"packed", b"\x19" + bytes(8) + listpack([b"f", b"v", 5])) +
+    keyed(b"array", b"\x1c" + length(2, 1, 7, 0, 1) + bytes(8) + length(7, 0) + string(b"x")) +
     b"\xfc" + struct.pack("<q", 1000) + keyed(b"expired", b"\x00" + string(b"1")) +
-    keyed(b"kept", b"\x00" + string(b"1")) + b"\xfe" + length(16) + keyed(b"far", b"\x00" + string(b"1")))
+    b"\xf3\x01meta" + length(2, 5, 0) + keyed(b"kept", b"\x00" + string(b"1")) + b"\xfe" + length(16) + keyed(b"far", b"\x00" + string(b"1")))

@@ -1,8 +1,9 @@
 #!/usr/bin/python3 -B
 """`ringfort import` from a real redis-server: RDB files, snapshots over PSYNC, and --follow.
 
---long adds a case that suspends a node."""
+The files in recorded/ stand in for newer servers. --long adds a case that suspends a node."""
 
+import ast
 import os
 import signal
 import socket
@@ -21,13 +22,20 @@ READERS = {
     "list": lambda call, key: call("LRANGE", key, 0, -1),
     "set": lambda call, key: sorted(call("SMEMBERS", key)),
     "zset": lambda call, key: call("ZRANGE", key, 0, -1, "WITHSCORES"),
-    "hash": lambda call, key: sorted(pairs(call("HGETALL", key))),
+    "hash": lambda call, key: read_hash(call, key),
     "stream": lambda call, key: read_stream(call, key),
 }
 
 
 def pairs(flat):
     return list(zip(flat[::2], flat[1::2]))
+
+
+def read_hash(call, key):
+    """Return each field and value, with the expiry time if it has one. Redis 7.0 has no HPEXPIRETIME."""
+    items = sorted(pairs(call("HGETALL", key)))
+    times = call("HPEXPIRETIME", key, "FIELDS", len(items), *(name for name, _ in items))
+    return items if isinstance(times, Error) else [item + (time,) * (time > 0) for item, time in zip(items, times)]
 
 
 def read_stream(call, key):
@@ -160,7 +168,7 @@ def an_export_of_the_imported_keys_equals_the_source(world):
 
 def unsupported_keys_are_reported_by_name(world):
     world.clear()
-    world.expect(3, ['key "module": the module type', 'key "ttls": TTLs on hash fields', 'key "packed": TTLs',
+    world.expect(3, ['key "module": the module type', 'key "array": arrays are not supported',
                      'database 16, key "far"', "skipped 1 expired"], world.file(rdb.UNSUPPORTED_FILE))
     check_equal(contents(world.cluster[1].port), {(0, b"kept"): ("string", -1, b"1")}, "the other keys")
 
@@ -309,16 +317,53 @@ def acknowledged_by_import(world, snapshot, commands):
         return status, any(word.isdigit() and int(word) > 0 for word in reader.file.read().split())
 
 
+def the_snapshots_and_streams_of_newer_servers_are_imported(world):
+    for server in ("redis-8.8", "valkey-9.1"):
+        path = os.path.join(os.path.dirname(os.path.abspath(__file__)), "recorded", server)
+        commands, expected = ast.literal_eval(read_text(path + ".txt"))
+        world.clear()
+        with open(path + ".rdb", "rb") as snapshot:
+            result = acknowledged_by_import(world, snapshot.read(), commands)
+        check_equal(result, (0, True), f"the import from {server}: {read_text(world.log)}")
+        found = contents(world.cluster[1].port)
+        check_equal(sorted(found), sorted(expected), f"the keys from {server}")
+        for key, value in expected.items():
+            check_equal(found[key], value, f"{key} from {server}")
+
+
+def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
+    """The key would be copied again, but this source answers no DUMP."""
+    snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000, b"new", 7, FAR_MS])))
+    for field, result in (("new", (0, True)), ("old", (3, False))):
+        world.clear()
+        check_equal(acknowledged_by_import(world, snapshot, [("HINCRBY", "h", field, 1)]), result, f"HINCRBY of {field}")
+
+
+def an_export_keeps_field_ttls_in_either_format(world):
+    path = os.path.join(world.cluster.root, "ttls.rdb")
+    world.clear()
+    with world.cluster[1].connect(60) as client:
+        for key, width in (("small", 1), ("large", 8000)):
+            served(client, "HSET", key, *(word for i in range(80) for word in (i, "v" * width)))
+            for i in range(3):
+                served(client, "HPEXPIREAT", key, FAR_MS + i, "FIELDS", 20, *range(20 * i, 20 * i + 20))
+        served(client, "RESTORE", "copy", 0, served(client, "DUMP", "small"))
+    before = contents(world.cluster[1].port)
+    check_equal((before[0, b"copy"], before[0, b"small"][2][0]), (before[0, b"small"], (b"0", b"v", FAR_MS)), "the copy")
+    for options, header in (((), b"REDIS0012"), (("--format", "valkey"), b"VALKEY080")):
+        run([world.cluster.binary, "export", "-p", str(world.cluster[2].port), *options, path], 200)
+        with open(path, "rb") as file:
+            check_equal(file.read(9), header, "the header")
+        world.clear()
+        world.expect(0, ["Imported 3 keys"], path)
+        check(contents(world.cluster[1].port) == before, f"the keys from a file with {header} are the same")
+
+
 def nothing_is_acknowledged_after_a_loss(world):
     empty = b"REDIS0010\xff" + bytes(8)
     world.clear()
-    check_equal(acknowledged_by_import(world, empty, [("HSETEX", "h", "KEEPTTL", "FIELDS", 1, "f", "2.5"),
-                                                      ("XADD", "x", "KEEPREF", "MAXLEN", "=", 5, "1-1", "KEEPREF", 1)]),
-                (0, True), "the forms of Redis 8")
-    found = contents(world.cluster[1].port)
-    check_equal((found[0, b"h"][2], found[0, b"x"][2][0]), ([(b"f", b"2.5")], [[b"1-1", [b"KEEPREF", b"1"]]]), "their effect")
     for snapshot, commands in ((rdb.UNSUPPORTED_FILE, []),
-                               (empty, [("HSETEX", "h", "PXAT", FAR_MS, "FIELDS", 1, "f", 1)]),
+                               (empty, [("ARSET", "array", 0, 1)]),
                                (empty, [("MOVE", "h", 16)]),
                                (empty, [("FUNCTION", "LOAD", "no library")])):
         check_equal(acknowledged_by_import(world, snapshot, commands), (3, False), f"the result of {commands}")
@@ -357,6 +402,9 @@ def body():
                         keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
                         a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
+                        the_snapshots_and_streams_of_newer_servers_are_imported,
+                        a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
+                        an_export_keeps_field_ttls_in_either_format,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
                        + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
                        World(cluster, port))

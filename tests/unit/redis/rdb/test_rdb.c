@@ -245,7 +245,7 @@ TEST(strings_of_newer_servers_are_read)
         BYTES_LITERAL("\000\020from a newer one\016\000\221Z\3720\264|\333\376"),
         BYTES_LITERAL("\000\020from a newer oneP\000,+\353\336y\035\250{"),
     };
-    uint8_t other[] = "\031new type\016\000checksum";
+    uint8_t other[] = "\034new type\016\000checksum";
     struct buf text;
     buf_init(&text, SIZE_MAX_HERE);
     for (size_t i = 0; i < ARRAY_COUNT(DUMPS); i++) {
