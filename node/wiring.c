@@ -4,6 +4,7 @@
 #include "quorum/maintenance.h"
 #include "quorum/quorum.h"
 #include "redis/command/data/field_purge.h"
+#include "redis/session/session.h"
 
 #include <string.h>
 
@@ -615,6 +616,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .clock_ns = node->clock_ns,
         .watch_script = node->watch_script,
         .tls_loader = node->tls_loader,
+        .session_number = sessions_first_number(node->env.now.wall_ms),
     };
 
     ASSERT(node->clients == NULL);

@@ -446,7 +446,6 @@ static struct blocked_call *find_call(const struct session *session)
 enum run run_client_unblock(struct invocation *in)
 {
     bool is_error = in->argc == 4 && bytes_match_option(in->argv[3], "ERROR");
-    struct session *target = NULL;
     int64_t number;
 
     if (in->argc > 4) {
@@ -459,10 +458,7 @@ enum run run_client_unblock(struct invocation *in)
     if (!invocation_parse_i64(in, in->argv[2], &number)) {
         return RUN_REPLIED;
     }
-    LIST_FOR (item, sessions_all(in->clients)) {
-        struct session *session = CONTAINER_OF(item, struct session, link);
-        target = session->number == (uint64_t)number ? session : target;
-    }
+    struct session *target = sessions_find_client(in->clients, (uint64_t)number);
     struct blocked_call *blocked = target != NULL ? find_call(target) : NULL;
     bool is_early = target != NULL && is_about_to_block(target) &&
                     target->wait.unblocked_at != 1 + target->input.consumed;

@@ -98,7 +98,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->turn = (struct timer){.fire = on_turn, .context = clients};
 
     clients->acl = load_users(options);
-    clients->sessions = sessions_new();
+    clients->sessions = sessions_new(io->session_number);
     clients->output = output_new();
     clients->logins = login_new(clients);
     limits_init(clients);

@@ -228,4 +228,5 @@ struct clients_io {
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. May be NULL. */
     const struct event_log *events;      /* The node's recent changes of state. */
     struct tls_loader tls_loader;
+    uint64_t session_number; /* The sessions get the numbers after this one. */
 };

@@ -8,20 +8,52 @@
 enum { INITIAL_CALLS = 32 }; /* Calls that a session may start before its value sizes are known. */
 
 struct sessions {
-    struct map by_id;
+    struct map by_id, by_number;
     struct list open, closed;
     struct list queues[SESSION_QUEUES_COUNT];
     uint32_t count, paused_count, monitors_count;
     uint64_t last_number;
 };
 
+/* ---- Client ids ---- */
+
+enum { NUMBER_BITS = 43, NUMBERS_PER_MS = 64 };
+
+static const uint64_t NUMBERS_COUNT = 1ULL << NUMBER_BITS;
+
+_Static_assert(CONFIGURATION_MEMBERS_MAX <= 1 << (53 - NUMBER_BITS), "ids are below 2^53");
+
+uint64_t sessions_first_number(int64_t wall_ms)
+{
+    return (uint64_t)wall_ms * NUMBERS_PER_MS % (NUMBERS_COUNT / 2); /* Half is left for the run. */
+}
+
+uint64_t session_client_id(const struct session *session)
+{
+    return (uint64_t)clients_view(session->clients)->self << NUMBER_BITS | session->number;
+}
+
+uint64_t client_id_member(uint64_t client_id)
+{
+    return client_id >> NUMBER_BITS;
+}
+
+struct session *sessions_find_client(const struct clients *clients, uint64_t client_id)
+{
+    return client_id_member(client_id) == clients_view(clients)->self
+               ? map_get(&clients->sessions->by_number, client_id % NUMBERS_COUNT)
+               : NULL;
+}
+
 /* ---- The table ---- */
 
-struct sessions *sessions_new(void)
+struct sessions *sessions_new(uint64_t last_number)
 {
     struct sessions *sessions = mem_alloc_zero(1, sizeof(*sessions));
 
+    sessions->last_number = last_number;
     map_init(&sessions->by_id);
+    map_init(&sessions->by_number);
     list_init(&sessions->open);
     list_init(&sessions->closed);
     for (size_t i = 0; i < SESSION_QUEUES_COUNT; i++) {
@@ -35,6 +67,7 @@ void sessions_free(struct clients *clients)
     ASSERT(clients->sessions->count == 0);
     ASSERT(list_empty(&clients->sessions->closed));
     map_release(&clients->sessions->by_id);
+    map_release(&clients->sessions->by_number);
     mem_free(clients->sessions);
 }
 
@@ -90,6 +123,7 @@ struct session *session_new(struct clients *clients, uint64_t id, enum listener_
 
     list_push_back(&sessions->open, &session->link);
     map_set(&sessions->by_id, id, session);
+    map_set(&sessions->by_number, session->number, session);
     sessions->count++;
     return session;
 }
@@ -130,6 +164,7 @@ void session_remove(struct session *session)
     list_remove(&session->link);
     list_push_back(&sessions->closed, &session->link);
     map_remove(&sessions->by_id, session->id);
+    map_remove(&sessions->by_number, session->number);
     sessions->count--;
     sessions->paused_count -= session->paused;
     sessions->monitors_count -= session->mode.monitor;

@@ -121,7 +121,7 @@ struct session {
     struct list link;       /* In sessions_all, or among the closed sessions. */
     struct list queue_link; /* In a session_queue. */
     uint64_t id;            /* The connection's id in clients_io. */
-    uint64_t number;        /* CLIENT ID */
+    uint64_t number;        /* Grows with each session; see session_client_id. */
     enum listener_mode listener_mode;
     bool paused;           /* The socket is not being read. */
     bool closed;           /* The connection is gone; the struct is freed when the event ends. */
@@ -164,8 +164,27 @@ struct session {
     struct session_keys keys;
 };
 
-/* Return a new clients->sessions, with no session. */
-struct sessions *sessions_new(void);
+/* ---- Client ids ----
+ *
+ *     | 0 (11 bits) | member index (10 bits) | session->number (43 bits) |
+ *
+ * An id is unique in the cluster, and below 2^53, so that JavaScript represents it exactly. */
+
+/* Return the number after which a node that starts at `wall_ms` (Unix ms) numbers its sessions. It
+ * grows by 64 each millisecond and repeats after two years. A node therefore reuses no id of an
+ * earlier run, unless that run averaged over 64,000 connections a second or the clock went back. */
+uint64_t sessions_first_number(int64_t wall_ms);
+/* Return the id that CLIENT ID reports. */
+uint64_t session_client_id(const struct session *session);
+/* Return the member index within a client id. The caller checks that there is such a member. */
+uint64_t client_id_member(uint64_t client_id);
+/* Return the open session of this node that has `client_id`, or NULL. */
+struct session *sessions_find_client(const struct clients *clients, uint64_t client_id);
+
+/* ---- The table ---- */
+
+/* Return a new clients->sessions, with no session. Its numbers follow `last_number`. */
+struct sessions *sessions_new(uint64_t last_number);
 /* Free clients->sessions. Every session must have been freed. */
 void sessions_free(struct clients *clients);
 /* Return the open session with this connection id, or NULL. */

@@ -14,7 +14,7 @@
 
 enum run run_client_id(struct invocation *in)
 {
-    reply_integer(&in->reply, (int64_t)in->session->number);
+    reply_integer(&in->reply, (int64_t)session_client_id(in->session));
     return RUN_REPLIED;
 }
 
@@ -154,7 +154,7 @@ void client_describe(struct buf *out, struct session *session)
     buf_printf(
         out,
         "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s%s%s%s%s%s%s%s db=%u",
-        (unsigned long long)session->number, session->address, local, session->name,
+        (unsigned long long)session_client_id(session), session->address, local, session->name,
         (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
         (unsigned long long)((now_ns - session_active_ns(session)) / 1000000000),
         session->mode.monitor ? "O" : "", listens ? "P" : "",
@@ -195,28 +195,12 @@ enum run run_client_info(struct invocation *in)
 /* Describe the clients whose ids are argv[3] onward, in argument order, including repetitions. */
 static void describe_listed(struct invocation *in, struct buf *out)
 {
-    struct clients *clients = in->clients;
-    uint32_t count = 0;
-    struct session **sessions =
-        ARENA_ARRAY(&clients->arena, struct session *, sessions_count(clients) + 1);
-
-    LIST_FOR (item, sessions_all(clients)) {
-        ASSERT(count < sessions_count(clients));
-        sessions[count++] = CONTAINER_OF(item, struct session, link);
-        ASSERT(count == 1 || sessions[count - 2]->number < sessions[count - 1]->number);
-    }
     for (uint32_t i = 3; i < in->argc; i++) {
         int64_t wanted = 0;
-        uint32_t low = 0, high = count;
         (void)bytes_to_i64(in->argv[i], &wanted);
-        while (low < high) {
-            uint32_t middle = low + (high - low) / 2;
-            bool before = sessions[middle]->number < (uint64_t)wanted;
-            low = before ? middle + 1 : low;
-            high = before ? high : middle;
-        }
-        if (low < count && sessions[low]->number == (uint64_t)wanted) {
-            client_describe(out, sessions[low]);
+        struct session *session = sessions_find_client(in->clients, (uint64_t)wanted);
+        if (session != NULL) {
+            client_describe(out, session);
         }
     }
 }
@@ -400,7 +384,7 @@ static bool matches_kill_filter(struct invocation *in, const struct kill *kill,
     return (kill->address.data == NULL || bytes_equal(kill->address, bytes_of(session->address))) &&
            (kill->local.data == NULL || bytes_equal(kill->local, bytes_of(local))) &&
            (kill->type.data == NULL || client_is_of_type(session, kill->type)) &&
-           (kill->number == 0 || kill->number == session->number) &&
+           (kill->number == 0 || kill->number == session_client_id(session)) &&
            (kill->user == NULL || kill->user == session->user) &&
            !(kill->skip_me && session == in->session);
 }
@@ -454,7 +438,7 @@ enum run run_client_kill(struct invocation *in)
 static bool is_client(struct invocation *in, int64_t number)
 {
     LIST_FOR (item, sessions_all(in->clients)) {
-        if (CONTAINER_OF(item, struct session, link)->number == (uint64_t)number) {
+        if (session_client_id(CONTAINER_OF(item, struct session, link)) == (uint64_t)number) {
             return true;
         }
     }

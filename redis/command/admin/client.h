@@ -6,7 +6,7 @@
 
 #include "redis/session/env.h"
 
-/* CLIENT ID: reply with the connection's id, which is unique within this process. */
+/* CLIENT ID: reply with the connection's id, which is unique in the cluster. */
 enum run run_client_id(struct invocation *in);
 /* CLIENT GETNAME: reply with the connection's name, or with null. */
 enum run run_client_getname(struct invocation *in);

@@ -183,7 +183,7 @@ enum run run_hello(struct invocation *in)
     reply_bulk_text(&in->reply, "proto");
     reply_integer(&in->reply, session->resp);
     reply_bulk_text(&in->reply, "id");
-    reply_integer(&in->reply, (int64_t)session->number);
+    reply_integer(&in->reply, (int64_t)session_client_id(session));
     reply_bulk_text(&in->reply, "mode");
     reply_bulk_text(&in->reply,
                     session->listener_mode == LISTENER_CLUSTER ? "cluster" : "standalone");
