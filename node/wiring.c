@@ -73,9 +73,9 @@ static uint64_t count_local_subscribers(void *context, enum channel_kind kind, s
     return clients_subscribers_count(node_of(context)->clients, kind, channel);
 }
 
-static bool put_report(void *context, struct bytes request, struct buf *out)
+static bool respond(void *context, enum server_topic topic, struct bytes request, struct buf *out)
 {
-    return clients_put_report(node_of(context)->clients, env_of(context)->now, request, out);
+    return clients_respond(node_of(context)->clients, env_of(context)->now, topic, request, out);
 }
 
 static void send_ping(void *context, struct connection *connection)
@@ -144,10 +144,10 @@ static void wire_peer_modules(struct node *node)
         .events = {.context = node, .deliver = on_publication, .resume = on_bus_resumed},
     };
     node->queries = (struct peer_queries){USES_PEERS(node)};
-    node->activity = (struct activity_query){
+    node->server_query = (struct server_query){
         USES(node, links),
         USES(node, queries),
-        .events = {.context = node, .report = put_report},
+        .events = {.context = node, .respond = respond},
     };
     node->subscribers = (struct subscriber_count){
         USES(node, env),
@@ -479,8 +479,8 @@ static void client_query(void *context, const struct cluster_query *query)
     case CLUSTER_QUERY_SUBSCRIBERS:
         subscriber_count_start(&node->subscribers, query->subscribers, query->waiter);
         break;
-    case CLUSTER_QUERY_REPORTS:
-        activity_query_start(&node->activity, query->report_request, query->waiter);
+    case CLUSTER_QUERY_SERVERS:
+        server_query_start(&node->server_query, query->server, query->waiter);
         break;
     default:
         quorum_query(node->env.quorum, node->env.now, query);

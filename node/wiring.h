@@ -13,7 +13,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/view_cache.h"
 #include "node/frames.h"
-#include "node/peer/activity_query.h"
+#include "node/peer/server_query.h"
 #include "node/peer/subscriber_count.h"
 #include "node/shutdown.h"
 #include "node/snapshots.h"
@@ -32,7 +32,7 @@ struct node {
     struct pubsub_bus bus;
     struct peer_queries queries;
     struct subscriber_count subscribers;
-    struct activity_query activity;
+    struct server_query server_query;
 
     /* node/identity */
     struct identity identity;

@@ -17,6 +17,7 @@
 #include "quorum/record/txn_request.h"
 #include "quorum/snapshot/request.h"
 
+struct server_request;
 struct subscribers_query;
 
 /* Each comment gives the argument of the query and the type of its result. */
@@ -31,7 +32,7 @@ enum cluster_query_kind {
     CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
     CLUSTER_QUERY_SHARE_USERS, /* `catalog`, for all nodes -> bool: a majority has stored it */
     CLUSTER_QUERY_SUBSCRIBERS, /* `subscribers`, on other nodes -> one uint64_t per channel */
-    CLUSTER_QUERY_REPORTS,     /* `report_request`, to other nodes -> struct member_responses */
+    CLUSTER_QUERY_SERVERS,     /* `server`, to other nodes -> struct member_responses */
 };
 
 struct cluster_query {
@@ -47,7 +48,7 @@ struct cluster_query {
         } snapshot;
         struct bytes catalog;
         const struct subscribers_query *subscribers;
-        struct bytes report_request;
+        const struct server_request *server;
     };
     struct callback waiter;
 };

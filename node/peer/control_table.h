@@ -212,13 +212,15 @@ CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, t
     FIELD_NUMBER(1, uint64_t, stored) /* The version that the sender has stored. */
     FIELD_BYTES(2, catalog)           /* The sender's newest one, or empty. */)
 
-/* Asks for a report of recent activity, for RF.ACTIVITY. */
-CONTROL(133, ACTIVITY, activity, activity_query_on_request, &node->activity, true,
-    FIELD_BYTES(1, request) /* `redis/activity/report.h` has the format. */)
+/* A request to the receiver's Redis server. An unknown topic is answered with UNSUPPORTED. */
+CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_query, true,
+    FIELD_BYTES(1, body)
+    /* 0: `redis/activity/report.h` has the formats; 1: `redis/command/client_search.h`. */
+    FIELD_NUMBER(2, uint8_t, topic))
 
-/* The report. */
-CONTROL(134, ACTIVITY_RESPONSE, activity_response, peer_query_on_response, &node->queries, true,
-    FIELD_BYTES(1, report, .max = 128 * 1024))
+/* The server's response. */
+CONTROL(134, SERVER_RESPONSE, server_response, peer_query_on_response, &node->queries, true,
+    FIELD_BYTES(1, body, .max = 128 * 1024))
 
 #undef CONTROL
 #undef CONTROL_OF

@@ -5,7 +5,7 @@ static const uint64_t REQUEST_BIT = 1ULL << 63;
 
 struct query {
     struct list link;
-    struct peer_query_request request; /* Without its message. */
+    struct peer_query_request request; /* Without its pointers. */
     uint64_t number;
     struct timer timer; /* The timeout, or at once when the last connection has closed. */
     struct arena arena; /* Holds the two arrays and the responses. */
@@ -67,6 +67,7 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
 
     query->request = *request;
     query->request.control = NULL;
+    query->request.only_member = NULL;
     control.request = query->number = REQUEST_BIT | ++queries->serial;
     query->timer = (struct timer){.fire = finish, .context = queries};
     timer_set(queries->env->timers, &query->timer,
@@ -78,7 +79,8 @@ void peer_query_start(struct peer_queries *queries, const struct peer_query_requ
     list_push_back(&queries->queries, &query->link);
     for (unsigned i = 0; i < count; i++) {
         const struct link_peer *peer = &queries->links->peers[i];
-        if (peer->connection != NULL && !peer->connection->blocked && peer->live) {
+        bool is_wanted = request->only_member == NULL || *request->only_member == i;
+        if (is_wanted && peer->connection != NULL && !peer->connection->blocked && peer->live) {
             query->awaited[i] = peer->connection->id;
             query->pending++;
             link_send_control(queries->links, peer->connection, control);

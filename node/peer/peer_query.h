@@ -10,6 +10,7 @@
 struct peer_query_request {
     const struct control *control;
     enum wire_type response_type;
+    const uint16_t *only_member; /* If not NULL, no other member is asked. */
     uint32_t timeout_ms;
     /* Called exactly once. `responses` has one message per member index, which is NULL if the
      * member has not responded. `request` and `responses` are borrowed for the call. */

@@ -443,33 +443,19 @@ static struct blocked_call *find_call(const struct session *session)
     return NULL;
 }
 
-enum run run_client_unblock(struct invocation *in)
+bool blocked_unblock(struct session *session, bool with_error)
 {
-    bool is_error = in->argc == 4 && bytes_match_option(in->argv[3], "ERROR");
-    int64_t number;
+    struct blocked_call *blocked = find_call(session);
+    bool is_early =
+        is_about_to_block(session) && session->wait.unblocked_at != 1 + session->input.consumed;
 
-    if (in->argc > 4) {
-        return invocation_subcommand_error(in);
-    }
-    if (in->argc == 4 && !is_error && !bytes_match_option(in->argv[3], "TIMEOUT")) {
-        reply_error(&in->reply, "ERR CLIENT UNBLOCK reason should be TIMEOUT or ERROR");
-        return RUN_REPLIED;
-    }
-    if (!invocation_parse_i64(in, in->argv[2], &number)) {
-        return RUN_REPLIED;
-    }
-    struct session *target = sessions_find_client(in->clients, (uint64_t)number);
-    struct blocked_call *blocked = target != NULL ? find_call(target) : NULL;
-    bool is_early = target != NULL && is_about_to_block(target) &&
-                    target->wait.unblocked_at != 1 + target->input.consumed;
-    reply_integer(&in->reply, blocked != NULL || is_early); /* end_wait reuses the buffer. */
     if (blocked != NULL) {
-        end_wait(blocked, is_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
+        end_wait(blocked, with_error ? ENDING_UNBLOCK : ENDING_TIMEOUT);
     } else if (is_early) {
-        target->wait.unblocked_at = 1 + target->input.consumed;
-        target->wait.unblocks_with_error = is_error;
+        session->wait.unblocked_at = 1 + session->input.consumed;
+        session->wait.unblocks_with_error = with_error;
     }
-    return RUN_REPLIED;
+    return blocked != NULL || is_early;
 }
 
 void blocked_on_close(struct session *session)

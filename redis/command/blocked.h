@@ -24,10 +24,9 @@ void blocked_free(struct clients *clients);
 /* Run a checked request with PATH_BLOCKING, outside MULTI. The errors are those of
  * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
 enum run run_blocking(struct invocation *in);
-/* CLIENT UNBLOCK id [TIMEOUT|ERROR]: end the wait of a client of this node, and reply with 1. Reply
- * with 0 if there is no such client, if it runs no blocking command, or if its wait is already
- * ending. A client counts as blocked before its first attempt has ended, or even begun. */
-enum run run_client_unblock(struct invocation *in);
+/* End the session's wait as if it had timed out, or with -UNBLOCKED, for CLIENT UNBLOCK. Return
+ * false if the session is not blocked. No reply may be half written. */
+bool blocked_unblock(struct session *session, bool with_error);
 /* End the wait of a blocked session whose calls have just been detached. */
 void blocked_on_close(struct session *session);
 /* End all waits with an error, because the node is shutting down. */

@@ -9,6 +9,7 @@
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
+#include "redis/command/client_search.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/field_purge.h"
 #include "redis/command/dispatch.h"
@@ -304,23 +305,27 @@ enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
     return transact_execute(clients, program, view, output);
 }
 
-/* ---- Activity reports ---- */
+/* ---- Requests of other nodes ---- */
 
-bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
-                        struct buf *out)
+static bool put_report(struct clients *clients, struct bytes request, struct buf *out)
 {
     struct report_request decoded;
+    bool is_valid = report_get_request(request, &decoded);
 
-    if (!report_get_request(request, &decoded)) {
-        return false;
+    if (is_valid) {
+        report_put(clients, &decoded, out);
     }
-    /* No session may run here, because a command could close the connection of the request. */
-    ASSERT(clients->depth == 0);
-    clients->now = now;
-    activity_on_event(clients);
-    report_put(clients, &decoded, out);
-    arena_reset(&clients->arena);
-    return true;
+    return is_valid;
+}
+
+bool clients_respond(struct clients *clients, struct now now, enum server_topic topic,
+                     struct bytes request, struct buf *out)
+{
+    enter(clients, now);
+    bool is_valid = topic == SERVER_TOPIC_ACTIVITY ? put_report(clients, request, out)
+                                                   : client_search_respond(clients, request, out);
+    leave(clients);
+    return is_valid;
 }
 
 /* ---- Users ---- */

@@ -63,9 +63,10 @@ void clients_on_key_changed(struct clients *clients, struct now now, struct byte
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output);
-/* Append this node's activity report for another node. Return false if `request` is malformed. */
-bool clients_put_report(struct clients *clients, struct now now, struct bytes request,
-                        struct buf *out);
+/* Carry out the request of another node, and append the response to `out`. Return false if the
+ * request is malformed. */
+bool clients_respond(struct clients *clients, struct now now, enum server_topic topic,
+                     struct bytes request, struct buf *out);
 
 /* ---- Users ---- */
 

@@ -24,6 +24,7 @@
 #include "redis/command/admin/syntax.h"
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
+#include "redis/command/client_search.h"
 #include "redis/command/data/bulk_write.h"
 #include "redis/command/data/causal.h"
 #include "redis/command/data/flush.h"

@@ -2,18 +2,28 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
+#define CLIENT_FILTERS \
+     "[ID=id(client-id:integer...)] [TYPE=type<=normal:NORMAL|=master:MASTER|=replica:REPLICA|" \
+     "=pubsub:PUBSUB>] [USER=username:string] [ADDR=ip:port:string] [LADDR=ip:port:string] " \
+     "[SKIPME=yes/no:string] [MAXAGE=seconds:integer] [IDLE=seconds:integer] [NAME=name:string] " \
+     "[FLAGS=flags:string] [LIB-NAME=libname:string] [LIB-VER=libver:string] [DB=index:integer] " \
+     "[CAPA=capabilities:string] [IP=ip:string] [negation(not-filter:string value:string)...]"
     {"auth", -2, EXCLUSIVE | NO_AUTH | COMMAND_PASSWORD,
      "noscript loading stale fast no_auth allow_busy", "fast connection", 0, 0, 0, NULL, "",
      "1.0.0", "connection",
      "Logs this connection in with a password, as the named user or the default user.",
      "[username:string@6.0.0] password:string", PATH_HANDLER, run_auth, 0},
     {"client", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "2.4.0", "connection",
-     "Inspects and controls the client connections of this node.",
+     "Inspects and controls client connections.",
      "", PATH_HANDLER, NULL, 0},
     {"client|caching", 3, 0, "noscript loading stale", "slow connection", 0, 0, 0, NULL, "",
      "6.0.0", "connection",
      "Fails, because it requires tracking, which is not supported.",
      "mode<=yes:YES|=no:NO>", PATH_HANDLER, run_client_caching, 0},
+    {"client|capa", -3, EXCLUSIVE, "noscript loading stale", "slow connection", 0, 0, 0, NULL, "",
+     "8.0.0", "connection",
+     "Records the capabilities of the client, for the filters of CLIENT LIST.",
+     "capability:string...", PATH_HANDLER, run_client_capa, 0},
     {"client|getname", 2, 0, "noscript loading stale", "slow connection", 0, 0, 0, NULL, "",
      "2.6.9", "connection",
      "Returns the name of this connection, or null.",
@@ -34,21 +44,16 @@
      "nondeterministic_output", "6.2.0", "connection",
      "Describes this connection in the format of CLIENT LIST.",
      "", PATH_HANDLER, run_client_info, 0},
-    {"client|kill", -3, EXCLUSIVE, "admin noscript loading stale",
+    {"client|kill", -3, EXCLUSIVE | EXPENSIVE, "admin noscript loading stale",
      "admin slow dangerous connection", 0, 0, 0, NULL, "", "2.4.0", "connection",
-     "Closes the connections to this node that match all the filters.",
-     "filter<ip:port:string!2.8.12|new-format<[ID=client-id:integer@2.8.12]|"
-     "[TYPE=normal_master_slave_pubsub<=normal:NORMAL|=master:MASTER@3.2.0|=slave:SLAVE|"
-     "=replica:REPLICA@5.0.0|=pubsub:PUBSUB>@2.8.12]|[USER=username:string]|"
-     "[ADDR=ip:port:string]|[LADDR=ip:port:string@6.2.0]|[SKIPME=yes/no:string]>...>",
+     "Closes the connections that match all the filters, in standalone mode on all nodes.",
+     "filter<ip:port:string!2.8.12|new-format(" CLIENT_FILTERS ")>",
      PATH_HANDLER, run_client_kill, 0},
     {"client|list", -2, EXPENSIVE, "admin noscript loading stale",
      "admin slow dangerous connection", 0, 0, 0, NULL, "nondeterministic_output", "2.4.0",
      "connection",
-     "Describes the connections to this node, one per line.",
-     "[TYPE=normal_master_replica_pubsub<=normal:NORMAL|=master:MASTER|=replica:REPLICA|"
-     "=pubsub:PUBSUB>@5.0.0] [ID=id(client-id:integer...)@6.2.0]",
-     PATH_HANDLER, run_client_list, 0},
+     "Describes the connections that match all the filters, in standalone mode of all nodes.",
+     CLIENT_FILTERS, PATH_HANDLER, run_client_list, 0},
     {"client|maint_notifications", -3, EXCLUSIVE, "noscript loading stale", "slow connection", 0, 0,
      0, NULL, "", "8.4.0", "connection",
      "Subscribes this connection to SMIGRATED pushes, sent when slots move.",
@@ -91,7 +96,7 @@
      "", PATH_HANDLER, run_client_trackinginfo, 0},
     {"client|unblock", -3, 0, "admin noscript loading stale", "admin slow dangerous connection", 0,
      0, 0, NULL, "", "5.0.0", "connection",
-     "Ends the wait of a blocked client of this node.",
+     "Ends the wait of a blocked client, in standalone mode on any node.",
      "client-id:integer [timeout_error<=timeout:TIMEOUT|=error:ERROR>]",
      PATH_HANDLER, run_client_unblock, 0},
     {"client|unpause", 2, 0, "admin noscript loading stale", "admin slow dangerous connection", 0,

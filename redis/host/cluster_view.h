@@ -162,6 +162,21 @@ struct subscribers_query {
     uint32_t names_count;
 };
 
+/* What a node can ask the Redis server of another. The values are part of the peer protocol. */
+enum server_topic {
+    SERVER_TOPIC_ACTIVITY, /* redis/activity/report.h */
+    SERVER_TOPIC_CLIENTS,  /* redis/command/client_search.h */
+    SERVER_TOPICS_COUNT,
+};
+
+/* A request to the Redis servers of other members. A response has at most 128 KB. */
+struct server_request {
+    enum server_topic topic;
+    struct bytes body;
+    const uint16_t *only_member; /* NULL: all live members are asked. */
+    uint32_t timeout_ms;
+};
+
 /* What the client side can ask of its node. */
 struct clients_io {
     void *context;

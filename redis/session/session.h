@@ -96,6 +96,7 @@ struct session_mode {
     bool readonly;              /* READONLY. Only CLIENT LIST uses it. */
     bool monitor;               /* MONITOR. Set by session_set_monitor. */
     bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
+    bool follows_redirects;     /* CLIENT CAPA redirect. Only CLIENT LIST uses it. */
     bool bulk_load;             /* RF.BULKLOAD */
 };
 

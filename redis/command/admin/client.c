@@ -3,7 +3,6 @@
 #include "redis/acl/acl.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
-#include "redis/session/lifecycle.h"
 #include "redis/session/limits.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
@@ -119,10 +118,18 @@ enum run run_client_flag(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- CLIENT INFO, CLIENT LIST ---- */
+enum run run_client_capa(struct invocation *in)
+{
+    for (uint32_t i = 2; i < in->argc; i++) {
+        in->session->mode.follows_redirects |= bytes_match_option(in->argv[i], "redirect");
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
 
-/* Write the advertised host:port of the session's listener to `out`, truncated to `size` bytes. */
-static void client_local(const struct session *session, char *out, size_t size)
+/* ---- CLIENT INFO ---- */
+
+const char *client_local_address(const struct session *session, char out[CLIENT_TEXT_SIZE])
 {
     const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
@@ -130,37 +137,46 @@ static void client_local(const struct session *session, char *out, size_t size)
     const char *host = self == NULL ? "" : cluster ? self->cluster_ip : self->client_host;
     unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
 
-    snprintf(out, size, strchr(host, ':') == NULL ? "%s:%u" : "[%s]:%u", host, port);
+    snprintf(out, CLIENT_TEXT_SIZE, strchr(host, ':') == NULL ? "%s:%u" : "[%s]:%u", host, port);
+    return out;
 }
 
-/* Return true if the session has this CLIENT LIST type, in any case. A session is either "normal"
- * or "pubsub". */
-static bool client_is_of_type(const struct session *session, struct bytes type)
+const char *client_flags(const struct session *session, char out[CLIENT_TEXT_SIZE])
 {
-    MAYBE(session->mode.monitor); /* A monitor counts as a normal client, as in Redis. */
-    return bytes_match_option(type, pubsub_is_subscriber(session) ? "pubsub" : "normal");
+    const struct {
+        char letter;
+        bool is_set;
+    } flags[] = {
+        {'O', session->mode.monitor},
+        {'P', pubsub_is_subscriber(session)},
+        {'x', session->transaction != NULL},
+        {'b', session->block == BLOCK_PAUSE || session->wait.call != NULL},
+        {'r', session->mode.readonly},
+        {'e', session->mode.no_evict},
+        {'T', session->mode.no_touch},
+    };
+    size_t size = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
+        if (flags[i].is_set) {
+            out[size++] = flags[i].letter;
+        }
+    }
+    out[size] = '\0';
+    return size == 0 ? "N" : out;
 }
 
 void client_describe(struct buf *out, struct session *session)
 {
     uint64_t now_ns = session->clients->now.ns;
-    bool blocked = session->block == BLOCK_PAUSE || session->wait.call != NULL;
-    bool listens = pubsub_is_subscriber(session);
-    bool no_flags = !session->mode.no_evict && !session->mode.no_touch && !session->mode.monitor &&
-                    !blocked && !listens && session->transaction == NULL && !session->mode.readonly;
-    char local[160];
+    char local[CLIENT_TEXT_SIZE], flags[CLIENT_TEXT_SIZE];
 
-    client_local(session, local, sizeof(local));
-    buf_printf(
-        out,
-        "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s%s%s%s%s%s%s%s db=%u",
-        (unsigned long long)session_client_id(session), session->address, local, session->name,
-        (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
-        (unsigned long long)((now_ns - session_active_ns(session)) / 1000000000),
-        session->mode.monitor ? "O" : "", listens ? "P" : "",
-        session->transaction != NULL ? "x" : "", blocked ? "b" : "",
-        session->mode.readonly ? "r" : "", session->mode.no_evict ? "e" : "",
-        session->mode.no_touch ? "T" : "", no_flags ? "N" : "", session->database);
+    buf_printf(out, "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u",
+               (unsigned long long)session_client_id(session), session->address,
+               client_local_address(session, local), session->name,
+               (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
+               (unsigned long long)((now_ns - session_active_ns(session)) / 1000000000),
+               client_flags(session, flags), session->database);
     buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions.counts[CHANNEL_NAME],
                session->subscriptions.counts[CHANNEL_PATTERN],
                session->subscriptions.counts[CHANNEL_SHARD],
@@ -187,77 +203,6 @@ enum run run_client_info(struct invocation *in)
 
     buf_init(&text, DESCRIPTIONS_SIZE_MAX);
     client_describe(&text, in->session);
-    reply_verbatim(&in->reply, buf_bytes(&text));
-    buf_release(&text);
-    return RUN_REPLIED;
-}
-
-/* Describe the clients whose ids are argv[3] onward, in argument order, including repetitions. */
-static void describe_listed(struct invocation *in, struct buf *out)
-{
-    for (uint32_t i = 3; i < in->argc; i++) {
-        int64_t wanted = 0;
-        (void)bytes_to_i64(in->argv[i], &wanted);
-        struct session *session = sessions_find_client(in->clients, (uint64_t)wanted);
-        if (session != NULL) {
-            client_describe(out, session);
-        }
-    }
-}
-
-/* Parse the filter of CLIENT LIST. Return false after replying with an error. */
-static bool list_parse(struct invocation *in, struct bytes *type, bool *by_id)
-{
-    struct bytes word = invocation_arg(in, 2);
-    struct bytes value = invocation_arg(in, 3);
-
-    if (in->argc == 4 && bytes_match_option(word, "TYPE")) {
-        bool known = bytes_match_option(value, "master") || bytes_match_option(value, "replica") ||
-                     bytes_match_option(value, "slave") || bytes_match_option(value, "pubsub");
-        if (!known && !bytes_match_option(value, "normal")) {
-            reply_error_with_argument(&in->reply, "ERR Unknown client type '", value, "'");
-            return false;
-        }
-        *type = value;
-        return true;
-    }
-    if (in->argc > 3 && bytes_match_option(word, "ID")) {
-        for (uint32_t i = 3; i < in->argc; i++) {
-            int64_t number;
-            if (!bytes_to_i64(in->argv[i], &number)) {
-                reply_error(&in->reply, "ERR Invalid client ID");
-                return false;
-            }
-        }
-        *by_id = true;
-        return true;
-    }
-    if (in->argc != 2) {
-        invocation_syntax_error(in);
-        return false;
-    }
-    return true;
-}
-
-enum run run_client_list(struct invocation *in)
-{
-    struct bytes type = {NULL, 0};
-    bool by_id = false;
-    struct buf text;
-
-    if (!list_parse(in, &type, &by_id)) {
-        return RUN_REPLIED;
-    }
-    buf_init(&text, DESCRIPTIONS_SIZE_MAX);
-    LIST_FOR (item, sessions_all(in->clients)) {
-        struct session *session = CONTAINER_OF(item, struct session, link);
-        if (!by_id && (type.data == NULL || client_is_of_type(session, type))) {
-            client_describe(&text, session);
-        }
-    }
-    if (by_id) {
-        describe_listed(in, &text);
-    }
     reply_verbatim(&in->reply, buf_bytes(&text));
     buf_release(&text);
     return RUN_REPLIED;
@@ -319,116 +264,6 @@ enum run run_client_reply(struct invocation *in)
         session->mode.reply_skip = !session->mode.reply_off;
     } else {
         return invocation_syntax_error(in);
-    }
-    return RUN_REPLIED;
-}
-
-/* ---- CLIENT KILL ---- */
-
-struct kill {
-    struct bytes address, local, type; /* NULL data matches any client. */
-    const struct acl_user *user;       /* NULL matches any client. */
-    uint64_t number;                   /* The client id; 0 matches any client. */
-    bool skip_me;
-};
-
-/* Parse one filter of CLIENT KILL. Return false after replying with an error. */
-static bool kill_option(struct invocation *in, struct kill *kill, struct bytes name,
-                        struct bytes value)
-{
-    int64_t number;
-
-    if (bytes_match_option(name, "ID")) {
-        if (!bytes_to_i64(value, &number) || number < 1) {
-            reply_error(&in->reply, "ERR client-id should be greater than 0");
-            return false;
-        }
-        kill->number = (uint64_t)number;
-    } else if (bytes_match_option(name, "TYPE")) {
-        static const char *const TYPES[] = {"normal", "slave", "replica", "pubsub", "master"};
-        bool known = false;
-        for (size_t i = 0; i < ARRAY_COUNT(TYPES); i++) {
-            known = known || bytes_match_option(value, TYPES[i]);
-        }
-        if (!known) {
-            reply_error_with_argument(&in->reply, "ERR Unknown client type '", value, "'");
-            return false;
-        }
-        kill->type = value;
-    } else if (bytes_match_option(name, "ADDR")) {
-        kill->address = value;
-    } else if (bytes_match_option(name, "LADDR")) {
-        kill->local = value;
-    } else if (bytes_match_option(name, "USER")) {
-        kill->user = acl_find(in->clients->acl, value);
-        if (kill->user == NULL) {
-            reply_error_with_argument(&in->reply, "ERR No such user '", value, "'");
-            return false;
-        }
-    } else if (bytes_match_option(name, "SKIPME") &&
-               (bytes_match_option(value, "yes") || bytes_match_option(value, "no"))) {
-        kill->skip_me = bytes_match_option(value, "yes");
-    } else {
-        invocation_syntax_error(in);
-        return false;
-    }
-    return true;
-}
-
-static bool matches_kill_filter(struct invocation *in, const struct kill *kill,
-                                struct session *session)
-{
-    char local[160];
-
-    client_local(session, local, sizeof(local));
-    return (kill->address.data == NULL || bytes_equal(kill->address, bytes_of(session->address))) &&
-           (kill->local.data == NULL || bytes_equal(kill->local, bytes_of(local))) &&
-           (kill->type.data == NULL || client_is_of_type(session, kill->type)) &&
-           (kill->number == 0 || kill->number == session_client_id(session)) &&
-           (kill->user == NULL || kill->user == session->user) &&
-           !(kill->skip_me && session == in->session);
-}
-
-enum run run_client_kill(struct invocation *in)
-{
-    struct kill kill = {.skip_me = in->argc > 3};
-    unsigned killed = 0;
-
-    if (in->argc == 3) {
-        kill.address = in->argv[2];
-    } else {
-        for (uint32_t i = 2; i < in->argc; i += 2) {
-            if (i + 1 == in->argc) {
-                return invocation_syntax_error(in);
-            }
-            if (!kill_option(in, &kill, in->argv[i], in->argv[i + 1])) {
-                return RUN_REPLIED;
-            }
-        }
-    }
-    bool kills_self = false;
-    LIST_FOR_SAFE (item, after, sessions_all(in->clients)) {
-        struct session *session = CONTAINER_OF(item, struct session, link);
-        if (!matches_kill_filter(in, &kill, session)) {
-            continue;
-        }
-        killed++;
-        kills_self = kills_self || session == in->session;
-        if (session != in->session) {
-            lifecycle_close(session);
-        }
-    }
-    in->reply =
-        call_reply(in->call); /* Closing other sessions has flushed the shared output buffer. */
-    if (in->argc > 3) {
-        reply_integer(&in->reply, killed);
-    } else if (killed > 0) {
-        reply_ok(&in->reply);
-    } else {
-        reply_error(&in->reply, "ERR No such client");
-    }
-    if (kills_self) {
-        lifecycle_close_after_replies(in->session);
     }
     return RUN_REPLIED;
 }

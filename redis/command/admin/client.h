@@ -1,10 +1,12 @@
 /* redis/command/admin/client.h - the CLIENT command, which names, describes and controls
  * connections.
  *
- * Every subcommand acts on the connections of this node only. */
+ * These subcommands act on this node only. redis/command/client_search.h has the others. */
 #pragma once
 
 #include "redis/session/env.h"
+
+enum { CLIENT_TEXT_SIZE = 160 };
 
 /* CLIENT ID: reply with the connection's id, which is unique in the cluster. */
 enum run run_client_id(struct invocation *in);
@@ -21,13 +23,17 @@ enum run run_client_setinfo(struct invocation *in);
 /* CLIENT NO-EVICT (variant 0) and NO-TOUCH (1) ON|OFF: NO-EVICT exempts the connection from
  * maxmemory-clients. With NO-TOUCH, its reads do not reset OBJECT IDLETIME. */
 enum run run_client_flag(struct invocation *in);
+/* CLIENT CAPA capability ...: record that the client follows redirects, for the filter CAPA. Other
+ * capabilities are ignored. */
+enum run run_client_capa(struct invocation *in);
+/* Return the advertised host:port of the session's listener. The result is in `out`. */
+const char *client_local_address(const struct session *session, char out[CLIENT_TEXT_SIZE]);
+/* Return the session's flags as CLIENT LIST shows them. The result may be in `out`. */
+const char *client_flags(const struct session *session, char out[CLIENT_TEXT_SIZE]);
 /* Append the session's line of CLIENT LIST, including the newline. */
 void client_describe(struct buf *out, struct session *session);
 /* CLIENT INFO: reply with this connection's line of CLIENT LIST. */
 enum run run_client_info(struct invocation *in);
-/* CLIENT LIST [TYPE type | ID id ...]: describe this node's connections. An unknown type or a
- * non-integer id is an error. */
-enum run run_client_list(struct invocation *in);
 
 /* CLIENT PAUSE ms [WRITE|ALL]: delay commands on this node. As in Redis, an active pause is never
  * shortened, or weakened from ALL to WRITE. */
@@ -36,9 +42,6 @@ enum run run_client_pause(struct invocation *in);
 enum run run_client_unpause(struct invocation *in);
 /* CLIENT REPLY ON|OFF|SKIP: turn the connection's replies on or off, or skip the next one. */
 enum run run_client_reply(struct invocation *in);
-/* CLIENT KILL ip:port, or CLIENT KILL filter value ...: close the matching connections. The first
- * form replies with OK, or with an error if none matches; the second replies with their number. */
-enum run run_client_kill(struct invocation *in);
 /* CLIENT TRACKING ON|OFF [option ...]: accept only OFF. A node cannot send invalidations, because
  * it does not see writes made through other nodes. */
 enum run run_client_tracking(struct invocation *in);

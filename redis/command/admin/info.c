@@ -11,6 +11,7 @@
 enum {
     INFO_TEXT_MAX = 64 * 1024 * 1024,
     ACTIVITY_DEFAULT_S = 60,
+    ACTIVITY_TIMEOUT_MS = 750,
     ACTIVITY_MAX_S = TIMELINE_INTERVALS * TIMELINE_INTERVAL_MS / 1000,
     ACTIVITY_PEER_EVENTS = 1024, /* The other nodes together send at most about this many. */
 };
@@ -126,8 +127,10 @@ enum run run_rf_activity(struct invocation *in)
     };
     buf_init(&encoded, SIZE_MAX);
     report_put_request(request, &encoded);
-    struct cluster_query query = {CLUSTER_QUERY_REPORTS, .report_request = buf_bytes(&encoded)};
-    operation_query(in->call, query, on_reports, &(struct member_responses){0});
+    const struct server_request ask = {SERVER_TOPIC_ACTIVITY, buf_bytes(&encoded),
+                                       .timeout_ms = ACTIVITY_TIMEOUT_MS};
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_SERVERS, .server = &ask},
+                    on_reports, &(struct member_responses){0});
     buf_release(&encoded);
     return RUN_STARTED;
 }

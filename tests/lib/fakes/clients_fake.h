@@ -52,8 +52,9 @@ struct fake_pending {
      * a snapshot request, is in op.value. */
     struct op op;
     struct list_query query;
-    uint64_t stream;      /* Of a transaction. */
-    uint32_t names_count; /* Of a query for subscribers. */
+    uint64_t stream;         /* Of a transaction. */
+    uint32_t names_count;    /* Of a query for subscribers. */
+    enum server_topic topic; /* Of a query to other servers. Its body is in op.value. */
 };
 
 struct fake {
@@ -105,6 +106,7 @@ struct fake {
     unsigned accepted;            /* The number of accepted RF.RECOVER requests. */
     struct verify_result verified;
     uint64_t (*clock_ns)(void);
+    struct fake *second; /* If not NULL: the node that responds about the clients of n2. */
 };
 
 static inline struct bytes fake_copy(struct bytes bytes)
@@ -556,6 +558,25 @@ static inline void fake_subscribers(struct fake *fake, uint32_t names_count, str
     mem_free(counts);
 }
 
+/* The other nodes send no activity reports, and have no clients unless there is fake->second. */
+static inline void fake_servers(struct fake *fake, const struct fake_pending *pending)
+{
+    const struct bytes none = BYTES_LITERAL("\0\0");
+    struct bytes bodies[FAKE_MEMBERS] = {none, none, none};
+    bool is_about_clients = pending->topic == SERVER_TOPIC_CLIENTS;
+    struct buf response;
+
+    buf_init(&response, 128 * 1024);
+    if (is_about_clients && fake->second != NULL) {
+        ck_assert(clients_respond(fake->second->clients, fake->now, pending->topic,
+                                  pending->op.value, &response));
+        bodies[1] = buf_bytes(&response);
+    }
+    callback_run(&pending->waiter,
+                 &(struct member_responses){bodies, is_about_clients ? FAKE_MEMBERS : 0});
+    buf_release(&response);
+}
+
 /* Answer a query, and free its copies. */
 static inline void fake_run(struct fake *fake, const struct fake_pending *pending)
 {
@@ -582,8 +603,8 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_SUBSCRIBERS:
         fake_subscribers(fake, pending->names_count, pending->waiter);
         break;
-    case CLUSTER_QUERY_REPORTS: /* The other nodes never respond. */
-        callback_run(&pending->waiter, &(struct member_responses){0});
+    case CLUSTER_QUERY_SERVERS:
+        fake_servers(fake, pending);
         break;
     }
     mem_free((void *)(uintptr_t)pending->op.key.data);
@@ -622,7 +643,9 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
     case CLUSTER_QUERY_SUBSCRIBERS:
         pending.names_count = query->subscribers->names_count;
         break;
-    case CLUSTER_QUERY_REPORTS:
+    case CLUSTER_QUERY_SERVERS:
+        pending.topic = query->server->topic;
+        pending.op.value = query->server->body;
         break;
     }
     pending.op.key = fake_copy(pending.op.key);
