@@ -45,10 +45,14 @@ enum log_level_option { OPTION_LOG_DEBUG, OPTION_LOG_INFO, OPTION_LOG_WARNING, O
 enum allow_open_option { ALLOW_OPEN_NO, ALLOW_OPEN_HTTP, ALLOW_OPEN_YES };
 enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL };
 
-/* When an option can be set. */
+/* When an option can be set, and on which nodes. */
 enum option_setting {
-    SET_AT_RUN_TIME, /* CONFIG SET changes the option. */
-    SET_UP_TO_START, /* CONFIG SET may not exceed the startup value, which sizes a resource. */
+    /* CONFIG SET changes the option on all nodes, durably. The value overrides the configuration
+     * file. No rule of options_check may involve such an option. */
+    SET_FOR_CLUSTER,
+    SET_AT_RUN_TIME, /* CONFIG SET changes the option on one node, until that node stops. */
+    SET_UP_TO_START, /* The same, but it may not exceed the startup value, which sizes a resource.
+                      */
     SET_AT_RESTART,
     SET_NEVER, /* The option applies when the cluster is created. */
 };

@@ -14,17 +14,31 @@ static const struct redis_setting SETTINGS[] = {
     {"list-compress-depth", NULL, "0", SETTING_INT32, 0},
     {"list-max-listpack-size", "list-max-ziplist-size", "-2", SETTING_INT32, INT32_MIN},
     {"set-max-intset-entries", NULL, "512", SETTING_INT64, 0},
+    {"set-max-listpack-entries", NULL, "128", SETTING_INT64, 0},
+    {"set-max-listpack-value", NULL, "64", SETTING_MEMORY, 0},
     {"stream-node-max-bytes", NULL, "4096", SETTING_MEMORY, 0},
     {"zset-max-listpack-entries", "zset-max-ziplist-entries", "128", SETTING_INT64, 0},
     {"zset-max-listpack-value", "zset-max-ziplist-value", "64", SETTING_MEMORY, 0},
+    {"active-defrag-cycle-max", NULL, "25", SETTING_INT32, 1},
+    {"active-defrag-cycle-min", NULL, "1", SETTING_INT32, 1},
+    {"active-defrag-ignore-bytes", NULL, "104857600", SETTING_MEMORY, 1},
+    {"active-defrag-max-scan-fields", NULL, "1000", SETTING_INT64, 1},
+    {"active-defrag-threshold-lower", NULL, "10", SETTING_INT32, 0},
+    {"active-defrag-threshold-upper", NULL, "100", SETTING_INT32, 0},
+    {"active-expire-effort", NULL, "1", SETTING_INT32, 1},
+    {"activedefrag", NULL, "no", SETTING_BOOL, 0},
     {"activerehashing", NULL, "yes", SETTING_BOOL, 0},
     {"aof-rewrite-incremental-fsync", NULL, "yes", SETTING_BOOL, 0},
     {"aof-timestamp-enabled", NULL, "no", SETTING_BOOL, 0},
     {"aof-use-rdb-preamble", NULL, "yes", SETTING_BOOL, 0},
+    {"auto-aof-rewrite-min-size", NULL, "67108864", SETTING_MEMORY, 0},
     {"auto-aof-rewrite-percentage", NULL, "100", SETTING_INT32, 0},
+    {"busy-reply-threshold", "lua-time-limit", "5000", SETTING_INT64, 0},
+    {"client-query-buffer-limit", NULL, "1073741824", SETTING_MEMORY, 1 << 20},
     {"dbfilename", NULL, "dump.rdb", SETTING_FILE_NAME, 0},
     {"dynamic-hz", NULL, "yes", SETTING_BOOL, 0},
     {"hz", NULL, "10", SETTING_INT32, 0},
+    {"jemalloc-bg-thread", NULL, "yes", SETTING_BOOL, 0},
     {"lazyfree-lazy-eviction", NULL, "no", SETTING_BOOL, 0},
     {"lazyfree-lazy-expire", NULL, "no", SETTING_BOOL, 0},
     {"lazyfree-lazy-server-del", NULL, "no", SETTING_BOOL, 0},
@@ -34,10 +48,15 @@ static const struct redis_setting SETTINGS[] = {
     {"lfu-log-factor", NULL, "10", SETTING_INT32, 0},
     {"masterauth", NULL, "", SETTING_SECRET, 0},
     {"masteruser", NULL, "", SETTING_TEXT, 0},
+    {"maxmemory", NULL, "0", SETTING_MEMORY, 0},
+    {"maxmemory-eviction-tenacity", NULL, "10", SETTING_INT32, 0},
+    {"maxmemory-policy", NULL, "noeviction", SETTING_POLICY, 0},
     {"maxmemory-samples", NULL, "5", SETTING_INT32, 1},
+    {"min-replicas-max-lag", "min-slaves-max-lag", "10", SETTING_INT32, 0},
     {"rdb-del-sync-files", NULL, "no", SETTING_BOOL, 0},
     {"rdb-save-incremental-fsync", NULL, "yes", SETTING_BOOL, 0},
     {"rdbcompression", NULL, "yes", SETTING_BOOL, 0},
+    {"repl-backlog-size", NULL, "1048576", SETTING_MEMORY, 1},
     {"repl-backlog-ttl", NULL, "3600", SETTING_INT64, 0},
     {"repl-disable-tcp-nodelay", NULL, "no", SETTING_BOOL, 0},
     {"repl-diskless-load", NULL, "disabled", SETTING_LOAD, 0},
@@ -51,6 +70,7 @@ static const struct redis_setting SETTINGS[] = {
     {"replica-serve-stale-data", "slave-serve-stale-data", "yes", SETTING_BOOL, 0},
     {"save", NULL, "", SETTING_SAVE, 0},
     {"stop-writes-on-bgsave-error", NULL, "yes", SETTING_BOOL, 0},
+    {"tcp-keepalive", NULL, "300", SETTING_INT32, 0},
     /* Read-only. */
     {"aof-load-truncated", NULL, "yes", SETTING_DURABILITY, 0},
     {"appendfsync", NULL, "always", SETTING_FSYNC, 0},
@@ -59,25 +79,14 @@ static const struct redis_setting SETTINGS[] = {
     {"acl-pubsub-default", NULL, "resetchannels", SETTING_READ_ONLY, 0},
     {"aclfile", NULL, "", SETTING_IMMUTABLE, 0},
     {"acllog-max-len", NULL, "128", SETTING_READ_ONLY, 0},
-    {"active-defrag-cycle-max", NULL, "25", SETTING_READ_ONLY, 0},
-    {"active-defrag-cycle-min", NULL, "1", SETTING_READ_ONLY, 0},
-    {"active-defrag-ignore-bytes", NULL, "104857600", SETTING_READ_ONLY, 0},
-    {"active-defrag-max-scan-fields", NULL, "1000", SETTING_READ_ONLY, 0},
-    {"active-defrag-threshold-lower", NULL, "10", SETTING_READ_ONLY, 0},
-    {"active-defrag-threshold-upper", NULL, "100", SETTING_READ_ONLY, 0},
-    {"active-expire-effort", NULL, "1", SETTING_READ_ONLY, 0},
-    {"activedefrag", NULL, "no", SETTING_READ_ONLY, 0},
     {"always-show-logo", NULL, "no", SETTING_IMMUTABLE, 0},
     {"aof-disable-auto-gc", NULL, "no", SETTING_READ_ONLY, 0},
     {"aof_rewrite_cpulist", NULL, "", SETTING_IMMUTABLE, 0},
     {"appenddirname", NULL, "appendonlydir", SETTING_IMMUTABLE, 0},
     {"appendfilename", NULL, "appendonly.aof", SETTING_IMMUTABLE, 0},
-    {"auto-aof-rewrite-min-size", NULL, "67108864", SETTING_READ_ONLY, 0},
     {"bgsave_cpulist", NULL, "", SETTING_IMMUTABLE, 0},
     {"bind-source-addr", NULL, "", SETTING_READ_ONLY, 0},
     {"bio_cpulist", NULL, "", SETTING_IMMUTABLE, 0},
-    {"busy-reply-threshold", NULL, "5000", SETTING_READ_ONLY, 0},
-    {"client-query-buffer-limit", NULL, "1073741824", SETTING_READ_ONLY, 0},
     {"cluster-allow-pubsubshard-when-down", NULL, "yes", SETTING_READ_ONLY, 0},
     {"cluster-allow-reads-when-down", NULL, "no", SETTING_READ_ONLY, 0},
     {"cluster-allow-replica-migration", NULL, "yes", SETTING_READ_ONLY, 0},
@@ -105,15 +114,8 @@ static const struct redis_setting SETTINGS[] = {
     {"ignore-warnings", NULL, "", SETTING_READ_ONLY, 0},
     {"io-threads", NULL, "1", SETTING_IMMUTABLE, 0},
     {"io-threads-do-reads", NULL, "no", SETTING_IMMUTABLE, 0},
-    {"jemalloc-bg-thread", NULL, "yes", SETTING_READ_ONLY, 0},
     {"logfile", NULL, "", SETTING_IMMUTABLE, 0},
-    {"lua-time-limit", NULL, "5000", SETTING_READ_ONLY, 0},
-    {"maxmemory", NULL, "0", SETTING_READ_ONLY, 0},
-    {"maxmemory-eviction-tenacity", NULL, "10", SETTING_READ_ONLY, 0},
-    {"maxmemory-policy", NULL, "noeviction", SETTING_READ_ONLY, 0},
-    {"min-replicas-max-lag", NULL, "10", SETTING_READ_ONLY, 0},
     {"min-replicas-to-write", NULL, "0", SETTING_READ_ONLY, 0},
-    {"min-slaves-max-lag", NULL, "10", SETTING_READ_ONLY, 0},
     {"min-slaves-to-write", NULL, "0", SETTING_READ_ONLY, 0},
     {"oom-score-adj", NULL, "no", SETTING_READ_ONLY, 0},
     {"oom-score-adj-values", NULL, "0 200 800", SETTING_READ_ONLY, 0},
@@ -122,7 +124,6 @@ static const struct redis_setting SETTINGS[] = {
     {"propagation-error-behavior", NULL, "ignore", SETTING_READ_ONLY, 0},
     {"protected-mode", NULL, "no", SETTING_READ_ONLY, 0},
     {"rdbchecksum", NULL, "yes", SETTING_IMMUTABLE, 0},
-    {"repl-backlog-size", NULL, "1048576", SETTING_READ_ONLY, 0},
     {"repl-diskless-sync-max-replicas", NULL, "0", SETTING_READ_ONLY, 0},
     {"replica-announce-ip", NULL, "", SETTING_READ_ONLY, 0},
     {"replica-announce-port", NULL, "0", SETTING_READ_ONLY, 0},
@@ -146,7 +147,6 @@ static const struct redis_setting SETTINGS[] = {
     {"syslog-facility", NULL, "local0", SETTING_IMMUTABLE, 0},
     {"syslog-ident", NULL, "redis", SETTING_IMMUTABLE, 0},
     {"tcp-backlog", NULL, "511", SETTING_IMMUTABLE, 0},
-    {"tcp-keepalive", NULL, "300", SETTING_READ_ONLY, 0},
     {"tls-ca-cert-dir", NULL, "", SETTING_READ_ONLY, 0},
     {"tls-ciphers", NULL, "", SETTING_READ_ONLY, 0},
     {"tls-ciphersuites", NULL, "", SETTING_READ_ONLY, 0},
@@ -263,9 +263,15 @@ static const char *problem_with(enum redis_setting_kind kind, struct bytes text)
                    ? "dbfilename can't be a path, just a filename"
                    : NULL;
     case SETTING_SAVE:
-        return !is_save(text)  ? "Invalid save parameters"
-               : text.size > 0 ? "Ringfort writes no RDB snapshots"
-                               : NULL;
+        return is_save(text) ? NULL : "Invalid save parameters";
+    case SETTING_POLICY:
+        return is_one_of(text, "volatile-lru", "volatile-lfu", "volatile-random") ||
+                       is_one_of(text, "allkeys-lru", "allkeys-lfu", "allkeys-random") ||
+                       is_one_of(text, "volatile-ttl", "noeviction", NULL)
+                   ? NULL
+                   : "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
+                     "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
+                     "noeviction";
     case SETTING_INT64:
     case SETTING_INT32:
     case SETTING_MEMORY:
@@ -323,6 +329,12 @@ static const char *set_number(char *value, enum redis_setting_kind kind, int64_t
     return NULL;
 }
 
+/* Order the values of appendfsync by the durability that they ask for. */
+static unsigned fsync_rank(struct bytes text)
+{
+    return bytes_match_option(text, "always") ? 2 : bytes_match_option(text, "everysec");
+}
+
 const char *redis_settings_set(struct redis_settings *settings, const struct redis_setting *setting,
                                struct bytes text, struct arena *arena)
 {
@@ -331,12 +343,13 @@ const char *redis_settings_set(struct redis_settings *settings, const struct red
     if (kind == SETTING_DURABILITY || kind == SETTING_FSYNC) {
         const char *current = redis_settings_get(settings, setting);
         const char *invalid = problem_with(kind, text);
-        if (invalid != NULL || bytes_equal_nocase(text, current)) {
+        if (invalid != NULL || kind == SETTING_DURABILITY ||
+            fsync_rank(text) <= fsync_rank(bytes_of(current))) {
             return invalid;
         }
         return arena_printf(
             arena,
-            "this node only supports '%s'; durability is set at startup by the 'sync' option",
+            "this node supports at most '%s'; durability is set at startup by the 'sync' option",
             current);
     }
     if (!redis_setting_is_ignored(setting)) {

@@ -1,9 +1,9 @@
 /* config/redis_settings.h - Redis settings that CONFIG accepts but that have no effect.
  *
  * Tools and frameworks read and set Redis's settings. One table lists those without a counterpart
- * among the node's options. An *ignored* setting accepts any valid value and reports it until the
- * node stops; these settings describe Redis's memory encodings, persistence and replication. A
- * *read-only* setting accepts only the value that it reports. Pure. */
+ * among the node's options. An *ignored* setting accepts any valid value and reports it; these
+ * settings describe Redis's memory, persistence and replication. A *read-only* setting accepts only
+ * the value that it reports, or one that asks for less durability, and never changes. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -11,7 +11,7 @@
 
 struct options;
 
-enum { REDIS_SETTINGS_IGNORED_COUNT = 43, REDIS_SETTING_VALUE_SIZE = 64 };
+enum { REDIS_SETTINGS_IGNORED_COUNT = 63, REDIS_SETTING_VALUE_SIZE = 64 };
 
 enum redis_setting_kind {
     /* Ignored settings, by the values that they accept. */
@@ -22,12 +22,12 @@ enum redis_setting_kind {
     SETTING_LOAD,
     SETTING_FILE_NAME,
     SETTING_SAVE,
+    SETTING_POLICY,
     SETTING_TEXT,
     SETTING_SECRET, /* Reported as "(set)". */
     /* Read-only settings. */
     SETTING_READ_ONLY,
-    SETTING_DURABILITY, /* A boolean that describes durability. The error names the `sync` option.
-                         */
+    SETTING_DURABILITY, /* A boolean that has its most durable value. */
     SETTING_FSYNC,      /* appendfsync, whose value follows the `sync` option. */
     SETTING_IMMUTABLE,  /* Also read-only in Redis, so the error text is Redis's. */
     SETTING_HIDDEN,     /* CONFIG GET reports it only when it is named without wildcards. */
@@ -59,8 +59,8 @@ void redis_settings_init(struct redis_settings *settings, const struct options *
 /* Return the current value, which is valid until `settings` changes. */
 const char *redis_settings_get(const struct redis_settings *settings,
                                const struct redis_setting *setting);
-/* Set a value. Return NULL on success. If the value is invalid, or differs from that of a read-only
- * setting, change nothing and return the reason, which may be allocated in `arena`. */
+/* Set a value. Return NULL on success. If the value is invalid, or a read-only setting does not
+ * accept it, change nothing and return the reason, which may be allocated in `arena`. */
 const char *redis_settings_set(struct redis_settings *settings, const struct redis_setting *setting,
                                struct bytes text, struct arena *arena);
 

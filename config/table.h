@@ -2,7 +2,7 @@
  *
  * One row is the only declaration of an option:
  *
- *     OPTION(name, C type, field, values, default, when it can be set, description)
+ *     OPTION(name, C type, field, values, default, when and where it can be set, description)
  *
  * options.h includes this file to declare the fields of struct options, and options.c includes it
  * to describe them. `ringfort help config` and the configuration reference are generated from it.
@@ -135,20 +135,20 @@ OPTION("log-level", enum log_level_option, log_level, CHOICE("debug", "info", "w
 OPTION("log-format", enum log_format, log_format, CHOICE("text", "json"), "text", SET_AT_RUN_TIME,
     "Format of log lines.")
 OPTION("slowlog-log-slower-than", uint32_t, slowlog_slower_than_us,
-    RANGE(OR_NEVER, 0, UINT32_MAX - 1), "10000", SET_AT_RUN_TIME,
+    RANGE(OR_NEVER, 0, UINT32_MAX - 1), "10000", SET_FOR_CLUSTER,
     "SLOWLOG records commands that take at least this many microseconds. -1 disables it.")
 OPTION("slowlog-max-len", uint32_t, slowlog_max_len, RANGE(NUMBER, 0, 100000), "128",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "Number of commands that SLOWLOG keeps.")
 OPTION("latency-monitor-threshold", uint32_t, latency_threshold_ms, RANGE(NUMBER, 0, 3600000), "0",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "LATENCY records commands that take at least this many milliseconds. 0 disables it.")
-OPTION("latency-tracking", bool, latency_tracking, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
+OPTION("latency-tracking", bool, latency_tracking, FORM(SWITCH), "yes", SET_FOR_CLUSTER,
     "Keep a latency histogram per command for LATENCY HISTOGRAM and INFO latencystats.")
 OPTION("latency-tracking-info-percentiles", char[128], latency_percentiles, FORM(PERCENTILES),
-    "50 99 99.9", SET_AT_RUN_TIME,
+    "50 99 99.9", SET_FOR_CLUSTER,
     "Percentiles that INFO latencystats reports.")
-OPTION("notify-keyspace-events", uint32_t, notify_events, FORM(EVENTS), "", SET_AT_RUN_TIME,
+OPTION("notify-keyspace-events", uint32_t, notify_events, FORM(EVENTS), "", SET_FOR_CLUSTER,
     "Classes of keyspace events to publish, with the letters of Redis. KEA selects the usual "
     "ones.")
 OPTION("enable-debug-command", enum debug_command_option, enable_debug_command,
@@ -156,7 +156,7 @@ OPTION("enable-debug-command", enum debug_command_option, enable_debug_command,
     "Clients that may use DEBUG: none (no), all (yes), or those on this host (local).")
 OPTION("max-clients", uint32_t, max_clients, RANGE(NUMBER, 1, 1000000), "10000", SET_UP_TO_START,
     "Maximum number of client connections.")
-OPTION("timeout", uint32_t, client_idle_s, RANGE(NUMBER, 0, INT32_MAX), "0", SET_AT_RUN_TIME,
+OPTION("timeout", uint32_t, client_idle_s, RANGE(NUMBER, 0, INT32_MAX), "0", SET_FOR_CLUSTER,
     "Close a client connection after this many idle seconds. 0 disables the timeout.")
 OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 8 * MB), "256kb",
     SET_AT_RESTART,
@@ -189,7 +189,7 @@ OPTION("client-pipeline-max", uint32_t, client_pipeline_max, RANGE(NUMBER, 1, 10
     "Maximum number of commands in flight per connection. Above it, the node stops reading from "
     "the connection.")
 OPTION("client-output-max-bytes", uint64_t, client_output_max_bytes,
-    RANGE(SIZE, 64 * KB, OPTIONS_OUTPUT_MAX), "256mb", SET_AT_RUN_TIME,
+    RANGE(SIZE, 64 * KB, OPTIONS_OUTPUT_MAX), "256mb", SET_FOR_CLUSTER,
     "A connection with more unsent replies than this is closed.")
 OPTION("client-pause-bytes", uint64_t, client_pause_bytes, RANGE(SIZE, 4 * KB, GB), "1mb",
     SET_AT_RUN_TIME,
@@ -202,13 +202,13 @@ OPTION("pubsub-max-bytes", uint64_t, pubsub_max_bytes, RANGE(SIZE, 0, 64 * GB), 
     SET_AT_RUN_TIME,
     "Memory limit for subscriptions. Above it, new subscriptions are refused.")
 OPTION("pubsub-output-max-bytes", uint64_t, pubsub_output_max_bytes,
-    RANGE(SIZE, 4 * KB, OPTIONS_OUTPUT_MAX), "32mb", SET_AT_RUN_TIME,
+    RANGE(SIZE, 4 * KB, OPTIONS_OUTPUT_MAX), "32mb", SET_FOR_CLUSTER,
     "A subscriber with more unsent messages than this is disconnected.")
 OPTION("pubsub-output-soft-bytes", uint64_t, pubsub_output_soft_bytes,
-    RANGE(SIZE, 4 * KB, OPTIONS_OUTPUT_MAX), "8mb", SET_AT_RUN_TIME,
+    RANGE(SIZE, 4 * KB, OPTIONS_OUTPUT_MAX), "8mb", SET_FOR_CLUSTER,
     "A subscriber with more unsent messages than this for pubsub-output-soft-ms is disconnected.")
 OPTION("pubsub-output-soft-ms", uint32_t, pubsub_output_soft_ms, RANGE(NUMBER, 0, 3600000), "60000",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "Time for which a subscriber may exceed pubsub-output-soft-bytes.")
 OPTION("requests-max", uint32_t, requests_max, RANGE(NUMBER, 1, 10000000), "100000", SET_AT_RESTART,
     "Maximum number of operations in flight on this node. Further requests fail with -BUSY.")
@@ -217,25 +217,25 @@ OPTION("admitted-requests-max", uint32_t, admitted_requests_max, RANGE(NUMBER, 1
     "Admission control: maximum number of client operations that run at once. Further operations "
     "wait, and connections are served round-robin.")
 OPTION("script-max-time-ms", uint32_t, script_max_time_ms, RANGE(NUMBER, 1, 3600000), "5000",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "A Lua script or function that executes for longer is aborted, and writes nothing.")
 OPTION("script-max-memory-bytes", uint64_t, script_max_memory_bytes, RANGE(SIZE, MB, GB), "64mb",
     SET_AT_RUN_TIME,
     "A Lua script or function that needs more memory is aborted, and writes nothing.")
 OPTION("stream-node-max-entries", uint32_t, stream_node_max_entries, RANGE(NUMBER, 1, 1000000),
-    "100", SET_AT_RUN_TIME,
+    "100", SET_FOR_CLUSTER,
     "Approximate trimming of a stream removes entries in blocks of this size.")
 OPTION("txn-max-keys", uint32_t, txn_keys_max, RANGE(NUMBER, 1, 100000000), "1000000",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "Maximum number of keys that one transaction reads or writes.")
 OPTION("txn-max-bytes", uint64_t, txn_bytes_max, RANGE(SIZE, KB, 16 * GB), "256mb", SET_AT_RUN_TIME,
     "Maximum size of one transaction's commands, and of the data that it reads and writes.")
 OPTION("txn-max-time-ms", uint32_t, txn_time_max_ms, RANGE(NUMBER, 10, 3600000), "10000",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "Time in which a transaction must reach its commit, including queueing and retries. Each "
     "further declared key adds 1 ms.")
 OPTION("txn-token-ttl-s", uint32_t, txn_token_ttl_s, RANGE(NUMBER, 1, 2592000), "600",
-    SET_AT_RUN_TIME,
+    SET_FOR_CLUSTER,
     "Time for which RF.WITH TOKEN remembers a token and its reply.")
 OPTION("peer-queue-max-bytes", uint64_t, peer_queue_max_bytes, RANGE(SIZE, MB, 16 * GB), "64mb",
     SET_AT_RESTART,

@@ -85,14 +85,8 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
 
 static void on_ping(struct node *node, struct connection *connection, const struct control *control)
 {
-    const uint32_t *events = &node->heartbeat.peers[connection->member].keyspace_events;
-    uint32_t before = *events;
-
     on_status(node, connection->member, control->flags);
     heartbeat_on_ping(&node->heartbeat, connection, control);
-    if ((before | *events) != 0) {
-        clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
-    }
 }
 
 static void on_pong(struct node *node, struct connection *connection, const struct control *control)

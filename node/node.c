@@ -77,7 +77,6 @@ static void tick(void *context, struct timer *timer)
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
     user_replication_on_tick(&node->user_replication);
-    clients_set_peer_notify_events(node->clients, heartbeat_keyspace_events(&node->heartbeat));
     if (node->env.state == NODE_BOOTSTRAPPING || node->env.state == NODE_SERVING) {
         tick_configuration(node);
     }

@@ -3,6 +3,7 @@
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
 #include "quorum/quorum.h"
+#include "redis/acl/catalog.h"
 #include "redis/command/data/field_purge.h"
 #include "redis/session/session.h"
 
@@ -114,9 +115,13 @@ static void on_configuration_applying(void *context)
     actor_gc_apply(&node_of(context)->actor_gc);
 }
 
-static bool on_users(void *context, struct bytes catalog)
+static bool on_users(void *context, struct bytes catalog, bool *names_users)
 {
-    return clients_on_users(node_of(context)->clients, env_of(context)->now, catalog);
+    if (!clients_on_users(node_of(context)->clients, env_of(context)->now, catalog)) {
+        return false;
+    }
+    *names_users = acl_catalog_has_entries(catalog);
+    return true;
 }
 
 /* -- Connecting the modules. */

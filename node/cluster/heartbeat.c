@@ -14,7 +14,6 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
     struct control_ping ping = {
         .has_report = true,
         .commit = durability_reported_commit(heartbeat->durability),
-        .keyspace_events = heartbeat->env->options.notify_events,
         .backup_ms = last_backup_wall_ms(heartbeat->last_backup),
     };
 
@@ -67,10 +66,7 @@ void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connectio
 
 void heartbeat_announce_changes(struct heartbeat *heartbeat)
 {
-    uint32_t events = heartbeat->env->options.notify_events; /* CONFIG SET may have changed it. */
-
-    if (node_env_take(heartbeat->env, DIRTY_HEARTBEAT) || events != heartbeat->announced_events) {
-        heartbeat->announced_events = events;
+    if (node_env_take(heartbeat->env, DIRTY_HEARTBEAT)) {
         heartbeat_ping_all(heartbeat);
     }
 }
@@ -103,7 +99,6 @@ static void on_report(struct heartbeat *heartbeat, uint16_t member, const struct
         actor_gc_on_state(heartbeat->actor_gc, member, ping->progress->actor_gc);
         progress_on_eta(heartbeat->progress, member, ping->progress->transfer_eta_s);
     }
-    heartbeat->peers[member].keyspace_events = ping->keyspace_events;
     capacity_on_report(heartbeat->capacity, member, capacity->used_mb, capacity->available_mb);
 }
 
@@ -146,18 +141,7 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
 void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member)
 {
     ASSERT(member_table_is_peer(heartbeat->members, member));
-    heartbeat->peers[member].keyspace_events = 0;
     actor_gc_on_state(heartbeat->actor_gc, member, 0);
     capacity_on_report(heartbeat->capacity, member, 0, 0);
     clock_skew_forget_member(heartbeat->clock_skew, member);
-}
-
-uint32_t heartbeat_keyspace_events(const struct heartbeat *heartbeat)
-{
-    uint32_t events = 0;
-
-    for (uint16_t i = 0; i < heartbeat->members->count; i++) {
-        events |= heartbeat->links->peers[i].live ? heartbeat->peers[i].keyspace_events : 0;
-    }
-    return events;
 }

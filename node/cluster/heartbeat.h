@@ -1,7 +1,7 @@
 /* node/cluster/heartbeat.h - the PING and PONG frames, on which other modules piggyback state.
  *
  *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
- *            disk usage (capacity.h), actor GC state (actor_gc.h), notify-keyspace-events,
+ *            disk usage (capacity.h), actor GC state (actor_gc.h),
  *            time of the latest backup (last_backup.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
  *
@@ -31,10 +31,8 @@ struct heartbeat {
     struct actor_gc *actor_gc;
     struct last_backup *last_backup;
 
-    uint32_t announced_events; /* notify-keyspace-events, as last sent to all peers. */
     struct {
-        uint64_t pinged_ns;       /* When the last periodic PING was sent. */
-        uint32_t keyspace_events; /* The member's notify-keyspace-events. */
+        uint64_t pinged_ns; /* When the last periodic PING was sent. */
     } peers[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -54,5 +52,3 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
                        const struct control *control);
 /* Discard what the PINGs of a member have reported, because its index passes to a new member. */
 void heartbeat_forget_member(struct heartbeat *heartbeat, uint16_t member);
-/* Return the union of the live peers' notify-keyspace-events, which this node must publish too. */
-uint32_t heartbeat_keyspace_events(const struct heartbeat *heartbeat);

@@ -90,7 +90,7 @@ static bool adopt(struct user_replication *sync, struct bytes catalog)
     if (version_of(catalog) <= sync->version) {
         return true;
     }
-    if (!sync->events.install(sync->events.context, catalog)) {
+    if (!sync->events.install(sync->events.context, catalog, &sync->names_users)) {
         return false;
     }
     buf_clear(&sync->catalog);
@@ -180,7 +180,7 @@ static bool has_users(const struct user_replication *sync)
 {
     const struct options *options = &sync->env->options;
 
-    return sync->version > 0 || options_has_password(options) || options->users[0] != '\0';
+    return sync->names_users || options_has_password(options) || options->users[0] != '\0';
 }
 
 enum users_state user_replication_state(struct user_replication *sync)

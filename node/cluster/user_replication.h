@@ -1,4 +1,4 @@
-/* node/cluster/user_replication.h - keeps a durable copy of the catalog of users on every node.
+/* node/cluster/user_replication.h - keeps a durable copy of the catalog of users and settings.
  *
  * To this module, a catalog (redis/acl/catalog.h) is a byte string that starts with its version,
  * and the highest version wins. Each node reports its stored version in HELLO and after each
@@ -9,7 +9,8 @@
  * serves only when it has connected to at least half of the members, and none of them is ahead. The
  * two sets intersect, so the node knows every acknowledged change. A member that is rebuilding may
  * have forgotten a change, and does not count. A node that has neither a password nor any user does
- * not need that many members. model/user_replication_model.py is the specification. */
+ * not need that many members, so it may serve with outdated settings until a member that has the
+ * current ones connects. model/user_replication_model.py is the specification. */
 #pragma once
 
 #include "node/identity/durability_check.h"
@@ -21,8 +22,9 @@
 
 struct user_replication_events {
     void *context;
-    /* Apply a newer catalog. Return false if it is malformed. */
-    bool (*install)(void *context, struct bytes catalog);
+    /* Apply a newer catalog, and report whether it names any user. Return false if it is malformed.
+     */
+    bool (*install)(void *context, struct bytes catalog, bool *names_users);
 };
 
 struct user_replication {
@@ -37,6 +39,7 @@ struct user_replication {
     uint64_t storing;          /* The version that is being written. */
     uint64_t storing_sequence; /* The commit that makes it durable; 0 if none. */
     uint64_t resend_ns;        /* When peers that are behind next get the catalog. */
+    bool names_users;          /* `catalog` has more than settings. */
     bool is_confirmed;         /* The node has had the current users since it started. */
     uint64_t confirmed_ns;     /* When enough intact members were last live. */
     struct list shares;        /* The changes that wait for a majority, oldest first. */

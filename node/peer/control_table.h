@@ -119,8 +119,6 @@ CONTROL(4, PING, ping, on_ping, node, true,
     FIELD_NUMBER(1, bool, has_report) /* If false, only the flags of the header count. */
     /* The last durable commit, ignoring commits that only record the state of peers. */
     FIELD_NUMBER(2, uint64_t, commit)
-    /* `notify-keyspace-events`, as bits in the order `g$lshzxetdnKEm`. */
-    FIELD_NUMBER(3, uint32_t, keyspace_events)
     FIELD_NUMBER(4, uint64_t, backup_ms)         /* The time of the latest backup, in Unix ms. */
     FIELD_POINTER(5, control_capacity, capacity) /* Absent if the sender cannot know. */
     FIELD_POINTER(6, control_progress, progress) /* Absent in the first configuration. */)

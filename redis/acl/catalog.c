@@ -1,6 +1,7 @@
 #include "redis/acl/catalog.h"
 
 #include "base/hash.h"
+#include "config/cluster_settings.h"
 #include "redis/acl/selector.h"
 
 #define DEFAULT_NAME BYTES_LITERAL("default")
@@ -13,9 +14,50 @@ struct entry {
 
 /* ---- The encoding ---- */
 
+/* Return a reader at the first entry, and the settings in `*settings`. */
+static struct reader open_catalog(struct bytes catalog, struct bytes *settings)
+{
+    struct reader in = reader_of(catalog.size == 0 ? catalog : acl_skip(catalog, VERSION_SIZE));
+
+    *settings = catalog.size == 0 ? catalog : reader_bytes(&in, reader_varint(&in));
+    return in;
+}
+
 static struct reader entries_of(struct bytes catalog)
 {
-    return reader_of(catalog.size == 0 ? catalog : acl_skip(catalog, VERSION_SIZE));
+    struct bytes settings;
+
+    return open_catalog(catalog, &settings);
+}
+
+struct bytes acl_catalog_settings(struct bytes catalog)
+{
+    struct bytes settings;
+
+    (void)open_catalog(catalog, &settings);
+    return settings;
+}
+
+bool acl_catalog_has_entries(struct bytes catalog)
+{
+    struct reader in = entries_of(catalog);
+
+    return reader_left(&in) > 0;
+}
+
+/* Append everything before the entries, with version 0. */
+static void put_head(struct buf *out, struct bytes settings)
+{
+    buf_put_be64(out, 0);
+    buf_put_varint(out, settings.size);
+    buf_put_bytes(out, settings);
+}
+
+/* Give the complete catalog in `out` the version that follows that of `base`. */
+static void set_version(struct buf *out, struct bytes base)
+{
+    be32_set(out->data, (uint32_t)(acl_catalog_version(base) >> 32) + 1);
+    be32_set(out->data + 4, (uint32_t)hash_xxh3(acl_skip(buf_bytes(out), VERSION_SIZE)));
 }
 
 static bool next_entry(struct reader *in, struct entry *entry)
@@ -60,7 +102,7 @@ bool acl_catalog_is_valid(struct bytes catalog)
             return false;
         }
     }
-    return reader_done(&in);
+    return reader_done(&in) && cluster_settings_are_valid(acl_catalog_settings(catalog));
 }
 
 uint64_t acl_catalog_version(struct bytes catalog)
@@ -79,7 +121,7 @@ void acl_catalog_init(struct acl *acl)
 {
     struct buf *configured = &acl_sources(acl)->configured;
 
-    buf_put_be64(configured, 0);
+    put_head(configured, (struct bytes){NULL, 0});
     LIST_FOR (item, acl_users(acl)) {
         const struct acl_user *user = CONTAINER_OF(item, struct acl_user, link);
         put_entry(configured, (struct entry){user->name, buf_bytes(&user->definition)});
@@ -149,7 +191,7 @@ static void put_changed(const struct acl *acl, struct bytes base, struct entry c
     for (struct reader in = entries_of(base); next_entry(&in, &entry);) {
         deleted_count += may_be_dropped(acl, entry);
     }
-    buf_put_be64(out, 0);
+    put_head(out, acl_catalog_settings(base));
     for (struct reader in = entries_of(base); next_entry(&in, &entry);) {
         if (deleted_count > ACL_USERS_MAX && may_be_dropped(acl, entry)) {
             deleted_count--;
@@ -158,8 +200,20 @@ static void put_changed(const struct acl *acl, struct bytes base, struct entry c
         }
     }
     put_entry(out, changed);
-    be32_set(out->data, (uint32_t)(acl_catalog_version(base) >> 32) + 1);
-    be32_set(out->data + 4, (uint32_t)hash_xxh3(acl_skip(buf_bytes(out), VERSION_SIZE)));
+    set_version(out, base);
+}
+
+void acl_catalog_set_settings(struct bytes base, struct bytes settings, struct buf *next)
+{
+    struct reader in = entries_of(base);
+
+    if (bytes_equal(settings, acl_catalog_settings(base))) {
+        buf_put_bytes(next, base);
+        return;
+    }
+    put_head(next, settings);
+    buf_put_bytes(next, reader_bytes(&in, reader_left(&in)));
+    set_version(next, base);
 }
 
 static uint32_t count_users(const struct acl *acl, struct bytes catalog)

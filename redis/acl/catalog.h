@@ -1,11 +1,14 @@
-/* redis/acl/catalog.h - the catalog of cluster users: the result of all ACL SETUSER and DELUSER.
+/* redis/acl/catalog.h - the catalog of the users and settings that belong to the whole cluster.
  *
- *     catalog   version u64 | entry...
- *     entry     name | definition          each as a varint size and its bytes
+ *     catalog   version u64 | settings | entry...
+ *     entry     name | definition          these and the settings each as a varint size and bytes
+ *
+ * The settings (config/cluster_settings.h) are the result of CONFIG SET, and the entries that of
+ * ACL SETUSER and DELUSER.
  *
  * A definition (acl.h) has password hashes but no passwords. An empty definition marks a deleted
  * user. The newest entry is last. The upper half of the version counts the changes, and the lower
- * half is a hash of the entries, so that any two catalogs are ordered. The empty string is the
+ * half is a hash of the content, so that any two catalogs are ordered. The empty string is the
  * catalog with version 0.
  *
  * A node's users are those of its configuration, with the entries of the catalog taking precedence.
@@ -30,6 +33,10 @@ void acl_catalog_init(struct acl *acl);
 bool acl_catalog_is_valid(struct bytes catalog);
 /* Return the version of a catalog. */
 uint64_t acl_catalog_version(struct bytes catalog);
+/* Return the settings of a catalog, which point into it. */
+struct bytes acl_catalog_settings(struct bytes catalog);
+/* Return true if a catalog defines or deletes any user. */
+bool acl_catalog_has_entries(struct bytes catalog);
 /* Return the catalog that was installed last. It is valid until the next installation. */
 struct bytes acl_catalog_installed(const struct acl *acl);
 /* Return true if the installed catalog has an entry for `name`. */
@@ -46,6 +53,9 @@ bool acl_catalog_set_user(const struct acl *acl, struct bytes base, const struct
  * the number of deleted users. If that is 0, `next` equals `base`. No name may be "default". */
 uint32_t acl_catalog_delete_users(const struct acl *acl, struct bytes base,
                                   const struct bytes *names, uint32_t count, struct buf *next);
+/* Write to the empty buffer `next` the catalog that has the users of `base` and these settings. It
+ * equals `base` if that has the same settings. */
+void acl_catalog_set_settings(struct bytes base, struct bytes settings, struct buf *next);
 
 /* Make the users of `acl` those of the configuration and of `catalog`, which is copied. */
 void acl_catalog_install(struct acl *acl, struct bytes catalog,

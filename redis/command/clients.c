@@ -334,6 +334,9 @@ bool clients_on_users(struct clients *clients, struct now now, struct bytes cata
 {
     enter(clients, now);
     bool is_valid = users_install(clients, catalog);
+    if (is_valid) {
+        config_install(clients, acl_catalog_settings(catalog));
+    }
     leave(clients);
     return is_valid;
 }
@@ -361,11 +364,6 @@ void clients_on_peers_writable(struct clients *clients, struct now now)
         sessions_wake(clients, SESSIONS_PUBLISHING);
         leave(clients);
     }
-}
-
-void clients_set_peer_notify_events(struct clients *clients, uint32_t events)
-{
-    clients->peer_notify_events = events;
 }
 
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key)

@@ -70,7 +70,8 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
 
 /* ---- Users ---- */
 
-/* Apply a newer catalog of users. Return false, and change nothing, if it is malformed. */
+/* Apply a newer catalog of users and settings. Return false, and change nothing, if it is
+ * malformed. */
 MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct bytes catalog);
 
 /* ---- Pub/sub ---- */
@@ -83,8 +84,6 @@ void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message);
 /* Retry the blocked publishers, because clients_io.may_publish may now return true. */
 void clients_on_peers_writable(struct clients *clients, struct now now);
-/* Set the keyspace events (enum notify_class) that other nodes need this node to publish. */
-void clients_set_peer_notify_events(struct clients *clients, uint32_t events);
 /* Report that this replica has found an encoded key to be expired. */
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
 /* Publish the events of a transaction that has removed expired hash fields (quorum_io.purged). */

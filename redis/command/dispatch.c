@@ -4,6 +4,7 @@
 #include "redis/acl/acl.h"
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
+#include "redis/command/admin/config.h"
 #include "redis/command/admin/latency.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/command/admin/slowlog.h"
@@ -186,7 +187,8 @@ static bool check_node_without_data(struct invocation *in, const struct cluster_
 {
     bool has_users = view->users == USERS_CURRENT;
     bool needs_peers = has_trait(in, COMMAND_NEEDS_PEERS | COMMAND_PASSWORD) ||
-                       (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+                       (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5) ||
+                       (!view->serving && config_needs_peers(in));
 
     in->must_hold = (needs_peers || !has_users) && !view->serving &&
                     !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);

@@ -97,7 +97,6 @@ struct clients {
 
     struct clients_stats stats;
     struct reply_errors errors;
-    uint32_t peer_notify_events; /* The union of notify-keyspace-events of the other nodes. */
     struct timers *timers;
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
     struct timer idle_check; /* limits.c */

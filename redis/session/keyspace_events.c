@@ -21,7 +21,7 @@ enum { CHANNEL_SLACK = 64 };
 
 static uint32_t enabled_classes(const struct clients *clients)
 {
-    return clients->options->notify_events | clients->peer_notify_events;
+    return clients->options->notify_events;
 }
 
 static void publish_message(struct clients *clients, struct bytes channel, struct bytes message)

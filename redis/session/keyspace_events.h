@@ -1,13 +1,13 @@
 /* redis/session/keyspace_events.h - keyspace notifications: changes to keys as pub/sub messages.
  *
- * If any live node has notify-keyspace-events set, the node that received a command publishes its
+ * With notify-keyspace-events, the node that received a command publishes its
  * effects to the subscribers of all nodes. An operation that failed, or whose outcome is unknown,
  * publishes nothing. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
 
-/* Return the enum notify_class bits that some node wants, or 0 if no event is published. */
+/* Return the enum notify_class bits that are enabled, or 0 if no event is published. */
 uint32_t keyspace_events_enabled(const struct clients *clients);
 /* If `class` is enabled, publish `name`, of at most 32 bytes, on __keyspace@<db>__:<key>, and the
  * key on

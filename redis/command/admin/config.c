@@ -1,6 +1,7 @@
 #include "redis/command/admin/config.h"
 
 #include "config/address.h"
+#include "config/cluster_settings.h"
 #include "config/redis_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/command/admin/output_limits.h"
@@ -19,20 +20,41 @@ static const struct {
     const char *name, *key;
 } ALIASES[] = {{"maxclients", "max-clients"}, {"dir", "data-dir"}};
 
+enum {
+    PAIRS_MAX = 64,                        /* Of one CONFIG SET. */
+    SHARED_WORDS_MAX = 2 * (PAIRS_MAX + 3) /* client-output-buffer-limit stands for four options. */
+};
+
+/* What is known of one option that CONFIG SET can change. */
+struct option_state {
+    const char *start_text; /* The value from the configuration. */
+    uint64_t start_number;  /* The same, for SET_UP_TO_START. */
+    bool is_temporary;      /* CONFIG SET has given it a value that a restart would lose. */
+};
+
 struct config_state {
     struct redis_settings redis_settings;
-    uint64_t *start_values; /* By option number; only those with SET_UP_TO_START are set. */
+    struct option_state *options; /* By option number. */
+    struct arena arena;           /* Holds `options` and their texts. */
+    struct buf installed;         /* The settings of the cluster (config/cluster_settings.h). */
 };
 
 struct config_state *config_state_new(struct clients *clients)
 {
     struct config_state *config = mem_alloc_zero(1, sizeof(*config));
+    struct arena *arena = &config->arena;
 
     redis_settings_init(&config->redis_settings, clients->options);
-    config->start_values = mem_alloc_zero(options_count(), sizeof(config->start_values[0]));
+    buf_init(&config->installed, SIZE_MAX);
+    arena_init(arena, 8192);
+    config->options = arena_alloc_zero(arena, options_count() * sizeof(config->options[0]));
     for (unsigned i = 0; i < options_count(); i++) {
+        if (options_setting(i) < SET_AT_RESTART) {
+            config->options[i].start_text =
+                arena_printf(arena, "%s", options_get(clients->options, options_key(i), arena));
+        }
         if (options_setting(i) == SET_UP_TO_START) {
-            config->start_values[i] = options_number(clients->options, i);
+            config->options[i].start_number = options_number(clients->options, i);
         }
     }
     return config;
@@ -40,7 +62,8 @@ struct config_state *config_state_new(struct clients *clients)
 
 void config_state_free(struct clients *clients)
 {
-    mem_free(clients->config->start_values);
+    arena_release(&clients->config->arena);
+    buf_release(&clients->config->installed);
     mem_free(clients->config);
 }
 
@@ -78,9 +101,10 @@ static struct bytes reply_name(const struct invocation *in, const char *name)
     return (struct bytes){0};
 }
 
-static bool is_named(const struct invocation *in, const char *name)
+/* Return true if `name` is among every `step`-th argument of the subcommand. */
+static bool is_named(const struct invocation *in, const char *name, uint32_t step)
 {
-    for (uint32_t i = 2; i < in->argc; i++) {
+    for (uint32_t i = 2; i < in->argc; i += step) {
         if (bytes_equal_nocase(in->argv[i], name)) {
             return true;
         }
@@ -143,7 +167,7 @@ static void show_redis_settings(struct shown *shown)
         const struct redis_setting *setting = redis_setting_at(i);
         const char *value =
             redis_settings_get(&shown->in->clients->config->redis_settings, setting);
-        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
+        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name, 1);
         if (visible && is_wanted(shown, setting->name)) {
             show(shown, setting->name, value);
         }
@@ -223,6 +247,12 @@ static char *lower_text(struct arena *arena, struct bytes text)
     return out;
 }
 
+static const char *text_of(struct arena *arena, struct bytes text)
+{
+    return arena_printf(arena, "%.*s", (int)text.size,
+                        text.size == 0 ? "" : (const char *)text.data);
+}
+
 static void refuse_set(struct invocation *in, const char *name, const char *error)
 {
     reply_error_printf(&in->reply, "ERR CONFIG SET failed (possibly related to argument '%s') - %s",
@@ -258,7 +288,7 @@ static const char *key_of_name(const char *name)
 static bool refuse_above_startup_value(struct invocation *in, const struct options *changed,
                                        const char *name, unsigned index)
 {
-    uint64_t max = in->clients->config->start_values[index];
+    uint64_t max = in->clients->config->options[index].start_number;
 
     if (options_setting(index) != SET_UP_TO_START || options_number(changed, index) <= max) {
         return false;
@@ -271,11 +301,57 @@ static bool refuse_above_startup_value(struct invocation *in, const struct optio
     return true;
 }
 
-/* A copy of the settings, which CONFIG SET changes and validates before it commits them. */
+/* Return the table's name of a setting that belongs to the whole cluster, or NULL for any other. */
+static const char *cluster_name_of(struct bytes name)
+{
+    for (unsigned i = 0; i < options_count(); i++) {
+        if (options_setting(i) == SET_FOR_CLUSTER && bytes_equal_nocase(name, options_key(i))) {
+            return options_key(i);
+        }
+    }
+    for (unsigned i = 0; i < REDIS_SETTINGS_IGNORED_COUNT; i++) {
+        const struct redis_setting *setting = redis_setting_at(i);
+        if (bytes_equal_nocase(name, setting->name) ||
+            (setting->alias != NULL && bytes_equal_nocase(name, setting->alias))) {
+            return setting->name;
+        }
+    }
+    return NULL;
+}
+
+bool config_needs_peers(const struct invocation *in)
+{
+    for (uint32_t i = 2;
+         in->command->run == run_config_set && i < MIN(in->argc, 2U + 2 * PAIRS_MAX); i += 2) {
+        if (cluster_name_of(in->argv[i]) != NULL ||
+            bytes_equal_nocase(in->argv[i], "requirepass") ||
+            bytes_equal_nocase(in->argv[i], "client-output-buffer-limit")) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A CONFIG SET, which is validated on a copy of the settings before any of it is applied. */
 struct changed {
     struct options options;
     struct redis_settings redis_settings;
+    struct bytes shared[SHARED_WORDS_MAX]; /* The names and values for the whole cluster. */
+    uint32_t shared_count;
+    bool names_local_option; /* The command names an option that it can change on this node. */
 };
+
+/* Keep the value that `changed` has for a setting of the cluster. */
+static void share(struct changed *changed, const char *name, struct arena *arena)
+{
+    const struct redis_setting *setting = redis_setting_find(name);
+    const char *value = setting != NULL ? redis_settings_get(&changed->redis_settings, setting)
+                                        : options_get(&changed->options, name, arena);
+
+    ASSERT(changed->shared_count + 2 <= SHARED_WORDS_MAX);
+    changed->shared[changed->shared_count++] = bytes_of(setting != NULL ? setting->name : name);
+    changed->shared[changed->shared_count++] = arena_copy_bytes(arena, bytes_of(value));
+}
 
 /* Accept only the `current` value for a setting that cannot change. Return false after replying
  * with `error`. */
@@ -316,44 +392,16 @@ static const char *redis_error_text(const char *key, const char *current, struct
                         (long long)max);
 }
 
-/* Apply one name and value to `changed`. Return false after replying with an error. */
-static bool set_pair(struct invocation *in, struct changed *changed, struct bytes name_bytes,
-                     struct bytes value_bytes)
+/* Apply a value to the option `key`, which the client has called `name`. Return false after
+ * replying with an error. */
+static bool set_option(struct invocation *in, struct changed *changed, const char *name,
+                       const char *key, const char *value)
 {
     struct arena *arena = &in->clients->arena;
-    const char *name = lower_text(arena, name_bytes);
-    const char *value = arena_printf(arena, "%.*s", (int)value_bytes.size,
-                                     value_bytes.size == 0 ? "" : (const char *)value_bytes.data);
-    const char *key = key_of_name(name);
-    const char *computed = computed_value(in, name);
-    const struct redis_setting *setting = redis_setting_find(name);
-
-    if (value_bytes.size > 0 && memchr(value_bytes.data, '\0', value_bytes.size) != NULL) {
-        refuse_set(in, name, "the value must not contain a NUL byte");
-        return false;
-    }
-    if (strcmp(name, "client-output-buffer-limit") == 0) {
-        const char *problem = output_limits_set(&changed->options, value_bytes, arena);
-        if (problem != NULL) {
-            refuse_set(in, name, problem);
-        }
-        return problem == NULL;
-    }
-    if (computed != NULL) {
-        return require_current_value(
-            in, name, value, computed,
-            arena_printf(arena, "the only supported value is '%s'", computed));
-    }
-    if (setting != NULL) {
-        const char *problem =
-            redis_settings_set(&changed->redis_settings, setting, value_bytes, arena);
-        if (problem != NULL) {
-            refuse_set(in, name, problem);
-        }
-        return problem == NULL;
-    }
     const char *current = options_get(&changed->options, key, arena);
     unsigned index = options_index(key);
+    struct buf error;
+
     if (options_setting(index) == SET_NEVER) {
         return require_current_value(in, name, value, current, "can't set immutable config");
     }
@@ -361,18 +409,68 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         return require_current_value(in, name, value, current,
                                      "can't set immutable config; changing it needs a restart");
     }
-    struct buf error;
     buf_init(&error, 4096);
     bool ok = options_set(&changed->options, key, value, &error) == OK;
     if (!ok) {
-        const char *as_redis = redis_error_text(key, current, value_bytes, arena);
+        const char *as_redis = redis_error_text(key, current, bytes_of(value), arena);
         refuse_set(in, name,
                    as_redis != NULL
                        ? as_redis
                        : arena_printf(arena, "%.*s", (int)error.size, (char *)error.data));
+    } else if (options_setting(index) == SET_FOR_CLUSTER) {
+        share(changed, key, arena);
+    } else {
+        changed->names_local_option = true;
     }
     buf_release(&error);
     return ok && !refuse_above_startup_value(in, &changed->options, name, index);
+}
+
+/* Return the value of log-level for a value of Redis's loglevel. */
+static const char *log_level_of(const char *value)
+{
+    return strcmp(value, "verbose") == 0 ? "debug" : strcmp(value, "notice") == 0 ? "info" : value;
+}
+
+/* Apply one name and value to `changed`. Return false after replying with an error. */
+static bool set_pair(struct invocation *in, struct changed *changed, struct bytes name_bytes,
+                     struct bytes value_bytes)
+{
+    struct arena *arena = &in->clients->arena;
+    const char *name = lower_text(arena, name_bytes);
+    const char *value = text_of(arena, value_bytes);
+    const char *computed = computed_value(in, name);
+    const struct redis_setting *setting = redis_setting_find(name);
+    struct output_limits_keys named = {.count = 0};
+    const char *problem;
+
+    if (strlen(value) != value_bytes.size) {
+        problem = "the value must not contain a NUL byte";
+    } else if (strcmp(name, "client-output-buffer-limit") == 0) {
+        problem = output_limits_set(&changed->options, value_bytes, arena, &named);
+    } else if (strcmp(name, "loglevel") == 0) {
+        return set_option(in, changed, name, "log-level",
+                          log_level_of(lower_text(arena, value_bytes)));
+    } else if (computed != NULL) {
+        return require_current_value(
+            in, name, value, computed,
+            arena_printf(arena, "the only supported value is '%s'", computed));
+    } else if (setting != NULL) {
+        problem = redis_settings_set(&changed->redis_settings, setting, value_bytes, arena);
+        if (problem == NULL && redis_setting_is_ignored(setting)) {
+            share(changed, name, arena);
+        }
+    } else {
+        return set_option(in, changed, name, key_of_name(name), value);
+    }
+    if (problem != NULL) {
+        refuse_set(in, name, problem);
+        return false;
+    }
+    for (unsigned i = 0; i < named.count; i++) {
+        share(changed, named.keys[i], arena);
+    }
+    return true;
 }
 
 static bool is_known(struct invocation *in, struct bytes word, const char *name)
@@ -453,18 +551,76 @@ static void apply_options(struct clients *clients, const struct options *options
     mem_free(old);
 }
 
-/* Reply to a CONFIG SET that has been applied. Once ACL SETUSER has changed the user "default",
- * requirepass has no effect by itself, so the password is changed for the whole cluster. */
-static enum run finish_set(struct invocation *in, bool password_has_changed)
+/* Apply the part of a valid CONFIG SET that concerns this node. The options of the cluster keep
+ * their values until config_install. */
+static void apply_locally(struct clients *clients, struct options *changed)
 {
-    const char *password = in->clients->options->requirepass;
-    bool sets_password = password_has_changed;
+    struct arena *arena = &clients->arena;
+    struct buf error = arena_buf(arena, 4096);
 
-    for (uint32_t i = 2; i < in->argc; i += 2) { /* The command may be a retry. */
-        sets_password |= password[0] != '\0' && bytes_equal_nocase(in->argv[i], "requirepass");
+    if (strcmp(changed->requirepass, clients->options->requirepass) != 0) {
+        acl_catalog_configure_password(clients->acl, changed->requirepass);
     }
-    if (sets_password && acl_catalog_has(in->clients->acl, BYTES_LITERAL("default"))) {
-        return users_set_default_password(in, password);
+    for (unsigned i = 0; i < options_count(); i++) {
+        struct option_state *state = &clients->config->options[i];
+        if (options_setting(i) >= SET_AT_RESTART) {
+            continue;
+        }
+        const char *old = options_get(clients->options, options_key(i), arena);
+        const char *new = options_get(changed, options_key(i), arena);
+        if (strcmp(old, new) != 0 && options_setting(i) == SET_FOR_CLUSTER) {
+            enum err err = options_set(changed, options_key(i), old, &error);
+            ASSERT(err == OK); /* options_get has written the value. */
+        } else if (strcmp(old, new) != 0) {
+            state->is_temporary = strcmp(new, state->start_text) != 0;
+        }
+    }
+    if (changed->requirepass[0] != '\0') { /* The catalog keeps a password. */
+        clients->config->options[options_index("requirepass")].is_temporary = false;
+    }
+    apply_options(clients, changed);
+}
+
+/* Return the password that a valid CONFIG SET gives to the whole cluster, or NULL. An unchanged
+ * password is shared too, because the command may be a retry. */
+static const char *password_to_share(struct invocation *in, const char *password)
+{
+    bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
+    bool is_shared = password[0] != '\0' ? is_named(in, "requirepass", 2)
+                                         : has_changed && acl_catalog_has(in->clients->acl,
+                                                                          BYTES_LITERAL("default"));
+
+    return is_shared ? arena_printf(&in->clients->arena, "%s", password) : NULL;
+}
+
+/* Apply a CONFIG SET whose pairs are valid, unless they do not fit together. */
+static enum run commit_set(struct invocation *in, struct changed *changed, struct buf *error)
+{
+    const struct settings_change change = {
+        .words = changed->shared,
+        .words_count = changed->shared_count,
+        .password = password_to_share(in, changed->options.requirepass),
+        .is_partly_applied = changed->names_local_option,
+    };
+    bool is_shared = change.words_count > 0 || change.password != NULL;
+
+    if (strcmp(changed->options.requirepass, in->clients->options->requirepass) != 0) {
+        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
+    }
+    if (options_check(&changed->options, error) != OK) {
+        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error->size,
+                           (const char *)error->data);
+        return RUN_REPLIED;
+    }
+    if ((is_shared && !users_check_cluster(in)) || !apply_tls(in, &changed->options.tls, error)) {
+        return RUN_REPLIED;
+    }
+    audit_log_command(in);
+    if (changed->names_local_option) {
+        apply_locally(in->clients, &changed->options);
+    }
+    if (is_shared) {
+        return users_change_settings(in, &change);
     }
     reply_ok(&in->reply);
     return RUN_REPLIED;
@@ -472,49 +628,142 @@ static enum run finish_set(struct invocation *in, bool password_has_changed)
 
 enum run run_config_set(struct invocation *in)
 {
-    enum { PAIRS_MAX = 64 };
-    struct buf error;
+    struct buf error = arena_buf(&in->clients->arena, 4096);
 
     if (in->argc % 2 != 0 || in->argc > 2 + 2 * PAIRS_MAX) {
         reply_error(&in->reply, "ERR syntax error");
         return RUN_REPLIED;
     }
-    struct changed *changed = mem_alloc(sizeof(*changed));
+    struct changed *changed = mem_alloc_zero(1, sizeof(*changed));
     changed->options = *in->clients->options;
     changed->redis_settings = in->clients->config->redis_settings;
     bool ok = check_names(in);
     for (uint32_t i = 2; ok && i < in->argc; i += 2) {
         ok = set_pair(in, changed, in->argv[i], in->argv[i + 1]);
     }
-    const char *password = changed->options.requirepass;
-    bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
-    if (has_changed) {
-        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
-    }
-    buf_init(&error, 4096);
-    if (ok && options_check(&changed->options, &error) != OK) {
-        reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error.size,
-                           (const char *)error.data);
-        ok = false;
-    }
-    ok = ok && apply_tls(in, &changed->options.tls, &error);
-    if (ok) {
-        audit_log_command(in);
-        if (has_changed) {
-            acl_catalog_configure_password(in->clients->acl, password);
-        }
-        apply_options(in->clients, &changed->options);
-        in->clients->config->redis_settings = changed->redis_settings;
-    }
-    buf_release(&error);
+    enum run run = ok ? commit_set(in, changed, &error) : RUN_REPLIED;
     mem_free(changed);
-    return ok ? finish_set(in, has_changed) : RUN_REPLIED;
+    return run;
 }
+
+/* ---- The settings of the cluster ---- */
+
+/* Give a setting the cluster's value, or that of the configuration if `value` is NULL. */
+static void install_one(struct clients *clients, struct options *options, struct bytes name_bytes,
+                        const struct bytes *value)
+{
+    struct arena *arena = &clients->arena;
+    const char *name = cluster_name_of(name_bytes);
+    struct buf error = arena_buf(arena, 4096);
+
+    if (name == NULL) {
+        return; /* The setting is one of another version. */
+    }
+    const struct redis_setting *setting = redis_setting_find(name);
+    const char *own =
+        setting != NULL ? setting->value : clients->config->options[options_index(name)].start_text;
+    const char *text = value != NULL ? text_of(arena, *value) : own;
+    bool is_valid = setting != NULL ? redis_settings_set(&clients->config->redis_settings, setting,
+                                                         bytes_of(text), arena) == NULL
+                                    : options_set(options, name, text, &error) == OK;
+    if (!is_valid) {
+        clients_log(clients, LOG_WARNING,
+                    arena_printf(arena, "this version cannot use the cluster's value of %s", name));
+    } else if (setting == NULL && strcmp(text, own) != 0 && !clients_view(clients)->serving) {
+        clients_log(clients, LOG_INFO,
+                    arena_printf(arena,
+                                 "%s is '%s' from CONFIG SET, which overrides the configuration's "
+                                 "'%s' until RF.CONFIG RESET",
+                                 name, text, own));
+    } else if (setting != NULL && setting->kind == SETTING_POLICY && strcmp(text, own) != 0) {
+        clients_log(
+            clients, LOG_WARNING,
+            "maxmemory-policy has no effect: keys are never evicted, so a cache needs TTLs");
+    }
+}
+
+void config_install(struct clients *clients, struct bytes settings)
+{
+    struct buf *installed = &clients->config->installed;
+    struct cluster_setting setting;
+    struct bytes other;
+
+    if (bytes_equal(settings, buf_bytes(installed))) {
+        return;
+    }
+    struct options *options = mem_alloc(sizeof(*options));
+    *options = *clients->options;
+    for (struct reader in = reader_of(buf_bytes(installed));
+         cluster_settings_next(&in, &setting);) {
+        if (!cluster_settings_find(settings, setting.name, &other)) {
+            install_one(clients, options, setting.name, NULL);
+        }
+    }
+    for (struct reader in = reader_of(settings); cluster_settings_next(&in, &setting);) {
+        if (!cluster_settings_find(buf_bytes(installed), setting.name, &other) ||
+            !bytes_equal(other, setting.value)) {
+            install_one(clients, options, setting.name, &setting.value);
+        }
+    }
+    buf_clear(installed);
+    buf_put_bytes(installed, settings);
+    apply_options(clients, options);
+    mem_free(options);
+}
+
+enum run run_rf_config_list(struct invocation *in)
+{
+    struct bytes installed = buf_bytes(&in->clients->config->installed);
+    struct cluster_setting setting;
+    size_t count = 0;
+
+    for (struct reader list = reader_of(installed); cluster_settings_next(&list, &setting);) {
+        count++;
+    }
+    reply_map(&in->reply, count);
+    for (struct reader list = reader_of(installed); cluster_settings_next(&list, &setting);) {
+        reply_bulk(&in->reply, setting.name);
+        reply_bulk(&in->reply, setting.value);
+    }
+    return RUN_REPLIED;
+}
+
+enum run run_rf_config_reset(struct invocation *in)
+{
+    struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes, in->argc);
+
+    for (uint32_t i = 2; i < in->argc; i++) {
+        const char *name = cluster_name_of(in->argv[i]);
+        if (name == NULL) {
+            reply_error_with_argument(
+                &in->reply, "ERR '", in->argv[i],
+                "' is not a setting of the whole cluster; see RF.CONFIG LIST");
+            return RUN_REPLIED;
+        }
+        names[i - 2] = bytes_of(name);
+    }
+    if (!users_check_cluster(in)) {
+        return RUN_REPLIED;
+    }
+    audit_log_command(in);
+    return users_change_settings(
+        in, &(struct settings_change){.words = names, .words_count = in->argc - 2});
+}
+
+/* ---- CONFIG REWRITE, CONFIG RESETSTAT ---- */
 
 enum run run_config_rewrite(struct invocation *in)
 {
-    reply_error(&in->reply, "ERR The server is running without a config file that it may write: "
-                            "edit the file to make CONFIG SET changes permanent");
+    for (unsigned i = 0; i < options_count(); i++) {
+        if (in->clients->config->options[i].is_temporary) {
+            reply_error_printf(&in->reply,
+                               "ERR Rewriting config file: a node never writes its configuration "
+                               "file, so edit it to keep the value of %s after a restart",
+                               options_key(i));
+            return RUN_REPLIED;
+        }
+    }
+    reply_ok(&in->reply);
     return RUN_REPLIED;
 }
 

@@ -178,8 +178,10 @@ static void put_redis_settings(struct buf *out, bool ignored)
 
 void help_config_reference(struct buf *out)
 {
-    static const char *const SETTINGS[] = {[SET_AT_RUN_TIME] = "yes",
-                                           [SET_UP_TO_START] = "up to the value at startup",
+    static const char *const SETTINGS[] = {[SET_FOR_CLUSTER] = "all nodes",
+                                           [SET_AT_RUN_TIME] = "one node",
+                                           [SET_UP_TO_START] =
+                                               "one node, up to the value at startup",
                                            [SET_AT_RESTART] = "no, needs a restart",
                                            [SET_NEVER] = "no"};
 
@@ -203,10 +205,12 @@ void help_config_reference(struct buf *out)
         options_put_allowed(i, out);
         buf_printf(out, " | %s | %s |\n", SETTINGS[options_setting(i)], options_help(i));
     }
-    buf_printf(out, "\n## Ignored Redis settings\n\n`CONFIG SET` accepts these settings and "
-                    "`CONFIG GET` reports them, but they have no effect.\n\n");
+    buf_printf(
+        out, "\n## Ignored Redis settings\n\n`CONFIG SET` stores these settings for all nodes and "
+             "`CONFIG GET` reports them, but they have no effect.\n\n");
     put_redis_settings(out, true /* ignored */);
-    buf_printf(out, "\n## Read-only Redis settings\n\n`CONFIG SET` accepts only the value shown.\n"
+    buf_printf(out, "\n## Read-only Redis settings\n\n`CONFIG SET` accepts only the value shown, "
+                    "or one that asks for less durability, which changes nothing.\n"
                     "`appendfsync` follows the `sync` option: `always` for `always`, `everysec` "
                     "for an `interval` of at most one second, otherwise `no`.\n\n");
     put_redis_settings(out, false /* ignored */);

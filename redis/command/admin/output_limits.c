@@ -54,37 +54,46 @@ static enum class class_of(struct bytes name) {
                                                                                       : CLASSES;
 }
 
+struct target {
+    struct options *options;
+    struct arena *arena;
+    struct output_limits_keys *named;
+};
+
 /* Set one option. Return an error text, or NULL on success. */
-static const char *set_option(struct options *options, const char *key, int64_t number,
-                              bool is_bytes, struct arena *arena)
+static const char *set_option(const struct target *target, const char *key, int64_t number,
+                              bool is_bytes)
 {
+    struct arena *arena = target->arena;
     int64_t value = is_bytes && number == 0 ? (int64_t)OPTIONS_OUTPUT_MAX : number;
     const char *error = NULL;
     struct buf message;
 
     buf_init(&message, 4096);
-    if (options_set(options, key, arena_printf(arena, "%lld", (long long)value), &message) != OK) {
+    target->named->keys[target->named->count++] = key;
+    if (options_set(target->options, key, arena_printf(arena, "%lld", (long long)value),
+                    &message) != OK) {
         error = arena_printf(arena, "%.*s", (int)message.size, (const char *)message.data);
     }
     buf_release(&message);
     return error;
 }
 
-static const char *set_pubsub(struct options *options, const struct limits *given,
-                              struct arena *arena)
+static const char *set_pubsub(const struct target *target, const struct limits *given)
 {
-    const char *error = set_option(options, "pubsub-output-max-bytes", given->hard, true, arena);
+    const char *error = set_option(target, "pubsub-output-max-bytes", given->hard, true);
 
     if (error == NULL) {
-        error = set_option(options, "pubsub-output-soft-bytes", given->soft, true, arena);
+        error = set_option(target, "pubsub-output-soft-bytes", given->soft, true);
     }
-    return error != NULL
-               ? error
-               : set_option(options, "pubsub-output-soft-ms", given->soft_s * 1000, false, arena);
+    return error != NULL ? error
+                         : set_option(target, "pubsub-output-soft-ms", given->soft_s * 1000, false);
 }
 
-const char *output_limits_set(struct options *options, struct bytes text, struct arena *arena)
+const char *output_limits_set(struct options *options, struct bytes text, struct arena *arena,
+                              struct output_limits_keys *named)
 {
+    const struct target target = {options, arena, named};
     struct bytes words[4 * CLASSES];
     struct limits limits[CLASSES] = {{0}};
     uint32_t count = split(text, words, ARRAY_COUNT(words));
@@ -111,8 +120,7 @@ const char *output_limits_set(struct options *options, struct bytes text, struct
         return "normal clients have no soft limit; use 0 0";
     }
     if (limits[NORMAL].given) {
-        error = set_option(options, "client-output-max-bytes", limits[NORMAL].hard, true, arena);
+        error = set_option(&target, "client-output-max-bytes", limits[NORMAL].hard, true);
     }
-    return error == NULL && limits[PUBSUB].given ? set_pubsub(options, &limits[PUBSUB], arena)
-                                                 : error;
+    return error == NULL && limits[PUBSUB].given ? set_pubsub(&target, &limits[PUBSUB]) : error;
 }

@@ -1,6 +1,7 @@
 #include "redis/command/admin/users.h"
 
 #include "base/hash.h"
+#include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
 #include "redis/info/audit.h"
@@ -12,6 +13,7 @@
 #include "redis/types/program.h"
 
 #define CATALOG_KEY BYTES_LITERAL("users")
+#define PASSWORD_NAME BYTES_LITERAL("requirepass")
 
 enum {
     USERS_DATABASE = 19, /* An internal database: see key_is_internal. */
@@ -22,7 +24,7 @@ enum {
 
 /* ---- The change ---- */
 
-/* The result of an ACL command. */
+/* The result of a command. */
 struct change {
     uint32_t deleted_count;
     struct bytes error;   /* A message without the prefix ERR; empty if the command is valid. */
@@ -46,7 +48,37 @@ static struct change change_decode(struct reader *in)
     return change;
 }
 
-/* Apply the ACL command `argv` to `base`. Write the encoded result to the empty buffer `out`, and
+/* Write to the empty buffer `next` the result of CONFIG SET or RF.CONFIG RESET, whose names and
+ * values have been checked. The value of `requirepass` is a rule for the user "default". */
+static void change_settings(const struct acl *acl, struct bytes base, const struct bytes *argv,
+                            uint32_t argc, struct buf *next, struct buf *error)
+{
+    uint32_t step = bytes_equal_nocase(argv[1], "set") ? 2 : 1;
+    const struct bytes *password = NULL;
+    struct buf settings;
+
+    buf_init(&settings, SIZE_MAX);
+    buf_put_bytes(&settings, acl_catalog_settings(base));
+    for (uint32_t i = 2; i + step <= MIN(argc, (uint32_t)COMMAND_EXPENSIVE_ARGS_MAX); i += step) {
+        if (step == 2 && bytes_equal(argv[i], PASSWORD_NAME)) {
+            password = &argv[i + 1];
+        } else {
+            cluster_settings_set(&settings, argv[i], step == 2 ? &argv[i + 1] : NULL);
+        }
+    }
+    acl_catalog_set_settings(base, buf_bytes(&settings), next);
+    buf_release(&settings);
+    if (password != NULL) {
+        const struct bytes rules[] = {BYTES_LITERAL("default"), BYTES_LITERAL("resetpass"),
+                                      *password};
+        struct buf before = *next;
+        buf_init(next, before.size_max);
+        (void)acl_catalog_set_user(acl, buf_bytes(&before), rules, ARRAY_COUNT(rules), next, error);
+        buf_release(&before);
+    }
+}
+
+/* Apply the command `argv` to `base`. Write the encoded result to the empty buffer `out`, and
  * return the result, which points into `out`. */
 static struct change change_catalog(const struct data_host *host, struct bytes base,
                                     const struct bytes *argv, uint32_t argc, struct buf *out)
@@ -66,9 +98,12 @@ static struct change change_catalog(const struct data_host *host, struct bytes b
     }
     if (is_delete && error.size == 0) {
         deleted_count = acl_catalog_delete_users(host->acl, base, argv + 2, argc - 2, &next);
-    } else if (!is_delete &&
-               acl_catalog_set_user(host->acl, base, argv + 2, argc - 2, &next, &error) &&
-               next.size > MAX(limit, (uint64_t)base.size)) {
+    } else if (bytes_equal_nocase(argv[1], "setuser")) {
+        (void)acl_catalog_set_user(host->acl, base, argv + 2, argc - 2, &next, &error);
+    } else if (!is_delete) {
+        change_settings(host->acl, base, argv, argc, &next, &error);
+    }
+    if (!is_delete && error.size == 0 && next.size > MAX(limit, (uint64_t)base.size)) {
         buf_printf(&error, "the rules of all users together would exceed %llu bytes",
                    (unsigned long long)limit);
     }
@@ -81,7 +116,7 @@ static struct change change_catalog(const struct data_host *host, struct bytes b
     return change_decode(&in);
 }
 
-void apply_acl_change(struct data_call *call)
+void apply_catalog_change(struct data_call *call)
 {
     struct data_context *context = call->context;
     struct bytes key = txn_view_key(context->view, USERS_DATABASE, CATALOG_KEY);
@@ -127,6 +162,12 @@ static void fail(struct call *call, struct bytes error)
     finish(call);
 }
 
+/* Return "user" or "setting": what the call changes. */
+static const char *subject_of(const struct call *call)
+{
+    return strncmp(call->command->name, "acl|", strlen("acl|")) == 0 ? "user" : "setting";
+}
+
 static void reply_invalid(struct reply *reply, struct bytes error)
 {
     reply_error_printf(reply, "ERR %.*s", (int)error.size, (const char *)error.data);
@@ -138,9 +179,11 @@ static void on_shared(struct call *call, const void *answer)
     const struct change *change = call->state;
 
     if (!*is_stored) {
-        fail(call,
-             BYTES_LITERAL("UNCERTAIN fewer than a majority of the members have confirmed the "
-                           "change of users; it may still take effect, so repeat the command"));
+        fail(call, bytes_of(arena_printf(&call->clients->arena,
+                                         "UNCERTAIN fewer than a majority of the members have "
+                                         "confirmed the change of %ss; it may still take effect, "
+                                         "so repeat the command",
+                                         subject_of(call))));
         return;
     }
     struct reply reply = call_reply(call);
@@ -154,16 +197,21 @@ static void on_shared(struct call *call, const void *answer)
     finish(call);
 }
 
-static const char *failure_text(enum outcome outcome)
+static struct bytes failure_text(const struct call *call, enum outcome outcome)
 {
-    return outcome == OUTCOME_UNCERTAIN
-               ? "UNCERTAIN too few replicas have confirmed the change of users; it may still take "
-                 "effect, so repeat the command"
-           : outcome == OUTCOME_DISK_FULL
-               ? "MISCONF too few replicas have free space above disk-reserve; no user was changed"
-           : outcome == OUTCOME_SIZE_LIMIT
-               ? "ERR the users are larger than txn-max-bytes; no user was changed"
-               : "TRYAGAIN no quorum: too few members are available; no user was changed";
+    struct arena *arena = &call->clients->arena;
+
+    if (outcome == OUTCOME_UNCERTAIN) {
+        return bytes_of(arena_printf(arena,
+                                     "UNCERTAIN too few replicas have confirmed the change of %ss; "
+                                     "it may still take effect, so repeat the command",
+                                     subject_of(call)));
+    }
+    const char *cause =
+        outcome == OUTCOME_DISK_FULL ? "MISCONF too few replicas have free space above disk-reserve"
+        : outcome == OUTCOME_SIZE_LIMIT ? "ERR the users are larger than txn-max-bytes"
+                                        : "TRYAGAIN no quorum: too few members are available";
+    return bytes_of(arena_printf(arena, "%s; no %s was changed", cause, subject_of(call)));
 }
 
 static void on_committed(struct call *call, const void *answer)
@@ -173,12 +221,13 @@ static void on_committed(struct call *call, const void *answer)
     struct program_result applied;
 
     if (result->outcome != OUTCOME_DONE) {
-        fail(call, bytes_of(failure_text(result->outcome)));
+        const bool *is_partly_applied = call->state;
+        fail(call, failure_text(call, *is_partly_applied ? OUTCOME_UNCERTAIN : result->outcome));
         return;
     }
     if (!program_output_parse(result->output, &output) || output.outcome != PROGRAM_RAN ||
         output.results_count != 1) {
-        fail(call, bytes_of(failure_text(OUTCOME_UNCERTAIN)));
+        fail(call, failure_text(call, OUTCOME_UNCERTAIN));
         return;
     }
     struct reader in = reader_of(output.body);
@@ -193,7 +242,7 @@ static void on_committed(struct call *call, const void *answer)
     }
     struct change change = change_decode(&in);
     if (in.failed || !acl_catalog_is_valid(change.catalog)) {
-        fail(call, bytes_of(failure_text(OUTCOME_UNCERTAIN)));
+        fail(call, failure_text(call, OUTCOME_UNCERTAIN));
         return;
     }
     /* An error can mean that an earlier attempt was committed but never shared, as when a password
@@ -208,8 +257,7 @@ static void on_committed(struct call *call, const void *answer)
     operation_query(call, query, on_shared, &(bool){false});
 }
 
-/* Return true if the change can start. Otherwise reply with an error. */
-static bool check_cluster(struct invocation *in)
+bool users_check_cluster(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
     unsigned members_count = 0, live_count = 0;
@@ -225,41 +273,38 @@ static bool check_cluster(struct invocation *in)
         live_count += counts && member->live;
     }
     if (2 * live_count <= members_count) {
-        reply_error(&in->reply, failure_text(OUTCOME_NO_QUORUM));
+        reply_error_bytes(&in->reply, failure_text(in->call, OUTCOME_NO_QUORUM));
     }
     return 2 * live_count > members_count;
 }
 
-/* Return a copy of an ACL command in which >password is #hash and <password is !hash. */
-static const struct bytes *without_passwords(struct arena *arena, const struct bytes *argv,
-                                             uint32_t argc)
+/* Return `rule`, but #hash for >password and !hash for <password. */
+static struct bytes without_password(struct arena *arena, struct bytes rule)
 {
-    struct bytes *copy = arena_copy(arena, argv, argc * sizeof(*argv));
+    uint8_t hash[32];
 
-    for (uint32_t i = 3; i < argc && bytes_equal_nocase(argv[1], "setuser"); i++) {
-        uint8_t hash[32];
-        if (argv[i].size == 0 || (argv[i].data[0] != '>' && argv[i].data[0] != '<')) {
-            continue;
-        }
-        struct buf rule = arena_buf(arena, 2 * sizeof(hash) + 2);
-        hash_sha256(acl_skip(argv[i], 1), hash);
-        buf_put_u8(&rule, argv[i].data[0] == '>' ? '#' : '!');
-        for (size_t at = 0; at < sizeof(hash); at++) {
-            buf_printf(&rule, "%02x", hash[at]);
-        }
-        copy[i] = buf_bytes(&rule);
+    if (rule.size == 0 || (rule.data[0] != '>' && rule.data[0] != '<')) {
+        return rule;
     }
-    return copy;
+    struct buf hashed = arena_buf(arena, 2 * sizeof(hash) + 2);
+    hash_sha256(acl_skip(rule, 1), hash);
+    buf_put_u8(&hashed, rule.data[0] == '>' ? '#' : '!');
+    for (size_t at = 0; at < sizeof(hash); at++) {
+        buf_printf(&hashed, "%02x", hash[at]);
+    }
+    return buf_bytes(&hashed);
 }
 
-static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc)
+static enum run start(struct invocation *in, const struct bytes *argv, uint32_t argc,
+                      bool is_partly_applied)
 {
     struct bytes key = key_encode(&in->clients->arena, USERS_DATABASE, CATALOG_KEY);
     struct buf program;
 
     buf_init(&program, CLIENTS_BUF_SIZE_MAX);
     program_begin(&program, &(struct program_header){.resp = 2});
-    program_add(&program, 0, without_passwords(&in->clients->arena, argv, argc), argc);
+    program_add(&program, 0, argv, argc);
+    *(bool *)call_set_state(in->call, mem_alloc(sizeof(bool)), NULL) = is_partly_applied;
     in->session->changes_users = true;
     operation_transact(in->call,
                        &(struct txn_request){.program = buf_bytes(&program),
@@ -277,7 +322,7 @@ enum run run_acl_change(struct invocation *in)
     const struct data_host host = {.options = in->clients->options, .acl = in->clients->acl};
     struct buf trial;
 
-    if (!check_cluster(in)) {
+    if (!users_check_cluster(in)) {
         return RUN_REPLIED;
     }
     /* A trial on this node's copy keeps a misplaced password out of the audit log. */
@@ -292,21 +337,31 @@ enum run run_acl_change(struct invocation *in)
         return RUN_REPLIED;
     }
     audit_log_command(in);
-    return start(in, in->argv, in->argc);
+    struct bytes *argv = arena_copy(&in->clients->arena, in->argv, in->argc * sizeof(*argv));
+    for (uint32_t i = 3; i < in->argc && bytes_equal_nocase(argv[1], "setuser"); i++) {
+        argv[i] = without_password(&in->clients->arena, argv[i]);
+    }
+    return start(in, argv, in->argc, false /* is_partly_applied */);
 }
 
-enum run users_set_default_password(struct invocation *in, const char *password)
+enum run users_change_settings(struct invocation *in, const struct settings_change *change)
 {
-    const struct bytes argv[] = {
-        BYTES_LITERAL("acl"),
-        BYTES_LITERAL("setuser"),
-        BYTES_LITERAL("default"),
-        BYTES_LITERAL("resetpass"),
-        bytes_of(password[0] == '\0' ? "nopass"
-                                     : arena_printf(&in->clients->arena, ">%s", password)),
-    };
+    struct arena *arena = &in->clients->arena;
+    struct bytes *argv = ARENA_ARRAY(arena, struct bytes, change->words_count + 4);
+    uint32_t argc = 0;
 
-    return check_cluster(in) ? start(in, argv, ARRAY_COUNT(argv)) : RUN_REPLIED;
+    argv[argc++] = in->argv[0];
+    argv[argc++] = bytes_of(strchr(in->command->name, '|') + 1);
+    for (uint32_t i = 0; i < change->words_count; i++) {
+        argv[argc++] = change->words[i];
+    }
+    if (change->password != NULL) {
+        const char *rule =
+            change->password[0] == '\0' ? "nopass" : arena_printf(arena, ">%s", change->password);
+        argv[argc++] = PASSWORD_NAME;
+        argv[argc++] = without_password(arena, bytes_of(rule));
+    }
+    return start(in, argv, argc, change->is_partly_applied);
 }
 
 /* ---- Open connections ---- */

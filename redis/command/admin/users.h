@@ -1,4 +1,4 @@
-/* redis/command/admin/users.h - changes the cluster's users, and applies changes to connections.
+/* redis/command/admin/users.h - changes the catalog of users and settings, and applies the users.
  *
  *     ACL SETUSER --> transaction --> clients_io.query --> users_install, on every node
  *                                             |
@@ -18,12 +18,23 @@ struct data_call;
  * OK, or with the number of deleted users. An invalid rule or the deletion of "default" is an error
  * and changes nothing, as do -LOADING, -TRYAGAIN and -MISCONF. -UNCERTAIN is possible. */
 enum run run_acl_change(struct invocation *in);
-/* The transaction of run_acl_change. Its reply is a bulk string of the number of deleted users
- * (u32) and the new catalog, or an error. */
-void apply_acl_change(struct data_call *call);
-/* Make `password` the only password of "default" in the cluster, and reply like ACL SETUSER. The
- * empty string removes the password. */
-enum run users_set_default_password(struct invocation *in, const char *password);
+/* The transaction of run_acl_change and users_change_settings. Its reply is a bulk string of the
+ * number of deleted users (u32) and the new catalog, or an error. */
+void apply_catalog_change(struct data_call *call);
+
+struct settings_change {
+    /* Checked names, each with its value for CONFIG SET, and alone for RF.CONFIG RESET. */
+    const struct bytes *words;
+    uint32_t words_count;
+    const char *password;   /* If not NULL: the only password of "default", or "" for none. */
+    bool is_partly_applied; /* The command has changed this node, so any failure is -UNCERTAIN. */
+};
+
+/* Return true if the catalog can be changed now. Otherwise reply with -LOADING or -TRYAGAIN. */
+bool users_check_cluster(struct invocation *in);
+/* Carry out the part of CONFIG SET or RF.CONFIG RESET that concerns the cluster, and reply like ACL
+ * SETUSER. `change` is borrowed for this call. */
+enum run users_change_settings(struct invocation *in, const struct settings_change *change);
 
 /* Apply a catalog to this node. Close the connections of deleted and disabled users, and those that
  * subscribe, block or monitor without permission. Return false if the catalog is malformed. */
