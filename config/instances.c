@@ -23,6 +23,7 @@ void instances_list_ports(const struct options *options,
         {"cluster-listen", options->cluster_listen, options->instances},
         {"peer-listen", options->peer_listen, options->instances},
         {"http-listen", options->http_listen, options->instances},
+        {"sentinel-listen", options->sentinel_listen, options->instances},
     };
 
     for (unsigned i = 0; i < INSTANCES_LISTENERS_COUNT; i++) {
@@ -82,6 +83,7 @@ static bool ports_are_valid(const struct options *options, struct buf *error)
         {"advertise-client", options->advertise_client, options->instances + 1},
         {"advertise-cluster", options->advertise_cluster, options->instances},
         {"advertise-peer", options->advertise_peer, options->instances},
+        {"advertise-sentinel", options->advertise_sentinel, options->instances},
     };
     const struct instances_ports peers = {
         "peer-listen",
@@ -193,6 +195,8 @@ void instances_derive(struct options *options, unsigned index)
     shift(options->peer_listen, OPTIONS_TEXT_MAX, index);
     shift(options->advertise_peer, OPTIONS_TEXT_MAX, index);
     shift(options->http_listen, OPTIONS_TEXT_MAX, index);
+    shift(options->sentinel_listen, OPTIONS_TEXT_MAX, index);
+    shift(options->advertise_sentinel, OPTIONS_TEXT_MAX, index);
     for (size_t i = 0; i < ARRAY_COUNT(DIVIDED_KEYS); i++) {
         options_divide_size(options, DIVIDED_KEYS[i], options->instances);
     }

@@ -22,6 +22,14 @@ OPTION("client-listen", char[OPTIONS_TEXT_MAX], client_listen, FORM(LISTEN), "12
 OPTION("cluster-listen", char[OPTIONS_TEXT_MAX], cluster_listen, FORM(LISTEN), "off",
     SET_AT_RESTART,
     "Address for Redis Cluster clients.")
+OPTION("sentinel-listen", char[OPTIONS_TEXT_MAX], sentinel_listen, FORM(LISTEN), "off",
+    SET_AT_RESTART,
+    "Address for Redis Sentinel clients that cannot use client-listen. It needs no password, and "
+    "reveals only the addresses of the nodes.")
+OPTION("sentinel-master-names", char[OPTIONS_TEXT_MAX], sentinel_master_names, FORM(TEXT),
+    "mymaster", SET_FOR_CLUSTER,
+    "Names that SENTINEL MASTERS lists, separated by commas. The other queries accept any name. If "
+    "it is empty, client-listen does not know SENTINEL.")
 OPTION("http-listen", char[OPTIONS_TEXT_MAX], http_listen, FORM(LISTEN), "off", SET_AT_RESTART,
     "Address for the web console, the health checks, /metrics and /v1/keys.")
 OPTION("peer-listen", char[OPTIONS_TEXT_MAX], peer_listen, FORM(LISTEN), OPTIONS_PEER_LISTEN,
@@ -33,6 +41,9 @@ OPTION("advertise-client", char[OPTIONS_TEXT_MAX], advertise_client, FORM(ADDRES
 OPTION("advertise-cluster", char[OPTIONS_TEXT_MAX], advertise_cluster, FORM(ADDRESS), "",
     SET_AT_RESTART,
     "Address at which others reach cluster-listen, if it differs.")
+OPTION("advertise-sentinel", char[OPTIONS_TEXT_MAX], advertise_sentinel, FORM(ADDRESS), "",
+    SET_AT_RESTART,
+    "Address at which others reach sentinel-listen, if it differs.")
 OPTION("advertise-peer", char[OPTIONS_TEXT_MAX], advertise_peer, FORM(ADDRESS), "", SET_AT_RESTART,
     "Address at which other nodes reach peer-listen, if it differs.")
 OPTION("initial-members", struct options_member[OPTIONS_MEMBERS_MAX], members, FORM(MEMBERS), "",

@@ -325,7 +325,8 @@ static void record_hello(struct handshake *handshake, const struct connection *c
     }
     peer->boot = hello->boot;
     for (size_t i = 0; i < ADDRESSES_COUNT; i++) {
-        copy_text(peer->advertise[i], sizeof(peer->advertise[i]), hello->advertise[i]);
+        copy_text(peer->advertise[i], sizeof(peer->advertise[i]),
+                  i < hello->advertise_count ? hello->advertise[i] : BYTES_LITERAL(""));
     }
     copy_text(peer->cluster_ip, sizeof(peer->cluster_ip), hello->cluster_ip);
     peer->refusal[0] = '\0';

@@ -193,9 +193,10 @@ void node_env_random_secure(struct node_env *env, uint8_t *out, size_t size)
 const char *node_env_address(const struct node_env *env, enum node_address which)
 {
     const struct options *options = &env->options;
-    const char *listen[] = {options->client_listen, options->cluster_listen, options->peer_listen};
+    const char *listen[] = {options->client_listen, options->cluster_listen, options->peer_listen,
+                            options->sentinel_listen};
     const char *advertise[] = {options->advertise_client, options->advertise_cluster,
-                               options->advertise_peer};
+                               options->advertise_peer, options->advertise_sentinel};
 
     ASSERT(which < ADDRESSES_COUNT);
     return advertise[which][0] != '\0' ? advertise[which] : listen[which];

@@ -40,7 +40,13 @@ enum node_dirty {
 };
 
 /* The three addresses that a node advertises. */
-enum node_address { ADDRESS_CLIENT, ADDRESS_CLUSTER, ADDRESS_PEER, ADDRESSES_COUNT };
+enum node_address {
+    ADDRESS_CLIENT,
+    ADDRESS_CLUSTER,
+    ADDRESS_PEER,
+    ADDRESS_SENTINEL,
+    ADDRESSES_COUNT
+};
 
 struct node_env {
     struct options options; /* CONFIG SET and the cluster configuration change these. */

@@ -396,9 +396,10 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a client could not be accepted: %s", uv_strerror(status));
         return;
     }
-    enum listener_mode listener_mode =
-        handle == (uv_stream_t *)&set->listeners[LISTENER_CLUSTER].tcp ? LISTENER_CLUSTER
-                                                                       : LISTENER_STANDALONE;
+    enum listener_mode listener_mode = LISTENER_STANDALONE; /* Also for the shared port. */
+    for (enum listener_mode i = 0; i < LISTENERS_COUNT; i++) {
+        listener_mode = handle == (uv_stream_t *)&set->listeners[i].tcp ? i : listener_mode;
+    }
     struct client *client = mem_alloc_zero(1, sizeof(*client));
     client->set = set;
     client->id = set->id_next++;
@@ -447,11 +448,12 @@ void client_set_init(struct client_set *set, struct loop *loop, struct log *log,
 
 enum err client_set_listen(struct client_set *set, const struct certificate *certificate)
 {
-    const char *const keys[] = {"client-listen", "cluster-listen"};
-    const char *const addresses[] = {set->options->client_listen, set->options->cluster_listen};
+    const char *const keys[] = {"client-listen", "cluster-listen", "sentinel-listen"};
+    const char *const addresses[] = {set->options->client_listen, set->options->cluster_listen,
+                                     set->options->sentinel_listen};
 
     set->certificate = certificate;
-    for (int listener_mode = LISTENER_STANDALONE; listener_mode <= LISTENER_CLUSTER;
+    for (int listener_mode = LISTENER_STANDALONE; listener_mode < LISTENERS_COUNT;
          listener_mode++) {
         if (addresses[listener_mode][0] == '\0') {
             continue;

@@ -35,7 +35,7 @@ struct client_set {
     struct client_listener {
         uv_tcp_t tcp;
         bool is_open;
-    } listeners[2];            /* Indexed by enum listener_mode. */
+    } listeners[LISTENERS_COUNT]; /* Indexed by enum listener_mode. */
     struct shared_port shared; /* A further standalone listener, on a host with several members. */
 };
 

@@ -33,6 +33,7 @@
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
+#include "redis/session/sentinel.h"
 #include "redis/session/session.h"
 #include "redis/types/runner.h"
 
@@ -104,6 +105,8 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->logins = login_new(clients);
     limits_init(clients);
     clients->pubsub = pubsub_new(clients);
+    clients->sentinel_pubsub = pubsub_new(clients);
+    clients->sentinel = sentinel_new(clients);
     clients->routing = routing_new(clients);
     clients->hold = hold_new(clients);
     clients->inflight = inflight_new(clients);
@@ -148,7 +151,9 @@ void clients_free(struct clients *clients)
     admission_free(clients);
     hold_free(clients);
     routing_free(clients);
-    pubsub_free(clients);
+    sentinel_free(clients);
+    pubsub_free(clients->sentinel_pubsub);
+    pubsub_free(clients->pubsub);
     login_free(clients);
     output_free(clients);
     sessions_free(clients);
@@ -435,6 +440,7 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     enter(clients, now);
     hold_drain(clients, was_serving);
     routing_drain(clients);
+    sentinel_check(clients);
     calls_drain(clients);
     blocked_drain(clients);
     leave(clients);

@@ -7,6 +7,7 @@
 #include "redis/command/admin/config.h"
 #include "redis/command/admin/latency.h"
 #include "redis/command/admin/monitor.h"
+#include "redis/command/admin/sentinel.h"
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/blocked.h"
 #include "redis/command/data/access_time.h"
@@ -56,6 +57,13 @@ static bool has_trait(const struct invocation *in, unsigned traits)
 
 /* ---- Checks: each returns false after writing an error to in->reply ---- */
 
+/* Some tools take any server that knows SENTINEL for a Sentinel. */
+static bool is_hidden(const struct session *session, const struct command *command)
+{
+    return (command->traits & COMMAND_CONTAINER) != 0 && strcmp(command->name, "sentinel") == 0 &&
+           !sentinel_is_offered(session);
+}
+
 /* Set in->command, and check the number of arguments. */
 static bool look_up(struct invocation *in)
 {
@@ -63,7 +71,7 @@ static bool look_up(struct invocation *in)
     const struct command *command = command_find_called(index, in->argv, 1);
 
     in->session->last_command = NULL;
-    if (command == NULL) {
+    if (command == NULL || is_hidden(in->session, command)) {
         unsupported_command(in);
         return false;
     }
@@ -113,16 +121,21 @@ static bool check_keys(struct invocation *in)
     return true;
 }
 
+static bool check_user(struct invocation *in)
+{
+    if (!has_trait(in, COMMAND_NO_AUTH) && !login_is_authenticated(in->session)) {
+        reply_error(&in->reply, "NOAUTH Authentication required.");
+        return false;
+    }
+    return in->session->user->unrestricted || acl_authorize(in);
+}
+
 /* Check that the session's user and mode allow the command. */
 static bool check_session(struct invocation *in)
 {
     const struct session *session = in->session;
 
-    if (!has_trait(in, COMMAND_NO_AUTH) && !login_is_authenticated(session)) {
-        reply_error(&in->reply, "NOAUTH Authentication required.");
-        return false;
-    }
-    if (!session->user->unrestricted && !acl_authorize(in)) {
+    if (session->listener_mode == LISTENER_SENTINEL ? !sentinel_admits(in) : !check_user(in)) {
         return false;
     }
     if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session) &&

@@ -8,6 +8,8 @@
 enum listener_mode {
     LISTENER_STANDALONE, /* client-listen: a standalone Redis server. */
     LISTENER_CLUSTER,    /* cluster-listen: a Redis Cluster node. */
+    LISTENER_SENTINEL,   /* sentinel-listen: a Redis Sentinel. */
+    LISTENERS_COUNT,
 };
 
 enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };

@@ -107,6 +107,8 @@ struct clients {
     struct output *output;
     struct logins *logins;
     struct pubsub *pubsub;
+    struct pubsub *sentinel_pubsub; /* The subscriptions of sentinel-listen. */
+    struct sentinel *sentinel;
     struct routing *routing;
     struct hold *hold;
     struct inflight *inflight;

@@ -32,10 +32,8 @@ struct pubsub *pubsub_new(struct clients *clients)
     return pubsub;
 }
 
-void pubsub_free(struct clients *clients)
+void pubsub_free(struct pubsub *pubsub)
 {
-    struct pubsub *pubsub = clients->pubsub;
-
     ASSERT(pubsub->bytes == 0);
     ASSERT(pubsub->subscriptions.count == 0);
     map_release(&pubsub->topics);
@@ -51,6 +49,12 @@ void pubsub_attach(struct session *session)
 }
 
 /* ---- Lookup ---- */
+
+static struct pubsub *table_of(const struct session *session)
+{
+    return session->listener_mode == LISTENER_SENTINEL ? session->clients->sentinel_pubsub
+                                                       : session->clients->pubsub;
+}
 
 static uint64_t hash_topic(const struct pubsub *pubsub, enum channel_kind kind, struct bytes name)
 {
@@ -79,7 +83,7 @@ static struct subscription *subscription_find(const struct session *session,
                                               const struct topic *topic)
 {
     struct subscription *subscription =
-        map_get(&session->clients->pubsub->subscriptions, hash_subscription(session, topic));
+        map_get(&table_of(session)->subscriptions, hash_subscription(session, topic));
 
     while (subscription != NULL &&
            (subscription->topic != topic || subscription->session != session)) {
@@ -157,7 +161,7 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic)
 
 void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct pubsub *pubsub = session->clients->pubsub;
+    struct pubsub *pubsub = table_of(session);
     struct topic *topic = topic_find(pubsub, kind, name);
 
     if (topic != NULL && subscription_find(session, topic) != NULL) {
@@ -181,7 +185,7 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
 
 static void subscription_free(struct subscription *subscription)
 {
-    struct pubsub *pubsub = subscription->session->clients->pubsub;
+    struct pubsub *pubsub = table_of(subscription->session);
     struct subscription *first = map_get(&pubsub->subscriptions, subscription->hash);
     struct topic *topic = subscription->topic;
 
@@ -209,7 +213,7 @@ static void subscription_free(struct subscription *subscription)
 
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct topic *topic = topic_find(session->clients->pubsub, kind, name);
+    struct topic *topic = topic_find(table_of(session), kind, name);
     struct subscription *subscription = topic == NULL ? NULL : subscription_find(session, topic);
 
     if (subscription != NULL) {
@@ -285,9 +289,9 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
 
 /* Each pattern may use what is left of the message's budget, and at least an equal part of a
  * reserve, so that an expensive pattern does not starve the cheap ones after it. */
-static uint32_t deliver_to_patterns(struct clients *clients, const struct publication *publication)
+static uint32_t deliver_to_patterns(struct clients *clients, struct pubsub *pubsub,
+                                    const struct publication *publication, bool skips_wildcards)
 {
-    struct pubsub *pubsub = clients->pubsub;
     uint32_t receivers = 0;
 
     uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
@@ -302,6 +306,9 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct public
         publication->channel.size + (publication->share == NULL ? publication->message.size : 0);
     LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        if (skips_wildcards && topic->size > 0 && topic->name[0] == '*') {
+            continue;
+        }
         uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
         uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
         uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
@@ -321,9 +328,9 @@ static uint32_t deliver_to_patterns(struct clients *clients, const struct public
     return receivers;
 }
 
-uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
+static uint32_t deliver(struct clients *clients, struct pubsub *pubsub,
+                        const struct publication *publication, bool skips_wildcards)
 {
-    struct pubsub *pubsub = clients->pubsub;
     const struct topic *topic = topic_find(pubsub, publication->kind, publication->channel);
     uint32_t receivers = 0;
 
@@ -332,9 +339,20 @@ uint32_t pubsub_deliver(struct clients *clients, const struct publication *publi
         receivers += deliver_to(clients, topic, publication);
     }
     if (publication->kind == CHANNEL_NAME && pubsub->counts[CHANNEL_PATTERN] > 0) {
-        receivers += deliver_to_patterns(clients, publication);
+        receivers += deliver_to_patterns(clients, pubsub, publication, skips_wildcards);
     }
     return receivers;
+}
+
+uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
+{
+    return deliver(clients, clients->pubsub, publication, false /* skips_wildcards */);
+}
+
+void pubsub_announce(struct clients *clients, const struct publication *publication)
+{
+    (void)deliver(clients, clients->pubsub, publication, true /* skips_wildcards */);
+    (void)deliver(clients, clients->sentinel_pubsub, publication, false /* skips_wildcards */);
 }
 
 uint32_t pubsub_publish(struct clients *clients, struct session *session,

@@ -55,10 +55,10 @@ struct pubsub {
     uint64_t spent_steps, spent_at_ns;      /* Pattern matching work in the event at that time. */
 };
 
-/* Return a new clients->pubsub. */
+/* Return a new table of subscriptions. */
 struct pubsub *pubsub_new(struct clients *clients);
-/* Free clients->pubsub. No subscription may be left. */
-void pubsub_free(struct clients *clients);
+/* Free a table. No subscription may be left. */
+void pubsub_free(struct pubsub *pubsub);
 /* Initialize session->subscriptions. */
 void pubsub_attach(struct session *session);
 
@@ -81,6 +81,10 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
  * return the number of deliveries. No reply may be half written. The matching work is bounded: the
  * subscribers of a pattern that exceeds the bound are disconnected. */
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
+/* Deliver a message of Sentinel to the subscribers of this node, including those of
+ * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *
+ * are skipped: an application that subscribes to everything expects only its own messages. */
+void pubsub_announce(struct clients *clients, const struct publication *publication);
 /* Send a message to the other nodes and deliver it locally. Return the number of local deliveries.
  * `session` is the publisher, or NULL for a keyspace event. */
 uint32_t pubsub_publish(struct clients *clients, struct session *session,

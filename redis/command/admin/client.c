@@ -137,6 +137,10 @@ const char *client_local_address(const struct session *session, char out[CLIENT_
     const char *host = self == NULL ? "" : cluster ? self->cluster_ip : self->client_host;
     unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
 
+    if (self != NULL && session->listener_mode == LISTENER_SENTINEL) {
+        host = self->sentinel_host;
+        port = self->sentinel_port;
+    }
     snprintf(out, CLIENT_TEXT_SIZE, strchr(host, ':') == NULL ? "%s:%u" : "[%s]:%u", host, port);
     return out;
 }

@@ -151,6 +151,7 @@ static bool hello_options(struct invocation *in)
 
 enum run run_hello(struct invocation *in)
 {
+    static const char *const MODES[LISTENERS_COUNT] = {"standalone", "cluster", "sentinel"};
     int64_t version = 0; /* 0 keeps the current protocol. */
     struct session *session = in->session;
 
@@ -165,7 +166,7 @@ enum run run_hello(struct invocation *in)
     if (!hello_options(in)) {
         return RUN_REPLIED;
     }
-    if (!login_is_authenticated(session)) {
+    if (!login_is_authenticated(session) && session->listener_mode != LISTENER_SENTINEL) {
         reply_error(&in->reply,
                     "NOAUTH HELLO must be called with the client already authenticated, otherwise "
                     "the HELLO AUTH <user> <pass> option can be used to authenticate the client "
@@ -185,10 +186,10 @@ enum run run_hello(struct invocation *in)
     reply_bulk_text(&in->reply, "id");
     reply_integer(&in->reply, (int64_t)session_client_id(session));
     reply_bulk_text(&in->reply, "mode");
-    reply_bulk_text(&in->reply,
-                    session->listener_mode == LISTENER_CLUSTER ? "cluster" : "standalone");
+    reply_bulk_text(&in->reply, MODES[session->listener_mode]);
     reply_bulk_text(&in->reply, "role");
-    reply_bulk_text(&in->reply, "master");
+    reply_bulk_text(&in->reply,
+                    session->listener_mode == LISTENER_SENTINEL ? "sentinel" : "master");
     reply_bulk_text(&in->reply, "modules");
     reply_array(&in->reply, 0);
     return RUN_REPLIED;

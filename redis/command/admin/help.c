@@ -79,11 +79,17 @@ static const char *group_title(const char *group)
 {
     static const struct {
         const char *group, *title;
-    } TITLES[] = {{"bitmap", "Bitmaps"},           {"cluster", "Cluster"},
-                  {"connection", "Connections"},   {"generic", "Keys"},
-                  {"module", "Ringfort commands"}, {"pubsub", "Publish and subscribe"},
-                  {"scripting", "Scripting"},      {"server", "Server"},
-                  {"stream", "Streams"},           {"string", "Strings"}};
+    } TITLES[] = {{"bitmap", "Bitmaps"},
+                  {"cluster", "Cluster"},
+                  {"connection", "Connections"},
+                  {"generic", "Keys"},
+                  {"module", "Ringfort commands"},
+                  {"pubsub", "Publish and subscribe"},
+                  {"scripting", "Scripting"},
+                  {"sentinel", "Sentinel"},
+                  {"server", "Server"},
+                  {"stream", "Streams"},
+                  {"string", "Strings"}};
 
     for (size_t i = 0; i < ARRAY_COUNT(TITLES); i++) {
         if (strcmp(TITLES[i].group, group) == 0) {

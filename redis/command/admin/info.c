@@ -1,6 +1,7 @@
 #include "redis/command/admin/info.h"
 
 #include "redis/activity/summary.h"
+#include "redis/command/admin/sentinel.h"
 #include "redis/info/info.h"
 #include "redis/info/ring_svg.h"
 #include "redis/info/ring_view.h"
@@ -40,6 +41,9 @@ enum run run_info(struct invocation *in)
     struct call *call = in->call;
     unsigned sections = info_sections(in->argv + 1, in->argc - 1);
 
+    if (in->session->listener_mode == LISTENER_SENTINEL) {
+        return sentinel_reply_info(in);
+    }
     if ((sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
         *(unsigned *)call_set_state(call, mem_alloc(sizeof(sections)), NULL) = sections;
         uint32_t timeout_ms = in->clients->options->request_timeout_ms;

@@ -1,5 +1,6 @@
 #include "redis/command/admin/server.h"
 
+#include "redis/command/admin/sentinel.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
 
@@ -8,6 +9,9 @@
 
 enum run run_role(struct invocation *in)
 {
+    if (in->session->listener_mode == LISTENER_SENTINEL) {
+        return sentinel_reply_role(in);
+    }
     reply_array(&in->reply, 3);
     reply_bulk_text(&in->reply, "master");
     reply_integer(&in->reply, 0);

@@ -6,6 +6,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
+#include "redis/session/sentinel.h"
 
 enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* The size of the channel names in one query to peers. */
 
@@ -94,6 +95,7 @@ enum run run_subscribe(struct invocation *in)
     in->reply = call_reply_always(in->call);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_subscribe(in->session, kind, in->argv[i]);
+        sentinel_on_subscribe(in->session, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
                            count_of(in->session, kind));
     }

@@ -1,0 +1,37 @@
+/* redis/session/sentinel.h - the node that Sentinel clients are sent to, and the messages about it.
+ *
+ * Every node serves every key, so the *master* is only a choice of address: that of the first
+ * member that is ready. Each node chooses from its own view. The nodes therefore agree when they
+ * reach the same members, and a disagreement does no harm.
+ *
+ * While a client may be subscribed to Sentinel's channels, the choice is checked ten times a
+ * second. A change is announced to this node's subscribers, once for each master name:
+ *
+ *     +sdown           master NAME OLD-HOST OLD-PORT                  if the old node is down
+ *     +switch-master   NAME OLD-HOST OLD-PORT NEW-HOST NEW-PORT
+ *     +slave           slave OLD OLD-HOST OLD-PORT @ NAME NEW-HOST NEW-PORT
+ *
+ * The last one is what node-redis reacts to. Pure. */
+#pragma once
+
+#include "redis/session/env.h"
+
+/* Return a new clients->sentinel. */
+struct sentinel *sentinel_new(struct clients *clients);
+/* Free clients->sentinel. */
+void sentinel_free(struct clients *clients);
+
+/* Return the master, or NULL if no member is ready or this node is cut off from most partitions. A
+ * client then asks another node. */
+const struct view_member *sentinel_master(const struct cluster_view *view);
+/* Return the port for the clients of a member: the shared one if its host has several members. */
+uint16_t sentinel_client_port(const struct cluster_view *view, const struct view_member *member);
+/* Take the next name from `*names`, a value of sentinel-master-names. Return false at the end. */
+bool sentinel_next_name(const char **names, struct bytes *out);
+
+/* Include a master name that a client has used in later messages. Only the 16 latest are kept. */
+void sentinel_remember_name(struct clients *clients, struct bytes name);
+/* Begin to watch the master if a new subscription of the session may concern it. */
+void sentinel_on_subscribe(struct session *session, struct bytes name);
+/* Announce a change of the master at once, if it is being watched. No reply may be half written. */
+void sentinel_check(struct clients *clients);
