@@ -39,7 +39,7 @@ PATTERNS = [b"*", b"a*", b"*1", b"key:?", b"[a-c]", b"[^a]*", b"[c-a]", b"\\*", 
 FIELDS = [b"", b"f", b"g", b"h", b"1", b"2", b"-1.5", b"\0", b"\xff", b"field" * 20, b"x", b"hello"]
 WORDS = [b"NX", b"XX", b"GET", b"EX", b"100000", b"KEEPTTL", b"LIMIT", b"COUNT", b"", b"WITHSCORES", b"foo", b"-1", b"BYTE", b"\xff"]
 CATEGORIES = [b"read", b"WRITE", b"string", b"@read", b"pubsub", b"Fast", b"nosuch", b"", b"reads"]
-COMMANDS = [b"get", b"SET", b"client|list", b"client", b"CONFIG|get", b"client|nosuch", b"get|x", b"nosuch", b"", b"mset", b"|",
+COMMANDS = [b"get", b"SET", b"client|pause", b"client", b"CONFIG|get", b"client|nosuch", b"get|x", b"nosuch", b"", b"mset", b"|",
             b"debug", b"object|encoding", b"client list", b"memory|"]
 CHANNELS = [b"", b"news", b"a", b"{t}1", b"{t}2", b"x\0y", b"*"]
 PARAMETERS = [b"maxclients", b"slowlog-*", b"databases", b"nosuch", b"*-policy", b"TIMEOUT", b"[a-b]*", b"", b"requirepass",

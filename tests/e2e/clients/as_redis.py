@@ -241,7 +241,7 @@ def without_prose(value):
 
 
 def command_metadata_matches_redis(cluster, redis):
-    theirs = set(ask3(redis, "COMMAND", "LIST"))
+    theirs = set(ask3(redis, "COMMAND", "LIST")) - {"client|kill", "client|list"}  # These have Valkey's filters.
     names = [name for name in ask3(cluster[0].port, "COMMAND", "LIST") if name in theirs]
     check(len(names) > 100, f"{len(names)} commands are those of Redis")
     for what in ("INFO", "DOCS"):
@@ -452,7 +452,7 @@ def databases_have_their_own_defaults(cluster, _):
 
 
 def redis_cli_tools_work(cluster, redis):
-    for message in ("set", "client kill", "memory usage", "slowlog get", "mset", "cluster slots"):
+    for message in ("set", "client pause", "memory usage", "slowlog get", "mset", "cluster slots"):
         ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {message}\n")
                         for one in (cluster[0].port, redis))
         check("summary:" in ours and "summary:" in theirs, ours + theirs)

@@ -94,10 +94,8 @@ def an_idle_subscriber_receives_a_message_of_any_size(cluster):
 
 
 def set_everywhere(cluster, key, value):
-    """Change an option on all nodes at run time."""
-    for index in range(3):
-        with cluster[index].connect() as one:
-            check_equal(one.call("CONFIG", "SET", key, value), "OK", "CONFIG SET")
+    with cluster[0].connect() as one:
+        check_equal(one.call("CONFIG", "SET", key, value), "OK", "CONFIG SET")
 
 
 def limit_output(cluster, size):

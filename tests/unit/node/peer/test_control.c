@@ -53,7 +53,7 @@ TEST(a_hello_has_its_ids_and_addresses)
     hellos[0].bootstrap_hash.size--;
     hellos[1].node_id.size = 0;
     hellos[2].nonce.size--;
-    hellos[3].advertise_count--;
+    hellos[3].advertise_count = ADDRESS_PEER;
     for (size_t i = 0; i < ARRAY_COUNT(hellos); i++) {
         ck_assert(!is_accepted(hellos[i]));
     }

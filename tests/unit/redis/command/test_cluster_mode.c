@@ -321,15 +321,51 @@ TEST(config_set_is_all_or_nothing)
            "-ERR CONFIG SET failed (possibly related to argument 'n') - can't set immutable "
            "config\r\n");
     expect(fake, "CONFIG SET save \"\"", "+OK\r\n");
-    expect_prefix(fake, "CONFIG SET hz 20 maxmemory 1", "-ERR CONFIG SET failed");
+    expect_prefix(fake, "CONFIG SET hz 20 maxmemory-policy lru", "-ERR CONFIG SET failed");
     expect_prefix(fake, "CONFIG SET appendonly maybe", "-ERR CONFIG SET failed");
     expect(fake, "CONFIG GET save appendonly",
            "*4\r\n$4\r\nsave\r\n$0\r\n\r\n$10\r\nappendonly\r\n$3\r\nyes\r\n");
     expect(fake, "CONFIG SET appendonly YES appendfsync always", "+OK\r\n");
-    expect(fake, "CONFIG SET appendonly no",
-           "-ERR CONFIG SET failed (possibly related to argument 'appendonly') - this node only "
-           "supports 'yes'; durability is set at startup by the 'sync' option\r\n");
-    expect_prefix(fake, "CONFIG SET appendfsync everysec", "-ERR CONFIG SET failed");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(config_set_accepts_what_frameworks_ask_for_but_no_more_durability)
+{
+    struct fake *fake = fake_new(1);
+
+    fake->options.sync = SYNC_INTERVAL;
+    fake_start(fake);
+    fake_open(fake, 1, LISTENER_STANDALONE);
+    expect(fake, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru save \"900 1\"", "+OK\r\n");
+    expect(fake, "CONFIG GET maxmemory", "*2\r\n$9\r\nmaxmemory\r\n$7\r\n1048576\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO memory"), "policy:noeviction"));
+    expect(fake, "CONFIG SET appendonly no appendfsync no", "+OK\r\n");
+    expect(fake, "CONFIG GET appendfsync", "*2\r\n$11\r\nappendfsync\r\n$8\r\neverysec\r\n");
+    expect_prefix(fake, "CONFIG SET appendfsync always", "-ERR CONFIG SET failed");
+    expect(fake, "CONFIG REWRITE", "+OK\r\n");
+    expect(fake, "CONFIG SET loglevel verbose", "+OK\r\n");
+    ck_assert_int_eq(fake->options.log_level, OPTION_LOG_DEBUG);
+    expect_prefix(fake, "CONFIG REWRITE", "-ERR Rewriting config file");
+    expect(fake, "CONFIG SET loglevel notice\r\nCONFIG REWRITE", "+OK\r\n+OK\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_setting_of_the_cluster_applies_only_after_its_commit)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
+    expect_prefix(fake, "CONFIG SET timeout 5", "-TRYAGAIN");
+    expect_prefix(fake, "CONFIG SET timeout 5 hedge-ms 7", "-UNCERTAIN");
+    ck_assert_uint_eq(fake->options.client_idle_s, 0);
+    fake->txn_outcome = OUTCOME_DONE;
+    expect(fake, "CONFIG SET client-output-buffer-limit \"normal 256mb 0 0\" masterauth p",
+           "+OK\r\n");
+    expect(fake, "RF.CONFIG LIST",
+           "*4\r\n$23\r\nclient-output-max-bytes\r\n$5\r\n256mb\r\n"
+           "$10\r\nmasterauth\r\n$5\r\n(set)\r\n");
     fake_free(fake);
 }
 END_TEST
@@ -389,7 +425,7 @@ TEST(client_list_id_follows_the_order_of_its_arguments)
     }
     fake_ask(fake, 2, "QUIT");
     const char *listed = fake_ask(fake, 1, "CLIENT LIST ID 3 -1 2 1 99 3");
-    for (const char *number = "313"; *number != 0; number++) {
+    for (const char *number = "13"; *number != 0; number++) {
         listed = strstr(listed, "id=");
         ck_assert_ptr_nonnull(listed);
         ck_assert_int_eq(listed[3], *number);
@@ -444,6 +480,8 @@ UNIT_MAIN(expensive_commands_limit_their_arguments, unread_output_appears_in_cli
           a_node_without_slots_reports_the_state_of_the_cluster,
           a_node_that_is_not_serving_replies_loading_but_allows_info,
           requirepass_requires_authentication, info_has_the_fields_that_tools_read,
-          config_set_is_all_or_nothing, config_set_cannot_exceed_limits_fixed_at_startup,
+          config_set_accepts_what_frameworks_ask_for_but_no_more_durability,
+          a_setting_of_the_cluster_applies_only_after_its_commit, config_set_is_all_or_nothing,
+          config_set_cannot_exceed_limits_fixed_at_startup,
           a_node_that_is_not_ready_still_attempts_commands,
           a_draining_node_only_finishes_running_commands, a_key_or_value_over_its_limit_is_refused)

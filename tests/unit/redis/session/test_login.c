@@ -126,7 +126,6 @@ TEST(save_and_reload_commands_report_no_success)
     expect_prefix(fake, "SAVE", "-ERR Ringfort writes no RDB snapshot");
     expect_prefix(fake, "BGSAVE SCHEDULE", "-ERR Ringfort writes no RDB snapshot");
     expect_prefix(fake, "BGREWRITEAOF", "-ERR Ringfort has no append-only file");
-    expect_prefix(fake, "CONFIG SET save \"900 1\"", "-ERR CONFIG SET failed");
     expect(fake, "LASTSAVE", ":0\r\n");
     snprintf(fake->options.users_file, sizeof(fake->options.users_file), "users");
     expect_prefix(fake, "ACL LOAD", "-ERR nothing was loaded or saved");

@@ -1,0 +1,48 @@
+// Tests unmodified ioredis and node-redis as Sentinel clients. The first list of ports is that of
+// client-listen, and the second that of sentinel-listen. The nodes have the password "secret".
+import Redis from "ioredis";
+import { createSentinel } from "redis";
+
+import { ask, clusterPorts as sentinelPorts, equal, late, plainPorts, run, until } from "./npm_claims.mjs";
+
+const addresses = (ports) => ports.map((port) => ({ host: "127.0.0.1", port }));
+const portOf = async (client) => Number(/tcp_port:(\d+)/.exec(await Promise.race([client.info("server"), late(2000)]))[1]);
+
+// Every client must follow the master: away from n1 when `fault` strikes it, and back after `cure`.
+async function follow(clients, fault, cure) {
+  const allUse = (port) => Promise.all(clients.map((client) => until(30, async () => equal(await portOf(client), port, "the master"))));
+  clients.forEach((client) => client.on("error", () => {})); // Connection errors are expected.
+  await allUse(plainPorts[0]);
+  await until(30, () => clients[0].set("key", fault));
+  await ask(`${fault} 1`);
+  await allUse(plainPorts[1]);
+  for (const client of clients) {
+    equal(await until(30, () => client.get("key")), fault, "GET from the new master");
+  }
+  await ask(`${cure} 1`);
+  await allUse(plainPorts[0]);
+}
+
+async function ioredis_and_node_redis_fail_over_when_the_master_is_killed() {
+  const common = { name: "any-name", password: "secret", failoverDetector: true };
+  const viaClientPort = new Redis({ ...common, sentinels: addresses(plainPorts), sentinelPassword: "secret" });
+  const viaSentinelPort = new Redis({ ...common, sentinels: addresses(sentinelPorts) });
+  const nodeRedis = createSentinel({ name: "another-name", sentinelRootNodes: addresses(sentinelPorts.slice(2)),
+                                     nodeClientOptions: { password: "secret" } });
+  nodeRedis.on("error", () => {});
+  await nodeRedis.connect();
+  await follow([viaClientPort, viaSentinelPort, nodeRedis], "kill", "start");
+  viaClientPort.disconnect();
+  viaSentinelPort.disconnect();
+  await nodeRedis.destroy();
+}
+
+// A node that hangs closes no connection, so only +switch-master moves the client.
+async function ioredis_leaves_a_master_that_hangs() {
+  const client = new Redis({ name: "mymaster", password: "secret", sentinels: addresses(sentinelPorts.slice(2)),
+                             failoverDetector: true, sentinelCommandTimeout: 1000, disconnectTimeout: 100 });
+  await new Promise((resolve) => client.once("failoverSubscribed", resolve));
+  await follow([client], "pause", "resume");
+}
+
+await run([ioredis_and_node_redis_fail_over_when_the_master_is_killed, ioredis_leaves_a_master_that_hangs]);
