@@ -194,7 +194,6 @@ bool parse_notify_events(const char *text, uint32_t *out)
     return true;
 }
 
-/* Like Redis 7.0.15, omit the letter n if A is shown. */
 const char *parse_format_notify_events(uint32_t events, struct arena *arena)
 {
     bool all = (events & NOTIFY_ALL) == NOTIFY_ALL;
@@ -203,7 +202,7 @@ const char *parse_format_notify_events(uint32_t events, struct arena *arena)
 
     if (all) {
         text[size++] = 'A';
-        events &= ~(uint32_t)(NOTIFY_ALL | NOTIFY_NEW);
+        events &= ~(uint32_t)NOTIFY_ALL;
     }
     for (size_t i = 0; EVENT_LETTERS[i] != '\0'; i++) {
         if ((events >> i & 1) != 0) {

@@ -110,8 +110,8 @@ OPTION("accept-secret-file", char[OPTIONS_TEXT_MAX], accept_secret_file, FORM(TE
 BEGIN_GROUP(options_tls)
 GROUP_OPTION(tls, "tls-cert-file", char[OPTIONS_TEXT_MAX], cert_file, FORM(TEXT), "",
     SET_AT_RUN_TIME,
-    "PEM file with the node's certificate and its chain. If it is set, client-listen and "
-    "cluster-listen accept only TLS. The TLS files are reloaded when they change.")
+    "PEM file with the node's certificate and its chain. If it is set, the listeners for "
+    "Redis clients accept only TLS. The TLS files are reloaded when they change.")
 GROUP_OPTION(tls, "tls-key-file", char[OPTIONS_TEXT_MAX], key_file, FORM(TEXT), "", SET_AT_RUN_TIME,
     "PEM file with the unencrypted private key of tls-cert-file.")
 GROUP_OPTION(tls, "tls-ca-cert-file", char[OPTIONS_TEXT_MAX], ca_cert_file, FORM(TEXT), "",
@@ -127,7 +127,8 @@ GROUP_OPTION(tls, "tls-http", bool, http, FORM(SWITCH), "no", SET_AT_RESTART,
 END_GROUP(tls)
 
 OPTION("requirepass", char[OPTIONS_TEXT_MAX], requirepass, FORM(SECRET), "", SET_AT_RUN_TIME,
-    "Password that clients must send with AUTH.")
+    "Password that clients must send with AUTH. CONFIG SET also gives it to the user default on "
+    "all nodes.")
 OPTION("requirepass-file", char[OPTIONS_TEXT_MAX], requirepass_file, FORM(TEXT), "", SET_AT_RESTART,
     "File with the client password, as an alternative to requirepass.")
 OPTION("users-file", char[OPTIONS_TEXT_MAX], users_file, FORM(TEXT), "", SET_AT_RESTART,

@@ -178,13 +178,15 @@ static void show_redis_settings(struct shown *shown)
 }
 
 /* Format an option. Sizes have a unit, except maxmemory-clients, which Redis tools parse as a plain
- * number. */
+ * number. Like Redis, omit the event class n if A is shown. */
 static const char *option_text(const struct options *options, const char *key, struct arena *arena)
 {
     if (strcmp(key, "maxmemory-clients") == 0) {
         return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
     }
-    return options_get(options, key, arena);
+    const char *text = options_get(options, key, arena);
+    bool hides_n = strcmp(key, "notify-keyspace-events") == 0 && strncmp(text, "An", 2) == 0;
+    return hides_n ? arena_printf(arena, "A%s", text + 2) : text;
 }
 
 static void show_all(struct shown *shown)

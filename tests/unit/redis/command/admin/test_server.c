@@ -57,7 +57,7 @@ TEST(the_references_are_generated_from_the_tables)
         "write)\n",
         "\n* `DEBUG SLEEP seconds`: ",
         "\n| `weight` | `1` | 0 to 1000 | no, needs a restart | ",
-        "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | up to the value at startup | ",
+        "\n| `max-value-bytes` | `64mb` | 1kb to 512mb | one node, up to the value at startup | ",
         "\n| `replica-priority`, `slave-priority` | `100` |\n",
         "\n| `databases` | `16` |\n",
     };
@@ -258,7 +258,7 @@ TEST(the_latency_monitor_keeps_the_worst_of_each_second)
         fake->now.wall_ms += ms == 300 ? 1000 : 0;
         fake_answer_all(fake);
         ck_assert_str_eq(fake_read(fake, 1), "+OK\r\n");
-        expect_of(fake, 2, "CONFIG SET latency-monitor-threshold 150", "+OK\r\n");
+        fake->options.latency_threshold_ms = 150;
     }
     expect_of(fake, 2, "LATENCY HISTORY command",
               "*2\r\n*2\r\n:1700000000\r\n:200\r\n*2\r\n:1700000001\r\n:400\r\n");
