@@ -88,8 +88,7 @@ static bool append_part(void *context, struct bytes part)
     return proceed(dump);
 }
 
-static bool write_collection(struct dump *dump, const struct key_parts *key,
-                             const struct version *head)
+static bool write_paged(struct dump *dump, const struct key_parts *key, const struct version *head)
 {
     begin_key(dump, dump->data, key, head);
     if (exporter_convert(dump->exporter, head, (struct export_sink){append_part, dump})) {
@@ -99,7 +98,7 @@ static bool write_collection(struct dump *dump, const struct key_parts *key,
         return false;
     }
     report_key(dump, key,
-               "the collection is corrupt and was left out: a page is missing or malformed; delete "
+               "the value is corrupt and was left out: a page is missing or malformed; delete "
                "or overwrite the key");
     rdb_writer_cancel_key(dump->data);
     dump->result->keys--;
@@ -149,7 +148,7 @@ static bool write_key(struct dump *dump, const struct key_parts *key, const stru
         dump->result->incomplete_keys++;
     }
     if (is_head) {
-        return write_collection(dump, key, shown);
+        return write_paged(dump, key, shown);
     }
     if (dump->siblings == NULL || count == 0) {
         write_string(dump, dump->data, key, shown);

@@ -1,4 +1,4 @@
-/* cli/bulk/large_collection.c - writes a collection that is too large for one RESTORE. */
+/* cli/bulk/large_collection.c - writes a value that is too large for one RESTORE or SET. */
 #include "cli/bulk/large_collection.h"
 
 #include "base/hash.h"
@@ -13,6 +13,8 @@ enum {
     PART_SIZE_MAX = 512 << 10,
     PART_ITEMS_MAX = 4096,
     PART_COMMANDS_MAX = 1024,
+    RANGE_SIZE_MAX = 64 << 10, /* Of one SETRANGE. */
+    RANGE_GAP_MAX = 256,       /* More zeros than this are skipped with a new SETRANGE. */
 };
 
 struct arguments {
@@ -57,6 +59,11 @@ static const char *first_error(const redisReply *reply)
 
 static void fail(struct upload *upload, const char *reason)
 {
+    if (reason != NULL && upload->record->type == VALUE_STRING) {
+        reason =
+            arena_printf(&upload->arena, "a string of %" PRIu64 " bytes needs several writes: %s",
+                         upload->record->decoded_size, reason);
+    }
     if (reason != NULL && !upload->has_failed) {
         loader_report_key(upload->loader, upload->record->database, upload->record->key, reason);
     }
@@ -135,7 +142,7 @@ static void send_run(struct upload *upload)
     struct item *items = (void *)upload->run.data;
     size_t count = upload->run.size / sizeof(*items);
 
-    if (type != VALUE_LIST && type != VALUE_STREAM && count > 0) {
+    if (type != VALUE_STRING && type != VALUE_LIST && type != VALUE_STREAM && count > 0) {
         qsort(items, count, sizeof(*items), item_compare);
     }
     for (size_t at = 0; at < count && !upload->has_failed;) {
@@ -181,14 +188,17 @@ static void add_command(struct upload *upload, const struct bytes *argv, size_t 
     add_item(upload, (struct item){.own = keep(upload, argv, argc)});
 }
 
-static void report_progress(struct upload *upload)
+static void report_offset(struct upload *upload, size_t offset)
 {
-    size_t offset = (size_t)(upload->input.reader.at - upload->record->body.data);
-
     if (offset >= upload->reported_offset + RDB_FILE_PROGRESS_BYTES) {
         upload->reported_offset = offset;
         upload->on_progress(upload->context, offset);
     }
+}
+
+static void report_progress(struct upload *upload)
+{
+    report_offset(upload, (size_t)(upload->input.reader.at - upload->record->body.data));
 }
 
 /* ---- Lists, hashes, sets and sorted sets ---- */
@@ -339,6 +349,51 @@ static void on_pending(void *context, const struct rdb_stream_pending *pending)
     add_to_consumer(upload, argv, ARRAY_COUNT(argv));
 }
 
+/* ---- Strings ---- */
+
+static void add_range(struct upload *upload, uint64_t offset, struct bytes bytes)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("SETRANGE"), upload->record->key,
+                                 number_text(upload, (int64_t)offset), bytes};
+
+    add_command(upload, argv, ARRAY_COUNT(argv));
+}
+
+/* Write the bytes of a string from `offset` on, except for long runs of zeros. */
+static void on_string_part(void *context, uint64_t offset, struct bytes part)
+{
+    struct upload *upload = context;
+    const struct rdb_record *record = upload->record;
+    size_t size_max = MIN((size_t)RANGE_SIZE_MAX, loader_value_size_max(upload->loader));
+
+    for (size_t at = 0; at < part.size && !upload->has_failed;) {
+        /* Aligned ranges do not cut each other's pages. */
+        size_t size = MIN(part.size - at, size_max - (size_t)((offset + at) % size_max));
+        struct bytes run =
+            rdb_first_nonzero_run((struct bytes){part.data + at, size}, RANGE_GAP_MAX);
+        at = (size_t)(run.data - part.data);
+        if (run.size > 0) {
+            add_range(upload, offset + at, run);
+        }
+        at += run.size;
+        report_offset(upload, (size_t)((offset + at) * record->body.size / record->decoded_size));
+    }
+}
+
+static enum rdb_result load_string(struct upload *upload)
+{
+    const struct rdb_record *record = upload->record;
+
+    /* The string gets its size first, because max-value-bytes limits how much a write may add. */
+    add_range(upload, record->decoded_size - 1, (struct bytes){(const uint8_t *)"", 1});
+    if (record->is_encoded) {
+        rdb_read_parts(&upload->input, (struct rdb_part_sink){on_string_part, upload});
+    } else {
+        on_string_part(upload, 0, record->body);
+    }
+    return rdb_status(&upload->input);
+}
+
 /* ---- The whole key ---- */
 
 static void load_contents(struct upload *upload)
@@ -351,8 +406,10 @@ static void load_contents(struct upload *upload)
     upload->input = (struct rdb_input){.reader = reader_of(upload->record->body),
                                        .arena = &arena,
                                        .size_max = RDB_FILE_STRING_MAX};
-    if (!upload->has_failed &&
-        rdb_object_read(&upload->input, upload->record->type_byte, &SINK, upload) != RDB_OK) {
+    if (!upload->has_failed && (upload->record->type == VALUE_STRING
+                                    ? load_string(upload)
+                                    : rdb_object_read(&upload->input, upload->record->type_byte,
+                                                      &SINK, upload)) != RDB_OK) {
         fail(upload, "the file has changed since it was read");
     }
     send_run(upload);
@@ -369,7 +426,8 @@ void large_collection_load(struct loader *loader, const struct rdb_record *recor
                             .on_progress = on_progress,
                             .context = context};
 
-    ASSERT(record->kind == RDB_RECORD_KEY && record->type != VALUE_STRING);
+    ASSERT(record->kind == RDB_RECORD_KEY);
+    ASSERT(record->type != VALUE_STRING || record->decoded_size > 0);
     arena_init(&upload.arena, 16384);
     buf_init(&upload.run, SIZE_MAX);
     buf_init(&upload.group, SIZE_MAX);

@@ -1,10 +1,12 @@
-/* cli/bulk/large_collection.h - writes a collection that is too large for one RESTORE.
+/* cli/bulk/large_collection.h - writes a value that is too large for one RESTORE or SET.
  *
  * The key is deleted, filled by a series of transactions, and given its TTL last. Each transaction
  * has an idempotency token, so a retry never appends twice. Clients can see the key partly filled.
  *
  * What a transaction costs depends on the pages that it touches and on the cluster's limits. A part
  * that is refused is therefore halved, down to one element, group, consumer or pending entry.
+ *
+ * A string is written with SETRANGE, without its runs of zeros, so a sparse bitmap stays sparse.
  *
  * Hashes, sets and sorted sets are stored in hash order (redis/types/member.h). Their elements are
  * therefore sorted in runs of 32 MB, so that one transaction changes few pages. */
@@ -14,8 +16,8 @@
 
 struct loader;
 
-/* Replace the key of `record`, a collection from rdb_file_next. If the cluster refuses an element,
- * the key is deleted and reported through the loader. `on_progress` is called like that of struct
- * rdb_file, with an offset in the body. */
+/* Replace the key of `record`, a collection or a non-empty string from rdb_file_next. If the
+ * cluster refuses an element, the key is deleted and reported through the loader. `on_progress` is
+ * called like that of struct rdb_file, with an offset in the body. */
 void large_collection_load(struct loader *loader, const struct rdb_record *record,
                            void (*on_progress)(void *context, size_t offset), void *context);

@@ -7,6 +7,7 @@
 #include "config/options.h"
 #include "quorum/record/bulk.h"
 #include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/tree/tree.h"
 
@@ -34,9 +35,9 @@ struct snapshot {
     /* The state of the current pass. */
     struct loader *loader;
     uint64_t passes_done; /* Verification reads the file twice. */
-    size_t body_offset;   /* Of the large collection that is being loaded. */
+    size_t body_offset;   /* Of the large value that is being loaded. */
     struct buf payload;
-    /* For each refused RESTORE: its struct rdb_record, the key, and the body unless it is mapped.
+    /* For each refused command: its struct rdb_record, the key, and the body unless it is mapped.
      */
     struct buf refused;
     struct sorter *sorter;
@@ -160,7 +161,7 @@ const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
 
 /* ---- Loading ---- */
 
-static void on_collection_progress(void *context, size_t offset)
+static void on_value_progress(void *context, size_t offset)
 {
     struct snapshot *snapshot = context;
 
@@ -180,10 +181,10 @@ static size_t body_offset_of(const struct snapshot *snapshot, const struct rdb_r
 static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *record)
 {
     snapshot->body_offset = MIN(body_offset_of(snapshot, record), snapshot->offset);
-    large_collection_load(snapshot->loader, record, on_collection_progress, snapshot);
+    large_collection_load(snapshot->loader, record, on_value_progress, snapshot);
 }
 
-/* Write in parts the collections whose RESTORE was refused. The size of a payload does not show
+/* Write in parts the values whose RESTORE or SET was refused. The size of a payload does not show
  * whether its transaction stays within the cluster's limits. */
 static void load_refused(struct snapshot *snapshot)
 {
@@ -204,8 +205,8 @@ static void load_refused(struct snapshot *snapshot)
     }
 }
 
-static void try_restore(struct snapshot *snapshot, const struct rdb_record *record,
-                        struct bytes expiry)
+/* Replace snapshot->payload by the note from which load_refused can write the record. */
+static struct bytes put_note(struct snapshot *snapshot, const struct rdb_record *record)
 {
     struct buf *out = &snapshot->payload;
 
@@ -215,7 +216,34 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
     if (body_offset_of(snapshot, record) == SIZE_MAX) {
         buf_put_bytes(out, record->body);
     }
-    size_t note_size = out->size;
+    return buf_bytes(out);
+}
+
+static void load_string(struct snapshot *snapshot, const struct rdb_record *record,
+                        struct bytes expiry)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("SET"), record->key, record->body,
+                                 BYTES_LITERAL("PXAT"), expiry};
+    unsigned database = (unsigned)record->database;
+    uint32_t argc = record->expiry_ms == 0 ? 3 : 5;
+
+    if (record->is_encoded || record->body.size > MIN((size_t)VALUE_RECORD_MAX,
+                                                      loader_value_size_max(snapshot->loader))) {
+        load_in_parts(snapshot, record);
+    } else if (record->body.size >= TREE_PAGE_SIZE) { /* The SET may be a transaction. */
+        (void)loader_try(snapshot->loader, database, argv, argc, put_note(snapshot, record),
+                         &snapshot->refused);
+    } else {
+        (void)loader_send(snapshot->loader, database, argv, argc);
+    }
+}
+
+static void try_restore(struct snapshot *snapshot, const struct rdb_record *record,
+                        struct bytes expiry)
+{
+    struct buf *out = &snapshot->payload;
+    size_t note_size = put_note(snapshot, record).size;
+
     buf_put_u8(out, record->type_byte);
     buf_put_bytes(out, record->body);
     rdb_payload_seal(out, note_size);
@@ -240,9 +268,7 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
     if (record->key.size > KEY_USER_MAX) {
         loader_report_key(loader, record->database, record->key, "the key is longer than 60 KB");
     } else if (record->type == VALUE_STRING) {
-        const struct bytes argv[] = {BYTES_LITERAL("SET"), record->key, record->body,
-                                     BYTES_LITERAL("PXAT"), expiry};
-        (void)loader_send(loader, (unsigned)record->database, argv, record->expiry_ms == 0 ? 3 : 5);
+        load_string(snapshot, record, expiry);
     } else if (record->elements_count > RESTORE_ELEMENTS_MAX ||
                MAX(record->decoded_size, record->body.size) >
                    MIN((size_t)RESTORE_SIZE_MAX,
@@ -284,7 +310,8 @@ static bool load_declined(struct snapshot *snapshot)
                                     .key = entry.name,
                                     .expiry_ms = entry.expiry_ms,
                                     .type_byte = entry.type,
-                                    .body = entry.value};
+                                    .body = entry.value,
+                                    .decoded_size = entry.value.size};
         bool is_known = rdb_object_type(entry.type, &record.type);
         ASSERT(is_known);
         load_key(snapshot, &record);

@@ -141,28 +141,66 @@ static long long put_map(struct buf *out, const char *map_name, const redisReply
     return size_max;
 }
 
-/* Respond with the placement, and with either the reply to RF.GET or the reason why there is none.
- */
-static void respond_key(struct exchange *exchange, const redisReply *values, struct bytes problem)
+/* Begin the response with the placement. The caller adds what it knows of the value. */
+static struct buf *begin_key(struct exchange *exchange)
 {
     const struct inspection *inspection = exchange->state;
     struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
 
     json_begin_object(out, NULL);
     json_put_raw(out, "placement", inspection->placement);
-    if (values != NULL) {
-        (void)put_map(out, "values", values);
-    } else {
-        json_put_bytes(out, "values_error", problem);
-    }
+    return out;
+}
+
+static void end_key(struct buf *out)
+{
     json_end_object(out);
     buf_put_u8(out, '\n');
 }
 
+static void respond_without_value(struct exchange *exchange, struct bytes problem)
+{
+    struct buf *out = begin_key(exchange);
+
+    json_put_bytes(out, "values_error", problem);
+    end_key(out);
+}
+
+/* Handle the replies to STRLEN and GETRANGE. */
+static void on_preview(struct exchange *exchange, redisReply *const *replies)
+{
+    const redisReply *last = replies[replies[0]->type != REDIS_REPLY_ERROR];
+
+    if (last->type == REDIS_REPLY_ERROR) {
+        respond_without_value(exchange, exchange_reply_bytes(last));
+        return;
+    }
+    struct buf *out = begin_key(exchange);
+    json_begin_object(out, "paged");
+    json_put_i64(out, "value_size", replies[0]->integer);
+    json_put_binary(out, "value", exchange_reply_bytes(last));
+    json_end_object(out);
+    end_key(out);
+}
+
 static void on_values(struct exchange *exchange, redisReply *const *replies)
 {
-    respond_key(exchange, replies[0]->type == REDIS_REPLY_ERROR ? NULL : replies[0],
-                exchange_reply_bytes(replies[0]));
+    const struct inspection *inspection = exchange->state;
+
+    if (replies[0]->type != REDIS_REPLY_ERROR) {
+        struct buf *out = begin_key(exchange);
+        (void)put_map(out, "values", replies[0]);
+        end_key(out);
+    } else if (strncmp(replies[0]->str, "WRONGTYPE", 9) == 0) { /* It may be a paged string. */
+        const char *last = arena_printf(&exchange->arena, "%d", PREVIEW_SIZE - 1);
+        exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("STRLEN"), inspection->key});
+        exchange_command(exchange, 4,
+                         (struct bytes[]){BYTES_LITERAL("GETRANGE"), inspection->key,
+                                          BYTES_LITERAL("0"), bytes_of(last)});
+        exchange_await(exchange, on_preview);
+    } else {
+        respond_without_value(exchange, exchange_reply_bytes(replies[0]));
+    }
 }
 
 static void on_placement(struct exchange *exchange, redisReply *const *replies)
@@ -178,7 +216,7 @@ static void on_placement(struct exchange *exchange, redisReply *const *replies)
     inspection->placement = arena_copy_bytes(&exchange->arena, buf_bytes(&json));
     buf_release(&json);
     if (size_max > READ_SIZE_MAX) {
-        respond_key(exchange, NULL, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
+        respond_without_value(exchange, BYTES_LITERAL("TOOLARGE the value exceeds 1 MB"));
         return;
     }
     exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.GET"), inspection->key});

@@ -268,6 +268,7 @@ static bool refuse_collection(struct coordinator *coordinator, struct request *r
         return false;
     }
     request->outcome = OUTCOME_WRONG_TYPE;
+    request->result.type = winner->type;
     replicate_reply_when_durable(coordinator, request, sequence);
     return true;
 }

@@ -110,6 +110,21 @@ static void accept_summary(void *context, const struct rdb_stream_summary *summa
     (void)context, (void)summary;
 }
 
+static void read_string_value(struct rdb_input *input, struct rdb_record *record)
+{
+    const uint8_t *start = input->reader.at;
+
+    record->decoded_size = rdb_peek_string_size((struct bytes){start, reader_left(&input->reader)});
+    record->is_encoded = record->decoded_size > RDB_FILE_DECODED_MAX;
+    if (record->is_encoded) {
+        rdb_read_parts(input, (struct rdb_part_sink){0});
+        record->body = (struct bytes){start, (size_t)(input->reader.at - start)};
+    } else {
+        record->body = rdb_read_string(input, &(struct rdb_text){0});
+        record->decoded_size = record->body.size;
+    }
+}
+
 /* Return false if the value is an empty collection. */
 static bool read_value(struct rdb_file *file, struct rdb_record *record)
 {
@@ -118,7 +133,7 @@ static bool read_value(struct rdb_file *file, struct rdb_record *record)
     const uint8_t *start = file->input.reader.at;
 
     if (record->type == VALUE_STRING) {
-        record->body = rdb_read_string(&file->input, &(struct rdb_text){0});
+        read_string_value(&file->input, record);
         return true;
     }
     enum rdb_result result =

@@ -15,6 +15,7 @@
 enum {
     RDB_FILE_HEADER_SIZE = 9,
     RDB_FILE_STRING_MAX = 1 << 30,     /* The limit for one string, after decompression. */
+    RDB_FILE_DECODED_MAX = 8 << 20,    /* A larger string value is not decoded. */
     RDB_FILE_PROGRESS_BYTES = 4 << 20, /* The distance between two calls of `on_progress`. */
 };
 
@@ -34,8 +35,9 @@ struct rdb_record {
     uint8_t type_byte;
     enum value_type type;
     struct bytes body;       /* For rdb_object_read. Of a string or library: the decoded text. */
+    bool is_encoded;         /* The body of this string is for rdb_read_parts instead. */
     uint64_t elements_count; /* Of a collection. */
-    uint64_t decoded_size;   /* The bytes in those elements. */
+    uint64_t decoded_size;   /* The bytes in those elements, or in the string. */
     const char *reason;      /* Why the record is unsupported. */
 };
 

@@ -270,8 +270,13 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
 void rdb_object_put_type(struct buf *out, enum value_type type)
 {
     static const uint8_t WRITTEN[VALUE_TYPES_COUNT] = {
-        [VALUE_STRING] = TYPE_STRING,    [VALUE_LIST] = TYPE_LIST, [VALUE_SET] = TYPE_SET,
-        [VALUE_ZSET] = TYPE_ZSET_BINARY, [VALUE_HASH] = TYPE_HASH, [VALUE_STREAM] = TYPE_STREAM_2,
+        [VALUE_STRING] = TYPE_STRING,
+        [VALUE_LIST] = TYPE_LIST,
+        [VALUE_SET] = TYPE_SET,
+        [VALUE_ZSET] = TYPE_ZSET_BINARY,
+        [VALUE_HASH] = TYPE_HASH,
+        [VALUE_STREAM] = TYPE_STREAM_2,
+        [VALUE_PAGED_STRING] = TYPE_STRING,
     };
 
     ASSERT(type < VALUE_TYPES_COUNT);

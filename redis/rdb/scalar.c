@@ -13,7 +13,11 @@ enum {
     ENCODING_I16 = 0xc1,
     ENCODING_I32 = 0xc2,
     ENCODING_LZF = 0xc3,
-    LZF_RATIO_MAX = 88, /* A back reference of 3 bytes copies at most 264. */
+    LZF_LITERAL_MAX = 32,
+    LZF_COPY_MAX = 264,
+    LZF_RATIO_MAX = LZF_COPY_MAX / 3, /* The longest back reference takes 3 bytes. */
+    LZF_WINDOW = 8192,                /* The greatest distance of a back reference. */
+    LZF_ZEROS_MIN = 8,                /* A back reference of 3 bytes copies more than this. */
 };
 
 /* ---- Errors ---- */
@@ -118,50 +122,63 @@ void *rdb_text_reserve(struct rdb_input *input, struct rdb_text *text, size_t si
 
 /* Decompress LZF. Each item is either a literal run, 000LLLLL followed by L + 1 bytes, or a back
  * reference, LLLooooo oooooooo, which copies L + 2 bytes from o + 1 bytes back. If L is 7, an
- * extra length byte follows the first byte. Return false unless the output has exactly `size`
- * bytes. */
-static bool lzf_decompress(struct bytes compressed, uint8_t *out, size_t size)
+ * extra length byte follows the first byte.
+ *
+ * `out` has room for `size` bytes, and holds `done`. Continue until it holds at least `goal`, and
+ * return that number. Return 0 if the input is malformed, ends earlier, or exceeds `size`. */
+static size_t lzf_decompress(struct reader *in, uint8_t *out, size_t size, size_t done, size_t goal)
 {
-    struct reader in = reader_of(compressed);
-    size_t done = 0;
-
-    while (reader_left(&in) > 0) {
-        uint8_t control = reader_u8(&in);
-        if (control < 32) {
-            struct bytes literal = reader_bytes(&in, control + 1U);
-            if (in.failed || literal.size > size - done) {
-                return false;
+    while (done < goal) {
+        uint8_t control = reader_u8(in);
+        if (control < LZF_LITERAL_MAX) {
+            struct bytes literal = reader_bytes(in, control + 1U);
+            if (in->failed || literal.size > size - done) {
+                return 0;
             }
             memcpy(out + done, literal.data, literal.size);
             done += literal.size;
             continue;
         }
         size_t length = control >> 5;
-        length += 2 + (length == 7 ? reader_u8(&in) : 0U);
-        size_t back = ((control & 0x1fU) << 8 | reader_u8(&in)) + 1U;
-        if (in.failed || back > done || length > size - done) {
-            return false;
+        length += 2 + (length == 7 ? reader_u8(in) : 0U);
+        size_t back = ((control & 0x1fU) << 8 | reader_u8(in)) + 1U;
+        if (in->failed || back > done || length > size - done) {
+            return 0;
         }
-        for (size_t end = done + length; done < end; done++) { /* The ranges may overlap. */
-            out[done] = out[done - back];
+        if (back == 1) { /* Nearly all of a sparse bitmap is made this way. */
+            memset(out + done, out[done - 1], length);
         }
+        for (size_t i = done; back > 1 && i < done + length; i++) { /* The ranges may overlap. */
+            out[i] = out[i - back];
+        }
+        done += length;
     }
-    return done == size;
+    return done;
+}
+
+/* Read what follows ENCODING_LZF. Return the compressed bytes, and set `size` to the string's. */
+static struct reader read_lzf_header(struct rdb_input *input, uint64_t *size)
+{
+    uint64_t compressed_size = rdb_read_count(input, 1);
+
+    *size = rdb_read_length(input);
+    struct bytes compressed = reader_bytes(&input->reader, compressed_size);
+    if (rdb_require(input, *size > 0 && *size <= compressed_size * LZF_RATIO_MAX) &&
+        *size > input->size_max) {
+        rdb_fail(input, RDB_TOO_LARGE);
+    }
+    return reader_of(compressed);
 }
 
 static struct bytes read_lzf(struct rdb_input *input, struct rdb_text *text)
 {
-    uint64_t compressed_size = rdb_read_count(input, 1);
-    uint64_t size = rdb_read_length(input);
-    struct bytes compressed = reader_bytes(&input->reader, compressed_size);
+    uint64_t size;
+    struct reader in = read_lzf_header(input, &size);
 
-    if (rdb_require(input, size > 0 && size <= compressed_size * LZF_RATIO_MAX) &&
-        size > input->size_max) {
-        rdb_fail(input, RDB_TOO_LARGE);
-    }
     if (input->reader.failed ||
         !rdb_require(input,
-                     lzf_decompress(compressed, rdb_text_reserve(input, text, size), size))) {
+                     lzf_decompress(&in, rdb_text_reserve(input, text, size), size, 0, size) > 0 &&
+                         reader_done(&in))) {
         return (struct bytes){NULL, 0};
     }
     return (struct bytes){text->data, size};
@@ -186,6 +203,45 @@ struct bytes rdb_read_string(struct rdb_input *input, struct rdb_text *text)
         rdb_fail(input, RDB_TOO_LARGE);
     }
     return reader_bytes(&input->reader, size);
+}
+
+static void read_lzf_parts(struct rdb_input *input, struct rdb_part_sink sink)
+{
+    enum { CAPACITY = LZF_WINDOW + RDB_PART_SIZE + LZF_COPY_MAX };
+    uint64_t size, offset = 0;
+    size_t kept = 0; /* The end of the previous part, to which the next one may refer. */
+
+    struct reader in = read_lzf_header(input, &size);
+    uint8_t *out = arena_alloc(input->arena, CAPACITY);
+    while (offset < size && !input->reader.failed) {
+        size_t room = (size_t)MIN(kept + size - offset, (uint64_t)CAPACITY);
+        size_t end = lzf_decompress(&in, out, room, kept, MIN(room, kept + RDB_PART_SIZE));
+        if (!rdb_require(input, end > 0)) {
+            return;
+        }
+        if (sink.on_part != NULL) {
+            sink.on_part(sink.context, offset, (struct bytes){out + kept, end - kept});
+        }
+        offset += end - kept;
+        kept = MIN(end, (size_t)LZF_WINDOW);
+        memmove(out, out + end - kept, kept);
+    }
+    (void)rdb_require(input, reader_done(&in));
+}
+
+void rdb_read_parts(struct rdb_input *input, struct rdb_part_sink sink)
+{
+    struct reader rest = input->reader;
+
+    if (reader_u8(&rest) == ENCODING_LZF) {
+        input->reader = rest;
+        read_lzf_parts(input, sink);
+        return;
+    }
+    struct bytes whole = rdb_read_string(input, &(struct rdb_text){0});
+    if (sink.on_part != NULL && !input->reader.failed) {
+        sink.on_part(sink.context, 0, whole);
+    }
 }
 
 /* ---- Writing ---- */
@@ -243,4 +299,68 @@ void rdb_wrap_string(struct buf *out, size_t start)
     memcpy(length, out->data + start + size, length_size);
     memmove(out->data + start + length_size, out->data + start, size);
     memcpy(out->data + start, length, length_size);
+}
+
+struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max)
+{
+    static const uint8_t ZEROS[64];
+    size_t first = 0;
+
+    while (bytes.size - first >= sizeof(ZEROS) &&
+           memcmp(bytes.data + first, ZEROS, sizeof(ZEROS)) == 0) {
+        first += sizeof(ZEROS);
+    }
+    while (first < bytes.size && bytes.data[first] == 0) {
+        first++;
+    }
+    size_t end = first;
+    for (size_t at = first; at < bytes.size && at - end <= gap_max; at++) {
+        end = bytes.data[at] != 0 ? at + 1 : end;
+    }
+    return first == 0 ? (struct bytes){bytes.data, end}
+                      : (struct bytes){bytes.data + first, end - first};
+}
+
+void rdb_put_compressed_header(struct buf *out, uint64_t compressed_size, uint64_t size)
+{
+    buf_put_u8(out, ENCODING_LZF);
+    rdb_put_length(out, compressed_size);
+    rdb_put_length(out, size);
+}
+
+static void lzf_put_literal(struct buf *out, struct bytes bytes)
+{
+    for (size_t at = 0; at < bytes.size; at += LZF_LITERAL_MAX) {
+        size_t size = MIN(bytes.size - at, (size_t)LZF_LITERAL_MAX);
+        buf_put_u8(out, (uint8_t)(size - 1));
+        buf_put(out, bytes.data + at, size);
+    }
+}
+
+void rdb_compress_zeros(struct buf *out, uint64_t count)
+{
+    static const uint8_t ZEROS[LZF_ZEROS_MIN];
+
+    if (count > LZF_ZEROS_MIN) { /* One zero, and references to the previous byte. */
+        lzf_put_literal(out, (struct bytes){ZEROS, 1});
+        count--;
+        while (count > LZF_ZEROS_MIN) {
+            uint64_t length = MIN(count, (uint64_t)LZF_COPY_MAX);
+            buf_put(out, (uint8_t[]){7 << 5, (uint8_t)(length - 9), 0}, 3);
+            count -= length;
+        }
+    }
+    lzf_put_literal(out, (struct bytes){ZEROS, (size_t)count});
+}
+
+void rdb_compress(struct buf *out, struct bytes bytes)
+{
+    for (size_t at = 0; at < bytes.size;) {
+        struct bytes rest = {bytes.data + at, bytes.size - at};
+        struct bytes run = rdb_first_nonzero_run(rest, LZF_ZEROS_MIN);
+        size_t zeros = (size_t)(run.data - rest.data);
+        rdb_compress_zeros(out, zeros);
+        lzf_put_literal(out, run);
+        at += zeros + run.size;
+    }
 }

@@ -5,7 +5,7 @@
  *              or  0xc3 | compressed length | length | LZF data (Lehmann, 2000)
  *
  * The format is described by Sripathi Krishnan, "Redis RDB File Format", and by Jan-Erik Rediger,
- * "RDB File Format". The encoder never compresses. Pure. */
+ * "RDB File Format". The encoder compresses only zeros, and only on request. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -36,6 +36,14 @@ struct rdb_text {
     size_t capacity;
 };
 
+enum { RDB_PART_SIZE = 256 * 1024 };
+
+/* Receives a string in parts, which are borrowed for the call. */
+struct rdb_part_sink {
+    void (*on_part)(void *context, uint64_t offset, struct bytes part); /* May be NULL. */
+    void *context;
+};
+
 /* Stop decoding with `error`, unless it has already failed. */
 void rdb_fail(struct rdb_input *input, enum rdb_result error);
 /* Fail with RDB_MALFORMED unless `condition` holds. Return true if decoding can continue. */
@@ -58,6 +66,9 @@ struct bytes rdb_read_string(struct rdb_input *input, struct rdb_text *text);
 /* Return the size that the string at the start of `encoded` claims to have after decompression, or
  * 0 if it is an integer or malformed. */
 uint64_t rdb_peek_string_size(struct bytes encoded);
+/* Read a string like rdb_read_string, but decompress only about RDB_PART_SIZE bytes at a time. The
+ * sink may get parts before an error is found, and may stop the reading with rdb_fail. */
+void rdb_read_parts(struct rdb_input *input, struct rdb_part_sink sink);
 /* Read an unsigned little-endian integer of `size` bytes, 1 to 8. */
 uint64_t rdb_read_le(struct reader *reader, unsigned size);
 /* Read a signed little-endian integer of `size` bytes, 1 to 8. */
@@ -71,5 +82,16 @@ void rdb_put_length(struct buf *out, uint64_t length);
 void rdb_put_string(struct buf *out, struct bytes value);
 /* Turn the bytes of `out` from offset `start` on into a string, by inserting their length. */
 void rdb_wrap_string(struct buf *out, size_t start);
+/* Return the first part of `bytes` that begins and ends with a byte other than zero, and is
+ * followed by more than `gap_max` zeros or only by zeros. If all are zero, it is empty and at the
+ * end. */
+struct bytes rdb_first_nonzero_run(struct bytes bytes, size_t gap_max);
+/* Begin a compressed string of `size` bytes. The `compressed_size` bytes that follow are the output
+ * of any sequence of calls of the next two functions. */
+void rdb_put_compressed_header(struct buf *out, uint64_t compressed_size, uint64_t size);
+/* Append the LZF form of `count` zeros, which takes about one byte for every 88. */
+void rdb_compress_zeros(struct buf *out, uint64_t count);
+/* Append the LZF form of `bytes`. Runs of zeros shrink, and other bytes grow by one in 32. */
+void rdb_compress(struct buf *out, struct bytes bytes);
 /* Append the lowest `size` bytes of `value` in little-endian order. */
 void rdb_put_le(struct buf *out, uint64_t value, unsigned size);

@@ -41,15 +41,21 @@ function replicas(placement) {
   ];
 }
 
-function sibling(version) {
+function preview(version, note) {
   const shown = format.bytesOfMember(version, "value");
-  const note = `${version.dot} · ${format.bytes(version.value_size)} · written ${written(version)}`;
 
   return element("div.sibling", element("small", note),
                  element("code", format.escapeBinary(shown) + (shown.length < version.value_size ? "…" : "")));
 }
 
-function values({ values: read, values_error: error }) {
+function sibling(version) {
+  return preview(version, `${version.dot} · ${format.bytes(version.value_size)} · written ${written(version)}`);
+}
+
+function values({ values: read, paged, values_error: error }) {
+  if (paged !== undefined) {
+    return [element("h3", "Value"), preview(paged, `${format.bytes(paged.value_size)} · stored as pages`)];
+  }
   if (read === undefined) {
     const reason = error.startsWith("WRONGTYPE") ? "Only the values of strings are shown." : `The value was not read: ${error}`;
     return [element("h3", "Value"), element("p.empty", reason)];

@@ -2,7 +2,9 @@
 
 #include "quorum/record/page.h"
 #include "quorum/snapshot/reader.h"
+#include "redis/rdb/scalar.h"
 #include "redis/types/generic/serialize.h"
+#include "redis/types/string_value.h"
 
 #include <setjmp.h>
 
@@ -12,7 +14,10 @@ struct exporter {
     struct snapshot_reader *reader;
     enum rdb_dialect dialect;
     struct options limits; /* The limits of a command, which do not apply here. */
+    struct data_pages source;
     struct data_context context;
+    struct reply reply;
+    struct data_call call;
     struct buf part;
     jmp_buf on_failure;
 
@@ -110,29 +115,33 @@ static void on_suspend(void *state)
     }
 }
 
-static bool convert_parts(struct exporter *exporter, const struct version *head,
-                          struct export_sink sink)
+/* Forget the pages and the output of the previous part. */
+static void begin_part(struct exporter *exporter)
 {
-    const struct data_pages pages = {read_page, prefetch_page, exporter};
-    const struct data_key key = {.found = true,
-                                 .value = {.type = head->type, .bytes = head->payload}};
-    struct reply reply = {.buf = &exporter->part};
+    exporter->context = (struct data_context){.host.options = &exporter->limits,
+                                              .pages = &exporter->source,
+                                              .arena = &exporter->arena,
+                                              .scratch = &exporter->arena,
+                                              .suspender = {on_suspend, exporter}};
+    exporter->reply = (struct reply){.buf = &exporter->part};
+    exporter->call = (struct data_call){.context = &exporter->context, .reply = &exporter->reply};
+    exporter->wanted_count = 0;
+    map_release(&exporter->pages);
+    map_init(&exporter->pages);
+    arena_reset(&exporter->arena);
+    buf_clear(&exporter->part);
+}
+
+static bool convert_collection(struct exporter *exporter, const struct data_key *key,
+                               struct export_sink sink)
+{
+    struct data_call *call = &exporter->call;
     uint64_t rank = 0;
 
     for (bool has_more = true; has_more;) {
-        struct data_call call = {.context = &exporter->context, .reply = &reply};
-        exporter->context = (struct data_context){.host.options = &exporter->limits,
-                                                  .pages = &pages,
-                                                  .arena = &exporter->arena,
-                                                  .scratch = &exporter->arena,
-                                                  .suspender = {on_suspend, exporter}};
-        exporter->wanted_count = 0;
-        map_release(&exporter->pages);
-        map_init(&exporter->pages);
-        arena_reset(&exporter->arena);
-        buf_clear(&exporter->part);
-        has_more = serialize_part(&call, collection_open_found(&call, &key), exporter->dialect,
-                                  &rank, PART_SIZE, &exporter->part);
+        begin_part(exporter);
+        has_more = serialize_part(call, collection_open_found(call, key), exporter->dialect, &rank,
+                                  PART_SIZE, &exporter->part);
         if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
             return false;
         }
@@ -140,12 +149,73 @@ static bool convert_parts(struct exporter *exporter, const struct version *head,
     return true;
 }
 
+/* Pass the bytes of a paged string to `sink`, as they are or in LZF. */
+static bool convert_bytes(struct exporter *exporter, const struct data_key *key, bool compresses,
+                          struct export_sink sink)
+{
+    struct extent extent;
+
+    for (uint64_t at = 0, size = 1; at < size;) {
+        begin_part(exporter);
+        const struct string_value string = string_value_of(&exporter->call, key);
+        size = string.size;
+        uint64_t end = MIN(at + PART_SIZE, size);
+        if (compresses) {
+            struct extent_iterator extents = string_value_iterate(&string, at, end);
+            for (; string_value_next(&extents, &extent); at = extent_end(extent)) {
+                rdb_compress_zeros(&exporter->part, extent.offset - at);
+                rdb_compress(&exporter->part, extent.bytes);
+            }
+            rdb_compress_zeros(&exporter->part, end - at);
+        } else {
+            string_value_read(&string, at, end - at, &exporter->part);
+        }
+        at = end;
+        if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool count_part(void *context, struct bytes part)
+{
+    *(uint64_t *)context += part.size;
+    return true;
+}
+
+/* RDB has no holes, so a sparse string is compressed. The compressed size comes first, which takes
+ * a second pass over the pages. */
+static bool convert_string(struct exporter *exporter, const struct data_key *key,
+                           struct export_sink sink)
+{
+    begin_part(exporter);
+    const struct string_value string = string_value_of(&exporter->call, key);
+    uint64_t size = string.size, compressed_size = 0;
+    bool is_sparse = string_value_stored(&string) < size - size / 8;
+
+    if (is_sparse &&
+        convert_bytes(exporter, key, true, (struct export_sink){count_part, &compressed_size})) {
+        buf_clear(&exporter->part);
+        rdb_put_compressed_header(&exporter->part, compressed_size, size);
+    } else {
+        rdb_put_length(&exporter->part, size);
+    }
+    return sink.append(sink.context, buf_bytes(&exporter->part)) &&
+           convert_bytes(exporter, key, is_sparse, sink);
+}
+
 bool exporter_convert(struct exporter *exporter, const struct version *head,
                       struct export_sink sink)
 {
+    const struct data_key key = {.found = true,
+                                 .value = {.type = head->type, .bytes = head->payload}};
+
     ASSERT(version_is_head(head));
+    exporter->source = (struct data_pages){read_page, prefetch_page, exporter};
     if (setjmp(exporter->on_failure) != 0) {
         return false;
     }
-    return convert_parts(exporter, head, sink);
+    return head->type == VALUE_PAGED_STRING ? convert_string(exporter, &key, sink)
+                                            : convert_collection(exporter, &key, sink);
 }

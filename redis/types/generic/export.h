@@ -1,4 +1,4 @@
-/* redis/types/generic/export.h - converts the collections of a cluster snapshot into RDB objects.
+/* redis/types/generic/export.h - converts the paged values of a cluster snapshot into RDB objects.
  *
  * The data types read their pages from the snapshot (struct data_pages), so the conversion is that
  * of DUMP. It proceeds in parts and keeps only the pages of one part, so the memory needed does not
@@ -22,7 +22,7 @@ struct export_sink {
 struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect);
 /* Free an exporter. */
 void exporter_free(struct exporter *exporter);
-/* Pass the body of the collection with this `head` to `sink`. Return false if the sink did, if the
- * reader has failed, or if a page is missing or malformed. */
+/* Pass the body of the collection or string with this `head` to `sink`. Return false if the sink
+ * did, if the reader has failed, or if a page is missing or malformed. */
 MUST_CHECK bool exporter_convert(struct exporter *exporter, const struct version *head,
                                  struct export_sink sink);

@@ -76,6 +76,9 @@ def a_key_has_replicas_and_siblings(cluster):
     key = wait_until(inspect, "the key can be read")
     check_equal(sorted(replica["member"] for replica in key["placement"]["replicas"]), ["n1", "n2", "n3"], "the replicas")
     check_equal({sibling["value_size"] for sibling in key["values"]["siblings"]}, {4, 2000}, "the siblings")
+    wait_until(lambda: call(cluster[1], ("SET", "paged", "0123456789" * 30_000)) == ["OK"], "a large string is written")
+    paged = wait_until(lambda: json.loads(request(cluster[0], f"key?hex={b'paged'.hex()}").data).get("paged"), "it can be read")
+    check_equal(paged, {"value_size": 300_000, "value": ("0123456789" * 103)[:1024]}, "the beginning of a paged string")
 
 
 def only_the_time_of_a_transaction_is_approximate(cluster):

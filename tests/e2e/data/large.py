@@ -12,10 +12,11 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, encode, fields, main,
-                     run, run_claims, wait_until)
+                     run, run_claims, served, wait_until)
 
 LARGE = 256 * 1024       # large-value-bytes
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
+PAGE = 64 * 1024
 MARK = b"gone-without-trace"
 
 
@@ -141,23 +142,41 @@ def a_stalled_reader_does_not_delay_shutdown(cluster):
     cluster.wait_all_live()
 
 
-def a_deleted_value_leaves_no_record(cluster, given):
-    def holds_none(node):
-        node.terminate()
-        output = run([given.store_dump, os.path.join(node.directory, "store"), MARK.decode()])
-        node.start()
-        cluster.wait_all_live()
-        return any(line.startswith("data ") and line.endswith(" 0") for line in output.splitlines())
-    with cluster[0].connect(60) as client:
-        check_equal(client.call("SET", "gone", MARK * 100000), "OK", "SET")
-        check_equal(client.call("SET", "ends", MARK * 50000, "PX", 500), "OK", "SET PX")
-        check_equal(client.call("DEL", "gone"), 1, "DEL")
-    wait_until(lambda: holds_none(cluster[1]), "no record holds a part of the values")
+def a_deleted_value_leaves_no_record(given):
+    value = (MARK * LARGE)[:4 * LARGE]
+    with Cluster(given.ringfort, 1) as cluster:
+        with cluster[0].connect(60) as client:
+            check_equal(client.call("SET", "gone", value), "OK", "SET")
+            check_equal(client.call("SET", "ends", value, "PX", 500), "OK", "SET PX")
+            check_equal(client.call("DEL", "gone"), 1, "DEL")
+            wait_until(lambda: int(client.info()["page_gc_pages_deleted"]) >= 2 * len(value) // PAGE, "the pages are deleted")
+        cluster.stop()
+        output = run([given.store_dump, os.path.join(cluster[0].directory, "store"), MARK.decode()])
+        check(all(line.endswith(" 0") for line in output.splitlines()), f"no record holds a part of the values:\n{output}")
+
+
+def restored_and_imported_strings_are_ordinary_strings(binary):
+    """The bitmap has the greatest size, but costs only what it stores. The log exceeds max-value-bytes."""
+    bits, log = [0, 77, 1 << 20, 1 << 31, (1 << 32) - 1], value_of(3 * LARGE + 5)
+    with Cluster(binary, 1, {"max-value-bytes": LARGE}) as cluster, cluster[0].connect(60) as client:
+        port, directory = str(cluster[0].port), os.path.join(cluster.root, "backup")
+        data = os.path.join(directory, "data.rdb")
+        client.pipeline([("SETBIT", "bits", bit, 1) for bit in bits] + [("SETRANGE", "log", len(log) - 1, "x")] +
+                        [("SETRANGE", "log", at, log[at:at + LARGE]) for at in range(0, len(log), LARGE)])
+        run([binary, "backup", "-p", port, directory], 120)
+        check(os.path.getsize(data) < 8 << 20, f"the backup has {os.path.getsize(data)} bytes")
+        for command in ["restore", "-p", port, directory], ["import", "-p", port, data]:
+            check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
+            run([binary, *command], 120)
+            check(client.call("GET", "log") == log, f"the log after the {command[0]}")
+            check_equal(client.pipeline([("STRLEN", "bits"), ("BITCOUNT", "bits"), ("SETRANGE", "log", 9, "x")] +
+                                        [("SETBIT", "bits", bit, 0) for bit in bits]),
+                        [1 << 29, len(bits), len(log)] + [1] * len(bits), f"the replies after the {command[0]}")
+            check(client.call("MEMORY", "USAGE", "bits") < LARGE, "the bitmap is still sparse")
 
 
 def records_of_any_size_reach_a_replica_that_was_down(binary):
-    """Two replicas accept siblings without seeing each other's. Their merge exceeds the limit of one
-    write, max-value-bytes and the send queue, and must still reach the third replica."""
+    """Concurrent siblings together can exceed the limit of one write, max-value-bytes and the send queue."""
     options = {"consistency": "quorum", "max-value-bytes": MAX + 1, "peer-queue-max-bytes": "1mb",
                "request-timeout-ms": 20000}
     values = [value_of(MAX), value_of(MAX)]
@@ -166,20 +185,16 @@ def records_of_any_size_reach_a_replica_that_was_down(binary):
             for command in "SET", "MSET", "RF.SET":
                 reply = client.call(command, "k", values[0] + b"x")
                 check(isinstance(reply, Error) and "at most 8 MB" in reply, f"{command} past the limit: {reply}")
-        cluster.stop()
-        for node, value in zip(cluster, values):
-            node.start()
-            with node.connect(60) as client:
-                write = "RF.WITH", "R", 1, "W", 1, "RF.SET", "k"
-                wait_until(lambda client=client, value=value: client.call(*write, value) == "OK", "RF.SET")
-                check("too many siblings" in client.call(*write, "sibling"), "a sibling past the limit")
-            node.terminate()
-        for node in cluster:
-            node.start()
+            cluster[2].terminate()
+            check_equal(client.call("RF.SET", "k", values[0]), "OK", "RF.SET")
+            check("too large together" in client.call("RF.SET", "k", "sibling"), "a sibling past the limit")
+            client.call("RF.BULKLOAD")  # This stands in for a concurrent write through another replica.
+            check_equal(client.call("RF.SET", "k", values[1]), "OK", "RF.SET")
+        cluster[2].start()
         cluster.wait_all_live()
         with cluster[2].connect(60) as client:
-            wait_until(lambda: all(len(held) == 2 for held in client.explain("k").values()), "all have both")
-            shown = [fields(sibling)["value"] for sibling in fields(client.call("RF.GET", "k"))["siblings"]]
+            wait_until(lambda: int(client.info()["storage_commit_bytes"]) >= 2 * MAX, "n3 stores both values")
+            shown = [fields(sibling)["value"] for sibling in fields(served(client, "RF.GET", "k"))["siblings"]]
             check(shown == values[::-1], f"the siblings: {len(shown)}")
 
 
@@ -195,8 +210,9 @@ def body():
             acknowledged_values_survive_kill_9,
             a_stalled_reader_does_not_delay_shutdown,
         ], cluster)
-        run_claims([a_deleted_value_leaves_no_record], cluster, given)
-    run_claims([one_value_is_read_repeatedly, records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
+    run_claims([a_deleted_value_leaves_no_record], given)
+    run_claims([one_value_is_read_repeatedly, restored_and_imported_strings_are_ordinary_strings,
+                records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
 
 
 main(body)

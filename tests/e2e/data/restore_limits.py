@@ -32,8 +32,10 @@ WRITES = [
     loop(120, "'XADD'", "'long names'", "i", "'f'", "i"),
     *[["XREADGROUP", "GROUP", "g", LONG_NAME, "COUNT", 2, "STREAMS", "long names", ">"]] * 60,
     ["XADD", "empty", "MAXLEN", 0, "7-7", "f", 1],
+    ["RF.SET", "document", "d" * (VALUE_MAX - 100)],
     # No ordinary request could carry these.
-    ["SETRANGE", "string", VALUE_MAX - 1, "x"], ["PEXPIREAT", "string", 4_000_000_000_000],
+    ["SETRANGE", "string", 100_000, "x"], *(["SETRANGE", "string", i * 9000, f"{i}" * 8000] for i in range(9, 0, -1)),
+    ["PEXPIREAT", "string", 4_000_000_000_000],
     loop(1, "'RPUSH'", "'list'", "string.rep('e', 100000)"),
     # One command with all fields would write more than txn-max-keys pages.
     *(["HSET", "hash", i, "v" * 8000] for i in range(70)),
@@ -86,7 +88,7 @@ def a_smaller_limit_is_named(cluster, connection, directory):
     served(connection, "FLUSHALL")
     served(connection, "CONFIG", "SET", "max-value-bytes", VALUE_MAX // 2)
     status, output = exit_of([cluster.binary, "restore", "-p", str(cluster[0].port), directory], 200)
-    check(status == 1 and any('key "string"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
+    check(status == 1 and any('key "document"' in line and "max-value-bytes" in line for line in output.splitlines()), output)
 
 
 def body():

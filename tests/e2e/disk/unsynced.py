@@ -154,7 +154,7 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
     check_equal(call(node, "LSET", "{a}damaged", -1, "x"), "OK", "LSET")
     change_head("back")
     status, text = exit_of([cluster.binary, "backup", "-p", str(node.port), directory])
-    check(status == 3 and 'key "{a}damaged": the collection is corrupt and was left out' in text, text)
+    check(status == 3 and 'key "{a}damaged": the value is corrupt and was left out' in text, text)
     check("is intact: 3 keys" in run([cluster.binary, "backup", "--verify", directory]), "the other keys are in the backup")
     check_equal(call(node, "DEL", "{a}damaged"), 1, "DEL")
     check("is complete: 3 keys" in run([cluster.binary, "backup", "-p", str(node.port), directory + "2"]), "the next backup")

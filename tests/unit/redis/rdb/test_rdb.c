@@ -395,7 +395,77 @@ TEST(a_listpack_of_many_and_long_items_survives)
 }
 END_TEST
 
-UNIT_MAIN(collections_are_read_and_every_truncation_is_malformed,
+static void append_part(void *context, uint64_t offset, struct bytes part)
+{
+    struct buf *out = context;
+
+    ck_assert_uint_eq(offset, out->size);
+    ck_assert_uint_lt(part.size, 2 * RDB_PART_SIZE);
+    buf_put_bytes(out, part);
+}
+
+/* Return true if the LZF data `body` is read as `expected`, both whole and in parts. */
+static bool is_read_as(struct bytes body, struct bytes expected)
+{
+    struct buf string, parts;
+    struct arena arena;
+
+    arena_init(&arena, 4096);
+    buf_init(&string, SIZE_MAX);
+    buf_init(&parts, SIZE_MAX);
+    rdb_put_compressed_header(&string, body.size, expected.size);
+    buf_put_bytes(&string, body);
+    struct rdb_input whole = {reader_of(buf_bytes(&string)), &arena, SIZE_MAX, RDB_OK};
+    struct rdb_input streamed = whole;
+    bool is_same = bytes_equal(rdb_read_string(&whole, &(struct rdb_text){0}), expected);
+    rdb_read_parts(&streamed, (struct rdb_part_sink){append_part, &parts});
+    ck_assert_int_eq(rdb_status(&streamed), rdb_status(&whole));
+    ck_assert(!is_same || bytes_equal(buf_bytes(&parts), expected));
+    buf_release(&string);
+    buf_release(&parts);
+    arena_release(&arena);
+    return is_same;
+}
+
+/* The back references stand for those of Redis, and cross the boundaries of the parts. */
+TEST(compressed_strings_are_read_whole_and_in_parts)
+{
+    struct buf text, body;
+    struct prng prng;
+
+    prng_init(&prng, 1);
+    buf_init(&text, SIZE_MAX);
+    buf_init(&body, SIZE_MAX);
+    buf_put_u8(&text, 1);
+    rdb_compress(&body, buf_bytes(&text));
+    while (text.size < 3 * RDB_PART_SIZE) {
+        size_t start = text.size, zeros = prng_below(&prng, 600);
+        for (uint64_t i = prng_below(&prng, 100); i > 0; i--) {
+            buf_put_u8(&text, prng_chance(&prng, 5) ? (uint8_t)prng_next(&prng) : 0);
+        }
+        rdb_compress(&body, (struct bytes){text.data + start, text.size - start});
+        rdb_compress_zeros(&body, zeros);
+        for (size_t i = 0; i < zeros; i++) {
+            buf_put_u8(&text, 0);
+        }
+        if (text.size >= 8192) {
+            buf_put(&body, "\xff\xff\xff", 3); /* The longest and most distant reference. */
+            for (size_t i = 0; i < 264; i++) {
+                buf_put_u8(&text, text.data[text.size - 8192]);
+            }
+        }
+    }
+    ck_assert(is_read_as(buf_bytes(&body), buf_bytes(&text)));
+    ck_assert(!is_read_as((struct bytes){body.data, body.size - 1}, buf_bytes(&text)));
+    ck_assert(!is_read_as(buf_bytes(&body), (struct bytes){text.data, text.size - 1}));
+    ck_assert(!is_read_as(buf_bytes(&body), (struct bytes){text.data, text.size - 264}));
+    buf_release(&text);
+    buf_release(&body);
+}
+END_TEST
+
+UNIT_MAIN(compressed_strings_are_read_whole_and_in_parts,
+          collections_are_read_and_every_truncation_is_malformed,
           a_listpack_of_many_and_long_items_survives, dumps_of_redis_are_read,
           strings_of_newer_servers_are_read, values_are_dumped_as_redis_dumps_them,
           strings_of_all_lengths_survive, corrupt_dumps_are_rejected_or_read_within_bounds)
