@@ -1,7 +1,7 @@
 /* cli/bulk/snapshot.c - verifies an RDB file on disk and loads it into a cluster. */
 #include "cli/bulk/snapshot.h"
 
-#include "cli/bulk/large_collection.h"
+#include "cli/bulk/large_value.h"
 #include "cli/bulk/loader.h"
 #include "cli/bulk/sorter.h"
 #include "config/options.h"
@@ -181,7 +181,7 @@ static size_t body_offset_of(const struct snapshot *snapshot, const struct rdb_r
 static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *record)
 {
     snapshot->body_offset = MIN(body_offset_of(snapshot, record), snapshot->offset);
-    large_collection_load(snapshot->loader, record, on_value_progress, snapshot);
+    large_value_load(snapshot->loader, record, on_value_progress, snapshot);
 }
 
 /* Write in parts the values whose RESTORE or SET was refused. The size of a payload does not show

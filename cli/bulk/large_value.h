@@ -1,4 +1,4 @@
-/* cli/bulk/large_collection.h - writes a value that is too large for one RESTORE or SET.
+/* cli/bulk/large_value.h - writes a value that is too large for one RESTORE or SET.
  *
  * The key is deleted, filled by a series of transactions, and given its TTL last. Each transaction
  * has an idempotency token, so a retry never appends twice. Clients can see the key partly filled.
@@ -19,5 +19,5 @@ struct loader;
 /* Replace the key of `record`, a collection or a non-empty string from rdb_file_next. If the
  * cluster refuses an element, the key is deleted and reported through the loader. `on_progress` is
  * called like that of struct rdb_file, with an offset in the body. */
-void large_collection_load(struct loader *loader, const struct rdb_record *record,
-                           void (*on_progress)(void *context, size_t offset), void *context);
+void large_value_load(struct loader *loader, const struct rdb_record *record,
+                      void (*on_progress)(void *context, size_t offset), void *context);

@@ -1,5 +1,5 @@
-/* cli/bulk/large_collection.c - writes a value that is too large for one RESTORE or SET. */
-#include "cli/bulk/large_collection.h"
+/* cli/bulk/large_value.c - writes a value that is too large for one RESTORE or SET. */
+#include "cli/bulk/large_value.h"
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
@@ -416,8 +416,8 @@ static void load_contents(struct upload *upload)
     arena_release(&arena);
 }
 
-void large_collection_load(struct loader *loader, const struct rdb_record *record,
-                           void (*on_progress)(void *context, size_t offset), void *context)
+void large_value_load(struct loader *loader, const struct rdb_record *record,
+                      void (*on_progress)(void *context, size_t offset), void *context)
 {
     const struct bytes delete[] = {BYTES_LITERAL("DEL"), record->key};
     struct upload upload = {.loader = loader,
