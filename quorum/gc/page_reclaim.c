@@ -34,7 +34,9 @@ enum {
     FAILURES_MAX = 8,
     BATCH_PAGES = 64,
     BATCH_BYTES = 1024 * 1024,
-    PAGE_NS = 250000,       /* The throttle: 4,000 pages per second. */
+    WEIGHT_BYTES =
+        16 * 1024,    /* A page counts once more for so many bytes, which its intent rewrites. */
+    PAGE_NS = 250000, /* The throttle: 4,000 pages per second. */
     PAGE_URGENT_NS = 50000, /* The throttle while the disk is too full for writes. */
 };
 
@@ -161,13 +163,12 @@ static bool needs_delete(const struct quorum_scanned *entry, struct arena *arena
 }
 
 /* Reserve the time for a batch, and return how long the batch must wait. */
-static uint64_t throttle(struct page_reclaims *all, uint32_t pages_count)
+static uint64_t throttle(struct page_reclaims *all, uint32_t weight)
 {
     uint64_t start_ns = MAX(all->next_batch_ns, all->env->now.ns);
     uint64_t page_ns = disk_space_here(all->env, false /* deletes */) ? PAGE_NS : PAGE_URGENT_NS;
 
-    ASSERT(pages_count <= BATCH_PAGES);
-    all->next_batch_ns = start_ns + pages_count * page_ns;
+    all->next_batch_ns = start_ns + weight * page_ns;
     return start_ns - all->env->now.ns;
 }
 
@@ -185,6 +186,7 @@ static void on_scanned(void *context, uint64_t token, enum err err,
     reclaim->pages = ARENA_ARRAY(&reclaim->arena, uint64_t, count);
     reclaim->pages_count = 0;
     reclaim->batch_end = 0;
+    uint32_t weight = 0;
     for (size_t i = 0; i < count; i++) {
         struct collection_id id;
         uint64_t number;
@@ -195,12 +197,13 @@ static void on_scanned(void *context, uint64_t token, enum err err,
         reclaim->batch_end = more ? number + 1 : 0;
         if (needs_delete(&entries[i], &reclaim->all->env->step)) {
             reclaim->pages[reclaim->pages_count++] = number;
+            weight += 1 + (uint32_t)(entries[i].value.size / WEIGHT_BYTES);
         }
     }
     if (reclaim->pages_count == 0) {
         next_batch(reclaim);
     } else if (vnode_runs_deletes(reclaim->all->vnodes, partition_of_pages(reclaim))) {
-        schedule(reclaim, delete_pages, throttle(reclaim->all, reclaim->pages_count));
+        schedule(reclaim, delete_pages, throttle(reclaim->all, weight));
     } else {
         end(reclaim, false /* is_complete */);
     }

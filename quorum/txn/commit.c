@@ -17,14 +17,17 @@
 static const uint64_t MS = 1000000;
 
 enum {
-    CALL_BYTES = 4 * 1024,
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
     DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
     CALLS_MAX = 1024,                /* In flight for one transaction. */
     /* The transactions with more keys share this many calls, so that they do not fill the links. */
     LARGE_CALLS_MAX = 2048,
+    /* The bulk transactions of a node share this many bytes in flight. A small request waits behind
+     * them in the links and in the storage batch. */
+    BULK_WINDOW_SIZE = 1024 * 1024,
+    EARLY_SIZE = 16 * 1024,    /* See order_items. */
     ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
-    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision. */
+    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision, and at least of a bulk call. */
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
@@ -52,15 +55,18 @@ struct transaction {
     struct txn_commit_waiter waiter;
     struct item *items;
     uint32_t count;
+    uint32_t *order, early_count;  /* See order_items. `order` is NULL unless `is_bulk`. */
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
     struct txn_decision_waiter prepared;
     uint16_t first_partition; /* Of the first written key. */
 
     enum phase phase;
-    uint32_t next;      /* The first item that the phase has not reached. */
-    uint32_t in_flight; /* The weight of the calls. */
-    uint32_t disk_us;   /* The longest disk wait in this phase, whose calls run in parallel. */
-    bool advancing;     /* A reply arrived while a call was being started. */
+    uint32_t next;           /* The first item that the phase has not reached. */
+    uint32_t in_flight;      /* Calls. */
+    uint64_t in_flight_size; /* The sum of their size_of. */
+    bool is_bulk;            /* The items have more than TXN_BULK_SIZE bytes. */
+    uint32_t disk_us;        /* The longest disk wait in this phase, whose calls run in parallel. */
+    bool advancing;          /* A reply arrived while a call was being started. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
     uint32_t *stale;
@@ -191,10 +197,23 @@ static void note_failure(struct transaction *txn, uint32_t index, const struct t
     }
 }
 
-/* A call counts once more for each CALL_BYTES of its value, which bounds the bytes in flight. */
-static uint32_t weight_of(const struct item *item)
+/* Return the bytes that a replica stores for an item: an intent shares a record with the old value.
+ */
+static uint64_t size_of(const struct item *item)
 {
-    return 1 + (uint32_t)MIN(item->access.write.value.size / CALL_BYTES, (size_t)CALLS_MAX);
+    return item->access.write.value.size + item->access.replaced_size;
+}
+
+/* The speed of a bulk transaction depends on all others, so it fails only if it stands still. */
+static void extend_deadline(struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+    uint64_t deadline_ns = MIN(env->now.ns + RESOLVE_TIMEOUT_MS * MS, env->drain_ns);
+
+    if (deadline_ns > txn->attempt.deadline_ns) {
+        txn->attempt.deadline_ns = deadline_ns;
+        txn_decision_extend(txn->decision, deadline_ns);
+    }
 }
 
 static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
@@ -203,8 +222,9 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
     struct item *item = &txn->items[token];
     struct txn_reply checked = *reply;
 
-    ASSERT(txn->in_flight >= weight_of(item));
-    txn->in_flight -= weight_of(item);
+    ASSERT(txn->in_flight > 0);
+    txn->in_flight--;
+    txn->in_flight_size -= size_of(item);
     txn->disk_us = MAX(txn->disk_us, reply->disk_us);
     if (txn->phase == PREPARING) {
         item->member = reply->member;
@@ -212,6 +232,9 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
         item->watch = reply->watch;
         if (item->access.writes && reply->outcome == OUTCOME_DONE && reply->dot.counter == 0) {
             checked.outcome = OUTCOME_CONFLICT; /* No correct replica sends this. */
+        }
+        if (txn->is_bulk && checked.outcome == OUTCOME_DONE) {
+            extend_deadline(txn);
         }
     }
     if (checked.outcome != OUTCOME_DONE && txn->phase == RESOLVING) {
@@ -269,7 +292,8 @@ static void call_item(struct transaction *txn, uint32_t index)
     }
     item->watch = 0;
     item->called = true;
-    txn->in_flight += weight_of(item);
+    txn->in_flight++;
+    txn->in_flight_size += size_of(item);
     txn_call_start(&txn->protocol->calls, &call, item->member,
                    (struct txn_call_waiter){on_reply, txn, index});
 }
@@ -325,20 +349,52 @@ static void propose(struct transaction *txn)
 
 /* -- The phases. */
 
+/* Put the large items of a bulk transaction first. They are mostly pages that nobody else uses, and
+ * their head then has no intent while they are being sent. */
+static void order_items(struct transaction *txn)
+{
+    uint32_t count = 0;
+
+    txn->order = ARENA_ARRAY(&txn->attempt.arena, uint32_t, txn->count);
+    for (int is_early = 1; is_early >= 0; is_early--) {
+        txn->early_count = count;
+        for (uint32_t i = 0; i < txn->count; i++) {
+            if ((size_of(&txn->items[i]) >= EARLY_SIZE) == is_early) {
+                txn->order[count++] = i;
+            }
+        }
+    }
+}
+
+/* Return the index of the item at `position` of the phase. The large items are resolved last, and
+ * backward, so that a reader of the pages meets an intent before it has read many. */
+static uint32_t index_at(const struct transaction *txn, uint32_t position)
+{
+    if (txn->is_bulk && txn->phase == RESOLVING) {
+        bool is_early = txn->early_count + position >= txn->count;
+        position = is_early ? txn->count - 1 - position : txn->early_count + position;
+    }
+    return txn->is_bulk ? txn->order[position] : position;
+}
+
 /* Start the calls that may be started. Return true if the phase has ended. */
 static bool run_phase(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
     bool failed = false;
     uint32_t calls_max = CALLS_MAX;
+    uint64_t size_max =
+        txn->is_bulk ? 1 + BULK_WINDOW_SIZE / txn->protocol->bulk_count : UINT64_MAX;
+    uint64_t started_size = 0;
 
     if (txn->count > CALLS_MAX) {
         calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
     }
     pending_wake_at(env, &txn->attempt.pending, UINT64_MAX);
-    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max;
+    for (unsigned left = ITEMS_PER_RUN;
+         txn->next < txn->count && txn->in_flight < calls_max && txn->in_flight_size < size_max;
          left--) {
-        if (left == 0) {
+        if (left == 0 || started_size >= size_max) {
             pending_wake_at(env, &txn->attempt.pending, env->now.ns + 1);
             break;
         }
@@ -346,7 +402,9 @@ static bool run_phase(struct transaction *txn)
         if (failed) {
             txn->next = txn->count;
         } else {
-            call_item(txn, txn->next++);
+            uint32_t index = index_at(txn, txn->next++);
+            started_size += txn->phase == VALIDATING ? 0 : size_of(&txn->items[index]);
+            call_item(txn, index);
         }
     }
     /* The reply follows the last resolution, so that the caller's next read finds no intent. */
@@ -375,6 +433,7 @@ static void advance(struct transaction *txn)
             }
             ASSERT(txn->replied);
             txn->protocol->large_count -= txn->count > CALLS_MAX;
+            txn->protocol->bulk_count -= txn->is_bulk;
             attempt_free(&txn->attempt);
             return;
         }
@@ -404,10 +463,11 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
                                            .stamp = access->read.stamp};
     item.access.blind = access->blind;
     item.access.writes = access->writes;
+    item.access.replaced_size = access->writes ? access->replaced_size : 0;
     if (access->writes && write->live) {
         item.access.write = (struct txn_record){.live = true,
                                                 .type = write->type,
-                                                .value = arena_copy_bytes(arena, write->value),
+                                                .value = write->value,
                                                 .expiry_ms = write->expiry_ms};
     }
     return item;
@@ -421,7 +481,7 @@ static void join_decision(struct transaction *txn)
 
     for (uint32_t i = 0; i < txn->count; i++) {
         const struct txn_access *access = &txn->items[i].access;
-        size += DECISION_ENTRY_SIZE + access->read.key.size + access->write.value.size;
+        size += DECISION_ENTRY_SIZE + access->read.key.size + size_of(&txn->items[i]);
         first = first == NULL && access->writes ? access : first;
     }
     if (first == NULL || txn->result.outcome != OUTCOME_DONE) {
@@ -467,8 +527,15 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     } else if (!decision_fits(protocol->env, accesses, count)) {
         txn->result.outcome = OUTCOME_DECISION_LIMIT;
     }
+    uint64_t size = 0;
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);
+        size += size_of(&txn->items[i]);
+    }
+    txn->is_bulk = size > TXN_BULK_SIZE;
+    if (txn->is_bulk) {
+        protocol->bulk_count++;
+        order_items(txn);
     }
     join_decision(txn);
     advance(txn);

@@ -17,12 +17,15 @@ struct txn_protocol;
 
 /* A commit that has proposed its decision may outlast its deadline by this much. */
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
+/* A commit that writes or replaces more bytes is a bulk commit, which is paced. */
+enum { TXN_BULK_SIZE = 256 * 1024 };
 
 /* One key of a transaction. A key may occur only once in a transaction. */
 struct txn_access {
     struct txn_record read; /* As txn_read returned it. Only `key`, `live` and `stamp` are used. */
     bool blind;             /* The key was not read, so only `read.key` is used. Needs `writes`. */
     bool writes;
+    uint32_t replaced_size; /* For pacing: the size of the old value, as far as it is known. */
     /* The new state, if `writes`: `live` (false deletes), `type`, `value` and `expiry_ms`. */
     struct txn_record write;
 };
@@ -73,12 +76,13 @@ void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline
 void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
                      struct txn_read_waiter waiter);
 /* Apply all writes atomically if all records that were read are still current. A set without
- * writes is validated, and an empty set commits at once. The accesses are copied. After
- * OUTCOME_DONE, txn_read on this node normally returns the new records at once.
+ * writes is validated, and an empty set commits at once. The accesses are copied, except that the
+ * written values are borrowed until the callback. After OUTCOME_DONE, txn_read on this node
+ * normally returns the new records at once.
  *
- * The deadline ends the preparation. A decision that has been proposed is awaited for as long as a
- * quorum of its replicas is live, up to TXN_DECIDE_OVERTIME_MS longer. A pause of this process
- * extends both limits. */
+ * The deadline ends the preparation, unless a bulk commit is still making progress. A decision that
+ * has been proposed is awaited for as long as a quorum of its replicas is live, up to
+ * TXN_DECIDE_OVERTIME_MS longer. A pause of this process extends both limits. */
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter);
 /* Return true if this node can commit writes, which requires it to be a ready replica of some

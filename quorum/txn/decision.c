@@ -441,6 +441,12 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 /* A decision outlives its deadline, because a proposal must be seen through. */
 static const struct pending_kind DECISION = {.on_wake = on_wake, .on_resume = on_resume};
 
+void txn_decision_extend(struct txn_decision *decision, uint64_t deadline_ns)
+{
+    ASSERT(decision->users == 1);
+    decision->deadline_ns = MAX(decision->deadline_ns, deadline_ns);
+}
+
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)
 {
     ASSERT(decision->preparing > 0);

@@ -97,6 +97,8 @@ const struct txn_decision *txn_decision_find(const struct txn_decisions *decisio
  * txn_decision_wait or txn_decision_withdraw, and finally txn_decision_leave. */
 struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t preferred,
                                        uint64_t size, uint64_t deadline_ns);
+/* Postpone the deadline of a decision that has only one transaction, which is being prepared. */
+void txn_decision_extend(struct txn_decision *decision, uint64_t deadline_ns);
 /* Add an intent of a prepared transaction, unless the transaction has been left out. */
 void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot);
 /* Wait for the outcome, directly after txn_decision_add. A transaction that has been left out gets

@@ -390,9 +390,9 @@ static void serve_inquire(struct txn_participant *participant, struct forward_or
                           const struct txn_call *call)
 {
     const struct txn_decision *ours = txn_decision_find(participant->decisions, &call->decision);
-    /* Resolving many intents takes long, and every replica would repeat the work. */
-    bool answers =
-        ours != NULL && ours->state == TXN_DECISION_KNOWN && ours->value.size <= INQUIRY_VALUE_MAX;
+    /* Resolving many or large intents takes long, and every replica would repeat the work. */
+    bool answers = ours != NULL && ours->state == TXN_DECISION_KNOWN &&
+                   ours->value.size <= INQUIRY_VALUE_MAX && ours->size <= TXN_BULK_SIZE;
     struct txn_reply reply = txn_reply_of(answers ? OUTCOME_DONE : OUTCOME_CONFLICT);
 
     reply.stale = ours == NULL;

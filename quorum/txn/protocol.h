@@ -28,6 +28,7 @@ struct txn_protocol {
     struct txn_recovery recovery;
     size_t attempts_count; /* The calls of txn_commit and txn_read that have not ended. */
     uint32_t large_count;  /* The commits that share a limit on their calls. */
+    uint32_t bulk_count;   /* The commits that share a limit on their bytes in flight. */
 };
 
 /* Initialize all modules. The arguments must outlive the protocol. */

@@ -22,6 +22,9 @@ enum {
     DECIDE_TIMEOUT_MS = 5000, /* Paxos needs two durable rounds, and may have to back off. */
     INQUIRIES_MAX = 1024,
     RESOLVING_MAX = 256,
+    WALK_SIZE_MAX = 1024 * 1024, /* The bytes of the intents that one walk resolves, */
+    WALK_PAUSE_MS =
+        10, /* and the pause after such a walk. No acknowledgement paces these writes. */
 };
 
 /* The search for one decision, and its outcome. The outcome is final, so it is kept for a while. */
@@ -248,7 +251,7 @@ static bool is_due(const struct txn_recovery *recovery, const struct intent_entr
 /* The entries that one walk acts on. */
 struct worklist {
     struct due *items;
-    size_t count, room;
+    size_t count, room, size;
 };
 
 /* Add `entry` to the list if it needs work. Return true if the entry was postponed, and false if
@@ -258,7 +261,7 @@ static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uin
 {
     struct env *env = recovery->env;
 
-    if (work->count == work->room || !is_due(recovery, entry)) {
+    if (work->count == work->room || work->size >= WALK_SIZE_MAX || !is_due(recovery, entry)) {
         return false;
     }
     if (!rounds_can_run(recovery->ops->rounds, entry->partition)) {
@@ -272,6 +275,7 @@ static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uin
     work->items[work->count++] =
         (struct due){{arena_copy_bytes(&env->step, entry->key), entry->dot}, entry->decision};
     if (inquiry != NULL) {
+        work->size += entry->size;
         inquiry->until_ns = MAX(inquiry->until_ns, env->now.ns + TIMEOUT_MS * MS);
         intent_index_postpone(entry, env->now.ns + retry_ms * MS);
     }
@@ -317,7 +321,9 @@ static void walk(struct txn_recovery *recovery,
             finish_decision(inquiry);
         }
     }
-    if (work.count == RESOLVING_MAX) {
+    if (work.size >= WALK_SIZE_MAX) {
+        walk_by(recovery, env->now.ns + WALK_PAUSE_MS * MS);
+    } else if (work.count == RESOLVING_MAX) {
         walk_by(recovery, env->now.ns + MS);
     }
 }

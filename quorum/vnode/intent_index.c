@@ -169,6 +169,7 @@ static void add_intent(struct intent_index *index, struct bytes key, const struc
         struct intent_entry *entry = entry_new(index, key, chain, &index->intents);
         entry->decision = intent.decision;
         entry->dot = version->dot;
+        entry->size = version->payload.size;
         entry->rank = rank_of(version);
         entry->sole = intent.sole;
         join_group(index, entry);

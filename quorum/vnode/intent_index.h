@@ -38,6 +38,7 @@ struct intent_entry {
     struct dot dot; /* Zero for a decision record. */
     struct rank rank;
     bool sole;
+    size_t size;       /* Bytes of the intent. */
     uint64_t since_ns; /* When the entry was added. */
     uint64_t retry_ns; /* Recovery leaves the entry alone until then. */
 };

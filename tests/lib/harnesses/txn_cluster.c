@@ -420,9 +420,13 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
 {
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
     struct quorum *quorum = cluster->nodes[node].quorum;
+    struct txn_access *copies = arena_copy(&cluster->arena, accesses, count * sizeof(*accesses));
 
+    for (uint32_t i = 0; i < count; i++) {
+        copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
+    }
     env_enter(&quorum->env, txn_cluster_now(cluster));
-    txn_commit(&quorum->txn, accesses, count, cluster->now_ns + cluster->timeout_ms * MS,
+    txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * MS,
                (struct txn_commit_waiter){on_txn_done, outcome, 0});
     env_leave(&quorum->env);
     return outcome;

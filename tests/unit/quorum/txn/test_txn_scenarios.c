@@ -825,6 +825,43 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
     txn_cluster_free(cluster);
 }
 
+/* Each round trip takes 100 ms, so the commit takes many times its timeout. */
+TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
+{
+    enum { PAGES = 160, SIZE = 64 * 1024 };
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, PAGES);
+    const struct bytes value = {arena_alloc_zero(&cluster->arena, SIZE), SIZE};
+    size_t sent_size = 0;
+
+    for (unsigned i = 0; i < PAGES; i++) {
+        accesses[i] = (struct txn_access){
+            .read.key = txn_cluster_key(cluster, arena_printf(&cluster->arena, "%u", i)),
+            .blind = true,
+            .writes = true,
+            .write = {.live = true, .value = value}};
+    }
+    txn_cluster_filter(cluster, park_all);
+    cluster->timeout_ms = 500;
+    const struct outcome_of *outcome = txn_cluster_begin_commit(cluster, A, accesses, PAGES);
+    for (unsigned round = 0; round < 100; round++) {
+        size_t size = 0;
+        txn_cluster_run(cluster, 50);
+        for (size_t i = 0; i < cluster->parked_count; i++) {
+            const struct envelope *e = &cluster->parked[i];
+            size += e->to == B && e->message->type == MESSAGE_WRITE
+                        ? e->message->write.versions[0].payload.size
+                        : 0;
+        }
+        ck_assert_uint_le(size, 20 * SIZE);
+        sent_size += size;
+        txn_cluster_deliver_parked(cluster);
+    }
+    ck_assert(outcome->ok);
+    ck_assert_uint_le(sent_size, (2 * PAGES + 2) * SIZE); /* Recovery has repeated nothing. */
+    txn_cluster_free(cluster);
+}
+
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -835,7 +872,8 @@ TEST(every_mutant_fails_its_scenario)
     ck_assert_uint_eq(run_all(true, false), 0);
 }
 
-UNIT_MAIN(the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
+UNIT_MAIN(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances,
+          the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
           a_transfer_stores_a_range_tombstone_that_is_already_covered,
