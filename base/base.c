@@ -4,6 +4,7 @@
 #include <stdatomic.h>
 #include <stdio.h>
 #include <stdlib.h>
+#include <sys/mman.h>
 
 /* Worker threads allocate too. The counter is only a statistic, so relaxed ordering suffices. */
 static atomic_size_t mem_live;
@@ -14,12 +15,17 @@ void assert_failed(const char *condition, const char *file, int line, const char
     abort();
 }
 
-static void *mem_count(void *memory)
+static void abort_if(bool is_out_of_memory)
 {
-    if (memory == NULL) {
+    if (is_out_of_memory) {
         fputs("out of memory\n", stderr);
         abort();
     }
+}
+
+static void *mem_count(void *memory)
+{
+    abort_if(memory == NULL);
     atomic_fetch_add_explicit(&mem_live, malloc_usable_size(memory), memory_order_relaxed);
     return memory;
 }
@@ -51,6 +57,22 @@ void mem_free(void *memory)
         mem_uncount(memory);
         free(memory);
     }
+}
+
+void *mem_remap(void *old, size_t old_size, size_t size)
+{
+    void *memory = NULL;
+
+    if (size == 0) {
+        (void)munmap(old, old_size);
+    } else if (old == NULL) {
+        memory = mmap(NULL, size, PROT_READ | PROT_WRITE, MAP_PRIVATE | MAP_ANONYMOUS, -1, 0);
+    } else {
+        memory = mremap(old, old_size, size, MREMAP_MAYMOVE);
+    }
+    abort_if(memory == MAP_FAILED);
+    atomic_fetch_add_explicit(&mem_live, size - old_size, memory_order_relaxed);
+    return memory;
 }
 
 size_t mem_used(void)

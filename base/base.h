@@ -42,6 +42,9 @@ void *mem_alloc_zero(size_t count, size_t size);
 void *mem_resize(void *old, size_t size);
 /* Free a block from mem_alloc, mem_alloc_zero or mem_resize. NULL is allowed. */
 void mem_free(void *memory);
+/* Resize a mapping of whole pages without copying it, or abort. `old` is NULL for a new mapping,
+ * and a `size` of 0 frees the mapping. */
+void *mem_remap(void *old, size_t old_size, size_t size);
 /* Prefetch `size` bytes into the CPU cache. The address need not be valid. */
 static inline void mem_prefetch(const void *memory, size_t size)
 {

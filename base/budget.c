@@ -26,7 +26,7 @@ static enum budget_answer decide(struct budget *budget, const struct budget_clai
     if (claim != budget->largest && claimed - largest > 3 * part) {
         return BUDGET_BUSY;
     }
-    if (claimed + budget->buffers + budget->sending > 15 * part) {
+    if (claimed + budget->buffers + budget->abandoned + budget->sending > 15 * part) {
         budget->lacks_buffers = budget->lacks_buffers || budget->buffers > 3 * part;
         return BUDGET_BUSY;
     }
@@ -54,6 +54,11 @@ enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size)
     }
     claim->size = size;
     return BUDGET_GRANTED;
+}
+
+bool budget_is_large(uint64_t size)
+{
+    return size > SMALL_MAX;
 }
 
 void budget_shrink(struct budget_claim *claim, uint64_t size)
@@ -101,7 +106,7 @@ bool budget_admits_input(struct budget *budget, uint64_t own)
 
 uint64_t budget_used(const struct budget *budget)
 {
-    return budget->claimed + budget->buffers;
+    return budget->claimed + budget->buffers + budget->abandoned;
 }
 
 bool budget_is_exceeded(const struct budget *budget)

@@ -18,7 +18,8 @@ struct budget {
     const uint64_t *limit; /* Bytes, or 0 for no limit. Borrowed, and may change at any time. */
     uint64_t claimed;      /* The sum of all claims. */
     uint64_t buffers;      /* The buffers of all connections. */
-    uint64_t sending;      /* Output of the current step, which `buffers` does not show yet. */
+    uint64_t abandoned; /* The requests of closed connections whose commands are still running. */
+    uint64_t sending;   /* Output of the current step, which `buffers` does not show yet. */
     const struct budget_claim *largest; /* Among those that have grown since it was last NULL. */
     uint64_t peak;                      /* Of budget_used. */
     uint64_t refusals;
@@ -39,6 +40,8 @@ enum budget_answer {
 
 /* Set a claim to `size` bytes. A claim can always shrink. A refused claim is unchanged. */
 MUST_CHECK enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size);
+/* Return true if a claim of `size` bytes is too large for the part that is kept for small ones. */
+bool budget_is_large(uint64_t size);
 /* Reduce a claim to at most `size` bytes. */
 void budget_shrink(struct budget_claim *claim, uint64_t size);
 /* Record that the buffers of one connection have changed from `before` to `after` bytes. */

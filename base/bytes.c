@@ -5,6 +5,8 @@
 #include <string.h>
 
 enum { BUF_CAPACITY_MIN = 64, BUF_PREFETCH_SIZE = 128 };
+/* From this capacity on, a buffer is a mapping of its own, so that it grows without a copy. */
+enum { BUF_MAPPED_MIN = 8 * 1024 * 1024 };
 
 struct bytes bytes_of(const char *text)
 {
@@ -94,7 +96,11 @@ void buf_init(struct buf *buf, size_t size_max)
 
 void buf_release(struct buf *buf)
 {
-    mem_free(buf->data);
+    if (buf->capacity < BUF_MAPPED_MIN) {
+        mem_free(buf->data);
+    } else {
+        (void)mem_remap(buf->data, buf->capacity, 0);
+    }
     buf_init(buf, buf->size_max);
 }
 
@@ -115,9 +121,23 @@ void buf_clear_shrink(struct buf *buf, size_t keep_max)
  * buffer rarely grows. */
 __attribute__((noinline)) static void grow(struct buf *buf, size_t needed)
 {
-    size_t capacity = MAX(needed, MAX((size_t)BUF_CAPACITY_MIN, buf->capacity * 2));
-    buf->capacity = MIN(capacity, buf->size_max);
-    buf->data = mem_resize(buf->data, buf->capacity);
+    bool is_mapped = buf->capacity >= BUF_MAPPED_MIN;
+    size_t larger = buf->capacity + (is_mapped ? BUF_MAPPED_MIN / 2 : buf->capacity);
+    size_t capacity = MIN(MAX(needed, MAX((size_t)BUF_CAPACITY_MIN, larger)), buf->size_max);
+
+    if (capacity < BUF_MAPPED_MIN) {
+        buf->data = mem_resize(buf->data, capacity);
+    } else if (is_mapped) {
+        buf->data = mem_remap(buf->data, buf->capacity, capacity);
+    } else {
+        uint8_t *mapped = mem_remap(NULL, 0, capacity);
+        if (buf->size > 0) {
+            memcpy(mapped, buf->data, buf->size);
+        }
+        mem_free(buf->data);
+        buf->data = mapped;
+    }
+    buf->capacity = capacity;
 }
 
 uint8_t *buf_reserve(struct buf *buf, size_t size)

@@ -1,11 +1,14 @@
 /* base/refbuf.h - an immutable, reference-counted buffer.
  *
- * A large published message goes to many subscribers and peers. Sharing one buffer stores the
- * message once and keeps the event loop from stalling on copies. The count is not atomic. */
+ * A large request, reply or published message passes through many modules. Sharing one buffer
+ * stores it once and keeps the event loop from stalling on copies. The count is not atomic. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/list.h"
+
+/* From this size on, a request or a reply is shared instead of copied. */
+enum { REFBUF_SHARED_MIN = 1024 * 1024 };
 
 struct refbuf {
     struct buf buf;

@@ -13,6 +13,7 @@ enum {
        and running commands need memory too. */
     PAUSE_DIVISOR = 16,
     PAUSE_SHARE_MIN = 16 * 1024,
+    REQUEST_BYTES_DEFAULT = 128 << 20, /* A start raises it in proportion to max-value-bytes. */
 };
 
 enum kind {
@@ -818,7 +819,8 @@ enum err options_check(const struct options *options, struct buf *error)
             return err;
         }
     }
-    if (options->max_request_bytes < options->max_value_bytes) {
+    if (options->max_request_bytes < options->max_value_bytes &&
+        options->max_request_bytes != REQUEST_BYTES_DEFAULT) {
         buf_printf(error, "max-request-bytes must not be smaller than max-value-bytes");
         return ERR_INVALID;
     }

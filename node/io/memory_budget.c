@@ -139,11 +139,34 @@ static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
     return value == initial ? MIN(value, part) : value;
 }
 
+/* Raise the defaults that must have room for the largest value in proportion to max-value-bytes,
+ * both in `options` and in `initial`. */
+static void follow_value_size(struct options *options, struct options *initial)
+{
+    uint64_t times = (options->max_value_bytes - 1) / initial->max_value_bytes + 1;
+    uint64_t *const sizes[][2] = {
+        {&options->max_request_bytes, &initial->max_request_bytes},
+        {&options->txn_bytes_max, &initial->txn_bytes_max},
+        {&options->client_output_max_bytes, &initial->client_output_max_bytes},
+        {&options->clients_max_bytes, &initial->clients_max_bytes},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(sizes); i++) {
+        if (*sizes[i][0] == *sizes[i][1]) {
+            *sizes[i][0] = *sizes[i][1] *= times;
+        }
+    }
+    if (options->txn_time_max_ms == initial->txn_time_max_ms) {
+        options->txn_time_max_ms *= (uint32_t)times;
+    }
+}
+
 void memory_budget_init(struct options *options)
 {
     struct options *initial = mem_alloc(sizeof(*initial));
 
     options_init(initial);
+    follow_value_size(options, initial);
     if (options->memory_bytes == OPTIONS_AUTO) {
         options->memory_bytes = memory_budget_usable_bytes();
     }

@@ -6,6 +6,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/splices.h"
 #include "base/stopwatch.h"
 #include "quorum/record/outcome.h"
 
@@ -17,6 +18,8 @@ enum {
 /* The request is borrowed for the duration of quorum_query. */
 struct txn_request {
     struct bytes program;
+    /* Further parts of the program, which the caller counts in the memory budget. May be NULL. */
+    const struct splices *splices;
     /* The declared keys, as key_encode makes them. They select the coordinator and the batch, and
      * are loaded in parallel. Duplicates are allowed, and the program may use other keys too. */
     const struct bytes *keys;
@@ -39,10 +42,11 @@ struct txn_request {
 /* The result is borrowed for the duration of the callback. */
 struct txn_result {
     enum outcome outcome;
-    struct bytes output; /* DONE: what the execution appended to its buffer. */
-    bool replayed;       /* DONE: the token was known. The side effects must not be repeated. */
-    uint16_t partition;  /* After a failure: a partition that was involved. */
-    struct waits waits;  /* What the transaction has waited for. */
+    struct bytes output;  /* DONE: what the execution appended to its buffer. */
+    struct refbuf *share; /* Contains `output`, and may be retained. NULL for a small output. */
+    bool replayed;        /* DONE: the token was known. The side effects must not be repeated. */
+    uint16_t partition;   /* After a failure: a partition that was involved. */
+    struct waits waits;   /* What the transaction has waited for. */
 };
 
 /* How one call of quorum_io.txn_execute ended. After the view has reported TXN_GET_FAILED, or has

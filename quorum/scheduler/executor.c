@@ -10,6 +10,7 @@
 enum {
     LOADS_IN_FLIGHT_MAX = 256,
     LOADS_PER_RUN = 2048,
+    LOAD_BYTES = 1024, /* A load counts once more for so many bytes. */
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
     OUTPUT_KEEP_SIZE = 64 * 1024,
@@ -85,6 +86,8 @@ static void on_read(void *context, uint64_t index, const struct txn_read_result 
                                : result->outcome;
     if (outcome == OUTCOME_DONE) {
         txn_view_supply(executor->view, &result->record);
+        executor->loads_budget -=
+            (uint32_t)MIN(result->record.value.size / LOAD_BYTES, (size_t)executor->loads_budget);
     } else {
         executor->load_failure = outcome;
         txn_view_supply_failure(executor->view, (uint32_t)index, outcome);
@@ -363,6 +366,7 @@ static bool execute(struct txn_executor *executor)
     }
     if (!executor->resuming) {
         executor->program_start = txn_view_begin(executor->view);
+        txn_view_set_splices(executor->view, &program->splices);
         program->output_start = job->output.size;
         executor->checks_token = program->token.size > 0;
         program->replayed = false;
@@ -371,6 +375,12 @@ static bool execute(struct txn_executor *executor)
     enum txn_execution execution = call_program(executor, job, program);
     bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
+    if (executor->resuming && job->hops > 0 &&
+        job->output.size > txn_route_size_max(executor->env, job)) {
+        job->local = true; /* See may_stay. */
+        evict_job(executor);
+        return true;
+    }
     if (executor->resuming) {
         return false;
     }
@@ -420,6 +430,7 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
         .read = entry->base,
         .blind = !entry->read,
         .writes = entry->written,
+        .replaced_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
         .write = {.key = entry->base.key,
                   .live = entry->live,
                   .type = entry->value.type,

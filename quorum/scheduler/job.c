@@ -24,6 +24,9 @@ void txn_job_free(struct txn_job *job)
     ASSERT(list_empty(&job->link));
     ASSERT(list_empty(&job->all));
     budget_shrink(&job->claim, 0);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        splices_release(&job->programs[i].splices);
+    }
     arena_release(&job->arena);
     buf_release(&job->output);
     mem_free(job);
@@ -105,11 +108,16 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->local = job->local || request->local;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
+    for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
+        splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
+        job->size += request->splices->items[i].bytes.size;
+    }
 }
 
 size_t txn_request_size(const struct txn_request *request)
 {
-    size_t size = request->program.size + request->token.size;
+    size_t size = request->program.size + request->token.size +
+                  (request->splices != NULL ? request->splices->size : 0);
 
     for (uint32_t i = 0; i < request->keys_count; i++) {
         size += request->keys[i].size;
@@ -145,9 +153,13 @@ void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadlin
 void txn_job_charge(struct txn_job *job, uint64_t now_ns)
 {
     static const enum wait_cause CAUSES[] = {
-        [TXN_JOB_HELD] = WAIT_QUEUE,        [TXN_JOB_INCOMING] = WAIT_QUEUE,
-        [TXN_JOB_QUEUED] = WAIT_QUEUE,      [TXN_JOB_RUNNING] = WAIT_EXECUTION,
-        [TXN_JOB_FORWARDED] = WAIT_REPLICA, [TXN_JOB_SUSPENDED] = WAIT_REPLICA,
+        [TXN_JOB_HELD] = WAIT_QUEUE,
+        [TXN_JOB_INCOMING] = WAIT_QUEUE,
+        [TXN_JOB_QUEUED] = WAIT_QUEUE,
+        [TXN_JOB_RUNNING] = WAIT_EXECUTION,
+        [TXN_JOB_FORWARDED] = WAIT_REPLICA,
+        [TXN_JOB_SUSPENDED] = WAIT_REPLICA,
+        [TXN_JOB_AWAITING_MEMORY] = WAIT_QUEUE,
     };
 
     ASSERT(job->state < ARRAY_COUNT(CAUSES));
@@ -168,6 +180,7 @@ enum outcome txn_job_claim(struct txn_job *job, uint64_t more)
     /* The output is copied to its receiver once the execution's memory has been freed. */
     uint64_t size = own_size(job) + job->output.size + MAX(more, (uint64_t)job->output.size);
 
+    job->is_large = job->is_large || budget_is_large(size);
     return OUTCOMES[budget_resize(&job->claim, size)];
 }
 
@@ -211,7 +224,9 @@ struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_
 
     ASSERT(!job->local);
     for (uint32_t i = 0; i < job->programs_count; i++) {
-        programs[i] = (struct message_program){job->programs[i].code, job->programs[i].token};
+        const struct txn_program *program = &job->programs[i];
+        programs[i] = (struct message_program){
+            splices_join(&program->splices, program->code, arena), program->token};
     }
     for (uint32_t i = 0; i < job->keys_count; i++) {
         keys[i] = job->keys[i].key;

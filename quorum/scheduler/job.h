@@ -18,6 +18,7 @@ struct txn_key {
 
 struct txn_program {
     struct bytes code, token;
+    struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
 
     /* The result of the latest execution. */
@@ -28,12 +29,13 @@ struct txn_program {
 };
 
 enum txn_job_state {
-    TXN_JOB_HELD,      /* Behind an earlier job of its stream. */
-    TXN_JOB_INCOMING,  /* To be routed in the next turn of the scheduler. */
-    TXN_JOB_QUEUED,    /* In a batch, outside an attempt. */
-    TXN_JOB_RUNNING,   /* In an attempt. */
-    TXN_JOB_FORWARDED, /* Sent to another node. */
-    TXN_JOB_SUSPENDED, /* Found no quorum, and waits for suspect replicas to respond. */
+    TXN_JOB_HELD,            /* Behind an earlier job of its stream. */
+    TXN_JOB_INCOMING,        /* To be routed in the next turn of the scheduler. */
+    TXN_JOB_QUEUED,          /* In a batch, outside an attempt. */
+    TXN_JOB_RUNNING,         /* In an attempt. */
+    TXN_JOB_FORWARDED,       /* Sent to another node. */
+    TXN_JOB_SUSPENDED,       /* Found no quorum, and waits for suspect replicas to respond. */
+    TXN_JOB_AWAITING_MEMORY, /* Was refused memory, and waits for the end of a large job. */
 };
 
 struct txn_job {
@@ -63,12 +65,14 @@ struct txn_job {
     uint64_t stream;            /* txn_request.stream. */
     struct txn_job *follower;   /* The next job of the stream. */
     bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
-    bool runs_first;        /* The job reads stamps, so it must precede the writes of a batch. */
-    uint8_t requeues;       /* How often the job left a batch because of an undeclared key. */
-    bool has_waited;        /* A program has called txn_view_begin_wait on this node. */
-    uint32_t allowed_keys;  /* The undeclared keys for which the deadline has been extended. */
-    bool was_forwarded;     /* This node has sent the job to a peer before. */
-    struct forward forward; /* Valid in state TXN_JOB_FORWARDED. */
+    bool runs_first;         /* The job reads stamps, so it must precede the writes of a batch. */
+    uint8_t requeues;        /* How often the job left a batch because of an undeclared key. */
+    bool has_waited;         /* A program has called txn_view_begin_wait on this node. */
+    uint32_t allowed_keys;   /* The undeclared keys for which the deadline has been extended. */
+    bool is_large;           /* The job has had a large claim, or has waited for memory. */
+    bool has_awaited_memory; /* The job has had its turn after such a wait. */
+    bool was_forwarded;      /* This node has sent the job to a peer before. */
+    struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */

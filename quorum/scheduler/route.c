@@ -3,11 +3,13 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/object.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    MESSAGE_SIZE_MIN = 1024 * 1024, /* A message may be this large whatever max-value-bytes is. */
-    KEY_ENCODING_SIZE_MAX = 4,      /* The bytes that precede each key of a forwarded job. */
+    ROUTER_SLACK = 1024 * 1024, /* What a router forwards beyond max-value-bytes, */
+    ROUTER_SIZE_MAX = OBJECT_SIZE_MAX + ROUTER_SLACK / 2, /* as far as it fits in a frame. */
+    KEY_ENCODING_SIZE_MAX = 4, /* The bytes that precede each key of a forwarded job. */
 };
 
 static const uint64_t ROUTE_TTL_NS = 1000000000;
@@ -67,8 +69,9 @@ uint16_t txn_routes_lookup(const struct txn_routes *routes, const struct txn_key
 
 size_t txn_route_size_max(const struct env *env, const struct txn_job *job)
 {
-    return job->from_router ? MAX((size_t)env->config->max_value_bytes, (size_t)MESSAGE_SIZE_MIN)
-                            : TXN_ROUTE_SIZE_MAX;
+    return job->from_router
+               ? MIN(env->config->max_value_bytes + ROUTER_SLACK, (uint64_t)ROUTER_SIZE_MAX)
+               : TXN_ROUTE_SIZE_MAX;
 }
 
 bool txn_route_may_forward(const struct env *env, const struct txn_job *job)

@@ -1,6 +1,6 @@
 /* quorum/scheduler/scheduler.c - admits, routes, forwards and finishes jobs.
  *
- *     HELD -> INCOMING -> QUEUED <-> RUNNING -> SUSPENDED
+ *     HELD -> INCOMING -> QUEUED <-> RUNNING -> SUSPENDED or AWAITING_MEMORY
  *                |
  *                +-> FORWARDED
  *
@@ -90,6 +90,26 @@ static void deliver(struct env *env, const struct callback *waiter, const struct
     callback_run(waiter, result);
 }
 
+/* Give the first job that waits for memory its turn. The others do not time out while their queue
+ * advances. */
+static void resume_awaiting_memory(struct txn_scheduler *scheduler)
+{
+    struct env *env = scheduler->env;
+    uint64_t deadline_ns =
+        MIN(env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS, env->drain_ns);
+    struct txn_job *first = CONTAINER_OF(scheduler->awaiting_memory.next, struct txn_job, link);
+
+    LIST_FOR (item, &scheduler->awaiting_memory) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (!job->has_awaited_memory && job->pending.deadline_ns > env->now.ns) {
+            txn_job_set_deadline(job, env, MAX(job->pending.deadline_ns, deadline_ns));
+        }
+    }
+    first->has_awaited_memory = true;
+    list_remove(&first->link);
+    submit(scheduler, first);
+}
+
 /* Remove a job from the scheduler, and let the next job of its stream begin. */
 static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
 {
@@ -99,6 +119,10 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     pending_remove(scheduler->env, &job->pending);
     list_remove(&job->link);
     list_remove(&job->all);
+    if (job->is_large && job->state != TXN_JOB_AWAITING_MEMORY &&
+        !list_empty(&scheduler->awaiting_memory)) {
+        resume_awaiting_memory(scheduler);
+    }
     if (job->follower != NULL) {
         submit(scheduler, job->follower);
     } else if (job->stream != 0) {
@@ -116,24 +140,52 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     if (job->origin.member != QUORUM_MEMBER_NONE) {
         send_reply(scheduler->env, job->origin, job, reply);
     }
+    struct buf output =
+        job->output; /* The job refers to the memory until the results are delivered. */
+    struct refbuf *share = output.size >= REFBUF_SHARED_MIN ? refbuf_from_buf(&output) : NULL;
     for (uint32_t i = 0; job->origin.member == QUORUM_MEMBER_NONE && i < job->programs_count; i++) {
         struct txn_result result = txn_job_result(job, i);
+        result.share = share;
         deliver(scheduler->env, &job->programs[i].waiter, &result);
     }
+    job->output = output;
+    refbuf_release(share);
     txn_job_free(job);
+}
+
+static bool has_only_outcome(const struct txn_job *job, enum outcome outcome)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].outcome != outcome) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Return true if a client's job was refused memory, and the end of another job will free some. */
+static bool awaits_memory(const struct txn_scheduler *scheduler, const struct txn_job *job)
+{
+    if (!has_only_outcome(job, OUTCOME_NO_MEMORY) || job->origin.member != QUORUM_MEMBER_NONE ||
+        job->pending.deadline_ns <= scheduler->env->now.ns) {
+        return false;
+    }
+    LIST_FOR (item, &scheduler->jobs) {
+        const struct txn_job *other = CONTAINER_OF(item, struct txn_job, all);
+        if (other != job && other->is_large && other->state != TXN_JOB_AWAITING_MEMORY &&
+            other->state != TXN_JOB_HELD) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
 static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 {
     if (env->now.ns >= MIN(job->suspects_until_ns, job->pending.deadline_ns) ||
-        env->drain_ns != UINT64_MAX) {
+        env->drain_ns != UINT64_MAX || !has_only_outcome(job, OUTCOME_NO_QUORUM)) {
         return false;
-    }
-    for (uint32_t i = 0; i < job->programs_count; i++) {
-        if (job->programs[i].outcome != OUTCOME_NO_QUORUM) {
-            return false;
-        }
     }
     unsigned count;
     const uint16_t *members = replicas_of(env, job->programs[0].partition, &count);
@@ -152,10 +204,8 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
     struct env *env = scheduler->env;
     uint64_t at_ns = env->now.ns + REROUTE_MS * (uint64_t)NS_PER_MS;
 
-    for (uint32_t i = 0; i < job->programs_count; i++) {
-        if (job->programs[i].outcome != OUTCOME_NO_QUORUM) {
-            return false;
-        }
+    if (!has_only_outcome(job, OUTCOME_NO_QUORUM)) {
+        return false;
     }
     /* A job that was taken back from a peer may be forwarded again. */
     if (job->was_forwarded && job->origin.member == QUORUM_MEMBER_NONE &&
@@ -184,6 +234,11 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
+    } else if (awaits_memory(scheduler, job)) {
+        struct list *queue = &scheduler->awaiting_memory;
+        txn_job_move(job, TXN_JOB_AWAITING_MEMORY, env->now.ns);
+        job->is_large = true; /* Its end gives the next job its turn. */
+        list_insert_before(job->has_awaited_memory ? queue->next : queue, &job->link);
     } else if (!reroutes(scheduler, job)) {
         finish(
             scheduler, job,
@@ -405,7 +460,7 @@ static void on_job_wake(struct pending_request *request)
 {
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
 
-    if (job->state == TXN_JOB_SUSPENDED) {
+    if (job->state == TXN_JOB_SUSPENDED || job->state == TXN_JOB_AWAITING_MEMORY) {
         give_up(request->context, job);
     } else if (job->state == TXN_JOB_INCOMING && list_empty(&job->link)) {
         submit(request->context, job);
@@ -510,8 +565,9 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
 static enum outcome admit(const struct txn_scheduler *scheduler, const struct txn_request *request)
 {
     const struct env *env = scheduler->env;
+    size_t spliced_size = request->splices != NULL ? request->splices->size : 0;
 
-    if (request->program.size > env->config->txn_bytes_max ||
+    if (request->program.size + spliced_size > env->config->txn_bytes_max ||
         request->token.size > TXN_TOKEN_SIZE_MAX) {
         return OUTCOME_SIZE_LIMIT;
     }
@@ -701,6 +757,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
     txn_batches_init(&scheduler->batches);
     list_init(&scheduler->jobs);
     list_init(&scheduler->incoming);
+    list_init(&scheduler->awaiting_memory);
     map_init(&scheduler->streams);
 }
 

@@ -25,10 +25,11 @@ struct txn_scheduler {
     struct txn_reservations reservations;
     struct txn_batches batches;
 
-    struct list jobs;      /* All jobs, oldest first. */
-    struct list incoming;  /* Jobs to be routed. */
-    struct map streams;    /* The last job of each stream and key. */
-    size_t programs_count; /* Of all jobs. */
+    struct list jobs;            /* All jobs, oldest first. */
+    struct list incoming;        /* Jobs to be routed. */
+    struct list awaiting_memory; /* The jobs in that state, in the order of their turns. */
+    struct map streams;          /* The last job of each stream and key. */
+    size_t programs_count;       /* Of all jobs. */
     struct timer turn;
     bool in_turn;
 };

@@ -9,8 +9,10 @@
 enum {
     ARENA_BLOCK_SIZE = 1024,
     BUCKETS_MIN = 4,
-    /* A commit copies a write into the cache, the write batch and the messages to the replicas. */
+    /* A commit copies a write into the cache, the write batch and the messages to the replicas. It
+     * holds these copies for at most so many bytes at a time. */
     COMMIT_COPIES = 3,
+    COMMIT_COPIED_MAX = 8 * 1024 * 1024,
     COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
@@ -37,6 +39,7 @@ struct txn_view {
 
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
+    const struct splices *splices;
     uint64_t bytes, held;
     uint32_t flushed; /* A bit for each database. */
     enum outcome outcome;
@@ -493,6 +496,25 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
     return key;
 }
 
+bool txn_view_has_written(const struct txn_view *view, struct bytes key)
+{
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+
+    return found != 0 && view->entries[found - 1].written;
+}
+
+void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size)
+{
+    uint32_t index = index_of(view, key);
+
+    view->entries[index].expected_size = size;
+}
+
+const struct splices *txn_view_splices(const struct txn_view *view)
+{
+    return view->splices;
+}
+
 int64_t txn_view_now_ms(const struct txn_view *view)
 {
     return view->options.now_ms;
@@ -575,6 +597,11 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->must_defer = false;
     view->is_provisional = false;
     return (struct txn_savepoint){view->changes_count};
+}
+
+void txn_view_set_splices(struct txn_view *view, const struct splices *splices)
+{
+    view->splices = splices;
 }
 
 void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bool keep_reads)
@@ -679,7 +706,8 @@ size_t txn_view_size(const struct txn_view *view)
 
 uint64_t txn_view_memory(const struct txn_view *view)
 {
-    return view->arena.used + view->held + COMMIT_COPIES * view->written_size +
+    return view->arena.used + view->held +
+           COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
            (uint64_t)view->count * (sizeof(struct txn_view_entry) + COMMIT_ENTRY_SIZE) +
            view->changes_count * sizeof(struct change);
 }

@@ -83,6 +83,13 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
  * EXEC. `*unchanged` is set for TXN_GET_FOUND and TXN_GET_ABSENT. */
 enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
                                   const struct txn_stamp *stamp, bool *unchanged);
+/* Return true if the view has a buffered write of `key`, whose value txn_view_rewrite may change.
+ */
+bool txn_view_has_written(const struct txn_view *view, struct bytes key);
+/* Note that the stored value of a key that was not loaded has about `size` bytes. */
+void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size);
+/* Return the splices of the running program (txn_request.splices), or NULL. */
+const struct splices *txn_view_splices(const struct txn_view *view);
 /* Return the time of the transaction in Unix ms. It does not change during an execution. */
 int64_t txn_view_now_ms(const struct txn_view *view);
 /* Return 64 random bits. */
@@ -149,6 +156,7 @@ struct txn_view_entry {
     uint8_t *buffer;        /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
     size_t buffer_size;
     uint32_t buffer_of;
+    uint32_t expected_size; /* See txn_view_expect_size. */
     bool requested, loaded;
     bool wants_latest; /* The owner must load the record from a quorum. */
     bool read;         /* A program depends on `base`, which must therefore be validated. */
@@ -167,6 +175,8 @@ struct txn_view *txn_view_new(const struct txn_view_options *options);
 void txn_view_free(struct txn_view *view);
 /* Begin the next program: release the continuation, and reset the outcome and the limits. */
 struct txn_savepoint txn_view_begin(struct txn_view *view);
+/* Lend the splices of the program that has just begun. */
+void txn_view_set_splices(struct txn_view *view, const struct splices *splices);
 /* Undo the writes since `savepoint`. Undo the reads too unless `keep_reads` is set. */
 void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bool keep_reads);
 /* Return true if a write has been buffered since `savepoint`. */

@@ -24,6 +24,7 @@
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
 #include "redis/session/transaction.h"
@@ -297,7 +298,9 @@ static enum session_block wait_reason(struct invocation *in)
     if (hold_is_paused(in->clients, in->command)) {
         return BLOCK_PAUSE;
     }
-    if (in->exclusive && session->calls.count > 0) {
+    /* A large request waits in the input buffer, from where it need not be copied. */
+    if ((in->exclusive || session->input.request_size >= REFBUF_SHARED_MIN) &&
+        session->calls.count > 0) {
         return BLOCK_IDLE;
     }
     if (path_must_wait(in)) {
@@ -606,6 +609,7 @@ static bool cursor_next(struct cursor *cursor)
 static void queue(struct invocation *in)
 {
     struct transaction *transaction = in->session->transaction;
+    bool is_large = in->session->input.request_size >= REFBUF_SHARED_MIN;
 
     if (in->command->in_multi == IN_MULTI_WATCH) {
         reply_error(&in->reply, "ERR WATCH inside MULTI is not allowed");
@@ -616,7 +620,10 @@ static void queue(struct invocation *in)
     } else if (!transaction->failed && !session_may_buffer(in->session)) {
         transaction_fail(transaction);
         reply_error(&in->reply, ERROR_NO_MEMORY);
-    } else if (!transaction->failed && !transaction_add(transaction, in->argv, in->argc)) {
+    } else if (!transaction->failed &&
+               !transaction_add(transaction, in->argv, in->argc,
+                                is_large ? pipeline_share_request(in->session, in->argv[0])
+                                         : NULL)) {
         transaction->failed = true;
         reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
     } else {
@@ -752,14 +759,12 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
 static void replay(struct invocation *in)
 {
     struct transaction *transaction = in->session->transaction;
-    struct reader results = reader_of(buf_bytes(&transaction->results));
     struct program_result result;
 
-    (void)reader_bytes(&results, transaction->next_result);
-    bool has_result = program_next_result(&results, &result);
+    bool has_result = program_next_result(&transaction->results, &result);
     ASSERT(has_result); /* The number of results has been checked. */
-    transaction->next_result = transaction->results.size - reader_left(&results);
     in->call = call_new(in->session, in->command);
+    in->call->output = refbuf_retain(transaction->output);
     in->call->timing = transaction->timing;
     announce(in);
     result_reply(in->call, &result);
@@ -810,7 +815,6 @@ static enum session_block continue_exec(struct invocation *in)
         return block;
     }
     transaction->running = false;
-    buf_release(&transaction->results);
     session->last_command = in->command = transaction->exec;
     in->call = call_new(session, in->command);
     in->call->timing = transaction->timing;
@@ -820,7 +824,7 @@ static enum session_block continue_exec(struct invocation *in)
     if (!transaction->aborted) {
         reply_array(&reply, transaction->count);
     }
-    buf_put_bytes(reply.buf, buf_bytes(&transaction->replies));
+    call_reply_spliced(in->call, buf_bytes(&transaction->replies), &transaction->shared_replies);
     transaction_end(session);
     call_finish(in->call);
     return BLOCK_NONE;
@@ -836,7 +840,7 @@ static void on_committed(struct call *call, const struct bytes *results)
         transaction->failed = call->failed;
         transaction->timing.stopwatch = call->timing.stopwatch;
         if (results != NULL) {
-            buf_put_bytes(&transaction->results, *results);
+            transaction_set_results(transaction, *results, call->output);
         }
     }
     call->command = NULL; /* EXEC is counted when it replies. */
@@ -882,7 +886,8 @@ static enum session_block begin_exec(struct invocation *in)
     if (!is_valid) {
         return abort_exec(in);
     }
-    session->input.request_size = transaction->commands.size; /* For admission control. */
+    session->input.request_size =
+        transaction->commands.size + transaction->requests.size; /* For admission. */
     enum session_block block = transaction->is_atomic ? wait_reason(&survey.waiter) : BLOCK_NONE;
     if (block != BLOCK_NONE) {
         return block;

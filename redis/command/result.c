@@ -151,7 +151,7 @@ void result_reply(struct call *call, const struct program_result *result)
         struct reply reply = call_reply(call);
         reply_error_bytes(&reply, (struct bytes){text.data + 1, text.size - strlen("-\r\n")});
     } else {
-        buf_put_bytes(call_reply(call).buf, text);
+        call_reply_encoded(call, text);
     }
     call_finish(call);
 }

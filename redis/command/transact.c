@@ -12,6 +12,7 @@
 #include "redis/session/keyspace_events.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/session/pipeline.h"
 
 enum { WAITED_KEY_SIZE = 512 }; /* The queue entry and the subscription of a blocked client. */
 enum { WAITED_COPIES = 7 };     /* The measured copies of a blocked client's keys. */
@@ -20,6 +21,7 @@ struct transact {
     struct call *call;
     struct arena arena; /* The keys and the token. */
     struct buf program;
+    struct splices splices;       /* Of `program`. */
     struct buf keys;              /* The declared keys, encoded: an array of struct bytes. */
     struct buf results;           /* The results after publishing. */
     struct program_header header; /* Without the user and the watches. */
@@ -54,6 +56,7 @@ static void free_state(struct call *call)
 
     arena_release(&transact->arena);
     buf_release(&transact->program);
+    splices_release(&transact->splices);
     buf_release(&transact->keys);
     buf_release(&transact->results);
 }
@@ -129,7 +132,12 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
     struct command_keys keys = command_keys(in->command, in->argv, in->argc);
     uint32_t count = command_accesses_data(in->command) ? keys.count : 0;
 
-    program_add(&transact->program, database, in->argv, in->argc);
+    if (in->session->input.request_size < REFBUF_SHARED_MIN) {
+        program_add(&transact->program, database, in->argv, in->argc);
+    } else {
+        program_add_shared(&transact->program, &transact->splices, database, in->argv, in->argc,
+                           pipeline_share_request(in->session, in->argv[0]));
+    }
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
@@ -226,7 +234,12 @@ static void on_result(struct call *call, const void *answer)
     bool is_retry = transact->header.attempt == ATTEMPT_RETRY;
 
     stopwatch_charge_parts(&call->timing.stopwatch, clients->now.ns, &result->waits, WAIT_QUEUE);
-    admission_on_result(clients, elapsed_ms);
+    if (transact->splices.count == 0 && result->share == NULL) { /* Size is no sign of overload. */
+        admission_on_result(clients, elapsed_ms);
+    }
+    if (result->share != NULL && call->output == NULL) {
+        call->output = refbuf_retain(result->share);
+    }
     if (is_retry && is_temporary(result->outcome)) {
         transact->on_refused(call);
         return;
@@ -260,6 +273,7 @@ static struct txn_request request_of(const struct transact *transact)
 {
     return (struct txn_request){
         .program = buf_bytes(&transact->program),
+        .splices = &transact->splices,
         .keys = keys_of(transact),
         .keys_count = keys_count(transact),
         .token = transact->token,
@@ -435,6 +449,7 @@ static struct txn_request rebuild(struct call *call, struct bytes command, enum 
     transact->header.reports_writes = !wait_queues_are_empty(call->clients);
     transact->header.notify_events = keyspace_events_enabled(call->clients);
     buf_clear(&transact->program);
+    splices_release(&transact->splices);
     program_begin(&transact->program, &transact->header);
     program_add(&transact->program, call->database, argv, argc);
     program_set_fingerprint(&transact->program, transact->fingerprint);

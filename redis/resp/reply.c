@@ -4,7 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { ERROR_TEXT_MAX = 1024 };
+enum { ERROR_TEXT_MAX = 1024, LONG_BULK_SIZE = 256 * 1024 };
 
 /* Append a type byte, a decimal number and CR LF. This is a hot path, so it avoids printf. */
 static void put_number_line(struct buf *buf, char type, uint64_t value, bool negative)
@@ -166,7 +166,11 @@ void reply_bulk_end(struct reply *reply)
 void reply_bulk(struct reply *reply, struct bytes value)
 {
     reply_bulk_begin(reply, value.size);
-    buf_put(reply->buf, value.data, value.size);
+    if (value.size > LONG_BULK_SIZE && reply->append != NULL) {
+        reply->append(reply->context, reply->buf, value);
+    } else {
+        buf_put(reply->buf, value.data, value.size);
+    }
     reply_bulk_end(reply);
 }
 

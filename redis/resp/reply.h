@@ -39,6 +39,9 @@ struct reply {
     uint8_t resp;                /* The protocol version: 2 or 3. */
     struct reply_errors *errors; /* Counts the error replies. May be NULL. */
     bool *failed;                /* Set to true by every error reply. May be NULL. */
+    /* If not NULL: appends the bytes of a long bulk string, and may suspend the caller. */
+    void (*append)(void *context, struct buf *buf, struct bytes bytes);
+    void *context;
 };
 
 /* Append +OK. */

@@ -82,6 +82,7 @@ static bool execute(lua_State *lua)
     data_execute(&call);
     vm_charge(lua, 512);
     lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
+    vm_allow_input(lua, call.reply->buf->size);
     convert_to_lua(lua, buf_bytes(call.reply->buf));
     return call.reply->buf->data[0] == '-';
 }

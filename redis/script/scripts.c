@@ -152,10 +152,16 @@ static bool run_start(struct execution *run, const struct data_call *call,
     run->vm =
         scripts->idle_count > 0 ? scripts->idle[--scripts->idle_count] : vm_new(scripts->io.vm);
     scripts->active[scripts->active_count++] = run;
+    size_t size = 0;
+    for (uint32_t i = 0; i < call->argc; i++) {
+        size += call->argv[i].size;
+    }
     vm_start(run->vm, &(struct vm_task){.main = task,
                                         .context = run,
                                         .time_max_ms = options->script_max_time_ms,
                                         .memory_max = options->script_max_memory_bytes,
+                                        .input_size = size,
+                                        .input_max = options->txn_bytes_max,
                                         .seed = prng_next(&scripts->prng)});
     return true;
 }
@@ -238,7 +244,7 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
                                           "nothing was applied"));
     }
     ASSERT(run->output.size > 0);
-    buf_put_bytes(call->reply->buf, buf_bytes(&run->output));
+    data_append(call, call->reply->buf, buf_bytes(&run->output));
     context->database = database;
     context->script_size = 0;
     context->cleanup = (struct txn_continuation){0};

@@ -23,6 +23,7 @@ enum {
     HOOK_MASK_URGENT = LUA_MASKCOUNT | LUA_MASKCALL,
     /* An interpreter above either bound is replaced, which also empties its cache. */
     HEAP_KEEP_MAX = 8 << 20,
+    LARGE_INPUT_SIZE = 1 << 20,
     CACHE_COUNT_MAX = 1024,
     SCRATCH_KEEP_MAX = 64 * 1024,
     COMPILE_STEP_SIZE = 64, /* Source bytes that the parser reads between two charges. */
@@ -222,6 +223,17 @@ void vm_start(struct vm *vm, const struct vm_task *task)
     vm->used_ns = 0;
     vm->used_max_ns = task->time_max_ms * 1000000;
     prng_init(&vm->prng, task->seed);
+    vm_allow_input(vm->lua, task->input_size);
+}
+
+void vm_allow_input(lua_State *lua, size_t size)
+{
+    struct vm *vm = vm_of(lua);
+
+    size = size < LARGE_INPUT_SIZE ? 0 : MIN(size, vm->task.input_max);
+    vm->task.input_max -= size;
+    vm->task.memory_max += size;
+    vm->heap_max += size;
 }
 
 static void watch(const struct vm *vm, struct vm *running)

@@ -45,6 +45,8 @@ struct vm_task {
     void *context;                      /* For vm_context. */
     uint64_t time_max_ms;
     size_t memory_max; /* Bytes by which the heap may grow, including uncollected garbage. */
+    size_t input_size; /* Bytes of the arguments, which count as in vm_allow_input. */
+    size_t input_max;  /* Bytes by which large inputs may raise `memory_max`. */
     uint64_t seed;     /* For vm_prng. */
 };
 
@@ -99,6 +101,8 @@ void vm_suspend(void *vm);
 NORETURN void vm_fail(struct lua_State *lua);
 /* Abort the task with VM_OUT_OF_MEMORY if a buffer of `size` bytes exceeds the memory limit. */
 void vm_check_size(struct lua_State *lua, size_t size);
+/* Raise the memory limit for an input of `size` bytes that the task receives, if that is large. */
+void vm_allow_input(struct lua_State *lua, size_t size);
 /* Lower the time limit to `time_ms` from now, or with 0 restore the limit of the task. */
 void vm_restrict_time(struct lua_State *lua, uint64_t time_ms);
 /* Note that the task has changed a setting of the interpreter, which must not be reused. */

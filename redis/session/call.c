@@ -1,6 +1,7 @@
 #include "redis/session/call.h"
 
 #include "base/mutant.h"
+#include "redis/session/hold.h"
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/output.h"
@@ -11,7 +12,8 @@ enum {
     POOL_MAX = 4096,
     RETAINED_BYTES = 1024,        /* Memory that each buffer of a pooled call keeps. */
     COUNTED_REQUEST_BYTES = 1024, /* requests-max bounds the sum of smaller requests. */
-    TYPICAL_DECAY = 8,            /* typical_bytes loses an eighth with each call. */
+    SHARED_REPLY_MIN = 64 * 1024,
+    TYPICAL_DECAY = 8, /* typical_bytes loses an eighth with each call. */
 };
 
 struct calls {
@@ -87,6 +89,14 @@ static void free_handler_state(struct call *call)
     ASSERT(call->pending == 0);
     if (call->claim.size > 0) {
         budget_shrink(&call->claim, 0);
+    }
+    if (call->output != NULL) {
+        refbuf_release(call->output);
+        call->output = NULL;
+    }
+    if (call->request_bytes > 0) {
+        call->clients->io.budget->abandoned -= call->request_bytes;
+        call->request_bytes = 0;
     }
     if (call->state != NULL) {
         (void)call_set_state(call, NULL, NULL);
@@ -190,10 +200,57 @@ struct reply call_reply(struct call *call)
         .buf = buf, .resp = call->resp, .errors = &call->clients->errors, .failed = &call->failed};
 }
 
+void call_reply_encoded(struct call *call, struct bytes encoded)
+{
+    struct session *session = call->session;
+
+    if (session == NULL || call->silent) {
+        return;
+    }
+    if (encoded.size < SHARED_REPLY_MIN || !refbuf_contains(call->output, encoded)) {
+        buf_put_bytes(call_reply(call).buf, encoded);
+    } else if (transaction_is_running(session->transaction)) {
+        struct transaction *transaction = session->transaction;
+        splices_add(&transaction->shared_replies,
+                    (struct splice){transaction->replies.size, call->output, encoded});
+    } else {
+        call->shared_reply = encoded;
+    }
+}
+
+void call_reply_spliced(struct call *call, struct bytes encoded, const struct splices *splices)
+{
+    size_t at = 0;
+
+    for (uint32_t i = 0; i < splices->count && !call->silent; at = splices->items[i++].offset) {
+        if (splices->items[i].offset > at) {
+            buf_put(call_reply(call).buf, encoded.data + at, splices->items[i].offset - at);
+        }
+        output_pass(call->session, splices->items[i].share, splices->items[i].bytes);
+    }
+    if (encoded.size > at) {
+        buf_put(call_reply(call).buf, encoded.data + at, encoded.size - at);
+    }
+}
+
 struct reply call_reply_always(struct call *call)
 {
     call->silent = false;
     return call_reply(call);
+}
+
+/* Return true if a large reply must wait until the client has read the earlier ones. Together they
+ * could exceed client-output-max-bytes. */
+static bool holds_large_reply(struct session *session)
+{
+    if (session->closing || hold_is_draining(session->clients)) {
+        return false;
+    }
+    if (output_event_bytes(session) > sessions_output_limit(session->clients)) {
+        session_enqueue(session, SESSIONS_YIELDED);
+        return true;
+    }
+    return session->backlog.unread_bytes > 0;
 }
 
 /* Send the replies of the oldest calls, up to the first call that has not finished. */
@@ -201,12 +258,16 @@ static void send_finished(struct session *session)
 {
     while (!list_empty(&session->calls.list)) {
         struct call *call = CONTAINER_OF(session->calls.list.next, struct call, link);
-        if (!call->done) {
+        if (!call->done || (call->shared_reply.size > 0 && holds_large_reply(session))) {
             return;
         }
         if (call->reply.size > 0) {
             session->calls.held_bytes -= call->reply.size;
             buf_put_bytes(output_buffer(session), buf_bytes(&call->reply));
+        }
+        if (call->shared_reply.size > 0) {
+            session->calls.held_bytes -= call->shared_reply.size;
+            output_pass(session, call->output, call->shared_reply);
         }
         list_remove(&call->link);
         session->calls.count--;
@@ -230,12 +291,13 @@ void call_finish(struct call *call)
     }
     struct session_calls *calls = &session->calls;
     calls->exclusive = calls->exclusive && !call->exclusive;
-    calls->held_bytes += call->reply.size;
+    calls->held_bytes += call->reply.size + call->shared_reply.size;
     calls->typical_bytes -= calls->typical_bytes / TYPICAL_DECAY;
     calls->typical_bytes = MAX(calls->typical_bytes, call->value_bytes);
     key_order_release(call);
     bool changes_memory = calls->held_bytes > 0 || call->request_bytes > 0;
     calls->request_bytes -= call->request_bytes;
+    call->request_bytes = 0;
     send_finished(session);
     if (changes_memory) {
         session_update_memory(session);
@@ -245,6 +307,15 @@ void call_finish(struct call *call)
     } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
                (session->block == BLOCK_IDLE && calls->count == 0)) {
         session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+void calls_send_held(struct session *session)
+{
+    send_finished(session);
+    session_update_memory(session);
+    if (session->closing && session->calls.count == 0) {
+        lifecycle_close_after_replies(session);
     }
 }
 
@@ -258,6 +329,7 @@ void calls_detach(struct session *session)
         }
         list_remove(&call->link);
         call->session = NULL;
+        session->clients->io.budget->abandoned += call->request_bytes;
         if (!is_running) {
             return_to_pool(call);
         }

@@ -7,6 +7,7 @@
 #pragma once
 
 #include "base/list.h"
+#include "base/splices.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
 #include "redis/session/key_order.h"
@@ -51,9 +52,11 @@ struct call {
     uint64_t wake_ns;
     struct list sleep_link;
 
-    struct buf reply;        /* The reply, while an older call is in flight. */
-    struct buf args;         /* Arguments for later use, in the format of command_args_pack. */
-    struct buf slowlog_args; /* The shortened request, for SLOWLOG. */
+    struct buf reply;      /* The reply, while an older call is in flight. */
+    struct refbuf *output; /* Owned, or NULL: holds the large output of the call's transaction. */
+    struct bytes shared_reply; /* A part of `output` that follows `reply`. */
+    struct buf args;           /* Arguments for later use, in the format of command_args_pack. */
+    struct buf slowlog_args;   /* The shortened request, for SLOWLOG. */
 
     /* The handler sets the remaining fields. */
     void (*on_op)(struct call *, uint32_t part, const struct op_result *);
@@ -85,12 +88,19 @@ bool call_is_oldest(const struct call *call);
 /* Return a writer for the call's reply. The caller must write the whole reply before it starts an
  * operation or sends anything else, because the buffer may be shared. */
 struct reply call_reply(struct call *call);
+/* Append encoded replies, which must be the call's last. Large ones in call->output are not copied.
+ */
+void call_reply_encoded(struct call *call, struct bytes encoded);
+/* Append encoded replies and their splices to the reply of the session's only call. */
+void call_reply_spliced(struct call *call, struct bytes encoded, const struct splices *splices);
 /* Like call_reply, but send the reply in spite of CLIENT REPLY, as Redis does for SUBSCRIBE. */
 struct reply call_reply_always(struct call *call);
 /* Mark the reply complete, and send all replies that are now in order. The call must have nothing
  * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
  */
 void call_finish(struct call *call);
+/* Send the large replies that have waited for the client to read, as far as it has. */
+void calls_send_held(struct session *session);
 /* Detach all calls from a session that is being closed. Running calls continue without a client. */
 void calls_detach(struct session *session);
 /* Free a detached call with nothing in flight, without finishing it. For shutdown. */

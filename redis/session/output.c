@@ -6,7 +6,6 @@
 enum {
     FLUSH_BYTES = 256 * 1024,    /* The buffer is flushed early at this size. */
     RETAINED_BYTES = 256 * 1024, /* Memory that an empty buffer keeps. */
-    PASS_BYTES = 1024 * 1024,    /* From this size, the buffer is handed over instead of copied. */
 };
 
 struct output {
@@ -93,7 +92,7 @@ static void send_replies(struct clients *clients)
         session->output.replies =
             (struct event_bytes){clients->event_number, output_event_bytes(session)};
         count_sent(clients, output->replies.size);
-        if (output->replies.size < PASS_BYTES) {
+        if (output->replies.size < REFBUF_SHARED_MIN) {
             clients->io.send(clients->io.context, session->id, buf_bytes(&output->replies));
         } else {
             struct refbuf *share = refbuf_from_buf(&output->replies);
@@ -108,6 +107,19 @@ void output_flush_session(struct session *session)
 {
     if (session->clients->output->session == session) {
         send_replies(session->clients);
+    }
+}
+
+void output_pass(struct session *session, struct refbuf *share, struct bytes bytes)
+{
+    struct clients *clients = session->clients;
+
+    output_flush_session(session);
+    if (!session->closed) {
+        session->output.replies =
+            (struct event_bytes){clients->event_number, output_event_bytes(session) + bytes.size};
+        count_sent(clients, bytes.size);
+        clients->io.pass(clients->io.context, session->id, share, bytes);
     }
 }
 

@@ -11,6 +11,7 @@
 
 struct clients;
 struct publication;
+struct refbuf;
 struct session;
 
 /* Bytes counted during one event. */
@@ -36,6 +37,8 @@ void output_detach(struct session *session);
 /* Return the buffer for the session's next reply. The buffer is valid until the next call to this
  * module, so the caller must write the whole reply first. */
 struct buf *output_buffer(struct session *session);
+/* Send `bytes`, which lie in `share`, after the buffered replies, without a copy. */
+void output_pass(struct session *session, struct refbuf *share, struct bytes bytes);
 /* Return an empty buffer for a reply that no client will receive. */
 struct buf *output_discard_buffer(struct clients *clients);
 /* Send the session's buffered replies, if it has any. */

@@ -184,7 +184,7 @@ static void parse_buffered(struct session *session)
 
     if (input->lent == NULL) {
         buf_consume(&input->buf, consumed);
-    } else { /* A published message has taken the buffer, so the rest is copied to a new one. */
+    } else { /* The request has taken the buffer, so the rest is copied to a new one. */
         ASSERT(input->buf.size == 0);
         buf_put(&input->buf, bytes.data + consumed, bytes.size - consumed);
         refbuf_release(input->lent);
@@ -241,18 +241,28 @@ static bool buffer(struct session *session, struct bytes bytes)
     return true;
 }
 
-struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument)
+struct refbuf *pipeline_share_request(struct session *session, struct bytes argument)
 {
     struct session_input *input = &session->input;
-    struct buf copy;
 
-    /* The buffer is handed over only if the argument makes up most of it. */
-    if (input->lent == NULL && argument->size >= input->buf.size / 2 &&
-        argument->data >= input->buf.data && argument->data < input->buf.data + input->buf.size) {
+    if (transaction_is_running(session->transaction)) {
+        return transaction_find_share(session->transaction, argument);
+    }
+    /* The buffer is handed over only if the request makes up most of it. */
+    if (input->lent == NULL && input->request_size >= input->buf.size / 2 &&
+        argument.data >= input->buf.data && argument.data < input->buf.data + input->buf.size) {
         input->lent = refbuf_from_buf(&input->buf);
     }
-    if (refbuf_contains(input->lent, *argument)) {
-        return refbuf_retain(input->lent);
+    return refbuf_contains(input->lent, argument) ? input->lent : NULL;
+}
+
+struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument)
+{
+    struct refbuf *request = pipeline_share_request(session, *argument);
+    struct buf copy;
+
+    if (request != NULL) {
+        return refbuf_retain(request);
     }
     buf_init(&copy, argument->size);
     buf_put_bytes(&copy, *argument);
@@ -346,6 +356,9 @@ static void schedule(struct session *session)
 static void run(struct session *session, struct bytes bytes)
 {
     session_dequeue(session);
+    if (session->calls.held_bytes > 0) {
+        calls_send_held(session);
+    }
     resume_runnable(session);
     if (session->closing) {
         return;
@@ -413,7 +426,8 @@ void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
         session->clients->stats.evicted++;
         lifecycle_close(session);
     } else if (unread_bytes == 0 &&
-               (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL)) {
+               (session->block == BLOCK_FULL || session->calls.held_bytes > 0 ||
+                key_order_first_runnable(session) != NULL)) {
         session_enqueue(session, SESSIONS_READY);
     }
 }

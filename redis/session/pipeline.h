@@ -27,3 +27,6 @@ void pipeline_run_ready(struct clients *clients);
  * and `*argument` updated, unless the input buffer can be handed over. The caller drops the
  * reference. */
 struct refbuf *pipeline_share_argument(struct session *session, struct bytes *argument);
+/* Return the buffer that holds the current request, of which `argument` is a part, or NULL if it
+ * cannot be shared. The buffer is borrowed, and the request must not be blocked afterwards. */
+struct refbuf *pipeline_share_request(struct session *session, struct bytes argument);

@@ -41,7 +41,7 @@ struct arrival {
 struct session_input {
     struct resp_parser parser;
     struct buf buf;             /* An incomplete or blocked request, and the bytes after it. */
-    struct refbuf *lent;        /* The former `buf` while a published message points into it. */
+    struct refbuf *lent;        /* The former `buf` once the current request shares it. */
     uint64_t received;          /* Offset of the end of the stream. */
     uint64_t consumed;          /* Offset of the end of the last complete request. */
     struct arrival arrivals[2]; /* The oldest unparsed bytes, and all bytes after those. */

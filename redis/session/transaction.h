@@ -5,6 +5,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/splices.h"
 #include "redis/session/timing.h"
 
 struct command;
@@ -18,7 +19,11 @@ struct session_watches {
 struct transaction {
     bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
     uint32_t count;
-    struct buf commands; /* For each command: a big-endian u32 size, then its packed arguments. */
+    /* For each command: a big-endian u32 size, then its packed arguments. A large request stays in
+     * its own buffer instead: its size has the top bit set, and an array of struct bytes follows.
+     */
+    struct buf commands;
+    struct splices requests; /* Those buffers. */
 
     /* The progress of EXEC. */
     bool running;   /* EXEC has begun, and all replies go to `replies`. */
@@ -27,9 +32,10 @@ struct transaction {
     const struct command *exec;
     struct call_timing timing; /* Of EXEC, and of each command in its transaction. */
     size_t next;               /* Offset in `commands` of the first command without a reply. */
-    struct buf results;        /* The results of the committed transaction. */
-    size_t next_result;        /* Offset in `results` of the first result that has not been used. */
+    struct refbuf *output;     /* Holds the results of the committed transaction. */
+    struct reader results;     /* Those that have not been used. */
     struct buf replies;
+    struct splices shared_replies; /* Of `replies`. */
 };
 
 /* Create session->transaction, which can queue up to max-request-bytes. */
@@ -41,10 +47,15 @@ void transaction_unwatch(struct session *session);
 /* Note that a WATCH has failed, so that the next EXEC aborts. */
 void transaction_refuse_watch(struct session *session);
 
-/* Queue a copy of a command. Return false, and change nothing, if the transaction would exceed its
- * size. */
+/* Queue a copy of a command, or a reference to `share` if that is not NULL and holds its request.
+ * Return false, and change nothing, if the transaction would exceed its size. */
 MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,
-                                uint32_t argc);
+                                uint32_t argc, struct refbuf *share);
+/* Return the buffer of the queued request that holds `argument`, or NULL if it was copied. */
+struct refbuf *transaction_find_share(const struct transaction *transaction, struct bytes argument);
+/* Keep the results of the committed transaction: in `share` if that holds them, or else a copy. */
+void transaction_set_results(struct transaction *transaction, struct bytes results,
+                             struct refbuf *share);
 /* Make EXEC abort, and free the queued commands, which it will not read. */
 void transaction_fail(struct transaction *transaction);
 /* Return the arguments of the command at `*offset`, and advance `*offset` to the next command. The

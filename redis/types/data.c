@@ -13,6 +13,8 @@ enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-m
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
     BYTES_PER_WORK = 512,            /* Allocating or reading 16 MB fills a slice. */
+    COPY_SIZE = 256 * 1024,          /* data_append copies this much at a time, */
+    COPY_WORK = SLICE_WORK / 8,      /* usually to memory that has yet to be mapped. */
     STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
     FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
 };
@@ -153,6 +155,11 @@ static uint64_t memory_of(const struct data_context *context)
            (context->effects == NULL ? 0 : context->effects->size);
 }
 
+static void append_to_reply(void *call, struct buf *buf, struct bytes bytes)
+{
+    data_append(call, buf, bytes);
+}
+
 void data_execute(struct data_call *call)
 {
     struct data_context *context = call->context;
@@ -166,7 +173,10 @@ void data_execute(struct data_call *call)
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
         arena_reset(context->scratch);
+        call->reply->append = append_to_reply;
+        call->reply->context = call;
         (call->command->apply != NULL ? call->command->apply : context->host.run_handler)(call);
+        call->reply->append = NULL;
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
         record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);
         if (call->expired_count > 0) {
@@ -284,6 +294,15 @@ void data_charge_bytes(struct data_call *call, size_t size)
     }
 }
 
+void data_append(struct data_call *call, struct buf *buf, struct bytes bytes)
+{
+    for (; bytes.size > COPY_SIZE; bytes.data += COPY_SIZE, bytes.size -= COPY_SIZE) {
+        buf_put(buf, bytes.data, COPY_SIZE);
+        data_charge(call, COPY_WORK);
+    }
+    buf_put_bytes(buf, bytes);
+}
+
 int data_compare(struct data_call *call, struct bytes left, struct bytes right)
 {
     data_charge_bytes(call, MIN(left.size, right.size));
@@ -387,16 +406,6 @@ struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name
 
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value)
 {
-    /* The sizes of a peer's frames and of a disk read are derived from max-value-bytes. */
-    if (value->bytes.size >
-        MAX(call->context->host.options->max_value_bytes, (uint64_t)DATA_RECORD_LIMIT_MIN)) {
-        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection must be smaller "
-                                                "than max-value-bytes; nothing was applied"));
-    }
-    if (value->bytes.size > VALUE_RECORD_MAX) {
-        data_abort(call->context, BYTES_LITERAL("ERR an element of a collection can have at most "
-                                                "8 MB; nothing was applied"));
-    }
     (void)txn_view_rewrite(data_view(call->context), key, value);
     data_charge(call, 4 + (uint32_t)(value->bytes.size / 256));
 }

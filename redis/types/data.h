@@ -16,8 +16,7 @@
 #include "redis/resp/reply.h"
 #include "redis/resp/spec.h"
 
-/* A record of a collection may have this many bytes even if max-value-bytes is less, so that a full
- * page fits. */
+/* An element of a collection may have this many bytes even if max-value-bytes is less. */
 enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 
 #define ERROR_SYNTAX "ERR syntax error"
@@ -186,6 +185,8 @@ uint64_t data_random(struct data_call *call);
 void data_charge(struct data_call *call, uint32_t units);
 /* Count one pass over `size` bytes, like data_charge. A short string costs nothing. */
 void data_charge_bytes(struct data_call *call, size_t size);
+/* Append `bytes` to `buf`. Copy a long string in parts, and call data_charge between them. */
+void data_append(struct data_call *call, struct buf *buf, struct bytes bytes);
 /* Compare like bytes_compare, and count the work with data_charge_bytes. */
 int data_compare(struct data_call *call, struct bytes left, struct bytes right);
 /* Suspend the command until a later turn of the event loop, when all requested records are loaded.

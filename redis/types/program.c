@@ -7,6 +7,7 @@
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
 enum { ATTEMPT_SHIFT = 4 }; /* The higher bits of the flags are an enum attempt. */
+enum { SPLICED_SIZE_MIN = 512 };
 
 #define ERROR_MALFORMED                                                                            \
     "ERR the coordinating node cannot decode the transaction; nothing was applied"
@@ -34,6 +35,21 @@ void program_add(struct buf *program, uint8_t database, const struct bytes *argv
     buf_put_varint(program, argc);
     for (uint32_t i = 0; i < argc; i++) {
         effects_put_string(program, argv[i]);
+    }
+}
+
+void program_add_shared(struct buf *program, struct splices *splices, uint8_t database,
+                        const struct bytes *argv, uint32_t argc, struct refbuf *share)
+{
+    buf_put_u8(program, database);
+    buf_put_varint(program, argc);
+    for (uint32_t i = 0; i < argc; i++) {
+        buf_put_varint(program, argv[i].size);
+        if (argv[i].size >= SPLICED_SIZE_MIN && refbuf_contains(share, argv[i])) {
+            splices_add(splices, (struct splice){program->size, share, argv[i]});
+        } else {
+            buf_put_bytes(program, argv[i]);
+        }
     }
 }
 
@@ -69,6 +85,8 @@ bool program_next_watch(struct reader *in, struct program_watch *watch)
 struct execution {
     struct data_context context;
     struct reader commands; /* The commands that have not started. */
+    const uint8_t *program;
+    uint32_t splices_count; /* The splices that have been read. */
     struct bytes watches;
     struct runner *runner;
     struct data_call call; /* The running command. */
@@ -117,6 +135,7 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     in.failed = in.failed || (execution->reply.resp != 2 && execution->reply.resp != 3) ||
                 context->attempt > ATTEMPT_RETRY;
     execution->commands = in;
+    execution->program = program.data;
 }
 
 static bool is_pending(enum txn_get got)
@@ -143,6 +162,18 @@ static bool has_watch_changed(struct data_context *context, struct bytes watches
     return !unchanged;
 }
 
+static struct bytes read_argument(struct execution *execution, const struct splices *splices)
+{
+    struct reader *in = &execution->commands;
+    uint64_t size = reader_varint(in);
+
+    if (splices != NULL && execution->splices_count < splices->count &&
+        splices->items[execution->splices_count].offset == (size_t)(in->at - execution->program)) {
+        return splices->items[execution->splices_count++].bytes;
+    }
+    return reader_bytes(in, (size_t)size);
+}
+
 /* Decode the next command, and begin its result. Return false if it is malformed. */
 static bool begin_command(struct execution *execution)
 {
@@ -155,8 +186,9 @@ static bool begin_command(struct execution *execution)
         return false;
     }
     struct bytes *argv = ARENA_ARRAY(context->arena, struct bytes, argc);
+    const struct splices *splices = txn_view_splices(context->view);
     for (uint64_t i = 0; i < argc; i++) {
-        argv[i] = effects_read_string(in);
+        argv[i] = read_argument(execution, splices);
     }
     execution->call = (struct data_call){
         .context = context, .argv = argv, .argc = (uint32_t)argc, .reply = &execution->reply};

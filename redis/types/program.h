@@ -54,6 +54,9 @@ struct program_result {
 void program_begin(struct buf *program, const struct program_header *header);
 /* Append a command. */
 void program_add(struct buf *program, uint8_t database, const struct bytes *argv, uint32_t argc);
+/* Append a command like program_add, but splice the long arguments that lie in `share`. */
+void program_add_shared(struct buf *program, struct splices *splices, uint8_t database,
+                        const struct bytes *argv, uint32_t argc, struct refbuf *share);
 /* Set the number that the output repeats, by which a replayed output is matched to its request. */
 void program_set_fingerprint(struct buf *program, uint64_t fingerprint);
 /* Append a watched key to a list of watches. */

@@ -45,5 +45,22 @@ TEST(the_defaults_follow_from_memory_bytes_and_their_sum_fits)
     }
 }
 
-UNIT_MAIN(the_defaults_follow_from_memory_bytes_and_their_sum_fits,
+TEST(the_limits_that_were_not_set_follow_max_value_bytes)
+{
+    static struct options options;
+
+    options_init(&options);
+    options.memory_bytes = 16384 * MB;
+    options.max_value_bytes = 512 * MB;
+    options.txn_bytes_max = 600 * MB;
+    memory_budget_init(&options);
+    ck_assert_uint_eq(options.max_request_bytes, 1024 * MB);
+    ck_assert_uint_eq(options.client_output_max_bytes, 2048 * MB);
+    ck_assert_uint_eq(options.clients_max_bytes, 8192 * MB);
+    ck_assert_uint_eq(options.txn_time_max_ms, 80000);
+    ck_assert_uint_eq(options.txn_bytes_max, 600 * MB);
+}
+
+UNIT_MAIN(the_limits_that_were_not_set_follow_max_value_bytes,
+          the_defaults_follow_from_memory_bytes_and_their_sum_fits,
           the_default_cache_follows_rlimits_and_a_given_size_stays)

@@ -483,6 +483,27 @@ TEST(loading_stops_when_the_memory_budget_refuses)
     }
 }
 
+TEST(large_jobs_wait_for_memory_for_as_long_as_others_finish)
+{
+    enum { JOBS = 8, VALUE_SIZE = 4 * 1024 * 1024 };
+    static const uint64_t LIMIT = 2 * VALUE_SIZE;
+    struct budget budget = {.limit = &LIMIT};
+
+    world_init(3);
+    world.nodes[0].env.options.budget = &budget;
+    world.commit_ms = TIME_MAX_MS / 2;
+    struct bytes value = {arena_alloc_zero(&world.arena, VALUE_SIZE), VALUE_SIZE};
+    for (char key = 'a'; key < 'a' + JOBS; key++) {
+        *cell_of(letter_key(key)) = (struct cell){.version = 1, .bytes = value};
+        (void)start(0, (const char[]){'g', key, '\0'});
+    }
+    run_to_end();
+    assert_all_done();
+    ck_assert_uint_gt(budget.refusals, 0);
+    ck_assert_uint_le(budget.peak, LIMIT);
+    world_release();
+}
+
 TEST(a_transaction_that_takes_nearly_its_time_limit_commits_beside_plain_writes)
 {
     world_init(3);
@@ -543,7 +564,8 @@ TEST(large_jobs_with_the_same_keys_share_their_reads)
     world_release();
 }
 
-UNIT_MAIN(loading_stops_when_the_memory_budget_refuses,
+UNIT_MAIN(large_jobs_wait_for_memory_for_as_long_as_others_finish,
+          loading_stops_when_the_memory_budget_refuses,
           a_large_slow_transaction_commits_beside_plain_writes_of_all_its_keys,
           a_node_with_a_full_disk_forwards_its_writes,
           a_script_does_not_run_again_after_its_node_has_failed,
