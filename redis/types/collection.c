@@ -10,12 +10,14 @@
 
 #include "base/mutant.h"
 #include "quorum/record/key.h"
+#include "redis/types/tree/node.h"
 
 enum {
     PAGE_VERSION_SIZE = 8,
-    PAGE_WORK = 64,  /* The units of data_charge for decoding or encoding a page. */
-    SEARCH_WORK = 2, /* The units for finding an element. */
-    CHANGE_WORK = 8, /* The units for changing an element. */
+    ELEMENT_SLACK = 1024, /* What a data type may add to a value of max-value-bytes. */
+    PAGE_WORK = 64,       /* The units of data_charge for decoding or encoding a page. */
+    SEARCH_WORK = 2,      /* The units for finding an element. */
+    CHANGE_WORK = 8,      /* The units for changing an element. */
 };
 
 struct collection {
@@ -24,12 +26,24 @@ struct collection {
     struct tree *tree;
     struct bytes header;
     struct field_ttls ttls;
+    struct buf page; /* The page that is being written. */
     struct collection_id id;
     bool has_id;     /* The descriptor exists. */
     bool is_created; /* The collection is from collection_create, and has not been saved. */
 };
 
 /* ---- Pages ---- */
+
+/* Charge `units`, and more for `size` bytes that are hashed, compared or copied. */
+static void charge(struct collection *collection, uint32_t units, size_t size)
+{
+    data_charge(collection->call, units + (uint32_t)(size * PAGE_WORK / TREE_PAGE_SIZE));
+}
+
+static void charge_copy(void *state, size_t size)
+{
+    charge(state, 0, size);
+}
 
 void collection_fail_corrupt(struct collection *collection)
 {
@@ -91,7 +105,15 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
             collection_fail_corrupt(collection);
         }
     }
-    return arena_copy_bytes(data_arena(collection->call), contents);
+    /* The view keeps a loaded record even if a save replaces it, but not a written one. */
+    bool is_large = contents.size > TREE_PAGE_SIZE;
+    if (!is_large || context->pages != NULL || txn_view_has_written(context->view, key)) {
+        contents = arena_copy_bytes(data_arena(collection->call), contents);
+    }
+    if (is_large) {
+        charge(collection, 0, contents.size);
+    }
+    return contents;
 }
 
 static void prefetch_page(void *state, uint64_t page)
@@ -109,21 +131,27 @@ static void prefetch_page(void *state, uint64_t page)
 static void write_page(void *state, uint64_t page, uint64_t version, struct bytes contents)
 {
     struct collection *collection = state;
-    struct buf out = arena_buf(data_arena(collection->call), PAGE_VERSION_SIZE + contents.size);
+    struct buf *out = &collection->page;
 
-    buf_put_be64(&out, version);
-    buf_put_bytes(&out, contents);
+    tree_reuse_buf(data_arena(collection->call), out, PAGE_VERSION_SIZE + contents.size);
+    buf_put_be64(out, version);
+    buf_put_bytes(out, contents);
     data_put_record(collection->call, key_of_page(collection, page),
-                    &(struct txn_value){.bytes = buf_bytes(&out)});
-    data_charge(collection->call, PAGE_WORK);
+                    &(struct txn_value){.bytes = buf_bytes(out)});
+    charge(collection, 0, MAX(contents.size, (size_t)TREE_PAGE_SIZE));
 }
 
-static void remove_page(void *state, uint64_t page)
+static void remove_page(void *state, uint64_t page, size_t size)
 {
     struct collection *collection = state;
+    struct txn_view *view = collection->call->context->view;
+    struct bytes key = key_of_page(collection, page);
 
     if (!MUTANT(page_not_removed)) {
-        (void)txn_view_delete(collection->call->context->view, key_of_page(collection, page));
+        (void)txn_view_delete(view, key);
+    }
+    if (size > TREE_PAGE_SIZE) {
+        txn_view_expect_size(view, key, (uint32_t)size);
     }
     data_charge(collection->call, 1);
 }
@@ -133,7 +161,8 @@ static void fail(void *state)
     collection_fail_corrupt(state);
 }
 
-static const struct tree_store STORE = {read_page, prefetch_page, write_page, remove_page, fail};
+static const struct tree_store STORE = {read_page,   prefetch_page, write_page,
+                                        remove_page, charge_copy,   fail};
 
 static void write_descriptor(struct data_call *call, const struct collection_id *id,
                              const struct data_key *key)
@@ -238,7 +267,7 @@ static void write_records(struct collection *collection)
     buf_put_bytes(&start, collection->header);
     key->value.bytes = tree_save(collection->tree, buf_bytes(&start));
     if (!has_pages && collection->has_id) {
-        remove_page(collection, PAGE_DESCRIPTOR);
+        remove_page(collection, PAGE_DESCRIPTOR, 0);
         collection->has_id = false;
     }
     data_put(call, key);
@@ -316,10 +345,18 @@ struct field_ttls *collection_ttls(struct collection *collection)
 
 /* ---- Elements ---- */
 
-/* Charge `units`, and more for `size` bytes that are hashed, compared or copied. */
-static void charge(struct collection *collection, uint32_t units, size_t size)
+/* Check and charge an element that is about to be stored. */
+static void admit(struct collection *collection, struct bytes key, struct bytes value)
 {
-    data_charge(collection->call, units + (uint32_t)(size * PAGE_WORK / TREE_PAGE_SIZE));
+    struct data_context *context = collection->call->context;
+    size_t size = MAX(key.size, value.size);
+
+    if (size > DATA_RECORD_LIMIT_MIN &&
+        size > context->host.options->max_value_bytes + ELEMENT_SLACK) {
+        data_abort(context, BYTES_LITERAL("ERR an element of a collection must be smaller than "
+                                          "max-value-bytes; nothing was applied"));
+    }
+    charge(collection, CHANGE_WORK, key.size + value.size);
 }
 
 bool collection_get(struct collection *collection, struct bytes key, struct bytes *value)
@@ -338,7 +375,7 @@ bool collection_get(struct collection *collection, struct bytes key, struct byte
 
 bool collection_put(struct collection *collection, struct bytes key, struct bytes value)
 {
-    charge(collection, CHANGE_WORK, key.size + value.size);
+    admit(collection, key, value);
     return tree_put(collection->tree, (struct element){key, value});
 }
 
@@ -369,13 +406,13 @@ struct element collection_at(struct collection *collection, uint64_t rank)
 
 void collection_insert_at(struct collection *collection, uint64_t rank, struct bytes value)
 {
-    charge(collection, CHANGE_WORK, value.size);
+    admit(collection, (struct bytes){0}, value);
     tree_insert_at(collection->tree, rank, (struct element){.value = value});
 }
 
 void collection_set_at(struct collection *collection, uint64_t rank, struct bytes value)
 {
-    charge(collection, CHANGE_WORK, value.size);
+    admit(collection, (struct bytes){0}, value);
     tree_set_at(collection->tree, rank, value);
 }
 

@@ -87,7 +87,7 @@ struct element collection_at(struct collection *collection, uint64_t rank);
 void collection_insert_at(struct collection *collection, uint64_t rank, struct bytes value);
 /* Replace the value of an element. */
 void collection_set_at(struct collection *collection, uint64_t rank, struct bytes value);
-/* Remove `count` elements from rank `first` on. Leaves inside the range are not read. */
+/* Remove `count` elements from rank `first` on. Small leaves inside the range are not read. */
 void collection_remove_range(struct collection *collection, uint64_t first, uint64_t count);
 /* Iterate over the `count` elements from rank `first` on, from the last one if `backward` is set.
  * Pages are read ahead as the iteration proceeds, so it is cheap to stop early. */

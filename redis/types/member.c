@@ -17,14 +17,12 @@ enum {
 
 static struct bytes key_of(struct data_call *call, uint32_t hash, struct bytes name)
 {
-    uint8_t *key = arena_alloc(data_arena(call), MEMBER_PREFIX_SIZE + name.size);
+    struct buf key = arena_buf(data_arena(call), MEMBER_PREFIX_SIZE + name.size);
 
-    key[0] = MEMBER_TAG;
-    be32_set(key + 1, hash);
-    if (name.size > 0) {
-        memcpy(key + MEMBER_PREFIX_SIZE, name.data, name.size);
-    }
-    return (struct bytes){key, MEMBER_PREFIX_SIZE + name.size};
+    buf_put_u8(&key, MEMBER_TAG);
+    buf_put_be32(&key, hash);
+    data_append(call, &key, name);
+    return buf_bytes(&key);
 }
 
 static uint32_t hash_of(struct bytes name)
@@ -57,7 +55,7 @@ static struct bytes encode_stored(struct data_call *call, uint64_t sequence, str
         buf_put_be64(&out, (uint64_t)member.expiry_ms);
     }
     buf_put_varint(&out, sequence);
-    buf_put_bytes(&out, member.value);
+    data_append(call, &out, member.value);
     return buf_bytes(&out);
 }
 

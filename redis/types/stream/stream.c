@@ -251,7 +251,7 @@ bool stream_append(struct stream *stream, const struct stream_entry *entry)
     buf_put_varint(&value, entry->strings_count);
     for (uint32_t i = 0; i < entry->strings_count; i++) {
         buf_put_varint(&value, entry->strings[i].size);
-        buf_put_bytes(&value, entry->strings[i]);
+        data_append(stream->call, &value, entry->strings[i]);
     }
     if (!collection_put(stream->collection, entry_key(stream, entry->id), buf_bytes(&value))) {
         collection_fail_corrupt(stream->collection);

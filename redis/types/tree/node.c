@@ -4,6 +4,7 @@ enum {
     LEAF_ENTRY_OVERHEAD = 2,
     INNER_ENTRY_OVERHEAD = 12,
     VARINT_SIZE_MAX = 10,
+    OVERFLOW_SIZE_MAX = 1024 * 1024 * 1024,
     SPARE_ENTRIES = 2, /* A command usually adds one entry to a node that it has decoded. */
 };
 
@@ -87,35 +88,74 @@ void tree_node_update(struct tree_node *node)
     node->dirty = true;
 }
 
-static void put_string(struct buf *out, struct bytes text)
+void tree_reuse_buf(struct arena *arena, struct buf *buf, size_t size)
 {
+    if (size > buf->capacity) {
+        *buf = arena_buf(arena, MAX(size, 2 * buf->capacity));
+    }
+    buf->size = 0;
+}
+
+static void put_text(struct buf *out, struct bytes text)
+{
+    const struct tree_overflow *overflow = tree_overflow_of(text);
+
     buf_put_varint(out, text.size);
-    buf_put_bytes(out, text);
+    buf_put(out, text.data, overflow == NULL ? text.size : sizeof(overflow->prefix));
+    if (overflow != NULL) {
+        ASSERT(overflow->page != 0);
+        buf_put_varint(out, overflow->page);
+        buf_put_varint(out, overflow->version);
+    }
 }
 
 struct bytes tree_node_encode(const struct tree_node *node, struct bytes prefix,
-                              struct arena *arena)
+                              struct arena *arena, struct buf *out)
 {
     size_t numbers_count = 2 + (size_t)node->count * (node->level == 0 ? 1 : 5);
-    struct buf out = arena_buf(arena, prefix.size + node->size + numbers_count * VARINT_SIZE_MAX);
+    size_t size = MIN(node->size, (size_t)node->count * 2 * (TREE_INLINE_MAX + VARINT_SIZE_MAX));
 
-    buf_put_bytes(&out, prefix);
-    buf_put_u8(&out, node->level);
-    buf_put_varint(&out, node->count);
+    tree_reuse_buf(arena, out, prefix.size + size + numbers_count * VARINT_SIZE_MAX);
+    buf_put_bytes(out, prefix);
+    buf_put_u8(out, node->level);
+    buf_put_varint(out, node->count);
     for (uint32_t i = 0; i < node->count; i++) {
         const struct tree_entry *entry = &node->entries[i];
-        put_string(&out, entry->key);
+        put_text(out, entry->key);
         if (node->level == 0) {
-            put_string(&out, entry->value);
+            put_text(out, entry->value);
         } else {
             ASSERT(entry->child->page != 0);
-            buf_put_varint(&out, entry->child->page);
-            buf_put_varint(&out, entry->child->version);
-            buf_put_varint(&out, entry->child->totals.count);
-            buf_put_varint(&out, entry->child->totals.size);
+            buf_put_varint(out, entry->child->page);
+            buf_put_varint(out, entry->child->version);
+            buf_put_varint(out, entry->child->totals.count);
+            buf_put_varint(out, entry->child->totals.size);
         }
     }
-    return buf_bytes(&out);
+    return buf_bytes(out);
+}
+
+static struct bytes read_overflow(struct reader *in, uint64_t size, struct arena *arena)
+{
+    struct tree_overflow *overflow = arena_alloc_zero(arena, sizeof(*overflow));
+    struct bytes prefix = reader_bytes(in, sizeof(overflow->prefix));
+
+    overflow->size = size;
+    overflow->page = reader_varint(in);
+    overflow->version = reader_varint(in);
+    in->failed |= overflow->page == 0 || overflow->page > INT64_MAX || size > OVERFLOW_SIZE_MAX;
+    if (in->failed) {
+        return (struct bytes){0};
+    }
+    memcpy(overflow->prefix, prefix.data, prefix.size);
+    return (struct bytes){overflow->prefix, size};
+}
+
+static inline struct bytes read_text(struct reader *in, struct arena *arena)
+{
+    uint64_t size = reader_varint(in);
+
+    return size <= TREE_INLINE_MAX ? reader_bytes(in, size) : read_overflow(in, size, arena);
 }
 
 /* Read the entries of an inner node. */
@@ -126,7 +166,7 @@ static void read_children(struct reader *in, struct tree_node *node, struct aren
 
     for (uint32_t i = 0; i < node->count && !in->failed; i++) {
         struct tree_child *child = &children[i];
-        node->entries[i].key = reader_bytes(in, reader_varint(in));
+        node->entries[i].key = read_text(in, arena);
         node->entries[i].child = child;
         *child = (struct tree_child){.page = reader_varint(in)};
         child->version = reader_varint(in);
@@ -155,8 +195,8 @@ struct tree_node *tree_node_decode(struct reader *in, struct arena *arena)
         read_children(in, node, arena);
     }
     for (uint32_t i = 0; level == 0 && i < node->count; i++) {
-        node->entries[i].key = reader_bytes(in, reader_varint(in));
-        node->entries[i].value = reader_bytes(in, reader_varint(in));
+        node->entries[i].key = read_text(in, arena);
+        node->entries[i].value = read_text(in, arena);
     }
     if (!reader_done(in)) {
         return NULL;

@@ -1,8 +1,9 @@
 /* redis/types/tree/node.h - one node of a counted B+tree, in memory and encoded.
  *
  *     node          level u8 | count | entry...
- *     leaf entry    key size | key | value size | value
- *     inner entry   key size | key | page | version | elements | bytes
+ *     leaf entry    key | value
+ *     inner entry   key | page | version | elements | bytes
+ *     key, value    size | bytes, or above TREE_INLINE_MAX: size | prefix | first page | version
  *
  * All numbers but the level are varints. A leaf has level 0. The key of an inner entry is a lower
  * bound for the keys below it, and is empty in the first entry. Pure. */
@@ -11,7 +12,18 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
-enum { TREE_LEVELS_MAX = 48 };
+enum { TREE_LEVELS_MAX = 48, TREE_INLINE_MAX = 96 * 1024, TREE_OVERFLOW_PAGE_SIZE = 64 * 1024 };
+
+/* A key or value of more than TREE_INLINE_MAX bytes, which fills consecutive pages of its own. Its
+ * struct bytes in a node has the full size, but points to `prefix`. */
+struct tree_overflow {
+    uint8_t prefix[64]; /* The first bytes, which decide most comparisons. */
+    size_t size;
+    uint64_t page, version;     /* `page` is 0 until the pages are written. */
+    const uint8_t *data;        /* All bytes; NULL until they are read. */
+    struct tree_overflow *next; /* In the tree's list. */
+    bool is_used;               /* tree_save has found it in a node. */
+};
 
 /* The totals of the elements below a node. */
 struct tree_totals {
@@ -45,6 +57,12 @@ struct tree_node {
     size_t size; /* The sum of tree_entry_size. */
 };
 
+/* Return the overflow of a key or value of a node, or NULL if it is inline. */
+static inline struct tree_overflow *tree_overflow_of(struct bytes text)
+{
+    return text.size > TREE_INLINE_MAX ? (struct tree_overflow *)(uintptr_t)text.data : NULL;
+}
+
 /* Return a dirty node without entries, allocated from `arena`. */
 struct tree_node *tree_node_new(struct arena *arena, uint8_t level);
 /* Replace the `removed_count` entries from `index` on by copies of `added`. The caller must then
@@ -57,9 +75,11 @@ void tree_node_update(struct tree_node *node);
 size_t tree_entry_size(const struct tree_node *node, uint32_t index);
 /* Return the approximate encoded size of a leaf with these totals. */
 uint64_t tree_leaf_size(struct tree_totals totals);
-/* Return `prefix` followed by the encoded node, allocated from `arena`. */
+/* Empty `buf`, which is zeroed or from arena_buf, and replace it if it cannot hold `size` bytes. */
+void tree_reuse_buf(struct arena *arena, struct buf *buf, size_t size);
+/* Return `prefix` followed by the encoded node, in `out` after tree_reuse_buf. */
 struct bytes tree_node_encode(const struct tree_node *node, struct bytes prefix,
-                              struct arena *arena);
+                              struct arena *arena, struct buf *out);
 /* Decode all remaining input into a node from `arena`, whose keys and values point into the input.
  * Return NULL if the input is malformed. */
 struct tree_node *tree_node_decode(struct reader *in, struct arena *arena);

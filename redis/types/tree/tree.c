@@ -2,10 +2,11 @@
 
 #include "redis/types/tree/node.h"
 
-enum { PREFETCH_PAGES_MAX = 64 };
+enum { PREFETCH_PAGES_MAX = 64, PREFETCH_OVERFLOW_PAGES = 16 };
 
 struct removed_page {
     uint64_t number;
+    size_t size;
     struct removed_page *next;
 };
 
@@ -16,6 +17,9 @@ struct tree {
     struct tree_node *root;
     uint64_t version, next_page;
     struct removed_page *removed; /* Since the last save. */
+    /* All that are or were in a node in memory, except those that a save has removed. */
+    struct tree_overflow *overflows;
+    struct buf page; /* The page that is being written. */
     /* The leaf of the last lookup, or NULL after a change, and the rank of its first element. */
     const struct tree_node *recent;
     uint64_t recent_first;
@@ -28,12 +32,152 @@ struct path {
     uint64_t rank;
 };
 
-/* ---- Reading and saving pages ---- */
-
 static NORETURN void fail(const struct tree *tree)
 {
     tree->store->fail(tree->context);
     __builtin_trap();
+}
+
+/* ---- Overflow pages ---- */
+
+static size_t overflow_page_size(const struct tree_overflow *overflow, size_t offset)
+{
+    return MIN(overflow->size - offset, (size_t)TREE_OVERFLOW_PAGE_SIZE);
+}
+
+static void add_overflow(struct tree *tree, struct tree_overflow *overflow)
+{
+    overflow->next = tree->overflows;
+    tree->overflows = overflow;
+}
+
+static void visit_overflows(struct tree *tree, const struct tree_node *node,
+                            void (*visit)(struct tree *tree, struct tree_overflow *overflow))
+{
+    for (uint32_t i = 0; node->size > TREE_INLINE_MAX && i < node->count; i++) {
+        const struct tree_entry *entry = &node->entries[i];
+        if (tree_overflow_of(entry->key) != NULL) {
+            visit(tree, tree_overflow_of(entry->key));
+        }
+        if (node->level == 0 && tree_overflow_of(entry->value) != NULL) {
+            visit(tree, tree_overflow_of(entry->value));
+        }
+    }
+}
+
+/* Return a copy of `bytes` as a key or value of a node. */
+static struct bytes text_new(struct tree *tree, struct bytes bytes)
+{
+    if (bytes.size <= TREE_INLINE_MAX) {
+        return arena_copy_bytes(tree->arena, bytes);
+    }
+    struct tree_overflow *overflow = arena_alloc(tree->arena, sizeof(*overflow));
+    uint8_t *data = arena_alloc(tree->arena, bytes.size);
+    *overflow = (struct tree_overflow){.size = bytes.size, .data = data};
+    memcpy(overflow->prefix, bytes.data, sizeof(overflow->prefix));
+    for (size_t at = 0; at < bytes.size; at += TREE_OVERFLOW_PAGE_SIZE) {
+        tree->store->charge(tree->context, overflow_page_size(overflow, at));
+        memcpy(data + at, bytes.data + at, overflow_page_size(overflow, at));
+    }
+    add_overflow(tree, overflow);
+    return (struct bytes){overflow->prefix, bytes.size};
+}
+
+static void read_overflow(struct tree *tree, struct tree_overflow *overflow)
+{
+    uint8_t *data = arena_alloc(tree->arena, overflow->size);
+    uint64_t count = (overflow->size - 1) / TREE_OVERFLOW_PAGE_SIZE + 1;
+
+    for (uint64_t i = 0, prefetched = 0; i < count; i++) {
+        size_t at = i * TREE_OVERFLOW_PAGE_SIZE;
+        uint64_t end = i == prefetched ? MIN(i + PREFETCH_OVERFLOW_PAGES, count) : 0;
+        while (prefetched < end) {
+            tree->store->prefetch(tree->context, overflow->page + prefetched++);
+        }
+        struct bytes part = tree->store->read(tree->context, overflow->page + i, overflow->version);
+        if (part.size != overflow_page_size(overflow, at)) {
+            fail(tree);
+        }
+        memcpy(data + at, part.data, part.size);
+    }
+    overflow->data = data;
+}
+
+/* Return all bytes of a key or value of a node. */
+static inline struct bytes text_bytes(struct tree *tree, struct bytes text)
+{
+    struct tree_overflow *overflow = tree_overflow_of(text);
+
+    if (overflow != NULL && overflow->data == NULL) {
+        read_overflow(tree, overflow);
+    }
+    return overflow == NULL ? text : (struct bytes){overflow->data, text.size};
+}
+
+/* Return enough bytes of a key of a node to compare it with `other`, which may be such a key too.
+ */
+static inline struct bytes text_to_compare(struct tree *tree, struct bytes text, struct bytes other)
+{
+    const struct tree_overflow *overflow = tree_overflow_of(text);
+    size_t size = sizeof(overflow->prefix);
+
+    if (overflow != NULL && (other.size < size || memcmp(text.data, other.data, size) != 0)) {
+        return (struct bytes){text.data, size};
+    }
+    return text_bytes(tree, text);
+}
+
+static void keep_overflow(struct tree *tree, struct tree_overflow *overflow)
+{
+    overflow->is_used = true;
+    if (overflow->page != 0) {
+        return;
+    }
+    overflow->page = tree->next_page;
+    overflow->version = tree->version;
+    for (size_t at = 0; at < overflow->size; at += TREE_OVERFLOW_PAGE_SIZE) {
+        tree->store->write(tree->context, tree->next_page++, tree->version,
+                           (struct bytes){overflow->data + at, overflow_page_size(overflow, at)});
+    }
+}
+
+static void keep_overflows(struct tree *tree, const struct tree_node *node)
+{
+    visit_overflows(tree, node, keep_overflow);
+    for (uint32_t i = 0; node->level > 0 && i < node->count; i++) {
+        if (node->entries[i].child->node != NULL) {
+            keep_overflows(tree, node->entries[i].child->node);
+        }
+    }
+}
+
+/* Write the new overflows, and remove those that no node refers to any more. */
+static void save_overflows(struct tree *tree)
+{
+    struct tree_overflow *overflow = tree->overflows;
+
+    keep_overflows(tree, tree->root);
+    tree->overflows = NULL;
+    for (struct tree_overflow *next; overflow != NULL; overflow = next) {
+        next = overflow->next;
+        if (overflow->is_used) {
+            overflow->is_used = false;
+            add_overflow(tree, overflow);
+            continue;
+        }
+        uint64_t page = overflow->page;
+        for (size_t at = 0; page != 0 && at < overflow->size; at += TREE_OVERFLOW_PAGE_SIZE) {
+            tree->store->remove(tree->context, page++, overflow_page_size(overflow, at));
+        }
+    }
+}
+
+/* ---- Reading and saving nodes ---- */
+
+/* A tree with overflow pages must have an inner root, so that tree_has_pages is true. */
+static bool may_be_root(const struct tree_node *node)
+{
+    return node->level > 0 || node->totals.size <= TREE_INLINE_MAX;
 }
 
 struct tree *tree_open(const struct bytes *root, struct arena *arena,
@@ -50,9 +194,11 @@ struct tree *tree_open(const struct bytes *root, struct arena *arena,
     tree->version = reader_varint(&in);
     tree->next_page = reader_varint(&in);
     tree->root = tree_node_decode(&in, arena);
-    if (tree->root == NULL || tree->next_page == 0 || tree->next_page > INT64_MAX) {
+    if (tree->root == NULL || !may_be_root(tree->root) || tree->next_page == 0 ||
+        tree->next_page > INT64_MAX) {
         fail(tree);
     }
+    visit_overflows(tree, tree->root, add_overflow);
     return tree;
 }
 
@@ -71,6 +217,7 @@ static struct tree_node *child_node(struct tree *tree, const struct tree_node *p
         node->totals.count != child->totals.count || node->totals.size != child->totals.size) {
         fail(tree);
     }
+    visit_overflows(tree, node, add_overflow);
     child->node = node;
     return node;
 }
@@ -85,25 +232,29 @@ static void save_children(struct tree *tree, struct tree_node *parent)
         save_children(tree, child->node);
         child->page = child->page != 0 ? child->page : tree->next_page++;
         child->version = tree->version;
-        tree->store->write(tree->context, child->page, child->version,
-                           tree_node_encode(child->node, (struct bytes){0}, tree->arena));
+        tree->store->write(
+            tree->context, child->page, child->version,
+            tree_node_encode(child->node, (struct bytes){0}, tree->arena, &tree->page));
     }
     parent->dirty = false;
 }
 
 struct bytes tree_save(struct tree *tree, struct bytes prefix)
 {
-    struct buf start = arena_buf(tree->arena, prefix.size + 20);
+    struct buf start = arena_buf(tree->arena, prefix.size + 20), root = {0};
 
     tree->version += tree_has_pages(tree);
     for (; tree->removed != NULL; tree->removed = tree->removed->next) {
-        tree->store->remove(tree->context, tree->removed->number);
+        tree->store->remove(tree->context, tree->removed->number, tree->removed->size);
+    }
+    if (tree->overflows != NULL) {
+        save_overflows(tree);
     }
     save_children(tree, tree->root);
     buf_put_bytes(&start, prefix);
     buf_put_varint(&start, tree->version);
     buf_put_varint(&start, tree->next_page);
-    return tree_node_encode(tree->root, buf_bytes(&start), tree->arena);
+    return tree_node_encode(tree->root, buf_bytes(&start), tree->arena, &root);
 }
 
 uint64_t tree_count(const struct tree *tree)
@@ -124,20 +275,21 @@ bool tree_has_pages(const struct tree *tree)
 /* ---- Searching ---- */
 
 /* Return the index of the first entry from `low` on whose key is at least `key`. */
-static uint32_t lower_bound(const struct tree_node *node, uint32_t low, struct bytes key,
-                            bool *is_equal)
+static uint32_t lower_bound(struct tree *tree, const struct tree_node *node, uint32_t low,
+                            struct bytes key, bool *is_equal)
 {
     uint32_t high = node->count;
 
     while (low < high) {
         uint32_t middle = low + (high - low) / 2;
-        if (bytes_compare(node->entries[middle].key, key) < 0) {
+        if (bytes_compare(text_to_compare(tree, node->entries[middle].key, key), key) < 0) {
             low = middle + 1;
         } else {
             high = middle;
         }
     }
-    *is_equal = low < node->count && bytes_equal(node->entries[low].key, key);
+    *is_equal = low < node->count && node->entries[low].key.size == key.size &&
+                bytes_equal(text_to_compare(tree, node->entries[low].key, key), key);
     return low;
 }
 
@@ -158,7 +310,7 @@ static bool seek_key(struct tree *tree, struct bytes key, struct path *path)
 
     path->rank = 0;
     while (node->level > 0) {
-        uint32_t index = lower_bound(node, 1, key, &is_equal);
+        uint32_t index = lower_bound(tree, node, 1, key, &is_equal);
         index -= !is_equal;
         for (uint32_t i = 0; i < index; i++) {
             path->rank += node->entries[i].child->totals.count;
@@ -167,7 +319,7 @@ static bool seek_key(struct tree *tree, struct bytes key, struct path *path)
         path->indexes[node->level] = index;
         node = child_node(tree, node, index);
     }
-    uint32_t index = lower_bound(node, 0, key, &is_equal);
+    uint32_t index = lower_bound(tree, node, 0, key, &is_equal);
     path->rank += index;
     end_path(tree, path, node, index);
     return is_equal;
@@ -233,7 +385,8 @@ struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead)
         seek_rank(tree, rank, ahead, &path);
     }
     const struct tree_entry *entry = &tree->recent->entries[rank - tree->recent_first];
-    return (struct element){entry->key, entry->value};
+    struct bytes key = text_bytes(tree, entry->key);
+    return (struct element){key, text_bytes(tree, entry->value)};
 }
 
 /* ---- Growing ---- */
@@ -300,7 +453,9 @@ static void split_child(struct tree *tree, struct tree_node *parent, uint32_t in
     struct tree_node *right = tree_node_new(tree->arena, left->level);
     struct bytes separator = left->entries[kept].key;
     if (left->level == 0) {
-        separator = shortest_separator(left->entries[kept - 1].key, separator);
+        struct bytes last = text_to_compare(tree, left->entries[kept - 1].key, separator);
+        separator = shortest_separator(last, text_to_compare(tree, separator, last));
+        separator = separator.size > TREE_INLINE_MAX ? text_new(tree, separator) : separator;
     }
     tree_node_splice(right, tree->arena, 0, 0, left->entries + kept, left->count - kept);
     tree_node_splice(left, tree->arena, kept, left->count - kept, NULL, 0);
@@ -321,7 +476,7 @@ static void update_path(struct tree *tree, const struct path *path, enum growth 
         split_child(tree, path->nodes[level], path->indexes[level], growth);
         tree_node_update(path->nodes[level]);
     }
-    while (is_overfull(tree->root)) {
+    while (is_overfull(tree->root) || !may_be_root(tree->root)) {
         if (tree->root->level + 1 == TREE_LEVELS_MAX) {
             fail(tree);
         }
@@ -335,8 +490,8 @@ static void update_path(struct tree *tree, const struct path *path, enum growth 
 
 static void insert(struct tree *tree, const struct path *path, struct element element)
 {
-    const struct tree_entry entry = {.key = arena_copy_bytes(tree->arena, element.key),
-                                     .value = arena_copy_bytes(tree->arena, element.value)};
+    const struct bytes key = text_new(tree, element.key);
+    const struct tree_entry entry = {.key = key, .value = text_new(tree, element.value)};
     enum growth growth = path->rank == tree_count(tree) ? GROWTH_AT_END
                          : path->rank == 0              ? GROWTH_AT_START
                                                         : GROWTH_INSIDE;
@@ -348,7 +503,7 @@ static void insert(struct tree *tree, const struct path *path, struct element el
 static void replace(struct tree *tree, const struct path *path, struct bytes value)
 {
     ASSERT(path->indexes[0] < path->nodes[0]->count);
-    path->nodes[0]->entries[path->indexes[0]].value = arena_copy_bytes(tree->arena, value);
+    path->nodes[0]->entries[path->indexes[0]].value = text_new(tree, value);
     update_path(tree, path, GROWTH_INSIDE);
 }
 
@@ -387,24 +542,27 @@ static bool is_within(uint64_t size, uint64_t count, unsigned quarters)
     return size <= TREE_PAGE_SIZE / 4 * quarters && count <= TREE_ENTRIES_MAX / 4 * quarters;
 }
 
-static void remove_page(struct tree *tree, const struct tree_child *child)
+static void remove_page(struct tree *tree, const struct tree_child *child, size_t size)
 {
     if (child->page != 0) {
         struct removed_page *removed = arena_alloc(tree->arena, sizeof(*removed));
-        *removed = (struct removed_page){child->page, tree->removed};
+        *removed = (struct removed_page){child->page, size, tree->removed};
         tree->removed = removed;
     }
 }
 
 static void remove_subtree(struct tree *tree, const struct tree_node *parent, uint32_t index)
 {
-    if (parent->level > 1) {
+    const struct tree_child *child = parent->entries[index].child;
+    bool is_read = parent->level > 1 || child->totals.size > TREE_INLINE_MAX;
+
+    if (is_read) { /* tree_save removes the overflow pages of the nodes that have been read. */
         const struct tree_node *node = child_node(tree, parent, index);
-        for (uint32_t i = 0; i < node->count; i++) {
+        for (uint32_t i = 0; node->level > 0 && i < node->count; i++) {
             remove_subtree(tree, node, i);
         }
     }
-    remove_page(tree, parent->entries[index].child);
+    remove_page(tree, child, is_read ? 0 : child->totals.size);
 }
 
 /* Return true if children `first` to `last` fit into three quarters of a node. Leaves are not read
@@ -442,7 +600,7 @@ static void merge_children(struct tree *tree, struct tree_node *parent, uint32_t
         merge_if_underfull(tree, left, left_count); /* Two of the children are now neighbors. */
     }
     tree_node_update(left);
-    remove_page(tree, parent->entries[index + 1].child);
+    remove_page(tree, parent->entries[index + 1].child, 0);
     tree_node_splice(parent, tree->arena, index + 1, 1, NULL, 0);
 }
 
@@ -510,7 +668,7 @@ void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count)
     /* An only child that is nearly full stays a page, or the next insertion would split it again.
      */
     while (tree_has_pages(tree) && tree->root->count == 1 && fit_together(tree, tree->root, 0, 0)) {
-        remove_page(tree, tree->root->entries[0].child);
+        remove_page(tree, tree->root->entries[0].child, 0);
         tree->root = child_node(tree, tree->root, 0);
         tree->root->dirty = true;
     }

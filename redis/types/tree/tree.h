@@ -12,6 +12,10 @@
  * within three quarters. Page numbers are never used again. Each save has a new version, which the
  * references to the written pages record, so the store can tell whether a page belongs to a root.
  *
+ * A key or value above TREE_INLINE_MAX bytes is in overflow pages, which are written once, read
+ * only when their bytes are needed, and removed with the entry. Such an entry is never in a root
+ * leaf.
+ *
  * All memory comes from the tree's arena. Pure. */
 #pragma once
 
@@ -31,8 +35,12 @@ struct tree_store {
     struct bytes (*read)(void *context, uint64_t page, uint64_t version);
     /* Note that a page will probably be read soon. */
     void (*prefetch)(void *context, uint64_t page);
+    /* Store a copy of `contents`. */
     void (*write)(void *context, uint64_t page, uint64_t version, struct bytes contents);
-    void (*remove)(void *context, uint64_t page);
+    /* Remove a page of about `size` bytes, or of an unknown but small size if that is 0. */
+    void (*remove)(void *context, uint64_t page, size_t size);
+    /* Note that `size` bytes of a large element are about to be copied. */
+    void (*charge)(void *context, size_t size);
     /* Report a malformed root or page. This function must not return. */
     void (*fail)(void *context);
 };
@@ -68,5 +76,5 @@ void tree_insert_at(struct tree *tree, uint64_t rank, struct element element);
 /* Replace the value of the element of a rank below tree_count by a copy of `value`. */
 void tree_set_at(struct tree *tree, uint64_t rank, struct bytes value);
 /* Remove `count` elements from rank `first` on, which must exist. A leaf that lies within the range
- * is not read. */
+ * is read only if it is large enough to have overflow pages. */
 void tree_remove_range(struct tree *tree, uint64_t first, uint64_t count);

@@ -49,15 +49,12 @@ double zset_decode_score(struct collection *zset, struct bytes stored)
 
 static struct bytes score_key(struct data_call *call, struct zset_entry entry)
 {
-    size_t size = SCORE_PREFIX_SIZE + entry.member.size;
-    uint8_t *key = arena_alloc(data_arena(call), size);
+    struct buf key = arena_buf(data_arena(call), SCORE_PREFIX_SIZE + entry.member.size);
 
-    key[0] = SCORE_TAG;
-    be64_set(key + 1, ordered_bits(entry.score));
-    if (entry.member.size > 0) {
-        memcpy(key + SCORE_PREFIX_SIZE, entry.member.data, entry.member.size);
-    }
-    return (struct bytes){key, size};
+    buf_put_u8(&key, SCORE_TAG);
+    buf_put_be64(&key, ordered_bits(entry.score));
+    data_append(call, &key, entry.member);
+    return buf_bytes(&key);
 }
 
 static struct zset_entry decode_score_key(struct collection *zset, struct bytes key)

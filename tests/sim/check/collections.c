@@ -108,6 +108,7 @@ static struct bytes element_text(const struct collection_pair *pair, uint8_t ele
 {
     bool is_string = pair->history.type == VALUE_PAGED_STRING;
     size_t size = is_string ? pair->element_size_max : 2 + element * 7919U % pair->element_size_max;
+    size += !is_string && pair->has_large_elements && element % 16 == 3 ? 140000 : 0;
     uint8_t *text = memset(arena_alloc(arena, size), element, size);
 
     text[0] = is_string && element == 0 ? 0 : '#';
@@ -240,6 +241,8 @@ static void begin_pair(struct sim *sim)
 
     pair->history.type = TYPES[prng_below(&sim->prng, ARRAY_COUNT(TYPES))];
     pair->element_size_max = SIZES[prng_below(&sim->prng, ARRAY_COUNT(SIZES))];
+    pair->has_large_elements =
+        sim->swarm.seed % 4 == 0 && sim->swarm.peer_queue_max_bytes >= 16 << 20;
     all->pairs[all->pairs_count++] = pair;
 }
 

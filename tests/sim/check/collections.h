@@ -18,6 +18,7 @@ struct collection_pair {
     struct collection_history history;
     unsigned elements_count;
     unsigned element_size_max; /* In bytes. All elements of a string have this size. */
+    bool has_large_elements;   /* Some elements are larger still, and have overflow pages. */
     bool audited[COLLECTION_KEYS];
 };
 

@@ -69,6 +69,16 @@ static const struct stored *use_page(struct census *census, const struct collect
     return page;
 }
 
+static void use_overflow(struct census *census, const struct collection_id *id, struct bytes text)
+{
+    const struct tree_overflow *overflow = tree_overflow_of(text);
+
+    for (size_t at = 0; overflow != NULL && at < text.size && census->problem == NULL;
+         at += TREE_OVERFLOW_PAGE_SIZE) {
+        (void)use_page(census, id, overflow->page + at / TREE_OVERFLOW_PAGE_SIZE);
+    }
+}
+
 /* Visit the pages below the node that `in` holds. */
 static void walk(struct census *census, const struct collection_id *id, struct reader *in)
 {
@@ -80,6 +90,10 @@ static void walk(struct census *census, const struct collection_id *id, struct r
     }
     if (node->level > 1) {
         sim_mark(census->sim, MARK_TREE_DEEP);
+    }
+    for (uint32_t i = 0; i < node->count; i++) {
+        use_overflow(census, id, node->entries[i].key);
+        use_overflow(census, id, node->level == 0 ? node->entries[i].value : (struct bytes){0});
     }
     for (uint32_t i = 0; node->level > 0 && i < node->count && census->problem == NULL; i++) {
         const struct tree_child *child = node->entries[i].child;

@@ -1,5 +1,6 @@
 /* tests/unit/redis/types/tree/test_tree.c - the counted B+tree against a sorted array. */
 #include "base/prng.h"
+#include "redis/types/tree/node.h"
 #include "redis/types/tree/tree.h"
 #include "tests/lib/unit.h"
 
@@ -49,6 +50,7 @@ static void write_page(void *context, uint64_t page, uint64_t version, struct by
 {
     struct disk *disk = context;
 
+    ASSERT(contents.size <= 256 * 1024);
     ASSERT(page < PAGES_MAX && version > disk->versions[page]);
     ASSERT(disk->pages[page].size > 0 || disk->versions[page] == 0); /* No number is used again. */
     disk->pages_count += disk->pages[page].size == 0;
@@ -59,17 +61,23 @@ static void write_page(void *context, uint64_t page, uint64_t version, struct by
     buf_put_bytes(&disk->pages[page], contents);
 }
 
-static void remove_page(void *context, uint64_t page)
+static void remove_page(void *context, uint64_t page, size_t size)
 {
     struct disk *disk = context;
 
+    (void)size;
     ASSERT(disk->pages[page].size > 0);
     disk->pages_count--;
     buf_release(&disk->pages[page]);
 }
 
-static const struct tree_store STORE = {read_page, prefetch_page, write_page, remove_page,
-                                        fail_tree};
+static void charge(void *context, size_t size)
+{
+    (void)context, (void)size;
+}
+
+static const struct tree_store STORE = {read_page,   prefetch_page, write_page,
+                                        remove_page, charge,        fail_tree};
 
 static struct disk *disk_new(void)
 {
@@ -123,6 +131,7 @@ struct model {
     size_t count;
     struct arena arena;
     struct prng prng;
+    size_t large_size; /* If not 0, half of the values have up to this size. */
 };
 
 static void model_splice(struct model *model, size_t rank, size_t removed,
@@ -162,6 +171,8 @@ static void change_at_random(struct model *model, struct tree *tree, bool has_ke
 {
     struct prng *prng = &model->prng;
     size_t size = prng_chance(prng, 100) ? prng_below(prng, 9000) : prng_below(prng, 200);
+    size =
+        model->large_size > 0 && prng_chance(prng, 2) ? prng_below(prng, model->large_size) : size;
     struct element element = {.value = text_of(&model->arena, (uint32_t)prng_next(prng), size)};
     size_t rank = prng_chance(prng, 3) ? 0 : prng_below(prng, model->count + 1);
 
@@ -197,6 +208,11 @@ static void compare(const struct model *model, struct disk *disk)
         size += element.key.size + element.value.size;
     }
     ck_assert_uint_eq(tree_size(disk->tree), size);
+    for (size_t i = 0; model->large_size > 0 && i < model->count; i++) {
+        uint64_t rank; /* The search reads the separators. */
+        ASSERT(model->elements[i].key.size == 0 ||
+               (tree_find(disk->tree, model->elements[i].key, &rank) && rank == i));
+    }
     ck_assert_uint_eq(disk->reads_count, disk->pages_count); /* No page has leaked. */
 }
 
@@ -224,6 +240,57 @@ TEST(a_tree_equals_an_array_while_it_grows_and_shrinks)
         mem_free(model);
         disk_free(disk);
     }
+}
+END_TEST
+
+/* The keys differ only in their last bytes, so the separators have overflow pages too. */
+TEST(large_keys_and_values_are_kept_and_freed_with_their_elements)
+{
+    for (unsigned has_keys = 0; has_keys < 2; has_keys++) {
+        struct model *model = mem_alloc_zero(1, sizeof(*model));
+        struct disk *disk = disk_new();
+        arena_init(&model->arena, 64 * 1024);
+        prng_init(&model->prng, has_keys);
+        model->large_size = 300 * 1000;
+        for (unsigned step = 0; step < 120 || model->count > 0; step++) {
+            size_t padding = prng_below(&model->prng, 3) * (TREE_INLINE_MAX - 3);
+            change_at_random(model, disk->tree, has_keys, padding, step < 120);
+            if (prng_chance(&model->prng, 3)) {
+                prng_chance(&model->prng, 2) ? reopen(disk)
+                                             : (void)tree_save(disk->tree, (struct bytes){0});
+            }
+            if (step % 40 == 0) {
+                compare(model, disk);
+            }
+        }
+        compare(model, disk);
+        ck_assert_uint_eq(disk->pages_count, 0);
+        arena_release(&model->arena);
+        mem_free(model);
+        disk_free(disk);
+    }
+}
+END_TEST
+
+TEST(a_large_element_is_not_touched_for_its_neighbors)
+{
+    struct disk *disk = disk_new();
+    struct bytes large = text_of(&disk->arena, 1, 1 << 20);
+    uint64_t rank;
+
+    (void)tree_put(disk->tree, (struct element){large, large});
+    reopen(disk);
+    ck_assert(tree_has_pages(disk->tree));
+    disk->bytes_count = 0;
+    (void)tree_put(disk->tree, (struct element){.key = BYTES_LITERAL("after")});
+    (void)tree_put(disk->tree, (struct element){.key = BYTES_LITERAL("")});
+    reopen(disk);
+    ck_assert(tree_find(disk->tree, BYTES_LITERAL("after"), &rank));
+    tree_remove_range(disk->tree, 0, 2);
+    reopen(disk);
+    ck_assert_uint_lt(disk->bytes_count, TREE_PAGE_SIZE);
+    ck_assert_uint_eq(disk->pages_count, 0);
+    disk_free(disk);
 }
 END_TEST
 
@@ -297,6 +364,8 @@ TEST(a_damaged_root_or_page_is_reported_or_harmless)
 }
 END_TEST
 
-UNIT_MAIN(a_tree_equals_an_array_while_it_grows_and_shrinks,
+UNIT_MAIN(large_keys_and_values_are_kept_and_freed_with_their_elements,
+          a_large_element_is_not_touched_for_its_neighbors,
+          a_tree_equals_an_array_while_it_grows_and_shrinks,
           a_queue_has_full_pages_and_touches_only_its_ends,
           a_damaged_root_or_page_is_reported_or_harmless)

@@ -1,0 +1,64 @@
+#!/usr/bin/python3 -B
+"""Tests values of max-value-bytes, and elements of many megabytes, on default settings."""
+
+import os
+import random
+import sys
+from concurrent.futures import ThreadPoolExecutor
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, Error, arguments, check, check_equal, main, run_claims
+
+MB = 1 << 20
+
+
+def value_of(size):
+    """Return a value in which every page is different."""
+    return (random.randbytes(100003) * (size // 100003 + 1))[:size]
+
+
+def the_largest_value_passes_through_multi_and_a_script(cluster):
+    value = value_of(64 * MB)
+    with cluster[0].connect(120) as one, cluster[1].connect(120) as two:
+        replies = one.pipeline([("MULTI",), ("HSET", "h", "f", value), ("HLEN", "h"), ("EXEC",)])
+        check_equal(replies[-1], [1, 1], "EXEC")
+        check(one.call("EVAL", "return redis.call('HGET', KEYS[1], 'f')", 1, "h") == value, "the script's reply")
+        check_equal(two.call("HLEN", "h"), 1, "HLEN on another node")
+
+
+def several_clients_write_large_elements_at_once(cluster):
+    value = value_of(9 * MB)
+
+    def write_and_read(node, write, read, expected):
+        with node.connect(120) as client:
+            check(not isinstance(reply := client.call(*write), Error), f"{write[0]}: {reply}")
+            replies = client.pipeline([read, ("PING",), ("MULTI",), read, ("EXEC",)])
+            check(replies == [expected, "PONG", "OK", "QUEUED", [expected]], f"the replies of {read[0]}")
+    with ThreadPoolExecutor(3) as pool:
+        list(pool.map(lambda case: write_and_read(*case), [
+            (cluster[0], ("RPUSH", "l", "a", value, "b"), ("LRANGE", "l", 0, -1), [b"a", value, b"b"]),
+            (cluster[0], ("SADD", "s", value), ("SMEMBERS", "s"), [value]),
+            (cluster[1], ("XADD", "x", "1-1", "f", value), ("XRANGE", "x", "-", "+"), [[b"1-1", [b"f", value]]])]))
+
+
+def large_replies_wait_for_memory_and_for_their_client(cluster):
+    """Together, the reads exceed both the memory budget and client-output-max-bytes."""
+    with cluster[0].connect(120) as client:
+        value = client.call("LINDEX", "l", 1)
+        check_equal(client.call("CONFIG", "SET", "client-output-max-bytes", "12mb", "maxmemory-clients", "100mb"),
+                    "OK", "CONFIG SET")
+    with cluster[0].connect(120) as client:
+        replies = client.pipeline([("LINDEX", "l", 1), ("SRANDMEMBER", "s"), ("LINDEX", "l", 0)])
+        check(replies == [value, value, b"a"], f"the replies: {[reply[:99] for reply in replies]}")
+
+
+def body():
+    with Cluster(arguments().ringfort) as cluster:
+        run_claims([
+            the_largest_value_passes_through_multi_and_a_script,
+            several_clients_write_large_elements_at_once,
+            large_replies_wait_for_memory_and_for_their_client,
+        ], cluster)
+
+
+main(body)
