@@ -6,8 +6,9 @@ enum {
     BLOCK_SIZE = 1024,
     /* A small write replaces the aligned window around it, and cuts that out of a larger extent. */
     WINDOW_SIZE = TREE_PAGE_SIZE,
-    /* Each page costs an intent and a resolution, so a large write makes larger extents. */
-    EXTENT_SIZE_MAX = 64 * 1024,
+    /* Each page costs an intent and a resolution, so a large write makes larger extents. The first
+     * small write to one rewrites it, which must not cost more than three small writes. */
+    EXTENT_SIZE_MAX = 32 * 1024,
     /* Up to this size, rewriting one record is cheaper than writing a head and a page. */
     REWRITTEN_SIZE_MAX = 16 * 1024,
     ZEROS_STEP = 1024 * 1024,
