@@ -10,17 +10,23 @@ enum {
     FOOTER_SIZE = VERSION_SIZE + CHECKSUM_SIZE,
 };
 
-void rdb_payload_seal(struct buf *out, size_t start)
+static uint64_t checksum_of(const uint8_t *data, size_t size, struct rdb_prefix prefix)
 {
-    rdb_payload_seal_for(out, start, RDB_COMMON);
+    ASSERT(prefix.size <= size);
+    return crc64_update(prefix.checksum, (struct bytes){data + prefix.size, size - prefix.size});
 }
 
-void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect)
+void rdb_payload_seal(struct buf *out, size_t start)
+{
+    rdb_payload_seal_for(out, start, RDB_COMMON, (struct rdb_prefix){0});
+}
+
+void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect,
+                          struct rdb_prefix prefix)
 {
     ASSERT(start <= out->size);
     rdb_put_le(out, rdb_dialect_version(dialect), VERSION_SIZE);
-    rdb_put_le(out, crc64_update(0, (struct bytes){out->data + start, out->size - start}),
-               CHECKSUM_SIZE);
+    rdb_put_le(out, checksum_of(out->data + start, out->size - start, prefix), CHECKSUM_SIZE);
 }
 
 /* Read the integer of `size` bytes that begins `back` bytes before the end of a payload. */
@@ -34,9 +40,14 @@ static uint64_t read_footer(struct bytes payload, size_t back, unsigned size)
 
 bool rdb_payload_open(struct bytes payload, struct reader *contents)
 {
+    return rdb_payload_open_after(payload, (struct rdb_prefix){0}, contents);
+}
+
+bool rdb_payload_open_after(struct bytes payload, struct rdb_prefix prefix, struct reader *contents)
+{
     if (payload.size < FOOTER_SIZE ||
         read_footer(payload, CHECKSUM_SIZE, CHECKSUM_SIZE) !=
-            crc64_update(0, (struct bytes){payload.data, payload.size - CHECKSUM_SIZE})) {
+            checksum_of(payload.data, payload.size - CHECKSUM_SIZE, prefix)) {
         return false;
     }
     *contents = reader_of((struct bytes){payload.data, payload.size - FOOTER_SIZE});

@@ -13,13 +13,24 @@
 /* The most bytes that a payload adds to a string: type, length, version and checksum. */
 enum { RDB_OVERHEAD_MAX = 1 + 9 + 2 + 8 };
 
+/* The checksum of the first `size` bytes of a payload, which a caller has computed in steps. */
+struct rdb_prefix {
+    size_t size;
+    uint64_t checksum;
+};
+
 /* Append the footer for the contents that `out` has from offset `start` on. */
 void rdb_payload_seal(struct buf *out, size_t start);
 /* Do the same for contents that only the servers of `dialect` can read. */
-void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect);
+void rdb_payload_seal_for(struct buf *out, size_t start, enum rdb_dialect dialect,
+                          struct rdb_prefix prefix);
 /* Set `*contents` to the part of a payload before its footer. Return false if the checksum is
  * wrong. */
 MUST_CHECK bool rdb_payload_open(struct bytes payload, struct reader *contents);
+/* Do the same with a prefix that is empty or ends at least RDB_OVERHEAD_MAX bytes before the end.
+ */
+MUST_CHECK bool rdb_payload_open_after(struct bytes payload, struct rdb_prefix prefix,
+                                       struct reader *contents);
 /* Return true if an opened payload has a newer RDB version than Redis 7.0. */
 bool rdb_payload_is_newer(struct bytes payload);
 

@@ -1,6 +1,7 @@
 /* redis/types/generic/dump.c - DUMP and RESTORE, with Redis's payloads. */
 #include "redis/types/generic/dump.h"
 
+#include "redis/rdb/crc64.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/serialize.h"
 #include "redis/types/string_value.h"
@@ -14,6 +15,22 @@ struct restore {
     enum value_type type;
     struct rdb_input body;
 };
+
+/* In a transaction, compute the checksum of most of a large payload, and yield meanwhile. */
+static struct rdb_prefix checksum_in_steps(struct data_call *call, struct bytes payload)
+{
+    enum { STEP_SIZE = 64 * 1024, STEP_WORK = STEP_SIZE / 16 };
+    struct rdb_prefix prefix = {0};
+
+    while (call->context->view != NULL &&
+           payload.size - prefix.size >= STEP_SIZE + RDB_OVERHEAD_MAX) {
+        prefix.checksum =
+            crc64_update(prefix.checksum, (struct bytes){payload.data + prefix.size, STEP_SIZE});
+        prefix.size += STEP_SIZE;
+        data_charge(call, STEP_WORK);
+    }
+    return prefix;
+}
 
 /* ---- DUMP ---- */
 
@@ -41,7 +58,8 @@ void apply_dump(struct data_call *call)
     } else {
         dialect = serialize_collection(call, collection_open_found(call, &key), out);
     }
-    rdb_payload_seal_for(out, start, dialect);
+    const struct bytes contents = {out->data + start, out->size - start};
+    rdb_payload_seal_for(out, start, dialect, checksum_in_steps(call, contents));
     reply_wrap_bulk(call->reply, start);
 }
 
@@ -128,13 +146,13 @@ static bool check_result(struct reply *reply, enum rdb_result result)
     return result == RDB_OK;
 }
 
-static enum rdb_result open_payload(const struct data_call *call, struct restore *restore)
+static enum rdb_result open_payload(struct data_call *call, struct restore *restore)
 {
     struct bytes payload = call->argv[3];
 
     restore->body = (struct rdb_input){.arena = data_arena(call),
                                        .size_max = call->context->host.options->max_value_bytes};
-    if (!rdb_payload_open(payload, &restore->body.reader)) {
+    if (!rdb_payload_open_after(payload, checksum_in_steps(call, payload), &restore->body.reader)) {
         return RDB_BAD_CHECKSUM;
     }
     restore->type_byte = reader_u8(&restore->body.reader);
@@ -146,7 +164,7 @@ static enum rdb_result open_payload(const struct data_call *call, struct restore
 
 /* Parse a request up to the body of its payload, with the errors in Redis's order. `is_busy` tells
  * that the key exists and must not be replaced. Return false after replying with an error. */
-static bool parse_restore(const struct data_call *call, bool is_busy, struct restore *restore)
+static bool parse_restore(struct data_call *call, bool is_busy, struct restore *restore)
 {
     bool absolute = false;
     const char *error = parse_options(call, &absolute);
@@ -174,7 +192,7 @@ static bool read_string(const struct data_call *call, struct restore *restore,
     return check_result(call->reply, rdb_status(&restore->body));
 }
 
-bool dump_parse_plain_restore(const struct data_call *call, struct txn_value *value)
+bool dump_parse_plain_restore(struct data_call *call, struct txn_value *value)
 {
     struct restore restore;
 

@@ -11,7 +11,7 @@ bool dump_restore_is_plain(const struct bytes *argv, uint32_t argc);
 /* Parse such a request into `*value`, whose expiry may be in the past. `call` needs only the
  * arguments, the reply, and a context with options, time and scratch arena. Return false after
  * replying with an error. */
-MUST_CHECK bool dump_parse_plain_restore(const struct data_call *call, struct txn_value *value);
+MUST_CHECK bool dump_parse_plain_restore(struct data_call *call, struct txn_value *value);
 
 /* DUMP key: reply with the serialized value, or null. */
 void apply_dump(struct data_call *call);

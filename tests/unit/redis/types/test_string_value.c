@@ -275,6 +275,37 @@ TEST(a_sketch_and_a_payload_survive_pages)
 }
 END_TEST
 
+/* Return how often the command that `ask` has run last yields when it runs again. */
+static unsigned count_yields(struct world *world)
+{
+    unsigned count = 0;
+
+    (void)txn_view_begin(world->view);
+    buf_clear(&world->output);
+    while (program_execute(&world->host, buf_bytes(&world->program), world->view, &world->output) ==
+           TXN_EXECUTION_YIELD) {
+        count++;
+    }
+    return count;
+}
+
+TEST(the_checksum_of_a_large_payload_is_computed_in_steps)
+{
+    struct world *world = world_new();
+    uint8_t *data = filled(4 * MB);
+
+    (void)ask(world, (struct bytes){data, 4 * MB}, "SET k %%");
+    (void)ask(world, (struct bytes){0}, "DUMP k");
+    ck_assert_uint_ge(count_yields(world), 7);
+    (void)ask(world, bulk_of(ask(world, (struct bytes){0}, "DUMP k")), "RESTORE r 0 %% REPLACE");
+    ck_assert_uint_ge(count_yields(world), 7);
+    ck_assert(
+        bytes_equal(bulk_of(ask(world, (struct bytes){0}, "GET r")), (struct bytes){data, 4 * MB}));
+    mem_free(data);
+    world_free(world);
+}
+END_TEST
+
 TEST(bitop_checks_the_number_of_its_sources)
 {
     struct world *world = world_new();
@@ -288,4 +319,5 @@ END_TEST
 UNIT_MAIN(random_edits_agree_with_an_array_of_bytes, a_small_edit_uses_few_bytes_of_a_large_string,
           holes_cost_nothing, max_value_bytes_limits_the_stored_bytes_of_a_growing_string,
           a_paged_string_is_a_string_to_every_command, a_sketch_and_a_payload_survive_pages,
+          the_checksum_of_a_large_payload_is_computed_in_steps,
           bitop_checks_the_number_of_its_sources)
