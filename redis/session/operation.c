@@ -495,6 +495,7 @@ static void operation_complete(struct clients *clients, uint64_t token,
         clients->stats.hits += result->found;
         clients->stats.misses += !result->found;
     }
+    call->value_bytes = MAX(call->value_bytes, (uint64_t)result->value.size);
     if (result->outcome == OUTCOME_NO_QUORUM &&
         call->consistency.waited_ms + result->waited_ms >= call->consistency.timeout_ms) {
         call->timed_out = true;
