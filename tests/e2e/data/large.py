@@ -16,7 +16,7 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
 
 LARGE = 256 * 1024       # large-value-bytes
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
-PAGE = 64 * 1024
+PAGE = 32 * 1024
 MARK = b"gone-without-trace"
 
 
