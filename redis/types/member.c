@@ -500,9 +500,11 @@ static void reply_distinct(const struct sample *sample, uint64_t count, uint64_t
 static struct element draw_member(const struct sample *sample, uint64_t *slots, size_t slots_count)
 {
     struct collection *collection = sample->collection;
+    uint64_t stored = count_members(collection, sample->type);
 
-    for (;;) {
-        uint64_t rank = member_random_below(sample->call, count_members(collection, sample->type));
+    /* Unless the index is wrong, the chance that all these draws fail is below e^-64. */
+    for (uint64_t draws = 0; draws / 64 < stored; draws++) {
+        uint64_t rank = member_random_below(sample->call, stored);
         struct element member = member_at(collection, rank);
         if ((collection_ttls(collection)->count == 0 ||
              !has_expired(member_decode(collection, member.value),
@@ -511,25 +513,30 @@ static struct element draw_member(const struct sample *sample, uint64_t *slots, 
             return member;
         }
     }
+    collection_fail_corrupt(collection);
 }
 
-/* Reply with `count` different members of `total`, among which expired ones are stored. Most of
- * them are picked in one pass (Knuth, TAOCP 3.4.2, Algorithm S), and a few by drawing. */
-static void reply_distinct_unexpired(const struct sample *sample, uint64_t count, uint64_t total)
+/* Reply with `count` of the `total` members, in one pass (Knuth, TAOCP 3.4.2, Algorithm S). */
+static void reply_in_order(const struct sample *sample, uint64_t count, uint64_t total)
 {
-    struct data_call *call = sample->call;
+    struct member_iterator members = member_iterate(sample->call, sample->collection, sample->type);
 
-    if (count > total / 2) {
-        struct member_iterator members = member_iterate(call, sample->collection, sample->type);
-        for (struct element member; count > 0 && member_next(&members, &member); total--) {
-            if (member_random_below(call, total) < count) {
-                reply_sampled(sample, member);
-                count--;
-            }
+    for (struct element member; count > 0; total--) {
+        if (!member_next(&members, &member)) {
+            collection_fail_corrupt(sample->collection);
         }
-        return;
+        if (count == total || member_random_below(sample->call, total) < count) {
+            reply_sampled(sample, member);
+            count--;
+        }
     }
-    uint64_t *slots = data_alloc_array(call, 2 * count, sizeof(*slots));
+}
+
+/* Reply with `count` different members, which are at most half of those that have not expired. */
+static void reply_drawn(const struct sample *sample, uint64_t count)
+{
+    uint64_t *slots = data_alloc_array(sample->call, 2 * count, sizeof(*slots));
+
     memset(slots, 0, 2 * count * sizeof(*slots));
     for (uint64_t i = 0; i < count; i++) {
         reply_sampled(sample, draw_member(sample, slots, 2 * count));
@@ -542,19 +549,17 @@ static void reply_sample(const struct sample *sample, int64_t count)
     struct data_call *call = sample->call;
     uint64_t total = member_count(call, sample->collection, sample->type);
     uint64_t size = count < 0 && total > 0 ? (uint64_t)-count : MIN((uint64_t)count, total);
+    bool has_expired_members = total < count_members(sample->collection, sample->type);
 
     reply_array(call->reply, sample->with_values && call->reply->resp < 3 ? 2 * size : size);
     if (count < 0) {
         for (uint64_t i = 0; i < size; i++) {
             reply_sampled(sample, draw_member(sample, NULL, 0));
         }
-    } else if (size == total) {
-        struct member_iterator members = member_iterate(call, sample->collection, sample->type);
-        for (struct element member; member_next(&members, &member);) {
-            reply_sampled(sample, member);
-        }
-    } else if (size > 0 && total < count_members(sample->collection, sample->type)) {
-        reply_distinct_unexpired(sample, size, total);
+    } else if (size == total || (has_expired_members && size > total / 2)) {
+        reply_in_order(sample, size, total);
+    } else if (size > 0 && has_expired_members) {
+        reply_drawn(sample, size);
     } else if (size > 0) {
         reply_distinct(sample, size, total);
     }

@@ -616,6 +616,12 @@ def seeds_rdb():
     for body in rdb.VALID + [newer for newer, _ in rdb.NEWER]:
         if len(body) < 200:
             seed("rdb", rdb.file(b"\xfa" + rdb.string(b"repl-stream-db", b"3") + b"\xfb\x01\x00\xf9\x01" + rdb.keyed(b"k", body)))
+    for server in ("redis-8.8", "valkey-9.1"):
+        with open(os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "data", "recorded", server + ".rdb"), "rb") as file:
+            seed("rdb", file.read())
+    for body in (b"\x16\x01" + rdb.string(b"f", b"v") + b"\x05" + bytes(7), b"\x19" + bytes(8) + rdb.listpack([b"f", b"v", 5]),
+                 b"\x18\x07" + bytes(7) + b"\x02\x03" + rdb.string(b"f", b"v") + b"\x00" + rdb.string(b"g", b"w")):
+        seed("rdb", body)
     seed("rdb", rdb.UNSUPPORTED_FILE)
     seed("rdb", rdb.UNSUPPORTED_FILE[:-12])
     seed("rdb", rdb.file(b"\xf5" + rdb.string(b"code") + b"\xf3\x01j\x01\x00\x05\xf4\x01\x02\x03\xf7\x01\x02\x02\x00" +

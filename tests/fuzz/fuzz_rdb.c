@@ -120,7 +120,8 @@ static void fuzz_object(const uint8_t *data, size_t size)
     prng_init(&prng, 1);
     struct world world = {
         .host = {.options = &options, .index = &index, .runners = runners},
-        .view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000, .prng = &prng}),
+        .view = txn_view_new(
+            &(struct txn_view_options){.now_ms = 0 /* No field expires. */, .prng = &prng}),
     };
     arena_init(&world.arena, 4096);
     buf_init(&payload, OUTPUT_SIZE_MAX);

@@ -139,7 +139,7 @@ TEST(a_hash_follows_a_model_of_its_ttls)
         }
         for (unsigned i = 0; round == 100 && i < FIELDS; i++) {
             run(world, "HPEXPIRE h 1 FIELDS 1 f%u", i);
-            expiries[i] = expiries[i] == ABSENT ? ABSENT : now_ms + 1;
+            expiries[i] = expiries[i] == 0 || expiries[i] > now_ms ? now_ms + 1 : ABSENT;
         }
         world_wait(world, (int64_t)prng_below(prng, 20));
         check_hash(world, expiries);
