@@ -49,6 +49,20 @@ static bool is_indexed(const struct quorum *quorum, struct table due, struct byt
     return false;
 }
 
+/* Return the earliest time by which a node removes data. Some nodes may still ignore a jump of the
+ * clocks, which the others have followed. */
+static int64_t slowest_clock_ms(const struct sim *sim)
+{
+    int64_t slowest_ms = INT64_MAX;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (!member_has_left(sim, i)) {
+            slowest_ms = MIN(slowest_ms, wall_clock_ms(&node_quorum(sim->nodes[i].core)->env));
+        }
+    }
+    return slowest_ms;
+}
+
 /* Return what is wrong with the expiry of a hash's fields, or NULL. A field that expires soon is
  * awaited, so that its removal is seen. */
 static const char *check_fields(const struct sim *sim, const struct quorum *quorum,
@@ -60,7 +74,7 @@ static const char *check_fields(const struct sim *sim, const struct quorum *quor
     if (first_ms == 0 || !collections_are_guaranteed(sim)) {
         return NULL;
     }
-    if (first_ms <= wall_clock_ms(&quorum->env) + FIELD_TTL_MAX_MS) {
+    if (first_ms <= slowest_clock_ms(sim) + FIELD_TTL_MAX_MS) {
         return "still stores";
     }
     return is_indexed(quorum, due, key, first_ms) ? NULL : "will not visit";
