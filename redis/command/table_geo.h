@@ -48,20 +48,25 @@
      "[order<=asc:ASC|=desc:DESC>]",
      PATH_COLLECTION_READ, run_read_head, GEO_RADIUS_BY_MEMBER, apply_geosearch},
     {"geosearch", -7, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "6.2.0", "geo",
-     "Lists the members in a circle or a box.",
-     "key:key from<FROMMEMBER=member:string|FROMLONLAT=longitude_latitude(longitude:double "
-     "latitude:double)> by<circle(BYRADIUS=radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|"
-     "box(BYBOX=width:double height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)> [order<=asc:ASC|"
-     "=desc:DESC>] [count(COUNT=count:integer [=any:ANY])] [=withcoord:WITHCOORD] "
+     "Lists the members in a circle, a box or a polygon.",
+     "key:key "
+     "[from<FROMMEMBER=member:string|FROMLONLAT=longitude_latitude(longitude:double "
+     "latitude:double)>] by<circle(BYRADIUS=radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|"
+     "box(BYBOX=width:double height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|"
+     "polygon(BYPOLYGON=num-vertices:integer vertex(longitude:double latitude:double)...)@9.0.0> "
+     "[order<=asc:ASC|=desc:DESC>] "
+     "[count(COUNT=count:integer [=any:ANY])] [=withcoord:WITHCOORD] "
      "[=withdist:WITHDIST] [=withhash:WITHHASH]",
      PATH_COLLECTION_READ, run_read_head, GEO_SEARCH, apply_geosearch},
     {"geosearchstore", -8, WRITE, "write denyoom", "write geo slow", 1, 2, 1, "OW update", "",
      "6.2.0", "geo",
      "Writes the result of GEOSEARCH to a key.",
-     "destination:key source:key1 from<FROMMEMBER=member:string|"
-     "FROMLONLAT=longitude_latitude(longitude:double latitude:double)> "
-     "by<circle(BYRADIUS=radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|box(BYBOX=width:double "
-     "height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)> [order<=asc:ASC|=desc:DESC>] "
+     "destination:key source:key1 "
+     "[from<FROMMEMBER=member:string|FROMLONLAT=longitude_latitude(longitude:double "
+     "latitude:double)>] by<circle(BYRADIUS=radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|"
+     "box(BYBOX=width:double height:double unit<=m:M|=km:KM|=ft:FT|=mi:MI>)|"
+     "polygon(BYPOLYGON=num-vertices:integer vertex(longitude:double latitude:double)...)@9.0.0> "
+     "[order<=asc:ASC|=desc:DESC>] "
      "[count(COUNT=count:integer [=any:ANY])] [=storedist:STOREDIST]",
      PATH_TRANSACTION, NULL, GEO_SEARCH_STORE, apply_geosearch, "RO access"},
     /* clang-format on */

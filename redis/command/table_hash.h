@@ -104,7 +104,8 @@
     {"hscan", -3, ACCESS, "readonly", "read hash slow", 1, 1, 1, "RO access",
      "nondeterministic_output", "2.8.0", "hash",
      "Returns the next fields and values of a hash, and a cursor.",
-     "key:key cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer]",
+     "key:key cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] "
+     "[=novalues:NOVALUES@7.4.0]",
      PATH_COLLECTION_READ, run_read_head, 0, apply_hscan},
     {"hset", -4, WRITE, "write denyoom fast", "write hash fast", 1, 1, 1, "RW update", "", "2.0.0",
      "hash",

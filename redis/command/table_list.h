@@ -2,7 +2,7 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"blmove", 6, WRITE | EXCLUSIVE, "write denyoom noscript blocking", "write list slow blocking",
+    {"blmove", 6, WRITE | EXCLUSIVE, "write denyoom blocking", "write list slow blocking",
      1, 2, 1, "RW access delete", "", "6.2.0", "list",
      "Like LMOVE, but waits until the source has an element.",
      "source:key destination:key1 wherefrom<=left:LEFT|=right:RIGHT> "
@@ -13,15 +13,15 @@
      "Like LMPOP, but waits until one of the lists has an element.",
      "timeout:double numkeys:integer key:key... where<=left:LEFT|=right:RIGHT> "
      "[COUNT=count:integer]", PATH_BLOCKING, NULL, 0, apply_lmpop, .keys = KEYS_COUNT_AT_2},
-    {"blpop", -3, DELETE | EXCLUSIVE, "write noscript blocking", "write list slow blocking", 1, -2,
+    {"blpop", -3, DELETE | EXCLUSIVE, "write blocking", "write list slow blocking", 1, -2,
      1, "RW access delete", "", "2.0.0", "list",
      "Waits until one of the lists has an element, then removes and returns its first one.",
      "key:key... timeout:double", PATH_BLOCKING, NULL, 0, apply_list_blocking_pop},
-    {"brpop", -3, DELETE | EXCLUSIVE, "write noscript blocking", "write list slow blocking", 1, -2,
+    {"brpop", -3, DELETE | EXCLUSIVE, "write blocking", "write list slow blocking", 1, -2,
      1, "RW access delete", "", "2.0.0", "list",
      "Waits until one of the lists has an element, then removes and returns its last one.",
      "key:key... timeout:double", PATH_BLOCKING, NULL, LIST_RIGHT, apply_list_blocking_pop},
-    {"brpoplpush", 4, WRITE | EXCLUSIVE, "write denyoom noscript blocking",
+    {"brpoplpush", 4, WRITE | EXCLUSIVE, "write denyoom blocking",
      "write list slow blocking", 1, 2, 1, "RW access delete", "", "2.2.0", "list",
      "Like RPOPLPUSH, but waits until the source has an element.",
      "source:key destination:key1 timeout:double",

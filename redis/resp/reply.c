@@ -1,7 +1,10 @@
 #include "redis/resp/reply.h"
 
+#include <float.h>
+#include <math.h>
 #include <stdarg.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 
 enum { ERROR_TEXT_MAX = 1024, LONG_BULK_SIZE = 256 * 1024 };
@@ -224,12 +227,68 @@ void reply_bool(struct reply *reply, bool value)
     }
 }
 
+/* The number d.ddd * 10^exponent. */
+struct decimal {
+    char digits[DBL_DECIMAL_DIG + 1]; /* Without the point and without trailing zeros. */
+    int count, exponent;
+};
+
+/* Return the shortest decimal that identifies a positive, finite double. */
+static struct decimal decimal_of(double value)
+{
+    /* A normal double preserves any decimal of DBL_DIG digits, so a shorter one ends in zeros. */
+    struct decimal decimal = {.count = isnormal(value) ? DBL_DIG - 1 : 0};
+    char text[REPLY_DOUBLE_SIZE];
+
+    do {
+        snprintf(text, sizeof(text), "%#.*e", decimal.count++, value);
+    } while (decimal.count < DBL_DECIMAL_DIG && strtod(text, NULL) != value);
+    decimal.exponent = (int)strtol(text + decimal.count + 2, NULL, 10);
+    text[1] = text[0];
+    while (text[decimal.count] == '0') {
+        decimal.count--;
+    }
+    memcpy(decimal.digits, text + 1, (size_t)decimal.count);
+    return decimal;
+}
+
+/* Write a decimal with an exponent if its last digit is far from the point. */
+static void format_decimal(struct decimal decimal, char *text, size_t size)
+{
+    static const char ZEROS[] = "0000000";
+    const char *digits = decimal.digits;
+    int whole = decimal.exponent + 1, fraction = decimal.count - whole; /* Numbers of digits. */
+
+    if (fraction <= 0 && fraction >= -7) {
+        snprintf(text, size, "%s%.*s", digits, -fraction, ZEROS);
+    } else if (fraction < 0 || (fraction >= 7 && abs(decimal.exponent) >= 4)) {
+        snprintf(text, size, "%c%s%se%+d", digits[0], decimal.count > 1 ? "." : "", digits + 1,
+                 decimal.exponent);
+    } else if (whole > 0) {
+        snprintf(text, size, "%.*s.%s", whole, digits, digits + whole);
+    } else {
+        snprintf(text, size, "0.%.*s%s", -whole, ZEROS, digits);
+    }
+}
+
+const char *reply_format_double(double value, char text[REPLY_DOUBLE_SIZE])
+{
+    if (value == 0 || !isfinite(value)) {
+        snprintf(text, REPLY_DOUBLE_SIZE, "%g", isnan(value) ? fabs(value) : value);
+    } else if (fabs(value) <= 0x1p62 && value == floor(value)) {
+        snprintf(text, REPLY_DOUBLE_SIZE, "%lld", (long long)value);
+    } else {
+        text[0] = '-';
+        format_decimal(decimal_of(fabs(value)), text + (value < 0), REPLY_DOUBLE_SIZE - 1);
+    }
+    return text;
+}
+
 void reply_double(struct reply *reply, double value)
 {
-    char text[40];
+    char text[REPLY_DOUBLE_SIZE];
 
-    snprintf(text, sizeof(text), "%.17g", value);
-    reply_double_text(reply, text);
+    reply_double_text(reply, reply_format_double(value, text));
 }
 
 void reply_double_text(struct reply *reply, const char *text)

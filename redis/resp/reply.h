@@ -7,7 +7,7 @@
 
 #include "base/bytes.h"
 
-enum { REPLY_ERRORS_MAX = 16, REPLY_PREFIX_SIZE = 20 };
+enum { REPLY_ERRORS_MAX = 16, REPLY_PREFIX_SIZE = 20, REPLY_DOUBLE_SIZE = 32 };
 
 /* The kinds of error that the metrics count. Scripts can invent prefixes, so the set is fixed. */
 enum error_kind {
@@ -81,7 +81,10 @@ void reply_null(struct reply *reply);
 void reply_null_array(struct reply *reply);
 /* Append a boolean, which is the integer 1 or 0 in RESP2. */
 void reply_bool(struct reply *reply, bool value);
-/* Append a double with 17 significant digits, which is a bulk string in RESP2. */
+/* Write `value` to `text` in the notation of Redis 7.2, with the fewest digits that strtod converts
+ * back to the same double. Return `text`. */
+const char *reply_format_double(double value, char text[REPLY_DOUBLE_SIZE]);
+/* Append a double in the notation of reply_format_double, which is a bulk string in RESP2. */
 void reply_double(struct reply *reply, double value);
 /* Append a double that the caller has formatted. */
 void reply_double_text(struct reply *reply, const char *text);

@@ -463,6 +463,11 @@ static bool parse_lpos_option(struct data_call *call, uint32_t at, struct lpos_o
     if (!data_parse_i64(call->reply, call->argv[at + 1], &options->rank)) {
         return false;
     }
+    if (options->rank == INT64_MIN) {
+        reply_error(call->reply, "ERR value is out of range, value must between "
+                                 "-9223372036854775807 and 9223372036854775807");
+        return false;
+    }
     if (options->rank == 0) {
         reply_error(call->reply,
                     "ERR RANK can't be zero: use 1 to start from the first match, 2 from the "

@@ -269,7 +269,7 @@ bool member_next(struct member_iterator *iterator, struct element *member)
 struct scan {
     uint64_t cursor; /* The lowest hash to return. */
     uint64_t count;
-    bool has_pattern;
+    bool has_pattern, omits_values;
     struct bytes pattern;
 };
 
@@ -292,23 +292,37 @@ bool member_parse_cursor(struct reply *reply, struct bytes text, uint64_t *curso
     return true;
 }
 
-/* Parse [MATCH pattern] [COUNT count]. Return false after replying with an error. */
-static bool parse_scan_options(struct data_call *call, struct scan *scan)
+const char *member_scan_option_error(struct bytes option)
 {
-    for (uint32_t i = 3; i < call->argc; i += 2) {
+    return bytes_match_option(option, "NOVALUES") ? "ERR NOVALUES option can only be used in HSCAN"
+           : bytes_match_option(option, "NOSCORES")
+               ? "ERR NOSCORES option can only be used in ZSCAN"
+               : ERROR_SYNTAX;
+}
+
+/* Parse the options of member_scan. Return false after replying with an error. */
+static bool parse_scan_options(struct data_call *call, enum value_type type, struct scan *scan)
+{
+    for (uint32_t i = 3; i < call->argc; i++) {
+        struct bytes option = call->argv[i];
         bool has_value = i + 1 < call->argc;
         int64_t count = 0;
-        if (has_value && bytes_match_option(call->argv[i], "MATCH")) {
-            scan->pattern = call->argv[i + 1];
+        if (type != VALUE_SET &&
+            bytes_match_option(option, type == VALUE_HASH ? "NOVALUES" : "NOSCORES")) {
+            scan->omits_values = true;
+            continue;
+        }
+        if (has_value && bytes_match_option(option, "MATCH")) {
+            scan->pattern = call->argv[++i];
             scan->has_pattern = !bytes_equal(scan->pattern, BYTES_LITERAL("*"));
             continue;
         }
-        if (has_value && bytes_match_option(call->argv[i], "COUNT") &&
-            !data_parse_i64(call->reply, call->argv[i + 1], &count)) {
+        if (has_value && bytes_match_option(option, "COUNT") &&
+            !data_parse_i64(call->reply, call->argv[++i], &count)) {
             return false;
         }
         if (count < 1) {
-            reply_error(call->reply, ERROR_SYNTAX);
+            reply_error(call->reply, member_scan_option_error(option));
             return false;
         }
         scan->count = (uint64_t)count;
@@ -372,7 +386,7 @@ static bool filter_members(struct data_call *call, struct bytes pattern, struct 
 
 void member_scan(struct data_call *call, const struct member_type *type)
 {
-    struct scan scan = {.count = SCAN_COUNT_DEFAULT};
+    struct scan scan = {.count = SCAN_COUNT_DEFAULT, .omits_values = type->reply_value == NULL};
     struct member_list list = {0};
 
     if (!member_parse_cursor(call->reply, call->argv[2], &scan.cursor)) {
@@ -383,7 +397,8 @@ void member_scan(struct data_call *call, const struct member_type *type)
         return;
     }
     uint64_t total = count_members(collection, type);
-    if (total > 0 && !parse_scan_options(call, &scan)) { /* Redis ignores them without a key. */
+    /* Redis ignores the options without a key. */
+    if (total > 0 && !parse_scan_options(call, type->type, &scan)) {
         return;
     }
     if (total == 0 || type->list_small(call, collection, &list)) {
@@ -396,10 +411,10 @@ void member_scan(struct data_call *call, const struct member_type *type)
     }
     reply_array(call->reply, 2);
     reply_bulk_u64(call->reply, scan.cursor);
-    reply_array(call->reply, type->reply_value != NULL ? 2 * list.count : list.count);
+    reply_array(call->reply, scan.omits_values ? list.count : 2 * list.count);
     for (size_t i = 0; i < list.count; i++) {
         reply_bulk(call->reply, list.items[i].key);
-        if (type->reply_value != NULL) {
+        if (!scan.omits_values) {
             type->reply_value(call, collection, list.items[i].value, true /* in_scan */);
         }
         data_charge(call, 1);

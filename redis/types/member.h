@@ -61,9 +61,11 @@ bool member_next(struct member_iterator *iterator, struct element *member);
 /* Parse the cursor of any scan command as Redis does: a NUL byte ends it, a sign is allowed, and an
  * empty string is 0. Return false after replying with an error. */
 bool member_parse_cursor(struct reply *reply, struct bytes text, uint64_t *cursor);
-/* Run HSCAN, SSCAN or ZSCAN key cursor [MATCH pattern] [COUNT count]. A small collection is
- * returned in one call. Errors: an invalid cursor or option, WRONGTYPE, and a pattern that is too
- * expensive. */
+/* Return the error of any scan command for an option that it does not have. */
+const char *member_scan_option_error(struct bytes option);
+/* Run HSCAN, SSCAN or ZSCAN key cursor [MATCH pattern] [COUNT count], with [NOVALUES] for a hash
+ * and [NOSCORES] for a sorted set. A small collection is returned in one call. Errors: an invalid
+ * cursor or option, WRONGTYPE, and a pattern that is too expensive. */
 void member_scan(struct data_call *call, const struct member_type *type);
 /* Run HRANDFIELD, SRANDMEMBER or ZRANDMEMBER key [count [values_option]]. Every member is equally
  * likely. Errors: an invalid count or option, and WRONGTYPE. */

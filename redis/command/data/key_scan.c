@@ -521,7 +521,7 @@ static bool scan_options(struct invocation *in, struct key_scan *scan)
         } else if (bytes_match_option(word, "TYPE") && has_value) {
             scan->skipped_types = types_other_than(value);
         } else {
-            invocation_syntax_error(in);
+            reply_error(&in->reply, member_scan_option_error(word));
             return false;
         }
     }

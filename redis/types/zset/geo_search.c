@@ -13,7 +13,7 @@ struct search {
     enum geo_form form;
     struct collection *source;
     struct geo_area area;
-    bool from_member, from_point, by_radius; /* The options of GEOSEARCH that were given. */
+    bool from_member, from_point; /* The options of GEOSEARCH that were given. */
     bool with_distance, with_hash, with_point;
     enum order order;
     uint64_t count;                  /* The most matches to return; 0: all. */
@@ -56,6 +56,7 @@ static bool parse_member(struct data_call *call, uint32_t at, struct search *sea
 
 static bool parse_radius(struct data_call *call, uint32_t at, struct geo_area *area)
 {
+    area->shape = GEO_CIRCLE;
     if (!score_parse(call, call->argv[at], "ERR need numeric radius", &area->radius)) {
         return false;
     }
@@ -67,6 +68,7 @@ static bool parse_radius(struct data_call *call, uint32_t at, struct geo_area *a
 
 static bool parse_box(struct data_call *call, uint32_t at, struct geo_area *area)
 {
+    area->shape = GEO_BOX;
     if (!score_parse(call, call->argv[at], "ERR need numeric width", &area->width) ||
         !score_parse(call, call->argv[at + 1], "ERR need numeric height", &area->height)) {
         return false;
@@ -75,6 +77,28 @@ static bool parse_box(struct data_call *call, uint32_t at, struct geo_area *area
         return fail(call, "ERR height or width cannot be negative");
     }
     return geo_parse_unit(call, call->argv[at + 2], &area->unit_m);
+}
+
+/* Parse the number of vertices at `*at` and the vertices, and move `*at` past them. */
+static bool parse_polygon(struct data_call *call, uint32_t *at, struct geo_area *area)
+{
+    int64_t count;
+
+    if (!bytes_to_i64(call->argv[(*at)++], &count) || count < INT32_MIN || count > INT32_MAX) {
+        return fail(call, "ERR invalid number of vertices");
+    }
+    if (count < 3 || count > (call->argc - *at) / 2) {
+        return fail(call, "ERR GEOSEARCH BYPOLYGON must have at least 3 vertices");
+    }
+    struct geo_point *vertices = data_alloc_array(call, (uint64_t)count, sizeof(*vertices));
+    for (int64_t i = 0; i < count; i++, *at += 2) {
+        data_charge(call, 1);
+        if (!geo_parse_point(call, *at, &vertices[i])) {
+            return false;
+        }
+    }
+    *area = geohash_polygon(vertices, (size_t)count);
+    return true;
 }
 
 static bool parse_count(struct data_call *call, uint32_t at, uint64_t *count)
@@ -104,22 +128,27 @@ static bool take_option(const struct data_call *call, uint32_t *at, const char *
 static bool parse_search_option(struct data_call *call, uint32_t *at, struct search *search)
 {
     uint32_t values = *at + 1;
+    enum geo_shape shape = search->area.shape;
+    bool has_shape = shape != GEO_SHAPE_NONE;
 
-    if (!search->from_point && take_option(call, at, "FROMMEMBER", 1)) {
+    if (!search->from_point && shape != GEO_POLYGON && take_option(call, at, "FROMMEMBER", 1)) {
         search->from_member = true;
         return parse_member(call, values, search);
     }
-    if (!search->from_member && take_option(call, at, "FROMLONLAT", 2)) {
+    if (!search->from_member && shape != GEO_POLYGON && take_option(call, at, "FROMLONLAT", 2)) {
         search->from_point = true;
         return geo_parse_point(call, values, &search->area.center);
     }
-    if (!search->area.is_box && take_option(call, at, "BYRADIUS", 2)) {
-        search->by_radius = true;
+    if ((!has_shape || shape == GEO_CIRCLE) && take_option(call, at, "BYRADIUS", 2)) {
         return parse_radius(call, values, &search->area);
     }
-    if (!search->by_radius && take_option(call, at, "BYBOX", 3)) {
-        search->area.is_box = true;
+    if ((!has_shape || shape == GEO_BOX) && take_option(call, at, "BYBOX", 3)) {
         return parse_box(call, values, &search->area);
+    }
+    if ((!has_shape || shape == GEO_POLYGON) && !search->from_member && !search->from_point &&
+        take_option(call, at, "BYPOLYGON", 2)) {
+        *at = values;
+        return parse_polygon(call, at, &search->area);
     }
     if (search->form == GEO_SEARCH_STORE && take_option(call, at, "STOREDIST", 0)) {
         search->stores_distance = true;
@@ -169,16 +198,17 @@ static bool check_options(struct data_call *call, const struct search *search)
             search->form == GEO_SEARCH_STORE ? "GEOSEARCHSTORE" : "STORE option in GEORADIUS");
         return false;
     }
-    if (search->form >= GEO_SEARCH && !search->from_member && !search->from_point) {
+    if (search->form >= GEO_SEARCH && !search->from_member && !search->from_point &&
+        search->area.shape != GEO_POLYGON) {
         reply_error_with_argument(
             call->reply, "ERR exactly one of FROMMEMBER or FROMLONLAT can be specified for ",
             call->argv[0], "");
         return false;
     }
-    if (search->form >= GEO_SEARCH && !search->by_radius && !search->area.is_box) {
-        reply_error_with_argument(call->reply,
-                                  "ERR exactly one of BYRADIUS and BYBOX can be specified for ",
-                                  call->argv[0], "");
+    if (search->form >= GEO_SEARCH && search->area.shape == GEO_SHAPE_NONE) {
+        reply_error_with_argument(
+            call->reply, "ERR exactly one of BYRADIUS, BYBOX and BYPOLYGON can be specified for ",
+            call->argv[0], "");
         return false;
     }
     return !search->any || search->count > 0 ||
@@ -259,6 +289,7 @@ static struct matches find_matches(struct data_call *call, const struct search *
         struct match match;
         while (matches.count < enough && zset_next(&iterator, &match.entry)) {
             struct geo_point point = geohash_decode(match.entry.score);
+            data_charge_bytes(call, search->area.vertices_count * sizeof(point));
             if (geohash_contains(&search->area, point, &match.distance_m)) {
                 add_match(call, &matches, match);
             }

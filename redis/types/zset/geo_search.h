@@ -12,6 +12,6 @@ enum geo_form { GEO_RADIUS, GEO_RADIUS_BY_MEMBER, GEO_SEARCH, GEO_SEARCH_STORE }
 
 /* GEORADIUS[_RO], GEORADIUSBYMEMBER[_RO], GEOSEARCH and GEOSEARCHSTORE: reply with the matches, or
  * replace the destination by them and reply with their number. No match deletes the destination.
- * Errors: WRONGTYPE, an invalid position, size, unit or count, a center that is no member, and
- * options that are unknown, missing or incompatible. */
+ * Errors: WRONGTYPE, an invalid position, size, polygon, unit or count, a center that is no member,
+ * and options that are unknown, missing or incompatible. */
 void apply_geosearch(struct data_call *call);

@@ -148,16 +148,60 @@ double geohash_distance(struct geo_point a, struct geo_point b)
     return 2 * EARTH_RADIUS_M * asin(fmin(sqrt(haversine), 1));
 }
 
-bool geohash_contains(const struct geo_area *area, struct geo_point point, double *distance)
+/* ---- Areas ---- */
+
+struct geo_area geohash_polygon(const struct geo_point *vertices, size_t count)
+{
+    double x = 0, y = 0, z = 0;
+
+    for (size_t i = 0; i < count; i++) {
+        double longitude = radians(vertices[i].longitude), latitude = radians(vertices[i].latitude);
+        x += cos(latitude) * cos(longitude);
+        y += cos(latitude) * sin(longitude);
+        z += sin(latitude);
+    }
+    return (struct geo_area){
+        .shape = GEO_POLYGON,
+        .center = {atan2(y, x) / RADIANS_PER_DEGREE,
+                   atan2(z, sqrt(x * x + y * y)) / RADIANS_PER_DEGREE},
+        .unit_m = 1,
+        .vertices = vertices,
+        .vertices_count = count,
+    };
+}
+
+/* Return true if a ray from `point` to the east crosses an odd number of sides (Shimrat, 1962). */
+static bool polygon_contains(const struct geo_area *area, struct geo_point point)
+{
+    struct geo_point from = area->vertices[area->vertices_count - 1];
+    size_t crossings = 0;
+
+    for (size_t i = 0; i < area->vertices_count; from = area->vertices[i++]) {
+        struct geo_point to = area->vertices[i];
+        if ((from.latitude > point.latitude) != (to.latitude > point.latitude)) {
+            double share = (point.latitude - to.latitude) / (from.latitude - to.latitude);
+            crossings += point.longitude < to.longitude + share * (from.longitude - to.longitude);
+        }
+    }
+    return crossings % 2 == 1;
+}
+
+static bool box_contains(const struct geo_area *area, struct geo_point point)
 {
     struct geo_point abreast = {area->center.longitude, point.latitude};
 
-    if (area->is_box && (meridian_distance(point, area->center) > area->height * area->unit_m / 2 ||
-                         geohash_distance(point, abreast) > area->width * area->unit_m / 2)) {
+    return meridian_distance(point, area->center) <= area->height * area->unit_m / 2 &&
+           geohash_distance(point, abreast) <= area->width * area->unit_m / 2;
+}
+
+bool geohash_contains(const struct geo_area *area, struct geo_point point, double *distance)
+{
+    if ((area->shape == GEO_BOX && !box_contains(area, point)) ||
+        (area->shape == GEO_POLYGON && !polygon_contains(area, point))) {
         return false;
     }
     *distance = geohash_distance(area->center, point);
-    return area->is_box || *distance <= area->radius * area->unit_m;
+    return area->shape != GEO_CIRCLE || *distance <= area->radius * area->unit_m;
 }
 
 /* ---- Covering an area ---- */
@@ -172,12 +216,29 @@ static struct cell neighbour(struct cell cell, int east, int north)
     return cell;
 }
 
-/* Return the bounding box of an area, which is widest at the edge that is nearer to a pole. */
+static struct rectangle polygon_bounds(const struct geo_area *area)
+{
+    struct rectangle bounds = {INFINITY, -INFINITY, INFINITY, -INFINITY};
+
+    for (size_t i = 0; i < area->vertices_count; i++) {
+        bounds.west = fmin(bounds.west, area->vertices[i].longitude);
+        bounds.east = fmax(bounds.east, area->vertices[i].longitude);
+        bounds.south = fmin(bounds.south, area->vertices[i].latitude);
+        bounds.north = fmax(bounds.north, area->vertices[i].latitude);
+    }
+    return bounds;
+}
+
+/* Return the bounding box of an area. A circle or a box is widest at the edge nearer to a pole. */
 static struct rectangle bounds_of(const struct geo_area *area)
 {
+    if (area->shape == GEO_POLYGON) {
+        return polygon_bounds(area);
+    }
     struct geo_point center = area->center;
-    double half_width_m = area->unit_m * (area->is_box ? area->width / 2 : area->radius);
-    double half_height_m = area->unit_m * (area->is_box ? area->height / 2 : area->radius);
+    bool is_box = area->shape == GEO_BOX;
+    double half_width_m = area->unit_m * (is_box ? area->width / 2 : area->radius);
+    double half_height_m = area->unit_m * (is_box ? area->height / 2 : area->radius);
     double rise = half_height_m / EARTH_RADIUS_M / RADIANS_PER_DEGREE;
     double edge = center.latitude < 0 ? center.latitude - rise : center.latitude + rise;
     double span = half_width_m / EARTH_RADIUS_M / cos(radians(edge)) / RADIANS_PER_DEGREE;
@@ -186,13 +247,29 @@ static struct rectangle bounds_of(const struct geo_area *area)
                               center.latitude - rise, center.latitude + rise};
 }
 
-/* Return a level whose cells are wider than the distance from the area's center to its corners. */
-static unsigned estimate_level(const struct geo_area *area)
+/* Return the distance from the area's center to its farthest corner. */
+static double reach_of(const struct geo_area *area, struct rectangle bounds)
 {
-    double half_width = area->width / 2, half_height = area->height / 2;
-    double reach_m =
-        area->unit_m *
-        (area->is_box ? sqrt(half_width * half_width + half_height * half_height) : area->radius);
+    double half_width = area->width / 2, half_height = area->height / 2, reach_m = 0;
+
+    if (area->shape == GEO_CIRCLE) {
+        return area->unit_m * area->radius;
+    }
+    if (area->shape == GEO_BOX) {
+        return area->unit_m * sqrt(half_width * half_width + half_height * half_height);
+    }
+    for (unsigned i = 0; i < 4; i++) {
+        struct geo_point corner = {i < 2 ? bounds.west : bounds.east,
+                                   i % 2 == 0 ? bounds.south : bounds.north};
+        reach_m = fmax(reach_m, geohash_distance(area->center, corner));
+    }
+    return reach_m;
+}
+
+/* Return a level whose cells are wider than the distance from the area's center to its corners. */
+static unsigned estimate_level(const struct geo_area *area, struct rectangle bounds)
+{
+    double reach_m = reach_of(area, bounds);
     double latitude = fabs(area->center.latitude);
     int level = -1 - (latitude > 66) - (latitude > 80); /* Cells narrow towards the poles. */
 
@@ -202,16 +279,36 @@ static unsigned estimate_level(const struct geo_area *area)
     return (unsigned)MAX(level, 1);
 }
 
+/* Return true if `cell` and its neighbours cover `bounds` without wrapping around. */
+static bool covers(struct cell cell, struct rectangle bounds)
+{
+    struct rectangle inner = rectangle_of(cell);
+    double width = inner.east - inner.west, height = inner.north - inner.south;
+
+    return inner.west - width <= bounds.west && inner.east + width >= bounds.east &&
+           inner.south - height <= bounds.south && inner.north + height >= bounds.north;
+}
+
 /* Return the cell around the area's center that, with its neighbours, covers `bounds`. */
 static struct cell center_cell(const struct geo_area *area, struct rectangle bounds)
 {
-    struct cell cell = cell_of(area->center, estimate_level(area));
+    /* The center of a polygon can be nearer to a pole than its vertices. */
+    struct geo_point center = {fmin(fmax(area->center.longitude, -LONGITUDE_MAX), LONGITUDE_MAX),
+                               fmin(fmax(area->center.latitude, -LATITUDE_MAX), LATITUDE_MAX)};
+    struct cell cell = cell_of(center, estimate_level(area, bounds));
     struct rectangle north_east = rectangle_of(neighbour(cell, 1, 1));
     struct rectangle south_west = rectangle_of(neighbour(cell, -1, -1));
     bool is_too_small = north_east.north < bounds.north || north_east.east < bounds.east ||
                         south_west.south > bounds.south || south_west.west > bounds.west;
 
-    return is_too_small && cell.level > 1 ? cell_of(area->center, cell.level - 1) : cell;
+    if (is_too_small && cell.level > 1) {
+        cell = cell_of(center, cell.level - 1);
+    }
+    /* A polygon can span far more longitude than its size in metres suggests. */
+    while (area->shape == GEO_POLYGON && cell.level > 1 && !covers(cell, bounds)) {
+        cell = cell_of(center, cell.level - 1);
+    }
+    return cell;
 }
 
 unsigned geohash_cover(const struct geo_area *area, struct geohash_range ranges[GEOHASH_COVER_MAX])

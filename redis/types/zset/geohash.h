@@ -16,13 +16,21 @@ struct geo_point {
     double longitude, latitude;
 };
 
-/* A circle, or a box whose sides follow meridians and parallels. */
+enum geo_shape {
+    GEO_SHAPE_NONE, /* No function accepts this shape. */
+    GEO_CIRCLE,
+    GEO_BOX,     /* The sides follow meridians and parallels. */
+    GEO_POLYGON, /* The sides are straight in the plane of longitude and latitude. */
+};
+
 struct geo_area {
+    enum geo_shape shape;
     struct geo_point center;
-    bool is_box;
-    double radius;        /* Of a circle, in units. */
-    double width, height; /* Of a box, in units. */
-    double unit_m;        /* Metres per unit. */
+    double radius;                    /* Of a circle, in units. */
+    double width, height;             /* Of a box, in units. */
+    double unit_m;                    /* Metres per unit. */
+    const struct geo_point *vertices; /* Of a polygon; borrowed. */
+    size_t vertices_count;
 };
 
 /* The scores from `min` to below `end`. */
@@ -43,6 +51,9 @@ void geohash_format(struct geo_point point, char text[GEOHASH_TEXT_SIZE]);
 
 /* Return the great-circle distance, by the haversine formula on a sphere. */
 double geohash_distance(struct geo_point a, struct geo_point b);
+/* Return the polygon with the valid points `vertices`, which it borrows. Its unit is the metre, and
+ * its center is the mean of the vertices on the sphere. */
+struct geo_area geohash_polygon(const struct geo_point *vertices, size_t count);
 /* Return true if `point` is in `area`, and then set `*distance` to its distance from the center. */
 bool geohash_contains(const struct geo_area *area, struct geo_point point, double *distance);
 /* Set `ranges` to disjoint cells that cover `area`, and return their number. The first cell holds

@@ -189,19 +189,35 @@ void apply_zscore(struct data_call *call)
 
 void apply_zrank(struct data_call *call)
 {
-    struct collection *zset = collection_open(call, call->argv[1], VALUE_ZSET, DATA_LOOKUP);
     struct zset_entry entry = {.member = call->argv[2]};
+    bool with_score = call->argc == 4;
 
+    if (call->argc > 4) {
+        reply_error_printf(call->reply, "ERR wrong number of arguments for '%s' command",
+                           call->command->name);
+        return;
+    }
+    if (with_score && !bytes_match_option(call->argv[3], "WITHSCORE")) {
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
+    }
+    struct collection *zset = collection_open(call, call->argv[1], VALUE_ZSET, DATA_LOOKUP);
     if (zset == NULL) {
         return;
     }
     if (!zset_get(call, zset, entry.member, &entry.score)) {
-        reply_null(call->reply);
+        (with_score ? reply_null_array : reply_null)(call->reply);
         return;
     }
     uint64_t rank = zset_rank(call, zset, entry);
+    if (with_score) {
+        reply_array(call->reply, 2);
+    }
     reply_integer(call->reply,
                   (int64_t)(call->command->variant == 1 ? zset_count(zset) - 1 - rank : rank));
+    if (with_score) {
+        reply_double(call->reply, entry.score);
+    }
 }
 
 /* ---- ZSCAN, ZRANDMEMBER ---- */
@@ -230,16 +246,13 @@ static void reply_score(struct data_call *call, struct collection *zset, struct 
                         bool in_scan)
 {
     double score = zset_decode_score(zset, stored);
+    char text[REPLY_DOUBLE_SIZE];
 
-    if (!in_scan) {
+    if (in_scan) {
+        reply_bulk_text(call->reply, reply_format_double(score, text));
+    } else {
         reply_double(call->reply, score);
-        return;
     }
-    /* Redis's ZSCAN prints the large integers of a small sorted set without an exponent. */
-    bool is_plain =
-        zset_count(zset) <= SMALL_COUNT_MAX && fabs(score) <= 0x1p62 && score == floor(score);
-    reply_bulk_text(call->reply,
-                    arena_printf(data_arena(call), is_plain ? "%.0f" : "%.17g", score));
 }
 
 static const struct member_type ZSET_MEMBERS = {

@@ -33,7 +33,8 @@ void apply_zrem(struct data_call *call);
 void apply_zcard(struct data_call *call);
 /* ZSCORE key member, and with variant 1 ZMSCORE: reply with each score, or null. */
 void apply_zscore(struct data_call *call);
-/* ZRANK key member, and with variant 1 ZREVRANK: reply with the rank, or null. */
+/* ZRANK key member [WITHSCORE], and with variant 1 ZREVRANK: reply with the rank, with the rank and
+ * the score, or with null. */
 void apply_zrank(struct data_call *call);
 /* ZSCAN: see member_scan. */
 void apply_zscan(struct data_call *call);

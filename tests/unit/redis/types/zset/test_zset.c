@@ -106,7 +106,8 @@ TEST(a_few_small_cells_cover_every_point_of_a_circle)
 
     prng_init(&prng, 1);
     for (int i = 0; i < 20000; i++) {
-        struct geo_area area = {.center = {uniform(&prng, 180), uniform(&prng, 80)},
+        struct geo_area area = {.shape = GEO_CIRCLE,
+                                .center = {uniform(&prng, 180), uniform(&prng, 80)},
                                 .radius = exp2(10 + uniform(&prng, 8)),
                                 .unit_m = 1};
         double degrees = area.radius / 111000, distance;
@@ -141,6 +142,91 @@ TEST(any_score_is_a_valid_position)
 }
 END_TEST
 
+TEST(the_cells_cover_every_point_of_a_polygon_also_around_a_pole)
+{
+    struct prng prng;
+    unsigned inside_count = 0;
+
+    prng_init(&prng, 1);
+    for (int i = 0; i < 20000; i++) {
+        double width = 180 * exp2(-fabs(uniform(&prng, 8))), height = 4, distance;
+        struct geo_point middle = {uniform(&prng, 180 - width), i % 2 ? 81 : uniform(&prng, 81)};
+        struct geo_point points[5];
+        for (size_t j = 0; j < ARRAY_COUNT(points); j++) {
+            points[j] = (struct geo_point){middle.longitude + uniform(&prng, width),
+                                           middle.latitude + uniform(&prng, height)};
+        }
+        struct geo_area area = geohash_polygon(points + 1, ARRAY_COUNT(points) - 1);
+        double score = geohash_encode(points[0]);
+        struct geohash_range cells[GEOHASH_COVER_MAX];
+        unsigned count = geohash_cover(&area, cells), holders = 0;
+        for (unsigned j = 0; j < count; j++) {
+            holders += cells[j].min <= score && score < cells[j].end;
+        }
+        if (geohash_contains(&area, geohash_decode(score), &distance)) {
+            ck_assert_uint_eq(holders, 1);
+            inside_count++;
+        }
+    }
+    ck_assert_uint_gt(inside_count, 1000);
+}
+END_TEST
+
+/* The expected replies are those of Valkey 9.1. */
+TEST(newer_options_give_their_replies)
+{
+    struct world *world = world_new();
+
+    world_run(world, "ZADD z 1 a 2.5 b;GEOADD g 13.361389 38.115556 in 15.087269 37.502669 out");
+    EXPECT("ZRANK z b WITHSCORE;ZREVRANK z b withscore;ZRANK z c WITHSCORE",
+           "*2 :1 $3 2.5 *2 :0 $3 2.5 *-1 ");
+    EXPECT("ZSCAN z 0 NOSCORES MATCH b", "*2 $1 0 *1 $1 b ");
+    EXPECT("ZSCAN z 0 NOVALUES", "-ERR NOVALUES option can only be used in HSCAN ");
+    EXPECT("HSET h f v;HSCAN h 0 NOVALUES", ":1 [new][hset]*2 $1 0 *1 $1 f ");
+    EXPECT("GEOSEARCH g BYPOLYGON 3 12 37 16 37 14 40 WITHDIST COUNT 1",
+           "*1 *2 $2 in $10 57112.6019 ");
+    EXPECT("GEOSEARCH g BYPOLYGON 5 12 37 16 37 14 37.2 16 40 12 40", "*1 $2 in ");
+    EXPECT("GEOSEARCH g BYPOLYGON 4 12 37 16 37 14 40",
+           "-ERR GEOSEARCH BYPOLYGON must have at least 3 vertices ");
+    world_free(world);
+}
+END_TEST
+
+/* The texts are those of Valkey 9.1. */
+TEST(a_score_has_the_fewest_digits_that_identify_it)
+{
+    static const char *const TEXTS[] = {"0.1",
+                                        "-0",
+                                        "-inf",
+                                        "5e-324",
+                                        "1.5e-7",
+                                        "0.00001",
+                                        "1.234e-4",
+                                        "0.001234567",
+                                        "-1234.5678901",
+                                        "1.23456789012e+4",
+                                        "0.30000000000000004",
+                                        "100000000000000000",
+                                        "4.7e+18",
+                                        "1e+20",
+                                        "12345678901234568000000",
+                                        "-1.7976931348623157e+308"};
+    char text[REPLY_DOUBLE_SIZE];
+    struct prng prng;
+
+    for (size_t i = 0; i < ARRAY_COUNT(TEXTS); i++) {
+        ck_assert_str_eq(reply_format_double(strtod(TEXTS[i], NULL), text), TEXTS[i]);
+    }
+    prng_init(&prng, 1);
+    for (int i = 0; i < 5000; i++) {
+        double value = ldexp(uniform(&prng, 1), (int)uniform(&prng, i % 2 ? 90 : 1020));
+        ck_assert(strtod(reply_format_double(value, text), NULL) == value);
+    }
+}
+END_TEST
+
 UNIT_MAIN(scores_sort_as_numbers_and_ties_as_strings, only_changes_publish_events,
           both_indexes_follow_a_model_across_pages, a_few_small_cells_cover_every_point_of_a_circle,
-          any_score_is_a_valid_position)
+          any_score_is_a_valid_position,
+          the_cells_cover_every_point_of_a_polygon_also_around_a_pole,
+          newer_options_give_their_replies, a_score_has_the_fewest_digits_that_identify_it)
