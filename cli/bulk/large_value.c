@@ -38,7 +38,7 @@ struct upload {
     size_t part_items_max;
     const struct arguments *prefix; /* For the next items of this run, or NULL. */
     struct buf group, consumer;     /* The names that were decoded last. */
-    int64_t seen_ms;                /* Of that consumer. */
+    int64_t seen_ms, active_ms;     /* Of that consumer. */
     bool has_failed;
     void (*on_progress)(void *context, size_t offset);
     void *context;
@@ -270,7 +270,8 @@ static void on_entry(void *context, const struct rdb_stream_entry *entry)
     report_progress(upload);
 }
 
-/* XSETID refuses a deleted ID above the last ID, although a later XSETID can lower the last ID. */
+/* XSETID refuses a deleted ID above the last ID, but a later one with ENTRIESADDED can lower
+ * the last ID. */
 static void on_summary(void *context, const struct rdb_stream_summary *summary)
 {
     const struct bytes highest = BYTES_LITERAL("18446744073709551615-18446744073709551615");
@@ -318,9 +319,12 @@ static bool on_group(void *context, const struct rdb_stream_group *group)
 static void add_to_consumer(struct upload *upload, const struct bytes *argv, size_t argc)
 {
     if (upload->prefix == NULL) {
-        const struct bytes prefix[] = {BYTES_LITERAL("RF.XRESTORE"), upload->record->key,
-                                       buf_bytes(&upload->group), buf_bytes(&upload->consumer),
-                                       number_text(upload, upload->seen_ms)};
+        const struct bytes prefix[] = {BYTES_LITERAL("RF.XRESTORE"),
+                                       upload->record->key,
+                                       buf_bytes(&upload->group),
+                                       buf_bytes(&upload->consumer),
+                                       number_text(upload, upload->seen_ms),
+                                       number_text(upload, upload->active_ms)};
         set_prefix(upload, prefix, ARRAY_COUNT(prefix));
     }
     add_item(upload, (struct item){.prefix = upload->prefix, .own = keep(upload, argv, argc)});
@@ -334,6 +338,7 @@ static bool on_consumer(void *context, const struct rdb_stream_consumer *consume
     buf_clear(&upload->consumer);
     buf_put_bytes(&upload->consumer, consumer->name);
     upload->seen_ms = consumer->seen_ms;
+    upload->active_ms = consumer->active_ms;
     upload->prefix = NULL;
     add_to_consumer(upload, NULL, 0);
     return true;

@@ -173,10 +173,10 @@
      "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] [TIMEOUT=milliseconds:integer] "
      "[TOKEN=id:string] "
      "command:string arg:string...", PATH_HANDLER, NULL, 0},
-    {"rf.xrestore", -5, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",
+    {"rf.xrestore", -6, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",
      "", "0.1.0", "module",
      "Restores a consumer of a stream's group, and some of its pending entries.",
-     "key:key group:string consumer:string seen-time:unix-time "
+     "key:key group:string consumer:string seen-time:unix-time active-time:unix-time "
      "[pending(id:string delivery-time:unix-time deliveries:integer)...]",
      PATH_TRANSACTION, NULL, 0, apply_rf_xrestore},
     /* clang-format on */

@@ -6,10 +6,18 @@
      "stream",
      "Acknowledges entries, so that they are no longer pending in a consumer group.",
      "key:key group:string id:string...", PATH_TRANSACTION, NULL, 0, apply_xack},
+    {"xackdel", -6, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW update delete", "",
+     "8.2.0", "stream",
+     "Acknowledges entries in a consumer group, and removes them from the stream.",
+     "key:key group:string [condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>] "
+     "IDS=ids(numids:integer id:string...)",
+     PATH_TRANSACTION, NULL, XDELEX_ACKNOWLEDGE, apply_xdelex},
     {"xadd", -5, WRITE, "write denyoom fast", "write stream fast", 1, 1, 1, "RW update",
      "nondeterministic_output", "5.0.0", "stream",
      "Appends an entry to a stream, and can trim the stream.",
-     "key:key [=nomkstream:NOMKSTREAM@6.2.0] [trim(strategy<=maxlen:MAXLEN|=minid:MINID@6.2.0> "
+     "key:key [=nomkstream:NOMKSTREAM@6.2.0] "
+     "[condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>@8.2.0] "
+     "[trim(strategy<=maxlen:MAXLEN|=minid:MINID@6.2.0> "
      "[operator<=equal:=|=approximately:~>] threshold:string [LIMIT=count:integer@6.2.0])] "
      "id_or_auto<=auto_id:*|id:string> field_value(field:string value:string)...",
      PATH_TRANSACTION, NULL, 0, apply_xadd},
@@ -28,6 +36,11 @@
      "stream",
      "Removes entries from a stream by ID.",
      "key:key id:string...", PATH_TRANSACTION, NULL, 0, apply_xdel},
+    {"xdelex", -5, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW delete", "", "8.2.0",
+     "stream",
+     "Removes entries by ID, with a choice of how to treat those that a group still needs.",
+     "key:key [condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>] "
+     "IDS=ids(numids:integer id:string...)", PATH_TRANSACTION, NULL, XDELEX_PLAIN, apply_xdelex},
     {"xgroup", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "5.0.0", "stream",
      "Manages the consumer groups of a stream.",
      "", PATH_HANDLER, NULL, 0},
@@ -115,6 +128,7 @@
      "nondeterministic_output", "5.0.0", "stream",
      "Removes the oldest entries of a stream, down to a length or an ID.",
      "key:key trim(strategy<=maxlen:MAXLEN|=minid:MINID@6.2.0> [operator<=equal:=|"
-     "=approximately:~>] threshold:string [LIMIT=count:integer@6.2.0])",
+     "=approximately:~>] threshold:string [LIMIT=count:integer@6.2.0]) "
+     "[condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>@8.2.0]",
      PATH_TRANSACTION, NULL, 0, apply_xtrim},
     /* clang-format on */

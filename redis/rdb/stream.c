@@ -224,9 +224,8 @@ static uint64_t read_consumer(struct decoder *decoder)
     struct rdb_stream_consumer consumer = {.name = rdb_read_string(input, &decoder->text)};
 
     consumer.seen_ms = rdb_read_signed(&input->reader, TIME_SIZE);
-    if (decoder->format >= 3) {
-        (void)reader_bytes(&input->reader, TIME_SIZE); /* Redis 7.0 has no active time. */
-    }
+    consumer.active_ms =
+        decoder->format >= 3 ? rdb_read_signed(&input->reader, TIME_SIZE) : consumer.seen_ms;
     uint64_t count = rdb_read_count(input, ID_SIZE);
     (void)rdb_require(input, !input->reader.failed &&
                                  (decoder->sink->consumer == NULL ||

@@ -48,7 +48,8 @@ struct rdb_stream_group {
 
 struct rdb_stream_consumer {
     struct bytes name;
-    int64_t seen_ms; /* Unix ms. */
+    int64_t seen_ms;   /* Unix ms. */
+    int64_t active_ms; /* Unix ms, or -1 for never. Before format 3, this is the seen time. */
 };
 
 /* An entry that was delivered and has not been acknowledged. */

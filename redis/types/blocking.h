@@ -46,8 +46,7 @@ bool blocking_may_wait(const struct data_call *call);
  * attempt are committed as usual; a retry must not always write its own keys, because that would
  * cause the next retry. */
 void blocking_wait(struct data_call *call, const struct blocking_request *request);
-/* Return true if the client is blocked already, so that this is not the command's first attempt.
- * XREADGROUP then ends the wait with an error if its key or its group no longer exists. */
+/* Return true if the client is blocked already, so that this is not the command's first attempt. */
 bool blocking_is_retry(const struct data_call *call);
 /* Return true if this is a retry and key `name` does not hold a `type`. BLPOP, BZPOPMIN and XREAD
  * skip such a key and go on waiting, where their first attempt would reply with WRONGTYPE. */

@@ -24,20 +24,18 @@ static uint32_t remove_arguments(struct bytes *argv, uint32_t argc, uint32_t at,
 }
 
 /* Redis replicates an approximate trim as an exact one, but keeps its LIMIT, which only a replica
- * accepts. KEEPREF of Redis 8.2 names the behaviour of Redis 7.0. Remove both options from XADD or
- * XTRIM, and return the new number of arguments. */
+ * accepts. Remove it, and the options IDMP and IDMPAUTO of Redis 8.6, from XADD or XTRIM. Return
+ * the new number of arguments. */
 static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
 {
     for (uint32_t i = 2; i < argc;) {
         if (i + 1 < argc && bytes_equal_nocase(argv[i], "LIMIT")) {
             argc = remove_arguments(argv, argc, i, 2);
-        } else if (bytes_equal_nocase(argv[i], "KEEPREF")) {
-            argc = remove_arguments(argv, argc, i, 1);
         } else if (i + 2 < argc && command_has_word("idmp idmpauto", argv[i])) {
             argc = remove_arguments(argv, argc, i, bytes_equal_nocase(argv[i], "IDMP") ? 3 : 2);
         } else if (i + 1 < argc && command_has_word("maxlen minid", argv[i])) {
             i += command_has_word("= ~", argv[i + 1]) ? 3 : 2;
-        } else if (bytes_equal_nocase(argv[i], "NOMKSTREAM")) {
+        } else if (command_has_word("nomkstream keepref delref acked", argv[i])) {
             i++;
         } else {
             break;

@@ -112,7 +112,8 @@ static void put_consumer(const struct group *group, const struct group_consumer 
     struct group_cursor own = group_pending_from(group, &consumer->name, STREAM_ID_MIN);
     struct group_pending pending;
 
-    rdb_stream_put_consumer(out, &(struct rdb_stream_consumer){consumer->name, consumer->seen_ms});
+    rdb_stream_put_consumer(
+        out, &(struct rdb_stream_consumer){consumer->name, consumer->seen_ms, consumer->active_ms});
     rdb_put_length(out, group_pending_count(group, &consumer->name));
     while (group_pending_next(&own, &pending)) {
         rdb_stream_put_id(out, id_to_rdb(pending.id));
@@ -288,8 +289,9 @@ static bool add_consumer(void *context, const struct rdb_stream_consumer *consum
     struct builder *builder = context;
 
     builder->consumer = arena_copy_bytes(data_arena(builder->call), consumer->name);
-    return group_consumer_put(&builder->group,
-                              &(struct group_consumer){builder->consumer, consumer->seen_ms});
+    return group_consumer_put(
+        &builder->group,
+        &(struct group_consumer){builder->consumer, consumer->seen_ms, consumer->active_ms});
 }
 
 static void add_pending(void *context, const struct rdb_stream_pending *pending)

@@ -1,19 +1,42 @@
 #include "redis/types/stream/entries.h"
 
-#include "redis/types/stream/stream.h"
+#include "redis/types/stream/group.h"
 
 /* Without LIMIT, approximate trimming removes at most this many nodes and entries per command. */
 enum { TRIM_NODES_MAX = 100, TRIM_ENTRIES_MAX = 1000000 };
 
+/* How the removal of an entry treats the consumer groups (Redis 8.2). */
+enum references {
+    REFERENCES_DEFAULT, /* No option was given, which means KEEPREF. */
+    REFERENCES_KEEP,    /* KEEPREF: the entry stays pending. */
+    REFERENCES_DELETE,  /* DELREF: the entry ceases to be pending in all groups. */
+    REFERENCES_ACKED,   /* ACKED: the entry stays until all groups have read and acknowledged it. */
+};
+
 /* The arguments of XADD, or the part of them that XTRIM has too. */
 struct add_request {
     struct stream_trim trim;
+    enum references references;
     bool has_limit;
     bool must_exist; /* NOMKSTREAM */
     enum { GENERATE_ID, GENERATE_SEQUENCE, GENERATE_NOTHING } generate;
     struct stream_id id;
     uint32_t id_index; /* The position of the ID among the arguments; argc if there is none. */
 };
+
+/* If `word` is KEEPREF, DELREF or ACKED, and the first of them, set `*references` and return true.
+ */
+static bool take_references(struct bytes word, enum references *references)
+{
+    if (*references != REFERENCES_DEFAULT) {
+        return false;
+    }
+    *references = bytes_match_option(word, "KEEPREF")  ? REFERENCES_KEEP
+                  : bytes_match_option(word, "DELREF") ? REFERENCES_DELETE
+                  : bytes_match_option(word, "ACKED")  ? REFERENCES_ACKED
+                                                       : REFERENCES_DEFAULT;
+    return *references != REFERENCES_DEFAULT;
+}
 
 /* ---- Parsing XADD and XTRIM. Each function returns false after an error reply. ---- */
 
@@ -107,6 +130,8 @@ static bool parse_request(struct data_call *call, bool is_add, struct add_reques
             request->has_limit = true;
             is_valid =
                 parse_not_negative(call->reply, call->argv[++i], "LIMIT", &request->trim.limit);
+        } else if (take_references(word, &request->references)) {
+            continue;
         } else if (!is_add) {
             reply_error(call->reply, ERROR_SYNTAX);
             return false;
@@ -124,6 +149,49 @@ static bool parse_request(struct data_call *call, bool is_add, struct add_reques
 }
 
 /* ---- Writing ---- */
+
+/* Remove up to `count` of the oldest entries that all groups have acknowledged, and return their
+ * number. Only an exact MAXLEN looks beyond the first `count` entries, to make up for pending ones.
+ */
+static uint64_t trim_acknowledged(struct stream *stream, const struct stream_trim *trim,
+                                  uint64_t count)
+{
+    bool looks_beyond = trim->strategy == STREAM_TRIM_MAXLEN && !trim->is_approximate;
+    uint64_t end = looks_beyond ? stream->length : count;
+    uint64_t kept = 0, removed = 0;
+
+    while (removed < count && kept + removed < end) {
+        struct stream_id id = stream_id_at(stream, kept);
+        if (!groups_have_read(stream, id)) {
+            break;
+        }
+        if (groups_have_pending(stream, id)) {
+            kept++;
+        } else {
+            stream_remove(stream, kept, 1);
+            removed++;
+        }
+    }
+    return removed;
+}
+
+/* Trim the stream, and return the number of removed entries. */
+static uint64_t trim_entries(struct stream *stream, const struct add_request *request)
+{
+    uint64_t count = stream_trim_count(stream, &request->trim);
+
+    if (count == 0) {
+        return 0;
+    }
+    if (request->references == REFERENCES_ACKED && stream->groups_count > 0) {
+        return trim_acknowledged(stream, &request->trim, count);
+    }
+    if (request->references == REFERENCES_DELETE) {
+        groups_remove_pending(stream, stream->first_id, stream_id_at(stream, count - 1));
+    }
+    stream_remove(stream, 0, count);
+    return count;
+}
 
 /* Return the ID for a new entry. It is not above the last ID if the request cannot be met. */
 static struct stream_id choose_id(const struct stream *stream, const struct add_request *request)
@@ -159,7 +227,7 @@ static void add_entry(struct stream *stream, const struct add_request *request)
             "ERR The ID specified in XADD is equal or smaller than the target stream top item");
         return;
     }
-    uint64_t trimmed = stream_trim(stream, &request->trim);
+    uint64_t trimmed = trim_entries(stream, request);
     stream_save(stream, "xadd");
     if (trimmed > 0) {
         stream_notify(stream, "xtrim");
@@ -205,7 +273,7 @@ void apply_xtrim(struct data_call *call)
     if (stream == NULL) {
         return;
     }
-    uint64_t trimmed = stream_trim(stream, &request.trim);
+    uint64_t trimmed = trim_entries(stream, &request);
     if (trimmed > 0) {
         stream_save(stream, "xtrim");
     }
@@ -231,6 +299,106 @@ void apply_xdel(struct data_call *call)
         stream_save(stream, "xdel");
     }
     reply_integer(call->reply, deleted);
+}
+
+/* The reply of XDELEX and XACKDEL for one ID. */
+enum deletion { DELETION_NOT_FOUND = -1, DELETION_DONE = 1, DELETION_REFERENCED = 2 };
+
+/* The options and the progress of XDELEX or XACKDEL. */
+struct delete_request {
+    struct stream *stream;
+    enum references references;
+    uint32_t first_id_index, ids_count;
+    bool has_changed_groups;
+};
+
+/* Parse the arguments from index `at` on. Return false after an error reply. */
+static bool parse_delete(struct data_call *call, uint32_t at, struct delete_request *request)
+{
+    const char *error = NULL;
+
+    while (error == NULL && at < call->argc) {
+        int64_t count;
+        if (take_references(call->argv[at], &request->references)) {
+            at++;
+        } else if (at + 1 == call->argc || !bytes_match_option(call->argv[at], "IDS")) {
+            error = ERROR_SYNTAX;
+        } else if (!bytes_to_i64(call->argv[at + 1], &count) || count < 1) {
+            error = "ERR Number of IDs must be a positive integer";
+        } else if (count > call->argc - at - 2) {
+            error = "ERR The `numids` parameter must match the number of arguments";
+        } else {
+            request->first_id_index = at + 2;
+            request->ids_count = (uint32_t)count;
+            at += 2 + request->ids_count;
+        }
+        data_charge(call, 1);
+    }
+    if (error == NULL && request->ids_count == 0) {
+        error = "ERR IDS option is required";
+    }
+    if (error != NULL) {
+        reply_error(call->reply, error);
+    }
+    return error == NULL;
+}
+
+static enum deletion delete_entry(struct delete_request *request, struct stream_id id)
+{
+    struct stream *stream = request->stream;
+
+    if (request->references == REFERENCES_ACKED &&
+        (!groups_have_read(stream, id) || groups_have_pending(stream, id))) {
+        return DELETION_REFERENCED;
+    }
+    if (request->references == REFERENCES_DELETE && groups_remove_pending(stream, id, id)) {
+        request->has_changed_groups = true;
+    }
+    return stream_delete(stream, id) ? DELETION_DONE : DELETION_NOT_FOUND;
+}
+
+static enum deletion acknowledge_and_delete(struct delete_request *request,
+                                            const struct group *group, struct stream_id id)
+{
+    struct group_pending pending;
+
+    if (!group_pending_find(group, id, &pending)) {
+        return DELETION_NOT_FOUND;
+    }
+    group_pending_remove(group, &pending);
+    request->has_changed_groups = true;
+    return delete_entry(request, id) == DELETION_REFERENCED ? DELETION_REFERENCED : DELETION_DONE;
+}
+
+void apply_xdelex(struct data_call *call)
+{
+    bool acknowledges = call->command->variant == XDELEX_ACKNOWLEDGE;
+    struct stream *stream = stream_open(call, call->argv[1], acknowledges ? DATA_LOOKUP : 0);
+    struct delete_request request = {.stream = stream};
+    struct group group;
+
+    if (stream == NULL || !parse_delete(call, acknowledges ? 3 : 2, &request)) {
+        return;
+    }
+    bool exists = acknowledges ? group_find(stream, call->argv[2], &group) : stream_exists(stream);
+    struct stream_id *ids = ARENA_ARRAY(data_arena(call), struct stream_id, request.ids_count);
+    for (uint32_t i = 0; exists && i < request.ids_count; i++) {
+        data_charge(call, 1);
+        if (!stream_id_parse(call->reply, call->argv[request.first_id_index + i], &ids[i])) {
+            return;
+        }
+    }
+    uint64_t old_length = stream->length;
+    reply_array(call->reply, request.ids_count);
+    for (uint32_t i = 0; i < request.ids_count; i++) {
+        data_charge(call, 1);
+        reply_integer(call->reply, !exists        ? DELETION_NOT_FOUND
+                                   : acknowledges ? acknowledge_and_delete(&request, &group, ids[i])
+                                                  : delete_entry(&request, ids[i]));
+    }
+    if (stream->length < old_length || request.has_changed_groups) {
+        stream_save(stream, stream->length < old_length ? "xdel" : NULL);
+    }
 }
 
 struct setid_request {
@@ -283,6 +451,13 @@ void apply_xsetid(struct data_call *call)
     }
     struct stream *stream = stream_open_existing(call, call->argv[1], 0);
     if (stream == NULL) {
+        return;
+    }
+    /* Redis 7.0 allows such a stream, so a request that restores the counters may recreate it. */
+    if (request.entries_added < 0 &&
+        stream_id_compare(request.last_id, stream->max_deleted_id) < 0) {
+        reply_error(call->reply,
+                    "ERR The ID specified in XSETID is smaller than current max_deleted_entry_id");
         return;
     }
     uint64_t added =

@@ -1,6 +1,7 @@
 #include "redis/types/stream/group.h"
 
 enum { VARINT_SIZE_MAX = 10, PREFIX_SIZE_MAX = 1 + VARINT_SIZE_MAX + 1 };
+enum { SEEN_RESOLUTION_MS = 1000 };
 
 /* The parts of a group's contents. The numbers are on disk. */
 enum section { SECTION_CONSUMERS, SECTION_PENDING, SECTION_PENDING_BY_CONSUMER, SECTION_END };
@@ -238,17 +239,13 @@ void group_destroy(const struct group *group)
 /* ---- Entries read, and lag ----
  *
  * Ranks would always give the exact lag. Clients see these numbers, however, so they are unknown
- * in the same cases as in Redis, which derives them from the header alone. */
+ * in the same cases as in Valkey, which derives them from the header alone. */
 
-/* Return true if XDEL may have left a gap between the entries. */
-static bool has_gaps(const struct stream *stream)
-{
-    return stream->length > 0 && stream_id_compare(stream->max_deleted_id, stream->first_id) >= 0;
-}
-
+/* Return true if XDEL has removed an entry with an ID of at least `id`, and some entry is left. */
 static bool has_gaps_from(const struct stream *stream, struct stream_id id)
 {
-    return has_gaps(stream) && stream_id_compare(stream->max_deleted_id, id) >= 0;
+    return stream->length > 0 && !stream_id_is_zero(stream->max_deleted_id) &&
+           stream_id_compare(stream->max_deleted_id, id) >= 0;
 }
 
 /* Return the number of entries that were ever added up to `id`, or ENTRIES_READ_UNKNOWN. */
@@ -257,18 +254,32 @@ static int64_t entries_added_through(const struct stream *stream, struct stream_
     int to_last = stream_id_compare(id, stream->last_id);
     int to_first = stream_id_compare(id, stream->first_id);
 
-    if (stream->entries_added == 0 || to_last == 0 || (to_last < 0 && stream->length == 0)) {
+    if (stream->entries_added == 0 || (to_last <= 0 && stream->length == 0)) {
         return (int64_t)stream->entries_added;
     }
-    if (to_last > 0 || to_first > 0 || has_gaps(stream)) {
+    if (!stream_id_is_zero(id) && stream_id_compare(id, stream->max_deleted_id) < 0) {
+        return ENTRIES_READ_UNKNOWN;
+    }
+    if (to_last == 0) {
+        return (int64_t)stream->entries_added;
+    }
+    if (to_last > 0 || to_first > 0 || has_gaps_from(stream, stream->first_id)) {
         return ENTRIES_READ_UNKNOWN;
     }
     return (int64_t)(stream->entries_added - stream->length + (to_first == 0));
 }
 
+/* Return true if the group's position is before the first entry, so that trimming may have removed
+ * entries that the group has not counted. */
+static bool is_before_first(const struct group *group)
+{
+    return stream_id_compare(group->last_id, group->stream->first_id) < 0;
+}
+
 void group_advance(struct group *group, struct stream_id id)
 {
-    if (group->entries_read == ENTRIES_READ_UNKNOWN || has_gaps_from(group->stream, id)) {
+    if (group->entries_read == ENTRIES_READ_UNKNOWN || is_before_first(group) ||
+        has_gaps_from(group->stream, group->last_id)) {
         group->entries_read = entries_added_through(group->stream, id);
     } else {
         group->entries_read += group->entries_read < INT64_MAX;
@@ -281,8 +292,14 @@ bool group_lag(const struct group *group, int64_t *lag)
     const struct stream *stream = group->stream;
     int64_t read = group->entries_read;
 
-    if (stream->entries_added == 0 || read == ENTRIES_READ_UNKNOWN ||
-        has_gaps_from(stream, group->last_id)) {
+    /* As in Redis 8, entries that were trimmed before the group read them are not part of its lag.
+     */
+    if (stream->length == 0 ||
+        (is_before_first(group) && !has_gaps_from(stream, stream->first_id))) {
+        *lag = (int64_t)stream->length;
+        return true;
+    }
+    if (read == ENTRIES_READ_UNKNOWN || has_gaps_from(stream, group->last_id)) {
         read = entries_added_through(stream, group->last_id);
     }
     if (read == ENTRIES_READ_UNKNOWN) {
@@ -298,8 +315,10 @@ static struct group_consumer decode_consumer(const struct group *group, struct b
                                              struct bytes value)
 {
     struct reader in = reader_of(value);
-    struct group_consumer consumer = {name, (int64_t)reader_varint(&in)};
+    struct group_consumer consumer = {.name = name};
 
+    consumer.seen_ms = (int64_t)reader_varint(&in);
+    consumer.active_ms = (int64_t)(reader_varint(&in) - 1);
     if (!reader_done(&in)) {
         collection_fail_corrupt(collection_of(group));
     }
@@ -334,20 +353,38 @@ bool group_consumer_find(const struct group *group, struct bytes name,
 
 bool group_consumer_put(const struct group *group, const struct group_consumer *consumer)
 {
-    struct buf value = stream_buffer(group->stream, VARINT_SIZE_MAX);
+    struct buf value = stream_buffer(group->stream, 2 * VARINT_SIZE_MAX);
 
     buf_put_varint(&value, (uint64_t)consumer->seen_ms);
+    buf_put_varint(&value, (uint64_t)consumer->active_ms + 1);
     return collection_put(collection_of(group), consumer_key(group, consumer->name),
                           buf_bytes(&value));
 }
 
-void group_consumer_touch(const struct group *group, struct bytes name)
+void group_consumer_touch(const struct group *group, struct bytes name, bool is_active)
 {
-    struct group_consumer consumer = {name, group->stream->call->context->now_ms};
+    int64_t now_ms = group->stream->call->context->now_ms;
+    struct group_consumer consumer = {name, now_ms, is_active ? now_ms : CONSUMER_NEVER_ACTIVE};
+    struct group_consumer old;
 
+    if (!is_active && group_consumer_find(group, name, &old)) {
+        consumer.active_ms = old.active_ms;
+    }
     if (group_consumer_put(group, &consumer)) {
         stream_notify(group->stream, "xgroup-createconsumer");
     }
+}
+
+bool group_consumer_poll(const struct group *group, struct bytes name)
+{
+    struct group_consumer consumer;
+
+    if (group_consumer_find(group, name, &consumer) &&
+        group_idle_ms(group, consumer.seen_ms) < SEEN_RESOLUTION_MS) {
+        return false;
+    }
+    group_consumer_touch(group, name, false /* is_active */);
+    return true;
 }
 
 uint64_t group_consumer_remove(const struct group *group, struct bytes name)
@@ -462,6 +499,44 @@ void group_pending_remove(const struct group *group, const struct group_pending 
 {
     collection_remove(collection_of(group), pending_key(group, NULL, pending->id));
     collection_remove(collection_of(group), pending_key(group, &pending->consumer, pending->id));
+}
+
+bool groups_remove_pending(struct stream *stream, struct stream_id first, struct stream_id last)
+{
+    bool has_removed = false;
+
+    for (uint64_t i = 0; i < stream->groups_count; i++) {
+        struct group group = group_at(stream, i);
+        struct group_cursor cursor = group_pending_from(&group, NULL, first);
+        struct group_pending pending;
+        while (group_pending_next(&cursor, &pending) && stream_id_compare(pending.id, last) <= 0) {
+            group_pending_remove(&group, &pending);
+            has_removed = true;
+        }
+    }
+    return has_removed;
+}
+
+bool groups_have_read(struct stream *stream, struct stream_id id)
+{
+    for (uint64_t i = 0; i < stream->groups_count; i++) {
+        if (stream_id_compare(group_at(stream, i).last_id, id) < 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool groups_have_pending(struct stream *stream, struct stream_id id)
+{
+    for (uint64_t i = 0; i < stream->groups_count; i++) {
+        struct group group = group_at(stream, i);
+        struct group_pending pending;
+        if (group_pending_find(&group, id, &pending)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct group_cursor group_pending_from(const struct group *group, const struct bytes *consumer,

@@ -6,7 +6,7 @@
  *
  *     key                            value
  *     STREAM_TAG_GROUP | group name  number | last delivered ID | entries read + 1
- *     G | 0 | consumer name          seen time
+ *     G | 0 | consumer name          seen time | active time + 1
  *     G | 1 | ID                     delivery time | delivery count | consumer name
  *     G | 2 | escaped consumer | ID  empty
  *
@@ -20,7 +20,7 @@
 
 #include "redis/types/stream/stream.h"
 
-enum { ENTRIES_READ_UNKNOWN = -1 };
+enum { ENTRIES_READ_UNKNOWN = -1, CONSUMER_NEVER_ACTIVE = -1 };
 
 /* A copy of a stored group. After changing `last_id` or `entries_read`, call group_put. */
 struct group {
@@ -34,7 +34,9 @@ struct group {
 
 struct group_consumer {
     struct bytes name;
-    int64_t seen_ms; /* The time at which the consumer last read or claimed. */
+    int64_t seen_ms; /* The time at which the consumer last tried to read or claim. */
+    int64_t
+        active_ms; /* The time at which it last got a pending entry, or CONSUMER_NEVER_ACTIVE. */
 };
 
 struct group_pending {
@@ -86,8 +88,13 @@ bool group_consumer_find(const struct group *group, struct bytes name,
                          struct group_consumer *consumer);
 /* Add or replace a consumer. Return true if it is new. */
 bool group_consumer_put(const struct group *group, const struct group_consumer *consumer);
-/* Mark the consumer `name` as seen now. If it is new, publish "xgroup-createconsumer". */
-void group_consumer_touch(const struct group *group, struct bytes name);
+/* Mark the consumer `name` as seen now, and with `is_active` also as active. If it is new, publish
+ * "xgroup-createconsumer". */
+void group_consumer_touch(const struct group *group, struct bytes name, bool is_active);
+/* Note an attempt of the consumer `name` that has found nothing, and return true if the stream has
+ * changed. An existing consumer is marked as seen at most once per second, because each mark is a
+ * replicated write. */
+bool group_consumer_poll(const struct group *group, struct bytes name);
 /* Remove a consumer and its pending entries, at O(log n) for each. Return their number. */
 uint64_t group_consumer_remove(const struct group *group, struct bytes name);
 /* Set `*name` to the first consumer that has pending entries and whose name is greater than
@@ -109,6 +116,13 @@ bool group_pending_find(const struct group *group, struct stream_id id,
 bool group_pending_put(const struct group *group, const struct group_pending *pending);
 /* Remove a pending entry that one of these functions has returned. */
 void group_pending_remove(const struct group *group, const struct group_pending *pending);
+/* Remove the pending entries with IDs from `first` to `last` from all groups of the stream. Return
+ * true if there were any. */
+bool groups_remove_pending(struct stream *stream, struct stream_id first, struct stream_id last);
+/* Return true if every group of the stream has read `id`. */
+bool groups_have_read(struct stream *stream, struct stream_id id);
+/* Return true if `id` is pending in any group of the stream. */
+bool groups_have_pending(struct stream *stream, struct stream_id id);
 /* Return a cursor over the pending entries from ID `start` on: those of `*consumer`, or all if
  * `consumer` is NULL. The cursor borrows both pointers. */
 struct group_cursor group_pending_from(const struct group *group, const struct bytes *consumer,

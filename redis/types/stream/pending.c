@@ -225,8 +225,12 @@ static void claim_id(struct claim *claim, struct stream_id id)
 
 static void save_claim(struct claim *claim)
 {
+    struct bytes consumer = claim->call->argv[3];
+
     if (claim->claimed_count > 0) {
-        group_consumer_touch(&claim->group, claim->call->argv[3]);
+        group_consumer_touch(&claim->group, consumer, true /* is_active */);
+    } else if (group_consumer_poll(&claim->group, consumer)) {
+        claim->has_changed = true;
     }
     if (claim->has_changed) {
         stream_save(claim->group.stream, NULL);
@@ -402,7 +406,7 @@ void apply_xautoclaim(struct data_call *call)
 
 void apply_rf_xrestore(struct data_call *call)
 {
-    enum { FIRST_ID = 5, WIDTH = 3 };
+    enum { FIRST_ID = 6, WIDTH = 3 };
     struct group_consumer consumer = {.name = call->argv[3]};
     struct group group;
 
@@ -411,6 +415,7 @@ void apply_rf_xrestore(struct data_call *call)
         return;
     }
     if (!data_parse_i64(call->reply, call->argv[4], &consumer.seen_ms) ||
+        !data_parse_i64(call->reply, call->argv[5], &consumer.active_ms) ||
         !open_group(call, &group)) {
         return;
     }

@@ -3,13 +3,6 @@
 #include "redis/types/blocking.h"
 #include "redis/types/stream/group.h"
 
-enum {
-    WOKEN_COUNT_DEFAULT = 1000, /* As in Redis: the COUNT of a client that has had to wait. */
-    /* A consumer that polls its empty history is marked as seen only this often, because that is a
-     * replicated write. */
-    SEEN_RESOLUTION_MS = 1000,
-};
-
 /* As in Redis, XREADGROUP treats the greatest ID like ">". */
 #define UNDELIVERED STREAM_ID_MAX
 
@@ -33,17 +26,14 @@ static bool refuse(struct data_call *call, const char *error)
     return false;
 }
 
-static bool parse_block(struct read_request *request, struct bytes timeout)
+static bool refuse_unbalanced(const struct read_request *request)
 {
-    struct data_call *call = request->call;
-
-    if (call->from_script) {
-        reply_error_with_argument(call->reply, "ERR ", call->argv[0],
-                                  " command is not allowed with BLOCK option from scripts");
-        return false;
-    }
-    request->may_block = true;
-    return blocking_parse_ms(call, timeout, &request->timeout_ms);
+    reply_error_printf(
+        request->call->reply,
+        "ERR Unbalanced '%s' list of streams: for each stream key an ID or '%s' must "
+        "be specified.",
+        request->call->command->name, request->uses_group ? ">" : "$");
+    return false;
 }
 
 /* Parse the option at argument `*at`, and leave `*at` at its last argument. */
@@ -54,7 +44,8 @@ static bool parse_option(struct read_request *request, uint32_t *at)
     uint32_t left = call->argc - *at - 1;
 
     if (left > 0 && bytes_match_option(word, "BLOCK")) {
-        return parse_block(request, call->argv[++*at]);
+        request->may_block = true;
+        return blocking_parse_ms(call, call->argv[++*at], &request->timeout_ms);
     }
     if (left > 0 && bytes_match_option(word, "COUNT")) {
         int64_t count = 0;
@@ -66,8 +57,7 @@ static bool parse_option(struct read_request *request, uint32_t *at)
         request->keys = &call->argv[*at + 1];
         request->keys_count = left / 2;
         *at += left;
-        return left % 2 == 0 || refuse(call, "ERR Unbalanced XREAD list of streams: for each "
-                                             "stream key an ID or '$' must be specified.");
+        return left % 2 == 0 || refuse_unbalanced(request);
     }
     if (left > 1 && bytes_match_option(word, "GROUP")) {
         request->group = &call->argv[++*at];
@@ -97,7 +87,7 @@ static bool parse_options(struct read_request *request)
         return refuse(call, ERROR_SYNTAX);
     }
     if (request->count_max == 0) {
-        request->count_max = blocking_is_retry(call) ? WOKEN_COUNT_DEFAULT : UINT64_MAX;
+        request->count_max = UINT64_MAX;
     }
     return request->group != NULL || !request->uses_group ||
            refuse(call, "ERR Missing GROUP option for XREADGROUP");
@@ -119,7 +109,12 @@ static bool prepare_stream(struct read_request *request, uint32_t index)
         if (stream == NULL) {
             return false;
         }
-        if (bytes_match_option(text, "$")) {
+        if (bytes_match_option(text, "+") && stream->length > 0) {
+            request->after[index] =
+                stream->length == 1 ? STREAM_ID_MIN : stream_id_at(stream, stream->length - 2);
+            return true;
+        }
+        if (bytes_match_option(text, "$") || bytes_match_option(text, "+")) {
             request->after[index] = stream->last_id;
             return true;
         }
@@ -138,26 +133,22 @@ static bool prepare_group(struct read_request *request, uint32_t index)
     struct bytes key = request->keys[index], text = id_argument(request, index);
     struct group group;
 
-    if (blocking_skips_key(call, key, VALUE_STREAM)) {
-        return refuse(call, "UNBLOCKED the stream key no longer exists");
-    }
     struct stream *stream = stream_open(call, key, DATA_LOOKUP);
     if (stream == NULL) {
         return false;
     }
     if (!group_find(stream, *request->group, &group)) {
-        if (blocking_is_retry(call)) {
-            return refuse(call,
-                          "NOGROUP the consumer group this client was blocked on no longer exists");
-        }
         group_reply_missing(stream, *request->group, " in XREADGROUP with GROUP option");
         return false;
     }
-    if (bytes_match_option(text, "$")) {
-        return refuse(call,
-                      "ERR The $ ID is meaningless in the context of XREADGROUP: you want to read "
-                      "the history of this consumer by specifying a proper ID, or use the > ID to "
-                      "get new messages. The $ ID would just return an empty result set.");
+    if (bytes_match_option(text, "$") || bytes_match_option(text, "+")) {
+        reply_error_printf(call->reply,
+                           "ERR The %c ID is meaningless in the context of XREADGROUP: you want to "
+                           "read the history of this consumer by specifying a proper ID, or use "
+                           "the > ID to get new messages. The %c ID would just return an empty "
+                           "result set.",
+                           text.data[0], text.data[0]);
+        return false;
     }
     request->after[index] = UNDELIVERED;
     return bytes_match_option(text, ">") ||
@@ -197,6 +188,9 @@ static bool serve_undelivered(const struct read_request *request, struct group *
     uint64_t first, count = reply_entries_after(request, stream, group->last_id, &first);
 
     if (count == 0) {
+        if (!blocking_is_retry(request->call) && group_consumer_poll(group, *request->consumer)) {
+            stream_save(stream, NULL);
+        }
         return false;
     }
     for (uint64_t i = 0; i < count; i++) {
@@ -207,7 +201,7 @@ static bool serve_undelivered(const struct read_request *request, struct group *
         }
     }
     group_put(group);
-    group_consumer_touch(group, *request->consumer);
+    group_consumer_touch(group, *request->consumer, !request->no_ack);
     stream_save(stream, NULL);
     return true;
 }
@@ -237,7 +231,6 @@ static bool serve_history(const struct read_request *request, const struct group
     struct reply *reply = request->call->reply;
     struct group_cursor cursor = group_pending_from(group, request->consumer, start);
     struct group_pending pending;
-    struct group_consumer consumer;
     uint64_t count = 0;
 
     reply_key(reply, stream_name(group->stream));
@@ -247,9 +240,10 @@ static bool serve_history(const struct read_request *request, const struct group
     }
     reply_array_since(reply, entries_start, count);
 
-    if (count > 0 || !group_consumer_find(group, *request->consumer, &consumer) ||
-        group_idle_ms(group, consumer.seen_ms) >= SEEN_RESOLUTION_MS) {
-        group_consumer_touch(group, *request->consumer);
+    if (count > 0) {
+        group_consumer_touch(group, *request->consumer, false /* is_active */);
+    }
+    if (count > 0 || group_consumer_poll(group, *request->consumer)) {
         stream_save(group->stream, NULL);
     }
     return true;

@@ -281,8 +281,7 @@ uint64_t stream_nodes_count(const struct stream *stream)
     return (stream->length > 0) + (others + node_capacity(stream) - 1) / node_capacity(stream);
 }
 
-/* Remove `count` entries from index `first` on. */
-static void remove_entries(struct stream *stream, uint64_t first, uint64_t count)
+void stream_remove(struct stream *stream, uint64_t first, uint64_t count)
 {
     ASSERT(count > 0);
     ASSERT(first + count <= stream->length);
@@ -309,7 +308,7 @@ bool stream_delete(struct stream *stream, struct stream_id id)
     if (index == stream->length || stream_id_compare(stream_id_at(stream, index), id) != 0) {
         return false;
     }
-    remove_entries(stream, index, 1);
+    stream_remove(stream, index, 1);
     if (stream_id_compare(id, stream->max_deleted_id) > 0) {
         stream->max_deleted_id = id;
     }
@@ -327,7 +326,7 @@ static uint64_t round_down_to_nodes(const struct stream *stream, uint64_t count)
     return count < first ? 0 : count - (count - first) % node_capacity(stream);
 }
 
-uint64_t stream_trim(struct stream *stream, const struct stream_trim *trim)
+uint64_t stream_trim_count(struct stream *stream, const struct stream_trim *trim)
 {
     uint64_t count = 0;
 
@@ -338,9 +337,6 @@ uint64_t stream_trim(struct stream *stream, const struct stream_trim *trim)
     }
     if (trim->is_approximate) {
         count = round_down_to_nodes(stream, trim->limit == 0 ? count : MIN(count, trim->limit));
-    }
-    if (count > 0) {
-        remove_entries(stream, 0, count);
     }
     return count;
 }

@@ -36,7 +36,7 @@ struct stream {
     struct stream_id max_deleted_id; /* The greatest ID that XDEL has removed, or 0-0. */
     uint64_t length;                 /* The number of entries. */
     uint64_t entries_added;          /* Includes the entries that have been removed since. */
-    uint64_t node_offset;            /* The entries removed from the first node; see stream_trim. */
+    uint64_t node_offset;            /* The entries removed from the first node; see below. */
     uint64_t groups_count;           /* Maintained by group.c. */
     uint64_t groups_created;         /* Maintained by group.c, which numbers the groups with it. */
 };
@@ -93,12 +93,14 @@ struct buf stream_buffer(const struct stream *stream, size_t size);
 MUST_CHECK bool stream_append(struct stream *stream, const struct stream_entry *entry);
 /* Remove an entry as XDEL does. Return true if it existed. */
 bool stream_delete(struct stream *stream, struct stream_id id);
-/* Remove the oldest entries, and return their number.
+/* Remove `count` existing entries from index `first` on, as trimming does. `count` is not 0. */
+void stream_remove(struct stream *stream, uint64_t first, uint64_t count);
+/* Return the number of oldest entries that `trim` asks to remove.
  *
  * Redis stores entries in nodes of stream-node-max-entries, and approximate trimming removes only
  * whole nodes. The stream has no such nodes, but counts its entries as if it had. A capped stream
  * therefore rewrites its oldest page once per node, and not once per entry. */
-uint64_t stream_trim(struct stream *stream, const struct stream_trim *trim);
+uint64_t stream_trim_count(struct stream *stream, const struct stream_trim *trim);
 /* Return the number of nodes that the entries would occupy in Redis. */
 uint64_t stream_nodes_count(const struct stream *stream);
 

@@ -129,7 +129,7 @@ void apply_xgroup_createconsumer(struct data_call *call)
     }
     bool exists = group_consumer_find(&group, call->argv[4], &consumer);
     if (!exists) {
-        group_consumer_touch(&group, call->argv[4]);
+        group_consumer_touch(&group, call->argv[4], false /* is_active */);
         stream_save(group.stream, NULL);
     }
     reply_integer(call->reply, !exists);

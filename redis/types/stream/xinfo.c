@@ -108,10 +108,12 @@ static void reply_full_group(struct reply *reply, const struct group *group, uin
     reply_array(reply, consumers_count);
     for (uint64_t i = 0; i < consumers_count; i++) {
         struct group_consumer consumer = group_consumer_at(group, i);
-        reply_map(reply, 4);
+        reply_map(reply, 5);
         reply_name_field(reply, consumer.name);
         reply_bulk_text(reply, "seen-time");
         reply_integer(reply, consumer.seen_ms);
+        reply_bulk_text(reply, "active-time");
+        reply_integer(reply, consumer.active_ms);
         reply_pending_fields(reply, group, &consumer.name, count_max);
     }
 }
@@ -194,10 +196,14 @@ void apply_xinfo_consumers(struct data_call *call)
     reply_array(reply, count);
     for (uint64_t i = 0; i < count; i++) {
         struct group_consumer consumer = group_consumer_at(&group, i);
-        reply_map(reply, 3);
+        reply_map(reply, 4);
         reply_name_field(reply, consumer.name);
         reply_count_field(reply, "pending", group_pending_count(&group, &consumer.name));
         reply_bulk_text(reply, "idle");
         reply_integer(reply, group_idle_ms(&group, consumer.seen_ms));
+        reply_bulk_text(reply, "inactive");
+        reply_integer(reply, consumer.active_ms == CONSUMER_NEVER_ACTIVE
+                                 ? -1
+                                 : group_idle_ms(&group, consumer.active_ms));
     }
 }

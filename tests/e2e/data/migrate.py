@@ -21,7 +21,7 @@ READERS = {
     "string": lambda call, key: call("GET", key),
     "list": lambda call, key: call("LRANGE", key, 0, -1),
     "set": lambda call, key: sorted(call("SMEMBERS", key)),
-    "zset": lambda call, key: call("ZRANGE", key, 0, -1, "WITHSCORES"),
+    "zset": lambda call, key: [(member, float(score)) for member, score in pairs(call("ZRANGE", key, 0, -1, "WITHSCORES"))],
     "hash": lambda call, key: read_hash(call, key),
     "stream": lambda call, key: read_stream(call, key),
 }

@@ -24,7 +24,7 @@ WRITES = [
     ["XGROUP", "CREATE", "pending", "g", 0, "MKSTREAM"],
     loop(600, "'XADD'", "'pending'", "i", "'f'", "i"),
     *(["XREADGROUP", "GROUP", "g", f"c{i % 2}", "COUNT", 100, "STREAMS", "pending", ">"] for i in range(6)),
-    ["XDEL", "pending", 600], ["XSETID", "pending", "599-5"],
+    ["XDEL", "pending", 600], ["XSETID", "pending", "599-5", "ENTRIESADDED", 600],
     loop(300, "'XGROUP'", "'CREATE'", "'groups'", "string.rep('g', 60) .. i", "i", "'MKSTREAM'"),
     loop(300, "'XGROUP'", "'CREATECONSUMER'", "'groups'", "string.rep('g', 60) .. 1", "string.rep('c', 60) .. i"),
     # The payload is small, but each pending entry is stored with the name of its consumer.
@@ -45,8 +45,16 @@ WRITES = [
 ]
 
 
+def without_active_times(reply):
+    """The RDB format of Redis 7.0 does not keep them."""
+    if not isinstance(reply, list):
+        return reply
+    return [None if name == b"active-time" else without_active_times(item) for name, item in zip([None, *reply], reply)]
+
+
 def read_keys(connection):
-    return ([served(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0) for key in STREAMS if key != "long names"],
+    return ([without_active_times(served(connection, "XINFO", "STREAM", key, "FULL", "COUNT", 0))
+             for key in STREAMS if key != "long names"],
             [served(connection, "XPENDING", "long names", "g"), served(connection, "GET", "string"),
              served(connection, "PEXPIRETIME", "string"), served(connection, "LINDEX", "list", 0)],
             [served(connection, "HGET", "hash", i) for i in range(70)])

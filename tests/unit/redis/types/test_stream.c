@@ -1,6 +1,7 @@
 /* tests/unit/redis/types/test_stream.c - the properties of streams that a comparison with Redis
  * cannot show: clocks, writes, costs and corrupt records. */
 #include "redis/types/blocking.h"
+#include "redis/types/stream/id.h"
 #include "tests/lib/fakes/types_world.h"
 
 #define EXPECT(world, line, replies) ck_assert_str_eq(world_run(world, line), replies)
@@ -64,10 +65,9 @@ TEST(a_command_that_changes_nothing_writes_nothing)
 {
     static const char *const IDLE[] = {"XREAD BLOCK 0 STREAMS s $",
                                        "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
-                                       "XREADGROUP GROUP g newcomer BLOCK 0 STREAMS s >",
                                        "XREADGROUP GROUP g a STREAMS s 3",
-                                       "XAUTOCLAIM s g b 1000 0",
-                                       "XCLAIM s g b 1000 1 2 9",
+                                       "XAUTOCLAIM s g a 1000 0",
+                                       "XCLAIM s g a 1000 1 2 9",
                                        "XACK s g 9",
                                        "XDEL s 9",
                                        "XTRIM s MAXLEN ~ 1",
@@ -116,9 +116,8 @@ TEST(a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread)
     world_run(world, "XADD s 1 f v;SET text x");
     world->attempt = ATTEMPT_RETRY;
     EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS s >",
-           "-NOGROUP the consumer group this client was blocked on no longer exists ");
-    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS text >",
-           "-UNBLOCKED the stream key no longer exists ");
+           "-NOGROUP No such key 's' or consumer group 'g' in XREADGROUP with GROUP option ");
+    EXPECT(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS text >", "-" ERROR_WRONG_TYPE " ");
     EXPECT(world, "XREAD BLOCK 0 STREAMS text 0", "*-1 ");
     world_free(world);
 }
@@ -198,6 +197,81 @@ TEST(a_damaged_record_never_crashes_a_command)
 }
 END_TEST
 
+TEST(an_empty_attempt_marks_its_consumer_as_seen_once_per_second_but_not_as_active)
+{
+    struct world *world = world_new(); /* The time is 1000000. */
+
+    world_run(world, "XGROUP CREATE s g 0 MKSTREAM;RF.XRESTORE s g a 999001 5000");
+    ck_assert(!writes(world, "XREADGROUP GROUP g a STREAMS s >"));
+    world_run(world, "RF.XRESTORE s g a 999000 5000");
+    world->attempt = ATTEMPT_RETRY;
+    ck_assert(!writes(world, "XREADGROUP GROUP g a BLOCK 0 STREAMS s >"));
+    world->attempt = ATTEMPT_NONE;
+    EXPECT(world, "XREADGROUP GROUP g a STREAMS s >;XCLAIM s g b 0 1",
+           "*-1 *0 [xgroup-createconsumer]");
+    EXPECT(world, "XINFO CONSUMERS s g",
+           "*2 *8 $4 name $1 a $7 pending :0 $4 idle :0 $8 inactive :995000 "
+           "*8 $4 name $1 b $7 pending :0 $4 idle :0 $8 inactive :-1 ");
+    world_run(world, "XADD s 1 f v;XREADGROUP GROUP g b STREAMS s >");
+    ck_assert(strstr(world_run(world, "XINFO STREAM s FULL"),
+                     "$1 b $9 seen-time :1000000 $11 active-time :1000000 ") != NULL);
+    world_free(world);
+}
+END_TEST
+
+static void expect_position(struct world *world, const char *line, const char *fields)
+{
+    world_run(world, line);
+    const char *reply = world_run(world, "XINFO GROUPS s");
+    ck_assert_str_eq(strstr(reply, "entries-read"), fields);
+}
+
+TEST(the_lag_leaves_out_entries_that_were_trimmed_unread)
+{
+    struct world *world = world_new();
+
+    fill(world, 9);
+    expect_position(world, "XGROUP CREATE s g 0;XREADGROUP GROUP g a COUNT 2 STREAMS s >",
+                    "entries-read :2 $3 lag :7 ");
+    expect_position(world, "XTRIM s MAXLEN 4", "entries-read :2 $3 lag :4 ");
+    expect_position(world, "XREADGROUP GROUP g a COUNT 1 STREAMS s >",
+                    "entries-read :6 $3 lag :3 ");
+    expect_position(world, "XDEL s 8", "entries-read :6 $3 lag $-1 ");
+    expect_position(world, "XTRIM s MAXLEN 0", "entries-read :6 $3 lag :0 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(a_plus_reads_the_last_entry_that_exists)
+{
+    struct world *world = world_new();
+
+    world_run(world, "XADD s 1 f v;XADD s 2 f v;XADD s 3 f v;XDEL s 3");
+    EXPECT(world, "XREAD COUNT 9 STREAMS none s + +", "*1 *2 $1 s *1 *2 $3 2-0 *2 $1 f $1 v ");
+    EXPECT(world, "XDEL s 2;XREAD STREAMS s +", ":1 [xdel]*1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 v ");
+    EXPECT(world, "XDEL s 1;XREAD STREAMS s +", ":1 [xdel]*-1 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(deletions_keep_remove_or_respect_the_references_of_groups)
+{
+    struct world *world = world_new();
+
+    fill(world, 8);
+    world_run(world, "XGROUP CREATE s g 0;XGROUP CREATE s h 0;XREADGROUP GROUP g a STREAMS s >;"
+                     "XREADGROUP GROUP h a COUNT 7 STREAMS s >");
+    EXPECT(world, "XACKDEL s g ACKED IDS 3 1 8 9;XACKDEL s h ACKED IDS 1 1",
+           "*3 :2 :2 :-1 *1 :1 [xdel]");
+    EXPECT(world, "XDELEX s IDS 2 2 2;XACK s g 2", "*2 :1 :-1 [xdel]:1 ");
+    EXPECT(world, "XDELEX s DELREF IDS 2 2 3;XACK s h 2 3", "*2 :-1 :1 [xdel]:0 ");
+    EXPECT(world, "XDELEX s IDS 2 4 x;XLEN s", "-" ERROR_STREAM_ID " :5 ");
+    EXPECT(world, "XACK s g 5 6;XACK s h 5 6;XTRIM s MAXLEN 0 ACKED", ":2 :2 :2 [xtrim]");
+    EXPECT(world, "XADD s DELREF MAXLEN 3 9 f v;XACK s g 4 7", "$3 9-0 [xadd][xtrim]:1 ");
+    world_free(world);
+}
+END_TEST
+
 UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           a_stream_without_entries_keeps_its_key_and_its_last_id,
           a_command_that_changes_nothing_writes_nothing,
@@ -205,4 +279,8 @@ UNIT_MAIN(generated_ids_increase_while_the_clock_is_behind,
           a_lost_key_or_group_ends_the_wait_of_xreadgroup_but_not_of_xread,
           operations_use_few_records_however_many_entries_are_pending,
           approximate_trimming_removes_whole_nodes_up_to_the_limit,
-          a_damaged_record_never_crashes_a_command)
+          a_damaged_record_never_crashes_a_command,
+          an_empty_attempt_marks_its_consumer_as_seen_once_per_second_but_not_as_active,
+          the_lag_leaves_out_entries_that_were_trimmed_unread,
+          a_plus_reads_the_last_entry_that_exists,
+          deletions_keep_remove_or_respect_the_references_of_groups)
