@@ -5,7 +5,8 @@
     {"bitcount", -2, ACCESS, "readonly", "read bitmap slow", 1, 1, 1, "RO access", "", "2.6.0",
      "bitmap",
      "Counts the 1 bits in a value, or in a range of it.",
-     "key:key [index(start:integer end:integer [index_unit<=byte:BYTE|=bit:BIT>@7.0.0])]",
+     "key:key [index(start:integer [end_index(end:integer [index_unit<=byte:BYTE|"
+     "=bit:BIT>@7.0.0])])]",
      PATH_READ, run_read, 0, apply_bitcount},
     {"bitfield", -2, WRITE, "write denyoom", "write bitmap slow", 1, 1, 1,
      "RW access update variable_flags", "", "3.2.0", "bitmap",

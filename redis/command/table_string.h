@@ -15,6 +15,11 @@
      "Subtracts an integer from a counter and returns the result.",
      "key:key decrement:integer",
      PATH_TRANSACTION, NULL, COUNT_DECRBY, apply_incr, .run_in_quorum_database = run_incr},
+    {"delex", -2, DELETE, "write fast", "write string fast", 1, 1, 1, "RW access delete", "",
+     "8.4.0", "string",
+     "Deletes a key, optionally after comparing its value or its digest.",
+     "key:key [condition<IFEQ=value:string|IFNE=value:string|IFDEQ=digest:string|"
+     "IFDNE=digest:string>]", PATH_TRANSACTION, NULL, 0, apply_delex},
     {"delifeq", 3, DELETE, "write fast", "write string fast", 1, 1, 1, "RW access delete", "",
      "9.0.0", "string",
      "Deletes a key if it has the given value.",
@@ -71,11 +76,18 @@
      "request_policy:multi_shard response_policy:all_succeeded", "1.0.1", "string",
      "Writes several keys.",
      "key_value(key:key value:string)...",
-     PATH_TRANSACTION, NULL, 0, apply_mset, .run_in_quorum_database = run_mset},
+     PATH_TRANSACTION, NULL, MSET_PLAIN, apply_mset, .run_in_quorum_database = run_mset},
+    {"msetex", -4, WRITE, "write denyoom movablekeys", "write string slow", 0, 0, 0, "OW update",
+     "request_policy:multi_shard response_policy:all_succeeded", "9.1.0", "string",
+     "Writes several keys, optionally with a TTL or a condition.",
+     "numkeys:integer key_value(key:key value:string)... [condition<=nx:NX|=xx:XX>] "
+     "[expiration<EX=seconds:integer|PX=milliseconds:integer|EXAT=unix-time-seconds:unix-time|"
+     "PXAT=unix-time-milliseconds:unix-time|=keepttl:KEEPTTL>]",
+     PATH_TRANSACTION, NULL, MSET_EX, apply_msetex, .keys = KEYS_COUNT_OF_PAIRS},
     {"msetnx", -3, WRITE, "write denyoom", "write string slow", 1, -1, 2,
      "OW insert", "request_policy:multi_shard response_policy:agg_min", "1.0.1", "string",
      "Writes several keys if none of them exists.",
-     "key_value(key:key value:string)...", PATH_TRANSACTION, NULL, 1, apply_mset},
+     "key_value(key:key value:string)...", PATH_TRANSACTION, NULL, MSET_NX, apply_mset},
     {"psetex", 4, SET, "write denyoom", "write string slow", 1, 1, 1, "OW update", "", "2.6.0",
      "string",
      "Writes a key with a TTL in milliseconds.",
@@ -83,8 +95,9 @@
      PATH_WRITE, run_set, SET_PSETEX, apply_set, .is_plain = set_is_plain},
     {"set", -3, SET, "write denyoom", "write string slow", 1, 1, 1,
      "RW access update variable_flags", "", "1.0.0", "string",
-     "Writes a key, optionally with a TTL or a condition. Also accepts IFEQ old-value.",
-     "key:key value:string [condition<=nx:NX|=xx:XX>@2.6.12] "
+     "Writes a key, optionally with a TTL or a condition.",
+     "key:key value:string [condition<=nx:NX|=xx:XX|IFEQ=old-value:string@8.1.0|"
+     "IFNE=old-value:string@8.4.0|IFDEQ=digest:string@8.4.0|IFDNE=digest:string@8.4.0>@2.6.12] "
      "[=get:GET@6.2.0] "
      "[expiration<EX=seconds:integer@2.6.12|PX=milliseconds:integer@2.6.12|"
      "EXAT=unix-time-seconds:unix-time@6.2.0|PXAT=unix-time-milliseconds:unix-time@6.2.0|"

@@ -186,13 +186,15 @@ static struct command_keys fixed_keys(const struct command *command, uint32_t ar
     return key_range(first, last < first ? 0 : (last - first) / step + 1, step);
 }
 
-/* Find the keys that follow their number, which is argument `at`. */
-static struct command_keys counted_keys(const struct bytes *argv, uint32_t argc, uint32_t at)
+/* Find the keys that follow their number, which is argument `at`. Each takes `step` arguments. */
+static struct command_keys counted_keys(const struct bytes *argv, uint32_t argc, uint32_t at,
+                                        uint32_t step)
 {
     int64_t count = 0;
-    bool is_valid = at < argc && bytes_to_i64(argv[at], &count) && count > 0 && count < argc - at;
+    bool is_valid =
+        at < argc && bytes_to_i64(argv[at], &count) && count > 0 && count <= (argc - at - 1) / step;
 
-    return key_range(at + 1, is_valid ? (uint32_t)count : 0, 1);
+    return key_range(at + 1, is_valid ? (uint32_t)count : 0, step);
 }
 
 /* Return the number of values that follow an option of XREAD, SORT or GEORADIUS. Values must be
@@ -244,11 +246,13 @@ struct command_keys command_keys(const struct command *command, const struct byt
     case KEYS_FIXED:
         return fixed_keys(command, argc);
     case KEYS_COUNT_AT_1:
-        return counted_keys(argv, argc, 1);
+        return counted_keys(argv, argc, 1, 1);
+    case KEYS_COUNT_OF_PAIRS:
+        return counted_keys(argv, argc, 1, 2);
     case KEYS_COUNT_AT_2:
-        return counted_keys(argv, argc, 2);
+        return counted_keys(argv, argc, 2, 1);
     case KEYS_DESTINATION_AND_COUNT:
-        keys = counted_keys(argv, argc, 2);
+        keys = counted_keys(argv, argc, 2, 1);
         add_single_key(&keys, keys.count > 0 ? 1 : 0);
         break;
     case KEYS_AFTER_STREAMS:
@@ -283,6 +287,19 @@ static bool only_gets_fields(const struct bytes *argv, uint32_t argc)
     return at == argc;
 }
 
+/* Return true for an option of SET that reveals something of the old value. */
+static bool is_reading_option(struct bytes word)
+{
+    static const char *const NAMES[] = {"GET", "IFEQ", "IFNE", "IFDEQ", "IFDNE"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
+        if (bytes_match_option(word, NAMES[i])) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
                               uint32_t argc, uint32_t key)
 {
@@ -294,7 +311,7 @@ const char *command_key_flags(const struct command *command, const struct bytes 
         return only_gets_fields(argv, argc) ? "RO access" : "RW access update";
     }
     for (uint32_t i = 3; i < argc; i++) {
-        if (bytes_match_option(argv[i], "GET") || bytes_match_option(argv[i], "IFEQ")) {
+        if (is_reading_option(argv[i])) {
             return "RW access update";
         }
     }

@@ -9,7 +9,7 @@
 #include "base/bytes.h"
 
 /* The Redis version that a node reports. Clients enable features by this version. */
-#define REDIS_VERSION "7.0.15"
+#define REDIS_VERSION "7.2.4"
 
 /* The error for GLOB_OVER_BUDGET, and for a pattern longer than GLOB_NAME_PATTERN_MAX. */
 #define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
@@ -92,6 +92,7 @@ enum key_layout {
     KEYS_FIXED,                 /* By `first`, `last` and `step` of struct command. */
     KEYS_COUNT_AT_1,            /* Argument 1 is the number of keys, which follow it: ZUNION. */
     KEYS_COUNT_AT_2,            /* Argument 2 is the number of keys, which follow it: EVAL. */
+    KEYS_COUNT_OF_PAIRS,        /* As for KEYS_COUNT_AT_1, with a value after each key: MSETEX. */
     KEYS_DESTINATION_AND_COUNT, /* Argument 1, then as for KEYS_COUNT_AT_2: ZUNIONSTORE. */
     KEYS_AFTER_STREAMS,         /* The first half of the arguments after STREAMS: XREAD. */
     KEYS_SORT,                  /* Argument 1, and for a write the argument of STORE. */

@@ -163,35 +163,33 @@ static bool resolve_range(uint64_t size, bool in_bits, int64_t *first, int64_t *
 }
 
 /* As in Redis, the range of BITCOUNT and BITPOS is checked only if the key exists. */
+/* Parse [start [end [BYTE | BIT]]] from argument `at` on. Return false after an error reply. */
+static bool parse_range(struct data_call *call, uint32_t at, int64_t *first, int64_t *last,
+                        bool *in_bits)
+{
+    uint32_t count = call->argc - at;
+
+    if (count > 3) {
+        reply_error(call->reply, ERROR_SYNTAX);
+        return false;
+    }
+    return (count < 1 || data_parse_i64(call->reply, call->argv[at], first)) &&
+           (count < 3 || parse_unit(call, call->argv[at + 2], in_bits)) &&
+           (count < 2 || data_parse_i64(call->reply, call->argv[at + 1], last));
+}
+
 void apply_bitcount(struct data_call *call)
 {
     int64_t first = 0, last = -1;
     bool in_bits = false;
     struct string_value string;
 
-    if (!string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
+    if (!parse_range(call, 2, &first, &last, &in_bits) ||
+        !string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
         return;
     }
-    if (!string.key.found) {
-        reply_integer(call->reply, 0);
-        return;
-    }
-    if (call->argc == 3 || call->argc > 5) {
-        reply_error(call->reply, ERROR_SYNTAX);
-        return;
-    }
-    if (call->argc > 2 && (!data_parse_i64(call->reply, call->argv[2], &first) ||
-                           !data_parse_i64(call->reply, call->argv[3], &last))) {
-        return;
-    }
-    if (first < 0 && last < 0 && first > last) {
-        reply_integer(call->reply, 0);
-        return;
-    }
-    if (call->argc == 5 && !parse_unit(call, call->argv[4], &in_bits)) {
-        return;
-    }
-    if (!resolve_range(string.size, in_bits, &first, &last)) {
+    bool is_backwards = first < 0 && last < 0 && first > last;
+    if (is_backwards || !resolve_range(string.size, in_bits, &first, &last)) {
         reply_integer(call->reply, 0);
         return;
     }
@@ -211,20 +209,12 @@ void apply_bitpos(struct data_call *call)
         reply_error(call->reply, "ERR The bit argument must be 1 or 0.");
         return;
     }
-    if (!string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
+    if (!parse_range(call, 3, &first, &last, &in_bits) ||
+        !string_value_open(call, call->argv[1], DATA_LOOKUP, &string)) {
         return;
     }
     if (!string.key.found) {
         reply_integer(call->reply, -bit);
-        return;
-    }
-    if (call->argc > 6) {
-        reply_error(call->reply, ERROR_SYNTAX);
-        return;
-    }
-    if ((call->argc > 3 && !data_parse_i64(call->reply, call->argv[3], &first)) ||
-        (call->argc > 5 && !parse_unit(call, call->argv[5], &in_bits)) ||
-        (call->argc > 4 && !data_parse_i64(call->reply, call->argv[4], &last))) {
         return;
     }
     if (!resolve_range(string.size, in_bits, &first, &last)) {

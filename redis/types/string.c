@@ -8,20 +8,66 @@
 
 /* ---- SET ---- */
 
-static bool parse_set_options(const struct bytes *argv, uint32_t argc, struct set_request *out)
+/* Return the condition that `word` names, or SET_ALWAYS. */
+static enum set_condition condition_of(struct bytes word)
 {
-    for (uint32_t i = 3; i < argc; i++) {
+    static const char *const NAMES[] = {
+        [SET_NX] = "NX",     [SET_XX] = "XX",       [SET_IFEQ] = "IFEQ",
+        [SET_IFNE] = "IFNE", [SET_IFDEQ] = "IFDEQ", [SET_IFDNE] = "IFDNE"};
+
+    for (enum set_condition condition = SET_NX; condition < ARRAY_COUNT(NAMES); condition++) {
+        if (bytes_match_option(word, NAMES[condition])) {
+            return condition;
+        }
+    }
+    return SET_ALWAYS;
+}
+
+/* Return true if a condition has an argument, with which it compares the old value. */
+static bool compares(enum set_condition condition)
+{
+    return condition >= SET_IFEQ;
+}
+
+static const char *digest_of(const struct string_value *string)
+{
+    uint64_t hash = hash_xxh3(string_value_bytes(string, string->size));
+
+    return arena_printf(data_arena(string->call), "%016" PRIx64, hash);
+}
+
+/* Set `*holds` to the result of a condition that compares `string` with `expected`. A missing key
+ * differs from everything. Return false after replying that `expected` is no digest. */
+static bool compare(const struct string_value *string, enum set_condition condition,
+                    struct bytes expected, bool *holds)
+{
+    enum { DIGEST_SIZE = 16 };
+    bool by_digest = (condition == SET_IFDEQ || condition == SET_IFDNE) && string->key.found;
+
+    if (by_digest && expected.size != DIGEST_SIZE) {
+        reply_error(string->call->reply, "ERR must be exactly 16 hexadecimal characters");
+        return false;
+    }
+    bool is_equal = by_digest ? bytes_equal_nocase(expected, digest_of(string))
+                              : string_value_equals(string, expected);
+    *holds = is_equal == (condition == SET_IFEQ || condition == SET_IFDEQ);
+    return true;
+}
+
+/* Parse the options of SET from argument `first` on. */
+static bool parse_set_options(const struct bytes *argv, uint32_t argc, uint32_t first,
+                              struct set_request *out)
+{
+    for (uint32_t i = first; i < argc; i++) {
         struct bytes word = argv[i];
         bool has_next = i + 1 < argc;
         enum expiry_unit unit = expiry_unit_of(word);
-        enum set_condition condition = bytes_match_option(word, "NX")                 ? SET_NX
-                                       : bytes_match_option(word, "XX")               ? SET_XX
-                                       : bytes_match_option(word, "IFEQ") && has_next ? SET_IFEQ
-                                                                                      : SET_ALWAYS;
-        if (condition != SET_ALWAYS && (out->condition == SET_ALWAYS ||
-                                        (out->condition == condition && condition != SET_IFEQ))) {
+        enum set_condition condition = unit == EXPIRY_NONE ? condition_of(word) : SET_ALWAYS;
+        if (condition != SET_ALWAYS && (has_next || !compares(condition)) &&
+            (out->condition == SET_ALWAYS ||
+             (out->condition == condition && condition != SET_IFEQ))) {
             out->condition = condition;
-            out->expected = condition == SET_IFEQ ? argv[++i] : out->expected;
+            out->expected = compares(condition) ? argv[++i] : out->expected;
         } else if (bytes_match_option(word, "GET")) {
             out->get = true;
         } else if (bytes_match_option(word, "KEEPTTL") && out->unit == EXPIRY_NONE) {
@@ -53,7 +99,20 @@ bool string_parse_set(const struct command *command, const struct bytes *argv, u
         request->value_index = 3;
         return true;
     }
-    return parse_set_options(argv, argc, request);
+    return parse_set_options(argv, argc, 3, request);
+}
+
+/* Replace the value of `key`, with the TTL that `request` asks for. */
+static void store(struct data_call *call, const struct set_request *request, struct data_key key,
+                  struct txn_value value)
+{
+    value.expiry_ms = request->keep_expiry ? key.value.expiry_ms : value.expiry_ms;
+    key.value = value;
+    string_value_put(call, &key);
+    data_notify(call, NOTIFY_STRING, "set", &key);
+    if (request->unit != EXPIRY_NONE) {
+        data_notify(call, NOTIFY_GENERIC, "expire", &key);
+    }
 }
 
 void apply_set(struct data_call *call)
@@ -73,17 +132,18 @@ void apply_set(struct data_call *call)
         !data_check_size(call->reply, context->host.options, value.bytes.size)) {
         return;
     }
-    if (!request.get && request.condition != SET_IFEQ) {
+    if (!request.get && !compares(request.condition)) {
         old.key = request.condition != SET_ALWAYS || request.keep_expiry
                       ? data_get(call, call->argv[1], 0)
                       : data_get_for_overwrite(call, call->argv[1]);
     } else if (!string_value_open(call, call->argv[1], request.get ? DATA_LOOKUP : 0, &old)) {
         return;
     }
-    struct data_key key = old.key;
-    bool writes = request.condition == SET_IFEQ ? string_value_equals(&old, request.expected)
-                                                : request.condition == SET_ALWAYS ||
-                                                      key.found == (request.condition == SET_XX);
+    bool writes = request.condition == SET_ALWAYS || old.key.found == (request.condition == SET_XX);
+    if (compares(request.condition) &&
+        !compare(&old, request.condition, request.expected, &writes)) {
+        return;
+    }
     if (request.get) {
         string_value_reply(&old);
     } else if (call->command->variant == SET_SETNX) {
@@ -94,47 +154,75 @@ void apply_set(struct data_call *call)
         reply_null(call->reply);
     }
     if (writes) {
-        value.expiry_ms = request.keep_expiry ? key.value.expiry_ms : value.expiry_ms;
-        key.value = value;
-        string_value_put(call, &key);
-        data_notify(call, NOTIFY_STRING, "set", &key);
-        if (request.unit != EXPIRY_NONE) {
-            data_notify(call, NOTIFY_GENERIC, "expire", &key);
+        store(call, &request, old.key, value);
+    }
+}
+
+/* Write the pairs of keys and values in the arguments from `first` to `end` - 1, or none of them if
+ * a key fails the condition. Reply with 1 or 0, or for MSET with OK. */
+static void store_pairs(struct data_call *call, const struct set_request *request, uint32_t first,
+                        uint32_t end)
+{
+    struct txn_value value = {.type = VALUE_STRING};
+
+    if (!expiry_parse(call->reply, call->command, request->unit, request->expiry,
+                      call->context->now_ms, &value.expiry_ms)) {
+        return;
+    }
+    for (uint32_t i = first; i < end; i += 2) {
+        if (!data_check_size(call->reply, call->context->host.options, call->argv[i + 1].size)) {
+            return;
         }
+    }
+    for (uint32_t i = first; request->condition != SET_ALWAYS && i < end; i += 2) {
+        if (data_get(call, call->argv[i], 0).found != (request->condition == SET_XX)) {
+            reply_integer(call->reply, 0);
+            return;
+        }
+    }
+    for (uint32_t i = first; i < end; i += 2) {
+        value.bytes = call->argv[i + 1];
+        store(call, request,
+              request->keep_expiry ? data_get(call, call->argv[i], 0)
+                                   : data_get_for_overwrite(call, call->argv[i]),
+              value);
+    }
+    if (call->command->variant == MSET_PLAIN) {
+        reply_ok(call->reply);
+    } else {
+        reply_integer(call->reply, 1);
     }
 }
 
 void apply_mset(struct data_call *call)
 {
-    bool only_new = call->command->variant == 1;
+    const struct set_request request = {
+        .condition = call->command->variant == MSET_NX ? SET_NX : SET_ALWAYS};
 
     if (call->argc % 2 == 0) {
         reply_error_printf(call->reply, "ERR wrong number of arguments for '%s' command",
                            call->command->name);
         return;
     }
-    for (uint32_t i = 2; i < call->argc; i += 2) {
-        if (!data_check_size(call->reply, call->context->host.options, call->argv[i].size)) {
-            return;
-        }
+    store_pairs(call, &request, 1, call->argc);
+}
+
+void apply_msetex(struct data_call *call)
+{
+    struct set_request request = {.condition = SET_ALWAYS};
+    int64_t count;
+
+    if (!bytes_to_i64(call->argv[1], &count) || count < 1 || count > INT32_MAX) {
+        reply_error(call->reply, "ERR invalid numkeys value or out of range");
+        return;
     }
-    for (uint32_t i = 1; only_new && i < call->argc; i += 2) {
-        if (data_get(call, call->argv[i], 0).found) {
-            reply_integer(call->reply, 0);
-            return;
-        }
+    uint64_t end = 2 + 2 * (uint64_t)count;
+    if (end > call->argc || !parse_set_options(call->argv, call->argc, (uint32_t)end, &request) ||
+        request.get || compares(request.condition)) {
+        reply_error(call->reply, ERROR_SYNTAX);
+        return;
     }
-    for (uint32_t i = 1; i < call->argc; i += 2) {
-        struct data_key key = data_get_for_overwrite(call, call->argv[i]);
-        key.value = (struct txn_value){.type = VALUE_STRING, .bytes = call->argv[i + 1]};
-        string_value_put(call, &key);
-        data_notify(call, NOTIFY_STRING, "set", &key);
-    }
-    if (only_new) {
-        reply_integer(call->reply, 1);
-    } else {
-        reply_ok(call->reply);
-    }
+    store_pairs(call, &request, 2, (uint32_t)end);
 }
 
 /* ---- Reads ---- */
@@ -197,8 +285,7 @@ void apply_digest(struct data_call *call)
         return;
     }
     if (string.key.found) {
-        uint64_t hash = hash_xxh3(string_value_bytes(&string, string.size));
-        reply_bulk_text(call->reply, arena_printf(data_arena(call), "%016" PRIx64, hash));
+        reply_bulk_text(call->reply, digest_of(&string));
     } else {
         reply_null(call->reply);
     }
@@ -220,19 +307,50 @@ void apply_getdel(struct data_call *call)
     }
 }
 
+/* Delete `key` if `deletes` is set, and reply with the number of deleted keys. */
+static void delete_if(struct data_call *call, const struct data_key *key, bool deletes)
+{
+    if (deletes) {
+        data_delete(call, key);
+    }
+    if (deletes && key->found) {
+        data_notify(call, NOTIFY_GENERIC, "del", key);
+    }
+    reply_integer(call->reply, deletes && key->found);
+}
+
 void apply_delifeq(struct data_call *call)
 {
     struct string_value string;
 
-    if (!string_value_open(call, call->argv[1], 0, &string)) {
+    if (string_value_open(call, call->argv[1], 0, &string)) {
+        delete_if(call, &string.key, string_value_equals(&string, call->argv[2]));
+    }
+}
+
+void apply_delex(struct data_call *call)
+{
+    if (call->argc != 2 && call->argc != 4) {
+        reply_error(call->reply, "ERR wrong number of arguments for 'delex' command");
         return;
     }
-    bool equal = string_value_equals(&string, call->argv[2]);
-    if (equal) {
-        data_delete(call, &string.key);
-        data_notify(call, NOTIFY_GENERIC, "del", &string.key);
+    const struct data_key key = data_get(call, call->argv[1], 0);
+    if (call->argc == 2 || !key.found) {
+        delete_if(call, &key, call->argc == 2);
+        return;
     }
-    reply_integer(call->reply, equal);
+    if (!value_type_is_string(key.value.type)) {
+        reply_error(call->reply, "ERR Key should be of string type if conditions are specified");
+        return;
+    }
+    const struct string_value string = string_value_of(call, &key);
+    enum set_condition condition = condition_of(call->argv[2]);
+    bool holds;
+    if (!compares(condition)) {
+        reply_error(call->reply, "ERR Invalid condition. Use IFEQ, IFNE, IFDEQ, or IFDNE");
+    } else if (compare(&string, condition, call->argv[3], &holds)) {
+        delete_if(call, &key, holds);
+    }
 }
 
 /* ---- Updates ---- */

@@ -108,7 +108,7 @@ static void reply_key_range(struct reply *reply, const char *flags, int first, i
 }
 
 /* Specify the keys that follow their number, which is argument `index`. */
-static void reply_counted_keys(struct reply *reply, const char *flags, int index)
+static void reply_counted_keys(struct reply *reply, const char *flags, int index, int step)
 {
     begin_key_spec(reply, flags);
     begin_spec_field(reply, "begin_search", "index", 1);
@@ -116,7 +116,7 @@ static void reply_counted_keys(struct reply *reply, const char *flags, int index
     begin_spec_field(reply, "find_keys", "keynum", 3);
     reply_named_integer(reply, "keynumidx", 0);
     reply_named_integer(reply, "firstkey", 1);
-    reply_named_integer(reply, "keystep", 1);
+    reply_named_integer(reply, "keystep", step);
 }
 
 /* Specify the key after `keyword`, or the first half of all arguments after STREAMS. */
@@ -164,12 +164,16 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
     case KEYS_COUNT_AT_1:
     case KEYS_COUNT_AT_2:
         reply_set(reply, 1);
-        reply_counted_keys(reply, command->key_flags, command->keys == KEYS_COUNT_AT_1 ? 1 : 2);
+        reply_counted_keys(reply, command->key_flags, command->keys == KEYS_COUNT_AT_1 ? 1 : 2, 1);
+        break;
+    case KEYS_COUNT_OF_PAIRS:
+        reply_set(reply, 1);
+        reply_counted_keys(reply, command->key_flags, 1, 2);
         break;
     case KEYS_DESTINATION_AND_COUNT:
         reply_set(reply, 2);
         reply_key_range(reply, command->key_flags, 1, 1, 1);
-        reply_counted_keys(reply, command->other_key_flags, 2);
+        reply_counted_keys(reply, command->other_key_flags, 2, 1);
         break;
     case KEYS_AFTER_STREAMS:
         reply_set(reply, 1);

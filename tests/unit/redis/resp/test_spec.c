@@ -65,6 +65,8 @@ TEST(keys_follow_a_valid_count)
 
     expect_keys((struct command){.keys = KEYS_COUNT_AT_1}, "lmpop 2 a b left ", "a b ");
     expect_keys((struct command){.keys = KEYS_COUNT_AT_2}, "eval s 1 a b ", "a ");
+    expect_keys((struct command){.keys = KEYS_COUNT_OF_PAIRS}, "msetex 2 a 1 b 2 nx ", "a b ");
+    expect_keys((struct command){.keys = KEYS_COUNT_OF_PAIRS}, "msetex 2 a 1 b ", "");
     expect_keys(store, "zunionstore d 2 a b ", "d a b ");
     expect_keys(store, "zunionstore d 3 a b ", "");
     expect_keys(store, "zunionstore d -1 a ", "");

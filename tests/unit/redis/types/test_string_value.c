@@ -316,8 +316,44 @@ TEST(bitop_checks_the_number_of_its_sources)
 }
 END_TEST
 
+#define EXPECT(line, replies) ck_assert_str_eq(world_run(world, line), replies)
+
+TEST(msetex_writes_all_keys_or_none)
+{
+    struct world *world = world_new();
+
+    EXPECT("MSETEX 2 a 1 b 2 NX EX 100", ":1 [new][set][expire][new][set][expire]");
+    EXPECT("MSETEX 2 c 3 b 3 NX;MSETEX 2 a 3 c 3 XX;MGET a b c", ":0 :0 *3 $1 1 $1 2 $-1 [keymiss]");
+    EXPECT("MSETEX 1 a 4 KEEPTTL;MSETEX 1 b 4;TTL a;TTL b", ":1 [set]:1 [set]:100 :-1 ");
+    EXPECT("MSETEX 2 a 1 b;MSETEX 1 a 1 GET", "-" ERROR_SYNTAX " -" ERROR_SYNTAX " ");
+    EXPECT("BITCOUNT a 0;BITCOUNT a 1", ":3 :0 ");
+    world_free(world);
+}
+END_TEST
+
+TEST(conditions_compare_the_value_or_the_digest_also_of_a_paged_string)
+{
+    struct world *world = world_new();
+    char line[128];
+
+    EXPECT("SET a v IFDEQ x;SET a v IFNE v;SET a w IFNE v", "$-1 +OK [new][set]$-1 ");
+    EXPECT("SET a w IFDNE F7042BE43FB80714;SET a w IFDEQ f7042be43fb80714", "$-1 +OK [set]");
+    EXPECT("DELEX a IFDEQ f7;DELEX a IFEQ v;DELEX a IFNE v;DELEX a IFNE v",
+           "-ERR must be exactly 16 hexadecimal characters :0 :1 [del]:0 ");
+    world_run(world, "SADD s m;SETRANGE p 1000000 x");
+    EXPECT("DELEX s IFNE v;DELEX s",
+           "-ERR Key should be of string type if conditions are specified :1 [del]");
+    const char *digest = world_run(world, "DIGEST p") + strlen("$16 ");
+    snprintf(line, sizeof(line), "COPY p q;SETBIT q 9 1;DELEX q IFDEQ %.16s;DELEX p IFDEQ %.16s",
+             digest, digest);
+    ck_assert(strstr(world_run(world, line), "[setbit]:0 :1 [del]") != NULL);
+    world_free(world);
+}
+END_TEST
+
 UNIT_MAIN(random_edits_agree_with_an_array_of_bytes, a_small_edit_uses_few_bytes_of_a_large_string,
           holes_cost_nothing, max_value_bytes_limits_the_stored_bytes_of_a_growing_string,
           a_paged_string_is_a_string_to_every_command, a_sketch_and_a_payload_survive_pages,
           the_checksum_of_a_large_payload_is_computed_in_steps,
-          bitop_checks_the_number_of_its_sources)
+          bitop_checks_the_number_of_its_sources, msetex_writes_all_keys_or_none,
+          conditions_compare_the_value_or_the_digest_also_of_a_paged_string)
