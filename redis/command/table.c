@@ -77,7 +77,7 @@
  *     syntax, path, handler, variant, and for a command that transactions can run, its pure
  *     function and the flags of its further keys. The remaining columns are rare, and named.
  *
- * Clients route by arity, flags and key positions, so these match Redis 7.0.15. The summary says
+ * Clients route by arity, flags and key positions, so these match Redis 7.2. The summary says
  * what the command does in Ringfort. */
 
 /* Short names for the traits column. */

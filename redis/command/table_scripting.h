@@ -104,4 +104,8 @@
      "request_policy:all_nodes response_policy:all_succeeded", "2.6.0", "scripting",
      "Stores a script for all nodes, and returns its SHA-1.",
      "script:string", PATH_TRANSACTION, NULL, 0, apply_script_load},
+    {"script|show", 3, READ | EXCLUSIVE, "noscript stale", "slow scripting", 0, 0, 0, NULL, "",
+     "8.0.0", "scripting",
+     "Returns the source of a stored script.",
+     "sha1:string", PATH_TRANSACTION, NULL, 0, apply_script_show},
     /* clang-format on */

@@ -313,6 +313,10 @@ void redis_sections_put_stats(struct clients *clients, struct buf *out)
                clients->pubsub->counts[CHANNEL_SHARD]);
     buf_printf(out, "latest_fork_usec:0\r\ntotal_forks:0\r\nunexpected_error_replies:0\r\n");
     buf_printf(out, "total_error_replies:%llu\r\n", (ull)clients->errors.total);
+    buf_printf(out, "acl_access_denied_auth:%llu\r\nacl_access_denied_cmd:%llu\r\n",
+               (ull)stats->denied_auth, (ull)stats->denied_commands);
+    buf_printf(out, "acl_access_denied_key:%llu\r\nacl_access_denied_channel:%llu\r\n",
+               (ull)stats->denied_keys, (ull)stats->denied_channels);
     put_constants(out, STATS);
 }
 

@@ -237,6 +237,20 @@ static int script_exists(lua_State *lua)
     return 0;
 }
 
+static int script_show(lua_State *lua)
+{
+    struct script_run *run = script_run_of(lua);
+    char sha[SCRIPT_SHA_SIZE + 1];
+    struct bytes source;
+
+    if (parse_sha(run->argv[2], sha) && script_record_get(lua, RECORD_SCRIPT, sha, &source)) {
+        reply_bulk(&run->reply, source);
+    } else {
+        reply_error(&run->reply, "NOSCRIPT No matching script.");
+    }
+    return 0;
+}
+
 static int script_flush(lua_State *lua)
 {
     for (const char *digit = DIGITS; *digit != '\0'; digit++) {
@@ -275,6 +289,11 @@ void apply_script_load(struct data_call *call)
 void apply_script_exists(struct data_call *call)
 {
     scripts_run(call, script_exists);
+}
+
+void apply_script_show(struct data_call *call)
+{
+    scripts_run(call, script_show);
 }
 
 void apply_script_flush(struct data_call *call)

@@ -20,6 +20,8 @@ void apply_evalsha(struct data_call *call);
 void apply_script_load(struct data_call *call);
 /* SCRIPT EXISTS sha1 ...: reply with 1 for each stored script, and 0 for the others. */
 void apply_script_exists(struct data_call *call);
+/* SCRIPT SHOW sha1 (Valkey 8.0): reply with the source of a stored script, or with -NOSCRIPT. */
+void apply_script_show(struct data_call *call);
 /* SCRIPT FLUSH [ASYNC|SYNC]: delete all scripts. */
 void apply_script_flush(struct data_call *call);
 /* SCRIPT KILL, and with variant 1 FUNCTION KILL, inside MULTI: see scripts_kill. */

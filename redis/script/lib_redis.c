@@ -7,13 +7,16 @@
 
 #include <lauxlib.h>
 #include <lua.h>
-#include <stdio.h>
 
 enum {
     LOG_MESSAGE_SIZE = 512,
     REPLICATION_FLAGS = 3,
-    VERSION_NUMBER = 0x07000f, /* REDIS_VERSION, with one byte for each part. */
+    /* The versions with one byte for each part. */
+    REDIS_VERSION_NUMBER = 0x070204,
+    VALKEY_VERSION_NUMBER = 0x090100,
 };
+
+#define VALKEY_VERSION "9.1.0" /* The version of Valkey whose data commands a script can call. */
 
 struct constant {
     const char *name;
@@ -48,9 +51,8 @@ static const char *read_arguments(lua_State *lua, struct data_call *call)
     struct bytes *argv = lua_newuserdata(lua, sizeof(*argv) * (size_t)count);
     for (int i = 1; i <= count; i++) {
         if (lua_type(lua, i) == LUA_TNUMBER) {
-            char digits[32]; /* Lua's own conversion keeps only 14 digits. */
-            snprintf(digits, sizeof(digits), "%.17g", lua_tonumber(lua, i));
-            lua_pushstring(lua, digits);
+            char digits[REPLY_DOUBLE_SIZE]; /* Lua's own conversion keeps only 14 digits. */
+            lua_pushstring(lua, reply_format_double(lua_tonumber(lua, i), digits));
             lua_replace(lua, i);
         } else if (lua_type(lua, i) != LUA_TSTRING) {
             return "ERR Lua redis lib command arguments must be strings or integers";
@@ -240,10 +242,13 @@ static void set_constants(lua_State *lua, const struct constant *constants)
 
 void lib_redis_open_basic(lua_State *lua)
 {
-    static const struct constant CONSTANTS[] = {
-        {"LOG_DEBUG", SCRIPT_DEBUG},           {"LOG_VERBOSE", SCRIPT_VERBOSE},
-        {"LOG_NOTICE", SCRIPT_NOTICE},         {"LOG_WARNING", SCRIPT_WARNING},
-        {"REDIS_VERSION_NUM", VERSION_NUMBER}, {NULL, 0}};
+    static const struct constant CONSTANTS[] = {{"LOG_DEBUG", SCRIPT_DEBUG},
+                                                {"LOG_VERBOSE", SCRIPT_VERBOSE},
+                                                {"LOG_NOTICE", SCRIPT_NOTICE},
+                                                {"LOG_WARNING", SCRIPT_WARNING},
+                                                {"REDIS_VERSION_NUM", REDIS_VERSION_NUMBER},
+                                                {"VALKEY_VERSION_NUM", VALKEY_VERSION_NUMBER},
+                                                {NULL, 0}};
 
     lua_newtable(lua);
     set_constants(lua, CONSTANTS);
@@ -251,6 +256,10 @@ void lib_redis_open_basic(lua_State *lua)
     lua_setfield(lua, -2, "log");
     lua_pushliteral(lua, REDIS_VERSION);
     lua_setfield(lua, -2, "REDIS_VERSION");
+    lua_pushliteral(lua, VALKEY_VERSION);
+    lua_setfield(lua, -2, "VALKEY_VERSION");
+    lua_pushliteral(lua, "ringfort");
+    lua_setfield(lua, -2, "SERVER_NAME");
 }
 
 void lib_redis_open(lua_State *lua)

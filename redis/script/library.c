@@ -221,6 +221,8 @@ static void push_load_environment(lua_State *lua, int callbacks)
     lua_setfield(lua, -2, "register_function");
     readonly_deny_missing(lua);
     readonly_wrap(lua);
+    lua_pushvalue(lua, -1);
+    lua_setfield(lua, -3, "server");
     lua_setfield(lua, -2, "redis");
     readonly_deny_missing(lua);
     readonly_wrap(lua);

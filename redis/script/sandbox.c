@@ -58,6 +58,19 @@ void sandbox_push_globals(lua_State *lua)
     lua_getfield(lua, LUA_REGISTRYINDEX, REGISTRY_GLOBALS);
 }
 
+static int os_clock(lua_State *lua)
+{
+    lua_pushnumber(lua, (lua_Number)vm_running_ns(lua) / 1e9);
+    return 1;
+}
+
+static void open_os(lua_State *lua)
+{
+    lua_newtable(lua);
+    lua_pushcfunction(lua, os_clock);
+    lua_setfield(lua, -2, "clock");
+}
+
 void sandbox_open(lua_State *lua)
 {
     static const struct {
@@ -68,6 +81,7 @@ void sandbox_open(lua_State *lua)
                      {"table", NULL},
                      {"math", NULL},
                      {"bit", NULL},
+                     {"os", open_os},
                      {"cjson", lib_json_open},
                      {"cmsgpack", lib_msgpack_open},
                      {"struct", lib_struct_open},
@@ -89,6 +103,8 @@ void sandbox_open(lua_State *lua)
         readonly_wrap(lua);
         lua_setfield(lua, -2, LIBRARIES[i].name);
     }
+    lua_getfield(lua, -1, "redis");
+    lua_setfield(lua, -2, "server");
     readonly_deny_missing(lua);
     lua_pushvalue(lua, -1);
     readonly_wrap(lua);

@@ -333,6 +333,13 @@ void vm_check_size(lua_State *lua, size_t size)
     }
 }
 
+uint64_t vm_running_ns(lua_State *lua)
+{
+    const struct vm *vm = vm_of(lua);
+
+    return vm->used_ns + now_ns(vm) - vm->slice_start_ns;
+}
+
 void vm_restrict_time(lua_State *lua, uint64_t time_ms)
 {
     struct vm *vm = vm_of(lua);

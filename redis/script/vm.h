@@ -103,6 +103,8 @@ NORETURN void vm_fail(struct lua_State *lua);
 void vm_check_size(struct lua_State *lua, size_t size);
 /* Raise the memory limit for an input of `size` bytes that the task receives, if that is large. */
 void vm_allow_input(struct lua_State *lua, size_t size);
+/* Return the time in ns that the task has run so far, without its suspensions. */
+uint64_t vm_running_ns(struct lua_State *lua);
 /* Lower the time limit to `time_ms` from now, or with 0 restore the limit of the task. */
 void vm_restrict_time(struct lua_State *lua, uint64_t time_ms);
 /* Note that the task has changed a setting of the interpreter, which must not be reused. */

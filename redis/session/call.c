@@ -157,6 +157,7 @@ struct call *call_new(struct session *session, const struct command *command)
         .database = session->database,
         .silent = session->mode.reply_off || session->mode.reply_skip,
         .request_start = session->input.request_start,
+        .request_size = session->input.request_size,
         .arrived_ns = session->input.arrived_ns,
         .started_ns = clients->now.ns,
         .timing = call_timing_start(session, session->input.arrived_ns),
@@ -196,6 +197,9 @@ struct reply call_reply(struct call *call)
     } else if (call_is_oldest(call) || MUTANT(reply_out_of_order)) {
         buf = output_buffer(session);
     }
+    /* The buffer of a transaction may be gone when the call finishes. */
+    call->reply_buf = session != NULL && transaction_is_running(session->transaction) ? NULL : buf;
+    call->reply_start = buf->size;
     return (struct reply){
         .buf = buf, .resp = call->resp, .errors = &call->clients->errors, .failed = &call->failed};
 }
@@ -231,6 +235,13 @@ void call_reply_spliced(struct call *call, struct bytes encoded, const struct sp
     if (encoded.size > at) {
         buf_put(call_reply(call).buf, encoded.data + at, encoded.size - at);
     }
+}
+
+uint64_t call_reply_size(const struct call *call)
+{
+    size_t size = call->reply_buf == NULL ? 0 : call->reply_buf->size;
+
+    return size - MIN(size, call->reply_start) + call->shared_reply.size;
 }
 
 struct reply call_reply_always(struct call *call)

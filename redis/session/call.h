@@ -46,7 +46,10 @@ struct call {
     struct consistency_options consistency;
     struct call_key key;
 
-    uint64_t request_start; /* Offset of the request in the session's stream. */
+    uint64_t request_start;      /* Offset of the request in the session's stream. */
+    uint64_t request_size;       /* In bytes. */
+    const struct buf *reply_buf; /* The buffer of the last call_reply, or NULL. */
+    size_t reply_start;          /* Its size at that time. */
     uint64_t arrived_ns, started_ns;
     struct call_timing timing;
     uint64_t wake_ns;
@@ -93,6 +96,8 @@ struct reply call_reply(struct call *call);
 void call_reply_encoded(struct call *call, struct bytes encoded);
 /* Append encoded replies and their splices to the reply of the session's only call. */
 void call_reply_spliced(struct call *call, struct bytes encoded, const struct splices *splices);
+/* Return the size of the reply since the last call_reply. Valid only during call_finish. */
+uint64_t call_reply_size(const struct call *call);
 /* Like call_reply, but send the reply in spite of CLIENT REPLY, as Redis does for SUBSCRIBE. */
 struct reply call_reply_always(struct call *call);
 /* Mark the reply complete, and send all replies that are now in order. The call must have nothing

@@ -67,6 +67,7 @@ struct clients_stats {
     uint64_t evicted;        /* Connections closed to free memory. */
     uint64_t expired_before; /* Versions that had expired before the last reset. */
     uint64_t expired_fields; /* Hash fields that this node's transactions removed as expired. */
+    uint64_t denied_auth, denied_commands, denied_keys, denied_channels; /* As in ACL LOG. */
     uint32_t clients_peak;
     uint64_t memory_peak;
     uint64_t sample_ns, sample_commands, sample_in, sample_out; /* Totals at the last sample. */

@@ -52,11 +52,9 @@ static bool look_up(struct data_call *call)
 static bool check_permissions(struct data_call *call)
 {
     static const char *const REASONS[] = {
-        [ACL_DENIED_COMMAND] = "can't run this command or subcommand",
-        [ACL_DENIED_KEY] =
-            "can't access at least one of the keys mentioned in the command arguments",
-        [ACL_DENIED_CHANNEL] = "can't publish to the channel mentioned in the command",
-        [ACL_OVER_BUDGET] = "has patterns that take too long to match against these arguments",
+        [ACL_DENIED_KEY] = "No permissions to access a key",
+        [ACL_DENIED_CHANNEL] = "No permissions to access a channel",
+        [ACL_OVER_BUDGET] = "the user's patterns take too long to match against these arguments",
     };
     struct data_context *context = call->context;
     uint32_t at = 0;
@@ -79,7 +77,15 @@ static bool check_permissions(struct data_call *call)
             context->effects,
             &(struct side_effect){.kind = EFFECT_DENIED, .tag = (uint8_t)denial, .first = object});
     }
-    reply_error_printf(call->reply, "ERR The user executing the script %s", REASONS[denial]);
+    if (denial == ACL_DENIED_COMMAND) {
+        reply_error_printf(
+            call->reply,
+            "ERR ACL failure in script: User %.*s has no permissions to run the '%s' command",
+            (int)MIN(context->user.size, (size_t)128), (const char *)context->user.data,
+            call->command->name);
+    } else {
+        reply_error_printf(call->reply, "ERR ACL failure in script: %s", REASONS[denial]);
+    }
     return false;
 }
 

@@ -27,16 +27,15 @@ bool acl_authorize(struct invocation *in)
     case ACL_DENIED_COMMAND:
         acl_log_add(in, denial, session->user->name, bytes_of(in->command->name));
         reply_error_printf(&in->reply,
-                           "NOPERM this user has no permissions to run the '%s' command",
-                           in->command->name);
+                           "NOPERM User %.*s has no permissions to run the '%s' command",
+                           invocation_quoted_size(session->user->name, 128),
+                           (const char *)session->user->name.data, in->command->name);
         return false;
     case ACL_DENIED_KEY:
     case ACL_DENIED_CHANNEL:
         acl_log_add(in, denial, session->user->name, in->argv[at]);
-        reply_error_printf(&in->reply,
-                           "NOPERM this user has no permissions to access one of the %s used as "
-                           "arguments",
-                           denial == ACL_DENIED_KEY ? "keys" : "channels");
+        reply_error_printf(&in->reply, "NOPERM No permissions to access a %s",
+                           denial == ACL_DENIED_KEY ? "key" : "channel");
         return false;
     case ACL_OVER_BUDGET:
         reply_error(&in->reply, OVER_BUDGET);
@@ -227,13 +226,15 @@ enum run run_acl_cat(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static void reply_denied(struct invocation *in, const char *before, struct bytes what,
-                         const char *after)
+static void reply_denied(struct invocation *in, struct bytes user, const char *before,
+                         struct bytes what, const char *after)
 {
     struct buf text;
 
-    buf_init(&text, what.size + 256);
-    buf_printf(&text, "This user has no permissions to %s", before);
+    buf_init(&text, user.size + what.size + 256);
+    buf_printf(&text, "User ");
+    buf_put_bytes(&text, user);
+    buf_printf(&text, " has no permissions to %s", before);
     buf_put_bytes(&text, acl_until_nul(what));
     buf_printf(&text, "%s", after);
     reply_bulk(&in->reply, buf_bytes(&text));
@@ -263,13 +264,13 @@ static bool check_permissions(struct invocation *in, const struct acl_user *user
     case ACL_ALLOWED:
         return true;
     case ACL_DENIED_COMMAND:
-        reply_denied(in, "run the '", bytes_of((*command)->name), "' command");
+        reply_denied(in, user->name, "run the '", bytes_of((*command)->name), "' command");
         return false;
     case ACL_DENIED_KEY:
-        reply_denied(in, "access the '", argv[at], "' key");
+        reply_denied(in, user->name, "access the '", argv[at], "' key");
         return false;
     case ACL_DENIED_CHANNEL:
-        reply_denied(in, "access the '", argv[at], "' channel");
+        reply_denied(in, user->name, "access the '", argv[at], "' channel");
         return false;
     case ACL_OVER_BUDGET:
         reply_error(&in->reply, OVER_BUDGET);

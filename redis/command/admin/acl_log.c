@@ -13,10 +13,10 @@ enum {
 };
 
 struct denial {
-    uint64_t count;
-    int64_t at_ms;
-    enum acl_denial denial; /* ACL_ALLOWED stands for a failed login. */
-    const char *context;    /* "toplevel", "multi" or "lua". */
+    uint64_t id, count;
+    int64_t created_ms, at_ms; /* The times of the first and of the last occurrence. */
+    enum acl_denial denial;    /* ACL_ALLOWED stands for a failed login. */
+    const char *context;       /* "toplevel", "multi" or "lua". */
     char user[NAME_SHOWN_MAX + 1];
     char object[NAME_SHOWN_MAX + 1];
     char client[1024];
@@ -25,6 +25,7 @@ struct denial {
 struct acl_log {
     struct denial entries[LOG_MAX]; /* Newest first. */
     unsigned count;
+    uint64_t id_next;
 };
 
 static int shown_size(struct bytes text)
@@ -49,6 +50,10 @@ static void add_entry(struct session *session, const char *context, enum acl_den
     if (clients->acl_log == NULL) {
         clients->acl_log = mem_alloc_zero(1, sizeof(*clients->acl_log));
     }
+    clients->stats.denied_auth += denial == ACL_ALLOWED;
+    clients->stats.denied_commands += denial == ACL_DENIED_COMMAND;
+    clients->stats.denied_keys += denial == ACL_DENIED_KEY;
+    clients->stats.denied_channels += denial == ACL_DENIED_CHANNEL;
     struct acl_log *log = clients->acl_log;
     struct denial entry = {
         .count = 1, .denial = denial, .context = context, .at_ms = clients->now.wall_ms};
@@ -59,6 +64,8 @@ static void add_entry(struct session *session, const char *context, enum acl_den
     while (at < log->count && !is_repetition(log->entries + at, &entry)) {
         at++;
     }
+    entry.id = at < log->count ? log->entries[at].id : log->id_next++;
+    entry.created_ms = at < log->count ? log->entries[at].created_ms : entry.at_ms;
     if (at < log->count) {
         entry.count = log->entries[at].count + 1;
     } else if (log->count < LOG_MAX) {
@@ -91,7 +98,7 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
 {
     static const char *const REASONS[] = {"auth", "command", "key", "channel"};
 
-    reply_map(reply, 7);
+    reply_map(reply, 10);
     reply_bulk_text(reply, "count");
     reply_integer(reply, (int64_t)entry->count);
     reply_bulk_text(reply, "reason");
@@ -106,6 +113,12 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
     reply_double(reply, (double)(now_ms - entry->at_ms) / 1000);
     reply_bulk_text(reply, "client-info");
     reply_bulk_text(reply, entry->client);
+    reply_bulk_text(reply, "entry-id");
+    reply_integer(reply, (int64_t)entry->id);
+    reply_bulk_text(reply, "timestamp-created");
+    reply_integer(reply, entry->created_ms);
+    reply_bulk_text(reply, "timestamp-last-updated");
+    reply_integer(reply, entry->at_ms);
 }
 
 enum run run_acl_log(struct invocation *in)

@@ -85,13 +85,16 @@ static void apply_library_workarounds(struct session *session)
 
 enum run run_client_setinfo(struct invocation *in)
 {
+    const char *what =
+        arena_printf(&in->clients->arena, "%.*s", invocation_quoted_size(in->argv[2], 128),
+                     (const char *)in->argv[2].data);
     bool ok;
 
     if (bytes_match_option(in->argv[2], "lib-name")) {
-        ok = set_name(in, in->session->lib_name, in->argv[3], "lib-name");
+        ok = set_name(in, in->session->lib_name, in->argv[3], what);
         apply_library_workarounds(in->session);
     } else if (bytes_match_option(in->argv[2], "lib-ver")) {
-        ok = set_name(in, in->session->lib_version, in->argv[3], "lib-ver");
+        ok = set_name(in, in->session->lib_version, in->argv[3], what);
     } else {
         reply_error_with_argument(&in->reply, "ERR Unrecognized option '", in->argv[2], "'");
         return RUN_REPLIED;

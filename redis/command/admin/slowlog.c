@@ -9,14 +9,18 @@
 enum {
     ARGS_MAX = 32,
     ARG_SIZE_MAX = 128,
+    LARGE_BYTES = 1024 * 1024, /* Valkey's default for requests and for replies. */
     QUEUED_MIN_US = 10000, /* A command without keys shows its waits if it has queued this long. */
 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
 
+enum log_kind { LOG_SLOW, LOG_LARGE_REQUEST, LOG_LARGE_REPLY, LOG_KINDS_COUNT };
+
 struct slowlog_entry {
     struct list link;
     uint64_t id;
+    uint64_t figure; /* Microseconds in LOG_SLOW, and bytes in the other logs. */
     struct call_duration duration;
     bool has_waits; /* The reply shows the parts of the duration. */
     int64_t unix_s;
@@ -25,18 +29,21 @@ struct slowlog_entry {
     char address[64], name[SESSION_NAME_MAX];
 };
 
+/* One log. clients->slowlog is an array of them, by enum log_kind. */
 struct slowlog {
     struct list entries; /* Newest first. */
     uint64_t id_next, count;
 };
 
-static struct slowlog *log_of(struct clients *clients)
+static struct slowlog *log_of(struct clients *clients, enum log_kind kind)
 {
     if (clients->slowlog == NULL) {
-        clients->slowlog = mem_alloc_zero(1, sizeof(*clients->slowlog));
-        list_init(&clients->slowlog->entries);
+        clients->slowlog = mem_alloc_zero(LOG_KINDS_COUNT, sizeof(*clients->slowlog));
+        for (unsigned i = 0; i < LOG_KINDS_COUNT; i++) {
+            list_init(&clients->slowlog[i].entries);
+        }
     }
-    return clients->slowlog;
+    return &clients->slowlog[kind];
 }
 
 static void put_arg(struct buf *args, struct bytes word)
@@ -58,8 +65,7 @@ void slowlog_capture(struct invocation *in)
     const struct options *options = in->clients->options;
     struct buf *args = &in->call->slowlog_args;
 
-    if (options->slowlog_slower_than_us == SLOW_NEVER || options->slowlog_max_len == 0 ||
-        (in->command->traits & COMMAND_NO_SLOWLOG) != 0) {
+    if (options->slowlog_max_len == 0 || (in->command->traits & COMMAND_NO_SLOWLOG) != 0) {
         return;
     }
     for (uint32_t i = 0; i < MIN(in->argc, (uint32_t)ARGS_MAX); i++) {
@@ -84,18 +90,10 @@ static void drop_oldest(struct slowlog *log)
     mem_free(entry);
 }
 
-static void slowlog_reset(struct clients *clients)
+static void trim(struct slowlog *log, uint64_t count_max)
 {
-    while (clients->slowlog != NULL && clients->slowlog->count > 0) {
-        drop_oldest(clients->slowlog);
-    }
-}
-
-static void trim(struct clients *clients)
-{
-    while (clients->slowlog != NULL &&
-           clients->slowlog->count > clients->options->slowlog_max_len) {
-        drop_oldest(clients->slowlog);
+    while (log->count > count_max) {
+        drop_oldest(log);
     }
 }
 
@@ -119,20 +117,18 @@ static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *
     return entry;
 }
 
-void slowlog_add(struct call *call, const struct call_duration *duration)
+static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
+                      const struct call_duration *duration)
 {
     struct clients *clients = call->clients;
-
-    if (call->slowlog_args.size == 0 ||
-        duration->total_us < clients->options->slowlog_slower_than_us) {
-        return;
-    }
-    struct slowlog *log = log_of(clients);
+    struct slowlog *log = log_of(clients, kind);
     struct slowlog_entry *entry = entry_new(clients, log);
+
     entry->id = log->id_next++;
+    entry->figure = figure;
     entry->duration = *duration;
-    entry->has_waits =
-        command_accesses_data(call->command) || duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US;
+    entry->has_waits = kind == LOG_SLOW && (command_accesses_data(call->command) ||
+                                            duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US);
     entry->unix_s = clients->now.wall_ms / 1000;
     buf_put_bytes(&entry->args, buf_bytes(&call->slowlog_args));
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
@@ -145,7 +141,26 @@ void slowlog_add(struct call *call, const struct call_duration *duration)
     }
     list_push_front(&log->entries, &entry->link);
     log->count++;
-    trim(clients);
+    trim(log, clients->options->slowlog_max_len);
+}
+
+void slowlog_add(struct call *call, const struct call_duration *duration)
+{
+    uint32_t slow_us = call->clients->options->slowlog_slower_than_us;
+
+    if (call->slowlog_args.size == 0) {
+        return;
+    }
+    if (duration->total_us >= slow_us && slow_us != SLOW_NEVER) {
+        add_entry(call, LOG_SLOW, duration->total_us, duration);
+    }
+    if (call->request_size >= LARGE_BYTES) {
+        add_entry(call, LOG_LARGE_REQUEST, call->request_size, duration);
+    }
+    uint64_t reply_size = call_reply_size(call);
+    if (reply_size >= LARGE_BYTES) {
+        add_entry(call, LOG_LARGE_REPLY, reply_size, duration);
+    }
 }
 
 /* The waits follow the client's name, which contains no space. They cannot be a seventh element,
@@ -169,7 +184,7 @@ static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
     reply_array(reply, 6);
     reply_integer(reply, (int64_t)entry->id);
     reply_integer(reply, entry->unix_s);
-    reply_integer(reply, (int64_t)entry->duration.total_us);
+    reply_integer(reply, (int64_t)entry->figure);
     reply_array(reply, entry->args_count);
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
         uint32_t size = reader_be32(&r);
@@ -179,19 +194,40 @@ static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
     reply_name_and_waits(reply, entry);
 }
 
+/* Return the log of SLOWLOG, or the one that the last argument of COMMANDLOG names, without the
+ * entries beyond slowlog-max-len. Return NULL after an error reply. */
+static struct slowlog *requested_log(struct invocation *in)
+{
+    static const char *const NAMES[LOG_KINDS_COUNT] = {"slow", "large-request", "large-reply"};
+
+    for (enum log_kind kind = LOG_SLOW; kind < LOG_KINDS_COUNT; kind++) {
+        if (in->command->variant != SLOWLOG_NAMED ||
+            bytes_match_option(in->argv[in->argc - 1], NAMES[kind])) {
+            struct slowlog *log = log_of(in->clients, kind);
+            trim(log, in->clients->options->slowlog_max_len);
+            return log;
+        }
+    }
+    reply_error(&in->reply,
+                "ERR type should be one of the following: slow, large-request, large-reply");
+    return NULL;
+}
+
 enum run run_slowlog_get(struct invocation *in)
 {
-    struct slowlog *log = log_of(in->clients);
     int64_t count = 10;
 
-    if (in->argc > 3) {
+    if (in->argc > 3 && in->command->variant != SLOWLOG_NAMED) {
         return invocation_subcommand_error(in);
     }
-    if (in->argc == 3 && (!bytes_to_i64(in->argv[2], &count) || count < -1)) {
+    if (in->argc > 2 && (!bytes_to_i64(in->argv[2], &count) || count < -1)) {
         reply_error(&in->reply, "ERR count should be greater than or equal to -1");
         return RUN_REPLIED;
     }
-    trim(in->clients);
+    struct slowlog *log = requested_log(in);
+    if (log == NULL) {
+        return RUN_REPLIED;
+    }
     uint64_t shown = count == -1 ? log->count : MIN((uint64_t)count, log->count);
     reply_array(&in->reply, shown);
     LIST_FOR (item, &log->entries) {
@@ -206,20 +242,29 @@ enum run run_slowlog_get(struct invocation *in)
 
 enum run run_slowlog_len(struct invocation *in)
 {
-    trim(in->clients);
-    reply_integer(&in->reply, (int64_t)log_of(in->clients)->count);
+    struct slowlog *log = requested_log(in);
+
+    if (log != NULL) {
+        reply_integer(&in->reply, (int64_t)log->count);
+    }
     return RUN_REPLIED;
 }
 
 enum run run_slowlog_reset(struct invocation *in)
 {
-    slowlog_reset(in->clients);
-    reply_ok(&in->reply);
+    struct slowlog *log = requested_log(in);
+
+    if (log != NULL) {
+        trim(log, 0);
+        reply_ok(&in->reply);
+    }
     return RUN_REPLIED;
 }
 
 void slowlog_release(struct clients *clients)
 {
-    slowlog_reset(clients);
+    for (unsigned i = 0; clients->slowlog != NULL && i < LOG_KINDS_COUNT; i++) {
+        trim(&clients->slowlog[i], 0);
+    }
     mem_free(clients->slowlog);
 }

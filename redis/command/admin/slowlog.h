@@ -1,16 +1,22 @@
-/* redis/command/admin/slowlog.h - SLOWLOG, the record of calls slower than slowlog-log-slower-than.
+/* redis/command/admin/slowlog.h - SLOWLOG and COMMANDLOG, the records of slow and large calls.
  *
- * The log keeps the newest slowlog-max-len entries. A duration runs from the arrival of the
- * request until its reply, and is divided into queueing, replica wait, disk time and execution. */
+ * COMMANDLOG (Valkey 8.1) has three logs: that of SLOWLOG, and those of requests and of replies of
+ * at least 1 MB. Each keeps the newest slowlog-max-len entries. A duration runs from the arrival of
+ * the request until its reply, and is divided into queueing, replica wait, disk time and execution.
+ */
 #pragma once
 
 #include "redis/session/env.h"
 #include "redis/session/timing.h"
 
-/* Copy the truncated and redacted arguments into the call, unless the log is disabled. Call this
+/* The variant of the handlers for COMMANDLOG, whose last argument names a log. An unknown name is
+ * an error. */
+enum { SLOWLOG_NAMED = 1 };
+
+/* Copy the truncated and redacted arguments into the call, unless slowlog-max-len is 0. Call this
  * before the command runs. */
 void slowlog_capture(struct invocation *in);
-/* Log a finished call if its duration is at least slowlog-log-slower-than. */
+/* Add a finished call to each log whose threshold it reaches. */
 void slowlog_add(struct call *call, const struct call_duration *duration);
 /* SLOWLOG GET [count]: reply with the newest entries, 10 by default and all for -1. A lower count
  * is an error. */

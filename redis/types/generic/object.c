@@ -11,7 +11,9 @@ enum {
     SHARED_INTEGERS = 10000,
     INTSET_COUNT_MAX = 512,
     HASH_LISTPACK_COUNT_MAX = 512,
+    SET_LISTPACK_COUNT_MAX = 128,
     ZSET_LISTPACK_COUNT_MAX = 128,
+    LIST_LISTPACK_SIZE_MAX = 8192,
     LISTPACK_ITEM_SIZE_MAX = 64,
 
     RECORD_OVERHEAD = 96, /* Bytes for a record, its version, its cache entry and their index. */
@@ -37,22 +39,24 @@ int64_t object_string_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-static bool member_is_compact(struct collection *collection, enum value_type type,
+static bool member_is_compact(struct collection *collection, enum value_type type, bool as_integer,
                               struct element member)
 {
     struct bytes name = member_name(collection, member.key);
     int64_t number;
 
-    if (type == VALUE_SET) {
+    if (as_integer) {
         return bytes_to_i64(name, &number);
     }
     return name.size <= LISTPACK_ITEM_SIZE_MAX &&
-           (type == VALUE_ZSET ||
+           (type != VALUE_HASH ||
             member_value(collection, member.value).size <= LISTPACK_ITEM_SIZE_MAX);
 }
 
-/* Return true if Redis would keep a hash, set or sorted set in a listpack or an intset. */
-static bool is_compact(struct data_call *call, const struct data_key *key, uint64_t count_max)
+/* Return true if Redis would keep a hash, set or sorted set in a listpack, or with `as_integers` in
+ * an intset. */
+static bool is_compact(struct data_call *call, const struct data_key *key, uint64_t count_max,
+                       bool as_integers)
 {
     struct collection *collection = collection_open_found(call, key);
     enum value_type type = key->value.type;
@@ -62,22 +66,30 @@ static bool is_compact(struct data_call *call, const struct data_key *key, uint6
     bool compact = count <= count_max && collection_ttls(collection)->count == 0;
 
     while (compact && collection_next(&members, &member)) {
-        compact = member_is_compact(collection, type, member);
+        compact = member_is_compact(collection, type, as_integers, member);
     }
     return compact;
+}
+
+static bool is_short_list(const struct collection *list)
+{
+    return collection_size(list) + ELEMENT_OVERHEAD * collection_count(list) <=
+           LIST_LISTPACK_SIZE_MAX;
 }
 
 static const char *encoding_of(struct data_call *call, const struct data_key *key)
 {
     switch (key->value.type) {
     case VALUE_LIST:
-        return "quicklist";
+        return is_short_list(collection_open_found(call, key)) ? "listpack" : "quicklist";
     case VALUE_SET:
-        return is_compact(call, key, INTSET_COUNT_MAX) ? "intset" : "hashtable";
+        return is_compact(call, key, INTSET_COUNT_MAX, true)          ? "intset"
+               : is_compact(call, key, SET_LISTPACK_COUNT_MAX, false) ? "listpack"
+                                                                      : "hashtable";
     case VALUE_ZSET:
-        return is_compact(call, key, ZSET_LISTPACK_COUNT_MAX) ? "listpack" : "skiplist";
+        return is_compact(call, key, ZSET_LISTPACK_COUNT_MAX, false) ? "listpack" : "skiplist";
     case VALUE_HASH:
-        return is_compact(call, key, HASH_LISTPACK_COUNT_MAX) ? "listpack" : "hashtable";
+        return is_compact(call, key, HASH_LISTPACK_COUNT_MAX, false) ? "listpack" : "hashtable";
     case VALUE_STREAM:
         return "stream";
     case VALUE_PAGED_STRING:

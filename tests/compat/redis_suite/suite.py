@@ -27,7 +27,7 @@ sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
 
 from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-import-position
 
-VERSION = "7.0.15"  # The Redis version that skipped.txt and Ringfort's replies are based on.
+VERSION = "7.0.15"  # The Redis version that skipped.txt is based on.
 SKIPPED = os.path.join(HERE, "skipped.txt")
 UNIT_S = 900
 KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.

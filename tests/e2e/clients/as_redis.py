@@ -240,6 +240,21 @@ def without_prose(value):
     return [without_prose(item) for item in value] if isinstance(value, list) else value
 
 
+# The commands whose arity, flags or older arguments have changed since Redis 7.0.
+CHANGED = {"INFO": {"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "command|getkeys",
+                    "command|getkeysandflags", "zrank", "zrevrank"},
+           "DOCS": {"bitcount", "geosearch", "geosearchstore"}}
+
+
+def without_newer(value):
+    """Return a COMMAND DOCS reply without the arguments that were added after Redis 7.0."""
+    if isinstance(value, dict):
+        return {key: without_newer(item) for key, item in value.items() if key != "subcommands"}
+    if isinstance(value, list):
+        return [without_newer(item) for item in value if not isinstance(item, dict) or item.get("since", "") < "7.2"]
+    return value
+
+
 def command_metadata_matches_redis(cluster, redis):
     theirs = set(ask3(redis, "COMMAND", "LIST")) - {"client|kill", "client|list"}  # These have Valkey's filters.
     names = [name for name in ask3(cluster[0].port, "COMMAND", "LIST") if name in theirs]
@@ -253,8 +268,9 @@ def command_metadata_matches_redis(cluster, redis):
                 # The tenth element lists subcommands, which are compared separately.
                 a, b = a[:9], b[:9]
             else:
-                a, b = ({k: v for k, v in x.items() if k != "subcommands"} for x in (a, b))
-            check_equal(without_prose(a), without_prose(b), f"COMMAND {what} {name}")
+                a, b = without_newer(a), without_newer(b)
+            if name not in CHANGED[what]:
+                check_equal(without_prose(a), without_prose(b), f"COMMAND {what} {name}")
     heard = [sorted(ask3(port, "COMMAND", "LIST", "FILTERBY", "ACLCAT", "PubSub")) for port in (cluster[0].port, redis)]
     check_equal(heard[0], heard[1], "the commands of a category, in any case")
     count("commands_compared_with_redis", len(names))

@@ -88,7 +88,7 @@ static const struct {
         {"FLUSHALL ASYNC SYNC", "-ERR syntax error\r\n", false},
         {"FLUSHDB foo", "-ERR syntax error\r\n", false},
         {"DBSIZE x", "-ERR wrong number of arguments for 'dbsize' command\r\n", false},
-        {"COMMAND GETKEYS get", "-ERR wrong number of arguments for 'command|getkeys' command\r\n",
+        {"COMMAND GETKEYS", "-ERR wrong number of arguments for 'command|getkeys' command\r\n",
          false},
         {"COMMAND GETKEYS foo a", "-ERR Invalid command specified\r\n", false},
         {"COMMAND GETKEYS mset a 1 b 2", "*2\r\n$1\r\na\r\n$1\r\nb\r\n", false},

@@ -209,9 +209,9 @@ TEST(libraries_have_their_documented_behaviour)
 
 TEST(a_script_cannot_leave_the_sandbox_or_affect_the_next_script)
 {
-    static const char *const MISSING[] = {"os",      "io",      "package",  "debug",
-                                          "require", "dofile",  "loadfile", "print",
-                                          "getfenv", "setfenv", "newproxy", "module"};
+    static const char *const MISSING[] = {"io",      "package",  "debug", "require",
+                                          "dofile",  "loadfile", "print", "getfenv",
+                                          "setfenv", "newproxy", "module"};
     static const char *const WRITES[] = {"x = 1",
                                          "_G.redis = 1",
                                          "redis.call = 1",
@@ -742,6 +742,32 @@ TEST(a_script_resumes_after_selecting_a_database_without_transactions)
     fixture_free(f);
 }
 
+TEST(scripts_have_the_additions_of_redis_7_2_and_valkey)
+{
+    static const char *const ROWS[][2] = {
+        {"return {server == redis, server.REDIS_VERSION, server.REDIS_VERSION_NUM}",
+         "*3 :1 $5 7.2.4 :459268"},
+        {"return server.call('echo', 0.1)", "$3 0.1"},
+        {"return {server.call('blpop', 'l', 0), server.call('xread', 'block', 0, 'streams', 's', "
+         "'$')}",
+         "*2 $-1 $-1"},
+        {"local start = os.clock() while os.clock() < start + 0.002 do end return 1", ":1"},
+        {"return os.exit", "$-1"},
+        {"server.call = nil", "~readonly table"},
+    };
+    struct fixture *f = fixture_new(false);
+
+    expect_rows(f, ROWS, ARRAY_COUNT(ROWS));
+    RUN(f, "FUNCTION", "LOAD",
+        "#!lua name=l\nserver.register_function('f', function() return server.call('ping') end)");
+    ck_assert_str_eq(RUN(f, "FCALL", "f", "0"), "+PONG");
+    const char *sha = RUN(f, "SCRIPT", "LOAD", "return 7") + strlen("$40 ");
+    ck_assert_str_eq(RUN(f, "SCRIPT", "SHOW", sha), "$8 return 7");
+    ck_assert_str_eq(RUN(f, "SCRIPT", "SHOW", "7"), "-NOSCRIPT No matching script.");
+    fixture_free(f);
+}
+END_TEST
+
 UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
           long_work_is_sliced_and_then_aborted_despite_pcall,
@@ -759,4 +785,5 @@ UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_docu
           json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
           functions_are_loaded_replaced_dumped_and_restored_as_a_whole,
-          a_script_resumes_after_selecting_a_database_without_transactions)
+          a_script_resumes_after_selecting_a_database_without_transactions,
+          scripts_have_the_additions_of_redis_7_2_and_valkey)

@@ -45,8 +45,8 @@ TEST(a_call_from_a_script_is_checked)
         {"GET", "-ERR Wrong number of args"},
         {"WATCH k1", "-ERR This Redis command is not allowed"},
         {"FLUSHALL", "-ERR 'flushall' cannot be part"},
-        {"GET other", "-ERR The user executing the script can't access"},
-        {"DEL k1", "-ERR The user executing the script can't run"},
+        {"GET other", "-ERR ACL failure in script: No permissions to access a key"},
+        {"DEL k1", "-ERR ACL failure in script: User "},
         {"INCR k1", "-ERR Write commands are not allowed"},
     };
     struct world *world = world_new();

@@ -514,7 +514,7 @@ TEST(failed_logins_are_logged_and_grouped)
     fake_ask(fake, 1, "AUTH eve y");
     fake_ask(fake, 1, "AUTH mallory y");
     const char *log = fake_ask(fake, 1, "ACL LOG");
-    ck_assert(starts_with(log, "*2\r\n*14\r\n$5\r\ncount\r\n:1\r\n"));
+    ck_assert(starts_with(log, "*2\r\n*20\r\n$5\r\ncount\r\n:1\r\n"));
     ck_assert_ptr_nonnull(strstr(log, "$8\r\nusername\r\n$7\r\nmallory\r\n"));
     ck_assert_ptr_nonnull(strstr(log, "$5\r\ncount\r\n:2\r\n"));
     expect_of(fake, 1, "ACL LOG RESET", "+OK\r\n");
@@ -531,12 +531,10 @@ TEST(rf_commands_do_not_bypass_acls)
     expect_of(fake, 1, "ACL SETUSER app on >p ~a* &a* +@all -@dangerous", "+OK\r\n");
     expect_of(fake, 2, "AUTH app p", "+OK\r\n");
     expect_of(fake, 2, "RF.WITH R 1 GET a1", "$-1\r\n");
-    expect_of(
-        fake, 2, "RF.WITH R 1 GET b",
-        "-NOPERM this user has no permissions to access one of the keys used as arguments\r\n");
+    expect_of(fake, 2, "RF.WITH R 1 GET b", "-NOPERM No permissions to access a key\r\n");
     expect_of(fake, 1, "ACL DRYRUN app RF.WITH R 1 GET a1", "+OK\r\n");
     expect_of(fake, 1, "ACL DRYRUN app RF.WITH R 1 GET b",
-              "$50\r\nThis user has no permissions to access the 'b' key\r\n");
+              "$49\r\nUser app has no permissions to access the 'b' key\r\n");
     expect_of(fake, 1, "ACL SETUSER app resetkeys %W~a*", "+OK\r\n");
     for (size_t i = 0; i < ARRAY_COUNT(READS); i++) { /* Metadata needs read permission too. */
         ck_assert(starts_with(fake_ask(fake, 2, READS[i]), "-NOPERM "));
@@ -622,7 +620,7 @@ TEST(deferred_commands_are_checked_against_acls_again)
     fake->later = true;
     fake_answer(fake, 0);
     ck_assert_str_eq(fake_read(fake, 2),
-                     "+OK\r\n-NOPERM this user has no permissions to run the 'set' command\r\n");
+                     "+OK\r\n-NOPERM User app has no permissions to run the 'set' command\r\n");
     ck_assert_uint_eq(fake->pending_count, 1);
     fake_send(fake, 2, "GET a\r\n");
     fake->later = false;
@@ -640,7 +638,7 @@ TEST(deferred_commands_are_checked_against_acls_again)
     fake_answer_all(fake);
     ck_assert_str_eq(fake_read(fake, 3),
                      "+OK\r\n+OK\r\n+OK\r\n"
-                     "-NOPERM this user has no permissions to run the 'set' command\r\n");
+                     "-NOPERM User own has no permissions to run the 'set' command\r\n");
     fake_free(fake);
 }
 
@@ -664,8 +662,8 @@ TEST(names_and_rules_of_users_may_be_long)
     expect_of(fake, 1, line, "+OK\r\n");
     snprintf(line, sizeof(line), "AUTH %01024u p", 7U);
     expect_of(fake, 2, line, "+OK\r\n");
-    expect_of(fake, 2, "GET a",
-              "-NOPERM this user has no permissions to run the 'get' command\r\n");
+    ck_assert(strstr(fake_ask(fake, 2, "GET a"),
+                     "0 has no permissions to run the 'get' command\r\n") != NULL);
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "ACL LOG"), "$7\r\ncommand\r\n"));
     for (unsigned i = 0; i < 20; i++) {
         snprintf(line, sizeof(line), "ACL SETUSER app (~%060000u)", i);
@@ -802,27 +800,57 @@ TEST(wait_reports_acknowledgements_immediately)
 }
 END_TEST
 
-UNIT_MAIN(rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
-          the_catalog_has_no_password_and_overrides_the_configuration,
-          deferred_commands_are_checked_against_acls_again,
-          setting_the_same_password_changes_no_user, names_and_rules_of_users_may_be_long,
-          a_client_that_loses_its_channels_or_user_is_closed,
-          help_shows_usage_and_summary_of_each_subcommand,
-          the_references_are_generated_from_the_tables, client_info_shows_multi_and_readonly,
-          a_write_pause_delays_writes_until_it_ends,
-          a_full_pause_delays_unpause_and_cannot_be_shortened, shutdown_ends_pauses_and_sleeps,
-          a_pause_whose_deadline_overflows_delays_nothing,
-          sleepers_wake_in_the_order_of_their_times, debug_is_refused_unless_allowed,
-          a_killed_monitor_receives_nothing_more, a_monitor_cannot_access_the_keyspace,
-          client_reply_suppresses_replies, slow_and_only_slow_commands_are_kept,
-          the_latency_monitor_keeps_the_worst_of_each_second,
-          percentiles_are_accurate_to_a_sixteenth, moved_slots_are_pushed_to_subscribed_clients,
-          no_slot_is_pushed_from_one_dead_node_to_another,
-          no_client_is_redirected_to_a_node_that_has_exited,
-          a_slot_without_a_live_replica_is_advertised_at_a_live_node,
-          redis_py_receives_no_slot_pushes, a_client_without_pushes_is_redirected_once,
-          a_transaction_is_never_redirected, a_pipeline_is_redirected_while_slots_keep_moving,
-          key_counts_of_all_nodes_add_up, keys_of_a_slot_are_counted_and_listed,
-          members_have_links_and_no_replicas, timeout_closes_idle_clients_but_not_waiting_ones,
-          uptime_counts_from_process_start, wait_reports_acknowledgements_immediately,
-          failed_logins_are_logged_and_grouped, the_password_is_shown_as_its_hash)
+static void send_echo(struct fake *fake, size_t size)
+{
+    struct buf request;
+
+    buf_init(&request, 2 * size);
+    buf_printf(&request, "*2\r\n$4\r\nECHO\r\n$%zu\r\n", size);
+    memset(buf_reserve(&request, size), 'x', size);
+    buf_put(&request, "\r\n", 2);
+    fake_send_bytes(fake, 1, buf_bytes(&request));
+    (void)fake_read(fake, 1);
+    buf_release(&request);
+}
+
+TEST(large_requests_and_replies_have_logs_of_their_own)
+{
+    struct fake *fake = fake_pair(LISTENER_STANDALONE);
+
+    (void)fake_ask(fake, 1, "ECHO small");
+    send_echo(fake, 1048563);
+    send_echo(fake, 1048564); /* The reply has 1 MB. */
+    const char *log = fake_ask(fake, 2, "COMMANDLOG GET -1 large-reply");
+    ck_assert(
+        starts_with(log, "*1\r\n*6\r\n:0\r\n:1700000000\r\n:1048576\r\n*2\r\n$4\r\nECHO\r\n"));
+    expect_of(fake, 2, "COMMANDLOG RESET LARGE-REPLY", "+OK\r\n");
+    expect_of(fake, 2, "COMMANDLOG LEN large-reply", ":0\r\n");
+    expect_of(fake, 2, "COMMANDLOG LEN large-request", ":2\r\n");
+    expect_of(fake, 2, "COMMANDLOG LEN slow", ":0\r\n");
+    ck_assert(starts_with(fake_ask(fake, 2, "COMMANDLOG LEN other"), "-ERR type should be"));
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(
+    rf_commands_do_not_bypass_acls, a_disabled_user_and_forbidden_waits_are_closed,
+    the_catalog_has_no_password_and_overrides_the_configuration,
+    deferred_commands_are_checked_against_acls_again, setting_the_same_password_changes_no_user,
+    names_and_rules_of_users_may_be_long, a_client_that_loses_its_channels_or_user_is_closed,
+    help_shows_usage_and_summary_of_each_subcommand, the_references_are_generated_from_the_tables,
+    client_info_shows_multi_and_readonly, a_write_pause_delays_writes_until_it_ends,
+    a_full_pause_delays_unpause_and_cannot_be_shortened, shutdown_ends_pauses_and_sleeps,
+    a_pause_whose_deadline_overflows_delays_nothing, sleepers_wake_in_the_order_of_their_times,
+    debug_is_refused_unless_allowed, a_killed_monitor_receives_nothing_more,
+    a_monitor_cannot_access_the_keyspace, client_reply_suppresses_replies,
+    slow_and_only_slow_commands_are_kept, the_latency_monitor_keeps_the_worst_of_each_second,
+    percentiles_are_accurate_to_a_sixteenth, moved_slots_are_pushed_to_subscribed_clients,
+    no_slot_is_pushed_from_one_dead_node_to_another,
+    no_client_is_redirected_to_a_node_that_has_exited,
+    a_slot_without_a_live_replica_is_advertised_at_a_live_node, redis_py_receives_no_slot_pushes,
+    a_client_without_pushes_is_redirected_once, a_transaction_is_never_redirected,
+    a_pipeline_is_redirected_while_slots_keep_moving, key_counts_of_all_nodes_add_up,
+    keys_of_a_slot_are_counted_and_listed, members_have_links_and_no_replicas,
+    timeout_closes_idle_clients_but_not_waiting_ones, uptime_counts_from_process_start,
+    wait_reports_acknowledgements_immediately, failed_logins_are_logged_and_grouped,
+    the_password_is_shown_as_its_hash, large_requests_and_replies_have_logs_of_their_own)
