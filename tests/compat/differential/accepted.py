@@ -6,14 +6,18 @@
 The script checks that the table in docs/clients/redis-compatibility.md matches the list. --write
 updates the table.
 
-Each line is `COMMAND, COMMAND [... WORD] | HOW | REASON`. HOW is one of:
+Each line is `COMMAND, COMMAND [... WORD WORD] | HOW | REASON`. With words, it applies only to requests that have one
+of them (\\s is a space). The lines below `[SERVER, SERVER]` apply only to those servers (reference.py). HOW is one of:
 
     not sent      the tester skips the command
     alone         the command is sent only on a separate connection (alone.py)
     says TEXT     Ringfort may reply TEXT instead (`*` matches anything)
+    A instead of B
+                  Ringfort replies A where the server replies B, and neither writes anything
     any order     the replies have the same elements in any order
     other prose   the replies match except for descriptive fields such as "summary"
     unsigned zero Ringfort may reply 0 where Redis replies -0
+    other digits  the replies match except for the digits of equal doubles; see same_numbers
     within N      numbers differ by at most N
     same type     both replies are errors, or both have the same type
 """
@@ -29,7 +33,8 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 PATH = os.path.join(HERE, "accepted.txt")
 PAGE = os.path.join(HERE, "..", "..", "..", "docs", "clients", "redis-compatibility.md")
 PROSE = (b"summary", b"complexity", b"history", b"doc_flags", b"deprecated_since", b"replaced_by", b"notes")
-HEAD = "| Command | Accepted difference | Reason |\n| --- | --- | --- |\n"
+HEAD = "| Command | Server | Accepted difference | Reason |\n| --- | --- | --- | --- |\n"
+LONG_DOUBLE = re.compile(rb"-?[0.]*[1-9](\.?\d){15,}(e[-+]\d+)?")
 
 
 def in_order(value):
@@ -53,6 +58,25 @@ def without_zero_sign(data):
     return data.replace(b"$2\r\n-0\r\n", b"$1\r\n0\r\n").replace(b",-0\r\n", b",0\r\n")
 
 
+def same_numbers(theirs, ours, is_padded):
+    """Return whether two parsed replies are equal, apart from the notation of doubles. Redis 7.0 pads a double
+    to 17 digits. The later servers use Grisu2, which for some long doubles misses the shortest or the closest digits."""
+    (kind, their), (our_kind, our) = theirs, ours
+    if isinstance(their, list) and isinstance(our, list) and kind == our_kind and len(their) == len(our):
+        return all(same_numbers(*items, is_padded) for items in zip(their, our))
+    if theirs == ours or kind != our_kind or kind not in b"$,":
+        return theirs == ours
+    try:
+        return float(their) == float(our) and (
+            their == b"-0" or (their == b"%.17g" % float(our) if is_padded else bool(LONG_DOUBLE.fullmatch(their))))
+    except (TypeError, ValueError):
+        return False
+
+
+def pattern_of(text):
+    return re.compile(fnmatch.translate(text).encode(), re.DOTALL)
+
+
 def all_in_order(data):
     """Apply in_order to a reply and the pushes that accompany it."""
     return sorted((in_order(parse(one)[0]) for one in split(data)), key=repr)
@@ -61,16 +85,17 @@ def all_in_order(data):
 class Line:
     """One accepted difference."""
 
-    def __init__(self, text):
+    def __init__(self, text, servers):
+        self.servers = servers  # Empty if the line applies to all.
         self.command, self.how, self.reason = (part.strip() for part in text.split(" | ", 2))
-        name, _, self.word = self.command.partition(" ... ")
+        name, _, words = self.command.partition(" ... ")
         self.names = {one.strip().lower().replace(" ", "|") for one in name.split(",")}
-        self.word = self.word.encode()
-        self.says = re.compile(fnmatch.translate(self.how[5:]).encode(), re.DOTALL) \
-            if self.how.startswith("says ") else None
+        self.words = {word.encode().replace(b"\\s", b" ").upper() for word in words.split()}
+        self.says = pattern_of(self.how[5:]) if self.how.startswith("says ") else None
+        self.instead = list(map(pattern_of, self.how.split(" instead of "))) if " instead of " in self.how else None
         self.within = int(self.how[7:]) if self.how.startswith("within ") else None
-        if not (self.says or self.within or self.how in ("not sent", "alone", "any order", "other prose", "same type",
-                                                          "unsigned zero")):
+        if not (self.says or self.instead or self.within or self.how in (
+                "not sent", "alone", "any order", "other prose", "same type", "unsigned zero", "other digits")):
             raise ValueError(f"accepted.txt: what is '{self.how}'?")
         self.used = 0
 
@@ -79,12 +104,14 @@ class Line:
         return self.how not in ("not sent", "alone")
 
     def is_about(self, name, words):
-        return self.names & {name, "*"} and (not self.word or self.word in (w.upper() for w in words))
+        return self.names & {name, "*"} and (not self.words or any(word.upper() in self.words for word in words))
 
     def accepts(self, theirs, ours):
         """Return whether this line allows the difference between the two raw replies."""
         if self.says:
             return self.says.match(ours.rstrip(b"\r\n")) is not None
+        if self.instead:
+            return all(pattern.match(reply.rstrip(b"\r\n")) for pattern, reply in zip(self.instead, (ours, theirs)))
         if self.how == "same type":
             return theirs[:1] == ours[:1] != b"-"
         if self.how == "unsigned zero":
@@ -92,6 +119,8 @@ class Line:
         (their_type, their), (our_type, our) = parse(theirs)[0], parse(ours)[0]
         if their_type != our_type:
             return False
+        if self.how == "other digits":
+            return same_numbers((their_type, their), (our_type, our), "Redis 7.0" in self.servers)
         if self.within:
             return their_type == b":" and abs(int(their) - int(our)) <= self.within \
                 and (int(their) < 0) == (int(our) < 0)
@@ -101,15 +130,22 @@ class Line:
 
 
 def read(path=PATH):
+    lines, servers = [], []
     with open(path, encoding="utf-8") as file:
-        return [Line(text) for text in file if text.strip() and text[0] != "#"]
+        for text in file:
+            if text[0] == "[":
+                servers = text.strip("[]\n").split(", ")
+            elif text.strip() and text[0] != "#":
+                lines.append(Line(text, servers))
+    return lines
 
 
 class Accepted:
-    """The accepted differences, indexed by command."""
+    """The accepted differences from one server, indexed by command."""
 
-    def __init__(self, lines):
-        self.lines = lines
+    def __init__(self, lines, server):
+        self.server = server
+        self.lines = [line for line in lines if not line.servers or server in line.servers]
         self.by_name = {}
 
     def about(self, name):
@@ -120,7 +156,11 @@ class Accepted:
     def sends(self, name, alone=False):
         """Whether a command is sent: in a batch, or on a connection of its own."""
         lines = self.about(name) + self.about(name.split("|")[0])
-        return all(line.is_sent() or alone and line.how == "alone" for line in lines)
+        return all(line.is_sent() or line.words or alone and line.how == "alone" for line in lines)
+
+    def sends_words(self, name, words):
+        """Whether a request has none of the options that are not sent."""
+        return not any(line.how == "not sent" and line.is_about(name, words) for line in self.about(name))
 
     def may_be_refused(self, name, words):
         """Return whether Ringfort may reject a command that Redis executes, so that their data
@@ -136,12 +176,25 @@ class Accepted:
                 return line
         return None
 
+    def is_due_to_version(self, words, theirs, ours):
+        """Return whether two parsed replies differ only in the wording of an error or in the digits of doubles."""
+        lines = self.about(as_text(words[0]).lower())
+        if theirs[0] == ours[0] == b"-":
+            return any(line.instead and line.accepts(b"-" + theirs[1], b"-" + ours[1]) for line in lines)
+        return any(line.how == "other digits" and same_numbers(theirs, ours, "Redis 7.0" in line.servers) for line in lines)
+
+
+def as_text(word):
+    return word.decode(errors="replace") if isinstance(word, bytes) else word
+
 
 def table(lines):
     """Return the lines as a Markdown table."""
     def cell(line):
+        if line.instead:
+            return "answers `" + line.how.replace(" instead of ", "` instead of `") + "`"
         return f"answers `{line.how[5:]}`" if line.says else line.how
-    return HEAD + "".join(f"| `{line.command}` | {cell(line)} | {line.reason} |\n"
+    return HEAD + "".join(f"| `{line.command}` | {', '.join(line.servers) or 'all'} | {cell(line)} | {line.reason} |\n"
                           for line in lines if line.is_sent())
 
 

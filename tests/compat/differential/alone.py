@@ -15,6 +15,7 @@ import silence
 import told
 import transactions
 from grammar import as_sent
+from reference import REDIS_7
 from resp import encode, quoted
 
 COMMANDS_MAX = 12
@@ -123,7 +124,7 @@ def compare(world, commands, seconds):
     done, seen, found = 0, set(), []
     end = time.monotonic() + seconds
     while done < commands and time.monotonic() < end:
-        if random.random() < DAMAGED:
+        if random.random() < DAMAGED and world.server == REDIS_7:  # Valkey has a stricter parser.
             done += 1
             if not frames.compare(world.theirs[0], world.ours[0]):
                 found.append([])

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
-"""Sends random commands to redis-server and Ringfort, and requires byte-identical replies.
+"""Sends random commands to Ringfort and to a reference server, and requires byte-identical replies.
 
-    differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE]
+    differ.py RINGFORT [--seed S] [--commands N] [--seconds N] [--mode MODE] [--server PROGRAM]
 
     one       a single node
     three     three nodes, with all commands sent to one of them
@@ -10,10 +10,12 @@
     alone     connection and server commands
     cluster   cluster mode, compared with a single-node Redis Cluster
 
+The reference is each of redis-server and valkey-server that is on the PATH, or the one that --server names.
 A difference that accepted.txt does not list is minimized and printed, and the exit status is 1.
 """
 
 import argparse
+import copy
 import json
 import os
 import random
@@ -27,6 +29,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
 
 import alone  # pylint: disable=wrong-import-position
+import reference  # pylint: disable=wrong-import-position
 import scenarios  # pylint: disable=wrong-import-position
 from accepted import Accepted, read  # pylint: disable=wrong-import-position
 from cluster import (Cluster, Failed, check, count, main, run,  # pylint: disable=wrong-import-position
@@ -57,6 +60,8 @@ OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "alone": 1, "cluster": 1}
+# By default, Redis 8 is the reference only for what Ringfort has from it: --only for each mode.
+OF_REDIS_8 = {"one": ["set", "get", "sadd", "delex", "digest", "bitop", "xdelex", "xackdel"], "types": ["stream", "string"]}
 TYPES_PART = 10       # When all modes run, the unpipelined mode "types" gets this fraction of the commands.
 TALKS = {"alone", "cluster"}  # See alone.py.
 
@@ -217,7 +222,7 @@ class Lane:
 
 
 class World:
-    """A redis-server, a Ringfort cluster and the command generator."""
+    """A reference server, a Ringfort cluster and the command generator."""
 
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
@@ -225,6 +230,7 @@ class World:
         if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
+        self.server = accepted.server
         self.seed = given.seed
         self.lies = given.negative
         self.spread = given.mode == "spread"
@@ -260,7 +266,7 @@ class World:
                     often = (doc["group"] in OF_DATA and part not in WALKS) != (self.mode == "alone")
                     weights[part] = (1 if often else 0.1) / len(each) ** 0.5
         found = dumps(redis)
-        return Grammar(docs, weights, found, Grammar(docs, inner, found))
+        return Grammar(docs, weights, found, Grammar(docs, inner, found), self.accepted.sends_words)
 
     def is_of_data(self, name):
         return self.group[name] in OF_DATA
@@ -393,21 +399,15 @@ def answered(world):
     return lanes
 
 
-def body():
-    parser = argparse.ArgumentParser()
-    parser.add_argument("ringfort", type=os.path.abspath)
-    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
-    parser.add_argument("--commands", type=int, default=100000)
-    parser.add_argument("--seconds", type=float, default=float("inf"), help="time limit for each mode")
-    parser.add_argument("--mode", choices=MODES)
-    parser.add_argument("--only", nargs="+", help="send only these commands, for example: del mset object|freq")
-    parser.add_argument("--negative", action="store_true", help="falsify one command's replies and require detection")
-    given = parser.parse_args()
+def compare_with(server, program, given):
+    """Run the modes against one reference server."""
+    if server == reference.REDIS_8 and given.mode is None:
+        for mode, only in OF_REDIS_8.items():
+            compare_with(server, program, argparse.Namespace(**{**vars(given), "mode": mode, "only": only}))
+        return
     failed = total = 0
     everything = given.mode is None and given.only is None
-    accepted = Accepted(read())
-    if os.access(IN_MEMORY, os.W_OK):
-        tempfile.tempdir = IN_MEMORY
+    accepted = Accepted(read(), server)
     for mode in [given.mode] if given.mode else MODES:
         given.mode = mode
         commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
@@ -417,7 +417,7 @@ def body():
                 Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
             cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
             process, port = start_redis(directory, "--rdbcompression", "no", "--enable-debug-command", "yes",
-                                        *cluster_mode)
+                                        *cluster_mode, program=program)
             try:
                 if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])
@@ -431,24 +431,41 @@ def body():
                 stop(process)
         failed += len(found)
         total += done
-        print(f"{mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
-              f"--seed {given.seed} --commands {commands} --mode {mode}", flush=True)
+        print(f"{server}, {mode}: {done} commands in {time.monotonic() - begin:.0f} s, {len(found)} differences; "
+              f"--seed {given.seed} --commands {commands} --mode {mode} --server {program}", flush=True)
         count("commands_compared_with_redis", done)
         check(done < ENOUGH or how is not compare or not world.not_done,
               f"each command has worked at least once in Redis, but not {sorted(world.not_done)}")
     if everything:
-        print(f"{total:,} random commands, {failed} differences from redis-server; --seed {given.seed} "
+        print(f"{total:,} random commands, {failed} differences from {server}; --seed {given.seed} "
               f"--commands {given.commands}", flush=True)
     if given.negative:
         check(any(len(commands) == (1 if mode in TALKS else 2) for commands in found),
               "the injected difference was found and minimized")
     elif failed:
-        raise Failed(f"{failed} differences from redis-server")
+        raise Failed(f"{failed} differences from {server}")
     elif everything and given.commands >= 10 * ENOUGH:
         unused = [line.command for line in accepted.lines if not line.used and line.is_sent()
                   and any(accepted.sends(name) for name in line.names)]
         if unused:  # Rare commands must not fail the run by chance.
             print(f"entries of accepted.txt that this run did not need: {unused}")
+
+
+def body():
+    parser = argparse.ArgumentParser()
+    parser.add_argument("ringfort", type=os.path.abspath)
+    parser.add_argument("--seed", type=int, default=random.SystemRandom().randrange(10**9))
+    parser.add_argument("--commands", type=int, default=100000)
+    parser.add_argument("--seconds", type=float, default=float("inf"), help="time limit for each mode")
+    parser.add_argument("--mode", choices=MODES)
+    parser.add_argument("--server", help="the program of Redis 7.0, Valkey 9 or Redis 8")
+    parser.add_argument("--only", nargs="+", help="send only these commands, for example: del mset object|freq")
+    parser.add_argument("--negative", action="store_true", help="falsify one command's replies and require detection")
+    given = parser.parse_args()
+    if os.access(IN_MEMORY, os.W_OK):
+        tempfile.tempdir = IN_MEMORY
+    for server, program in reference.find(given.server).items():
+        compare_with(server, program, copy.copy(given))
 
 
 if __name__ == "__main__":

@@ -41,6 +41,7 @@ WORDS = [b"NX", b"XX", b"GET", b"EX", b"100000", b"KEEPTTL", b"LIMIT", b"COUNT",
 CATEGORIES = [b"read", b"WRITE", b"string", b"@read", b"pubsub", b"Fast", b"nosuch", b"", b"reads"]
 COMMANDS = [b"get", b"SET", b"client|pause", b"client", b"CONFIG|get", b"client|nosuch", b"get|x", b"nosuch", b"", b"mset", b"|",
             b"debug", b"object|encoding", b"client list", b"memory|"]
+DIGESTS = [b"2d06800538d394c2", b"2D06800538D394C2", b"0" * 16, b"x" * 16, b"12", b""]  # The first is that of "".
 CHANNELS = [b"", b"news", b"a", b"{t}1", b"{t}2", b"x\0y", b"*"]
 PARAMETERS = [b"maxclients", b"slowlog-*", b"databases", b"nosuch", b"*-policy", b"TIMEOUT", b"[a-b]*", b"", b"requirepass",
               b"save", b"appendonly", b"*max-listpack*"]
@@ -52,6 +53,9 @@ NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, 
          "encoding": [b"u1", b"u8", b"i8", b"i5", b"u63", b"i64", b"i63", b"u32", b"u64", b"i0", b"I8", b"x"],
          "offset": [*NUMBERS, b"#0", b"#1", b"#3", b"#-1", b"#"], "yes/no": [b"yes", b"no", b"x"],
          "count": [b"0", b"1", b"2", b"3", b"5", b"10", b"-1", b"-3", b"100", b"abc", b"1.5"],
+         **{name: [b"1", b"1", b"2", b"3", b"0", b"abc"] for name in ("numids", "numfields")},
+         "num-vertices": [b"3", b"3", b"4", b"2", b"abc"],
+         **{name: DIGESTS for name in ("ifdeq-digest", "ifdne-digest")},
          "numkeys": [b"1", b"1", b"2", b"2", b"0", b"3", b"-1", b"abc"],
          **{(name, "string"): BOUNDS for name in ("min", "max", "start", "stop")},
          # Arguments of server and connection commands.
@@ -173,12 +177,13 @@ def broken(words):
 
 class Grammar:
     """Generates commands according to `weights`, which maps names ("client|list") to frequencies. A
-    command that takes another command as its argument gets one from `inner`."""
+    command that takes another command as its argument gets one from `inner`. A command that fails
+    `is_wanted(name, words)` is drawn again."""
 
     FOLLOWED = {"command|getkeys", "command|getkeysandflags", "acl|dryrun"}
 
-    def __init__(self, docs, weights, dumps, inner=None):
-        self.inner = inner
+    def __init__(self, docs, weights, dumps, inner=None, is_wanted=lambda name, words: True):
+        self.inner, self.is_wanted = inner, is_wanted
         pools = {**POOLS, **NAMED, "serialized-value": dumps}
         self.commands = {name: [Argument(part, pools) for part in docs[name].get("arguments", [])]
                          for name in weights}
@@ -197,7 +202,7 @@ class Grammar:
         if random.random() < BROKEN:
             broken(words)
         make_harmless(words)
-        return name, words
+        return (name, words) if self.is_wanted(name, words) else self.draw()
 
 
 def as_sent(words):

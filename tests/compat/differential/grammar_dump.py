@@ -3,9 +3,12 @@
 import random
 
 import rdb
+from grammar_stream import OMITTED, without_fields
+from reference import REDIS_7, REDIS_8
 from scenarios import as_words, plain
 
 ITEMS = as_words(rdb.INTEGERS + rdb.STRINGS)
+TRAILER_SIZE = 10  # The version of the format, and the checksum.
 SCORES = ["0", "-1", "1.5", "1e300", "-inf", "inf", "4503599627370497", "5e-324"]
 
 
@@ -18,10 +21,14 @@ def contents(server, key):
     if kind == b"set":
         return kind, sorted(plain(server("SMEMBERS", key)))
     if kind == b"stream":
-        info = plain(server("XINFO", "STREAM", key, "FULL", "COUNT", 0))
+        # Ringfort writes the format of Redis 7.0, which has no active time.
+        info = plain(without_fields(server("XINFO", "STREAM", key, "FULL", "COUNT", 0),
+                                    {b"active-time", b"lag", *OMITTED[REDIS_8]}))
         return kind, [pair for pair in zip(info[::2], info[1::2]) if not pair[0].startswith(b"radix")]
-    return kind, server(*{b"list": ["LRANGE", key, 0, -1], b"zset": ["ZRANGE", key, 0, -1, "WITHSCORES"]}
-                        .get(kind, ["GET", key]))
+    if kind == b"zset":
+        members = plain(server("ZRANGE", key, 0, -1))
+        return kind, members, list(map(float, plain(server("ZMSCORE", key, *members))))
+    return kind, server(*["LRANGE", key, 0, -1] if kind == b"list" else ["GET", key])
 
 
 def fill_stream(server, key, items):
@@ -90,10 +97,12 @@ def generic_commands(pair, kind):
     for words in (["GET"], ["GETEX"], ["GETEX", "PERSIST"], ["GETRANGE", 0, 1], ["STRLEN"], ["GETBIT", 1], ["BITCOUNT"],
                   ["BITPOS", 1], ["LCS", "string"], ["MGET", "string"], ["EXISTS"], ["TTL"]):
         pair.same(words[0], "first", *words[1:])
-    pair.same("OBJECT", "ENCODING", "second")
-    pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
-    pair.same("DEBUG", "DIGEST")
-    for wanted in (kind.upper(), "string", "other"):
+    if pair.server != REDIS_7 or kind not in ("list", "set"):  # Redis 7.2 added listpacks for these types.
+        pair.same("OBJECT", "ENCODING", "second")
+    if pair.server == REDIS_7 or kind != "zset":  # The digest covers the text of the scores.
+        pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
+        pair.same("DEBUG", "DIGEST")
+    for wanted in [kind.upper(), "string"] + ["other"] * (pair.server == REDIS_7):
         expected, found = keys_of_type(pair.theirs, wanted), keys_of_type(pair.ours, wanted)
         pair.require(expected == found, expected, found)
     pair.same("SET", "first", "new", "GET")
@@ -127,6 +136,6 @@ def scenario(pair):
         pair.theirs("CONFIG", "SET", "rdbcompression", "no")
     for item in ITEMS + rdb.LONG:
         pair.same("SET", "key", item)
-        pair.same("DUMP", "key")
+        pair.same("DUMP", "key", view=lambda reply: reply[1] if pair.server == REDIS_7 else reply[1][:-TRAILER_SIZE])
     pair.same("DEL", "key")
     other_encodings(pair)

@@ -2,6 +2,8 @@
 
 import random
 
+from reference import VALKEY_9
+
 SIZES = [2, 40, 1500]
 STEPS = 100
 BATCH = 500
@@ -50,6 +52,13 @@ class Region:
             [name + random.choice(["", "_RO"]), *circle, *details],
             [name, *circle, random.choice(["STORE", "STOREDIST"]), "found"]])
 
+    def polygon_search(self):
+        count = random.randint(3, 8)
+        polygon = ["BYPOLYGON", count, *[angle for _ in range(count) for angle in self.point()]]
+        order = maybe(random.choice(["ASC", "DESC"])) + maybe("COUNT", random.choice([1, 5, 100]))
+        return random.choice([["GEOSEARCH", "places", *polygon, *order, *maybe("WITHDIST"), *maybe("WITHCOORD")],
+                              ["GEOSEARCHSTORE", "found", "places", *polygon, *order, *maybe("STOREDIST")]])
+
     def other(self):
         return random.choice([
             ["GEOADD", "places", *maybe(random.choice(["NX", "XX"])), *maybe("CH"), *self.point(), self.member()],
@@ -63,5 +72,6 @@ def scenario(pair):
     for first in range(0, region.size, BATCH):
         numbers = range(first, min(first + BATCH, region.size))
         pair.same("GEOADD", "places", *[word for number in numbers for word in (*region.point(), f"place{number}")])
+    kinds = [region.search, region.other] + [region.polygon_search] * (pair.server == VALKEY_9)
     for _ in range(STEPS):
-        pair.same(*random.choice([region.search, region.other])())
+        pair.same(*random.choice(kinds)())

@@ -4,6 +4,7 @@ import random
 
 from grammar import FRACTIONS, NUMBERS
 from members import SIZES, check_random, check_scan, entries, unordered
+from reference import REDIS_7
 
 STEPS = 30
 
@@ -29,6 +30,8 @@ def check_contents(pair):
         fields = pair.same("HGETALL", "h")
         pair.same(random.choice(["HKEYS", "HVALS"]), "h")
         pair.same("HSCAN", "h", 0, "COUNT", 1)
+    if pair.server != REDIS_7:
+        check_scan(pair, "HSCAN", "h", 1, "NOVALUES")
     check_scan(pair, "HSCAN", "h", 2)
     check_random(pair, "HRANDFIELD", "h", set(entries(fields, 2)), "WITHVALUES")
     check_random(pair, "HRANDFIELD", "h", set(entries(fields[::2], 1)))

@@ -7,7 +7,8 @@ comparison hides times.
 import random
 
 from grammar import broken
-from scenarios import as_words
+from reference import REDIS_7, REDIS_8, VALKEY_9
+from scenarios import as_words, plain
 
 COMMANDS = 400
 OLD_MS = 10**7  # An idle time that no entry reaches by waiting.
@@ -16,7 +17,11 @@ GROUPS = ["g", "g", "g", "h", "", b"g\0"]
 CONSUMERS = ["alice", "bob", "al", "", b"al\0", b"al\0\0", b"al\xff", "c" * 200]
 ODD_IDS = ["-", "+", "$", ">", "", "0", "0-0", "0-1", "(0-0", "(-", "(", "5-", "-5", "1-2-3", "05-+1", " 7", "x", "5-*",
            f"{MAX}", f"({MAX}-{MAX}", f"{MAX + 1}", f"3-{MAX}", b"4\0x"]
-HIDDEN = {b"idle", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
+HIDDEN = {b"idle", b"inactive", b"seen-time", b"radix-tree-keys", b"radix-tree-nodes"}
+# Fields of XINFO that only one side has, or that Redis 7.0 counts wrongly after entries have been removed.
+OMITTED = {REDIS_7: {b"inactive", b"active-time", b"entries-read", b"lag"}, VALKEY_9: set(),
+           REDIS_8: {b"idmp-duration", b"idmp-maxsize", b"pids-tracked", b"iids-tracked", b"iids-added", b"iids-duplicates",
+                     b"nacked-count"}}
 
 
 def without_times(reply):
@@ -24,8 +29,42 @@ def without_times(reply):
     kind, value = reply
     if not isinstance(value, list):
         return (kind, "now") if kind == b":" and 10**12 < int(value) < 10**13 else reply
-    return kind, [None if i > 0 and item[0] == b":" and value[i - 1][0] == b"$" and value[i - 1][1] in HIDDEN
+    return kind, [None if i > 0 and item[0] == b":" and item[1] != b"-1" and value[i - 1][0] == b"$" and value[i - 1][1] in HIDDEN
                   else without_times(item) for i, item in enumerate(value)]
+
+
+def without_fields(reply, names):
+    """Remove the fields `names` from the maps in a reply of XINFO."""
+    kind, value = reply
+    if not isinstance(value, list):
+        return reply
+    found = [i for i in range(0, len(value), 2) if value[i][0] == b"$" and value[i][1] in names]
+    return kind, [without_fields(item, names) for i, item in enumerate(value) if i - i % 2 not in found]
+
+
+def id_of(text):
+    return tuple(map(int, text.split(b"-")))
+
+
+def summary(server, key):
+    """Return the fields of XINFO STREAM, or none if the key is no stream."""
+    kind, value = server("XINFO", "STREAM", key)
+    fields = [] if kind == b"-" else plain((kind, value))
+    return dict(zip(fields[::2], fields[1::2]))
+
+
+def with_true_lag(reply, stream):
+    """Correct Valkey's lag, which includes the entries that were trimmed before the group read them."""
+    kind, value = reply
+    if not isinstance(value, list):
+        return reply
+    value = [with_true_lag(item, stream) for item in value]
+    if (b"$", b"last-delivered-id") in value:
+        position = id_of(value[value.index((b"$", b"last-delivered-id")) + 1][1])
+        first = id_of(stream[b"recorded-first-entry-id"])
+        if stream[b"length"] == b"0" or max(position, id_of(stream[b"max-deleted-entry-id"])) < first:
+            value[value.index((b"$", b"lag")) + 1] = b":", stream[b"length"]
+    return kind, value
 
 
 def without_idle(reply):
@@ -54,7 +93,8 @@ class Streams:
     """Draws commands. XDEL and approximate trimming use different keys, because only Redis reserves the places of
     deleted entries in its nodes."""
 
-    def __init__(self):
+    def __init__(self, server):
+        self.server = server
         self.top = 1  # About the greatest time in any ID.
 
     @staticmethod
@@ -85,7 +125,15 @@ class Streams:
     def trimming(self, key):
         operator = maybe("~", chance=0.7) if key == "capped" else maybe("=")
         strategy = random.choice([["MAXLEN", *operator, random.randint(0, 6 * self.top)], ["MINID", *operator, self.id()]])
-        return strategy + maybe("LIMIT", random.choice([0, 1, 99, 100, 250]), chance=0.3 if "~" in operator else 0.05)
+        limit = maybe("LIMIT", random.choice([0, 1, 99, 100, 250]), chance=0.3 if "~" in operator else 0.05)
+        return strategy + limit + (self.references() if key != "capped" else [])
+
+    def references(self):
+        return maybe(random.choice(["KEEPREF", "DELREF", "ACKED"]), chance=0.7 if self.server == REDIS_8 else 0)
+
+    def counted_ids(self):
+        ids = self.ids()
+        return [*self.references(), "IDS", len(ids), *ids]
 
     def read(self, ids):
         keys = [self.key() for _ in range(random.choice([1, 1, 2, 3]))]
@@ -105,12 +153,14 @@ class Streams:
             (1, ["XADD", key, random.choice([self.top + 1, f"{self.top}-1", 0, "0-*", "-*", "1-*x"]), "f", "v"]),
             (2, ["XTRIM", key, *self.trimming(key)]),
             (3, ["XDEL", self.key("s"), *self.ids()]),
+            (4 * (self.server == REDIS_8), ["XDELEX", self.key("s"), *self.counted_ids()]),
+            (6 * (self.server == REDIS_8), ["XACKDEL", self.key("s"), group, *self.counted_ids()]),
             (1, ["XSETID", key, random.choice([self.top, f"{self.top}-9", random.randint(0, self.top)]),
                  *maybe("ENTRIESADDED", random.choice([-1, 0, 5000])), *maybe("MAXDELETEDID", self.id())]),
             (1, ["XLEN", key]),
             (2, ["XRANGE", key, self.bound("-"), self.bound("+"), *maybe("COUNT", self.count(), chance=0.8)]),
             (2, ["XREVRANGE", key, self.bound("+"), self.bound("-"), *maybe("COUNT", self.count(), chance=0.8)]),
-            (3, ["XREAD", *self.read(["$"])]),
+            (3, ["XREAD", *self.read(["$", "+"])]),
             (10, ["XREADGROUP", "GROUP", group, consumer, *maybe("NOACK", chance=0.1), *self.read([">", ">", ">", "0"])]),
             (4, ["XGROUP", "CREATE", key, group, *position, *maybe("MKSTREAM")]),
             (1, ["XGROUP", "SETID", key, group, *position]),
@@ -132,13 +182,52 @@ class Streams:
         return as_words(random.choices([words for _, words in weighted], [weight for weight, _ in weighted])[0])
 
 
+def keys_read(words):
+    """Return the keys of XREAD or XREADGROUP."""
+    upper = [word.upper() for word in words]
+    rest = words[upper.index(b"STREAMS") + 1:] if b"STREAMS" in upper else []
+    return rest[:len(rest) // 2]
+
+
+def is_comparable(pair, words):
+    """Return False for a command whose reply has changed since the server's version."""
+    if words[0].startswith(b"XREAD") and b"+" in words:
+        streams = [summary(pair.theirs, key) for key in keys_read(words)]
+        # Valkey finds no last entry if the last ID is not that of an entry.
+        return pair.server == REDIS_8 or pair.server == VALKEY_9 and all(
+            one[b"last-entry"][0] == one[b"last-generated-id"] for one in streams if one.get(b"last-entry"))
+    # An ID below a deleted one: Redis 7.0 accepts it, later servers do not, and Ringfort does with ENTRIESADDED.
+    if words[0] == b"XSETID" and len(words) > 2 and (pair.server == REDIS_7) != (b"ENTRIESADDED" in words):
+        time = words[2].partition(b"-")[0]
+        return not time.isdigit() or int(time) > id_of(summary(pair.theirs, words[1]).get(b"max-deleted-entry-id", b"0"))[0]
+    return True
+
+
+def create_consumers(pair, words):
+    """Since Redis 7.2, a read or a claim that finds nothing creates its consumer too."""
+    if words[0] == b"XREADGROUP":
+        at = [word.upper() for word in words].index(b"GROUP")
+        for key in keys_read(words):
+            pair.theirs("XGROUP", "CREATECONSUMER", key, *words[at + 1:at + 3])
+    elif words[0].endswith(b"CLAIM"):
+        pair.theirs("XGROUP", "CREATECONSUMER", *words[1:4])
+
+
 def send(pair, words):
-    views = {b"XINFO": without_times, b"XPENDING": without_idle}
-    pair.same(*words, view=views.get(words[0], lambda reply: reply))
+    if words[0] == b"XINFO":
+        theirs, ours = pair.both(*words)
+        if pair.server == VALKEY_9 and len(words) > 2:
+            theirs = with_true_lag(theirs, summary(pair.theirs, words[2]))
+        theirs, ours = (without_times(without_fields(reply, OMITTED[pair.server])) for reply in (theirs, ours))
+        pair.require(theirs == ours, theirs, ours)
+    elif is_comparable(pair, words):
+        reply = pair.same(*words, view=without_idle if words[0] == b"XPENDING" else lambda reply: reply)
+        if pair.server == REDIS_7 and (not reply or isinstance(reply, list)):  # The command has succeeded.
+            create_consumers(pair, words)
 
 
 def scenario(pair):
-    streams = Streams()
+    streams = Streams(pair.server)
     pair.theirs("CONFIG", "SET", "stream-node-max-bytes", 0)  # Ringfort counts only entries.
     for key in ("s", "capped"):
         streams.top = 1
@@ -147,8 +236,7 @@ def scenario(pair):
             pair.same("XADD", key, *streams.entry())
         pair.same("XGROUP", "CREATE", key, "g", 0, "MKSTREAM")
         pair.same("EXEC")
-    streams.top = max(streams.top, *(int(pair.same("XINFO", "STREAM", key, view=without_times)[7].split(b"-")[0])
-                                     for key in ("s", "capped")))
+    streams.top = max(streams.top, *(id_of(summary(pair.ours, key)[b"last-generated-id"])[0] for key in ("s", "capped")))
     for _ in range(COMMANDS):
         words = streams.draw()
         if random.random() < 0.15 and words[0].startswith(b"X"):

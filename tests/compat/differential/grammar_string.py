@@ -2,6 +2,8 @@
 
 import random
 
+from reference import REDIS_7, VALKEY_9
+
 STEPS = 200
 KEYS = ["a", "b", "{other slot}c"]
 SCRIPT = "redis.call('setbit', KEYS[1], ARGV[1], 1) return redis.sha1hex(redis.call('get', KEYS[1]))"
@@ -35,6 +37,20 @@ def draw():
         ["PFCOUNT", key], ["LLEN", key], ["EVAL", SCRIPT, 1, key, bit]])
 
 
+def draw_newer(pair):
+    """Return a command that Redis 7.0 lacks. A comparison holds about half of the time."""
+    key, other, compared = (random.choice(KEYS) for _ in range(3))
+    value = pair.theirs("GET", random.choice([key, compared]))[1] or b""
+    if pair.server == VALKEY_9:
+        options = random.choice([[], ["NX"], ["XX", "KEEPTTL"], ["EX", 100000]])
+        return random.choice([["SET", key, text(), "IFEQ", value], ["DELIFEQ", key, value], ["BITCOUNT", key, offset()],
+                              ["MSETEX", 2, key, text(), other, text(), *options]])
+    digest = pair.same("DIGEST", random.choice([key, compared])) or b"0" * 16
+    condition = random.choice([["IFEQ", value], ["IFNE", value], ["IFDEQ", digest], ["IFDNE", digest]])
+    return random.choice([["SET", key, text(), *condition], ["DELEX", key, *condition],
+                          ["BITOP", random.choice(["DIFF", "DIFF1", "ANDOR", "ONE"]), key, other, compared, key]])
+
+
 def scenario(pair):
     for step in range(STEPS):
         key = random.choice(KEYS)
@@ -44,6 +60,8 @@ def scenario(pair):
         elif step % 10 == 1 and pair.same("EXISTS", key) in (1, b"1"):
             payloads = pair.theirs("DUMP", key)[1], pair.ours("DUMP", key)[1]
             pair.same("RESTORE", random.choice(KEYS), 0, random.choice(payloads), "REPLACE")
+        elif step % 10 > 6 and pair.server != REDIS_7:
+            pair.same(*draw_newer(pair))
         else:
             pair.same(*draw())
         pair.same("GET", key)

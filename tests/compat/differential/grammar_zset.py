@@ -2,6 +2,9 @@
 
 import random
 
+from members import check_scan
+from reference import REDIS_7, VALKEY_9
+
 SIZES = [0, 3, 20, 300, 3000]
 STEPS = 150
 BATCH = 500
@@ -119,4 +122,8 @@ def scenario(pair):
         pair.same(*random.choice([range_command, range_command, combine_command, member_command, member_command])())
     for key in KEYS:
         pair.same("ZRANGE", key, 0, -1, "WITHSCORES")
+        for _ in range(0 if pair.server == REDIS_7 else 5):
+            pair.same(random.choice(["ZRANK", "ZREVRANK"]), key, member(), "WITHSCORE")
+    if pair.server == VALKEY_9:
+        check_scan(pair, "ZSCAN", random.choice(KEYS), 1, "NOSCORES")
     check_unordered(pair, random.choice(KEYS))

@@ -29,9 +29,9 @@ def scan_all(server, command, key, width, options):
     return sorted(found)
 
 
-def check_scan(pair, command, key, width):
+def check_scan(pair, command, key, width, *option):
     """A scan returns what Redis returns, and nothing twice."""
-    options = ["COUNT", random.choice([50, 400, 10**6])] + random.choice([[], ["MATCH", "*1?"], ["MATCH", "*"]])
+    options = [*option, "COUNT", random.choice([50, 400, 10**6])] + random.choice([[], ["MATCH", "*1?"], ["MATCH", "*"]])
     theirs = sorted(set(scan_all(pair.theirs, command, key, width, options)))
     ours = scan_all(pair.ours, command, key, width, options)
     pair.require(theirs == ours, theirs, ours)

@@ -63,6 +63,7 @@ class Pair:
 
     def __init__(self, world):
         self.theirs, self.ours = Connection(world.theirs[0]), Connection(random.choice(world.ours))
+        self.accepted, self.server = world.accepted, world.server
         self.protocol = random.choice([2, 3])
         self.history = []
         self.both("HELLO", self.protocol)
@@ -76,7 +77,7 @@ class Pair:
     def same(self, *words, view=lambda reply: reply):
         """Send a command, and require replies for which `view` is equal. Return Ringfort's, plain."""
         theirs, ours = self.both(*words)
-        self.require(view(theirs) == view(ours), theirs, ours)
+        self.require(view(theirs) == view(ours) or self.accepted.is_due_to_version(words, theirs, ours), theirs, ours)
         return plain(ours)
 
     @staticmethod

@@ -5,7 +5,9 @@ import re
 import socket
 
 import silence
-from resp import encode, quoted
+from accepted import as_text
+from reference import VALKEY_9
+from resp import encode, quoted, split
 
 COMMANDS = 60   # Commands per session.
 SELECTS = 0.05
@@ -46,13 +48,13 @@ class Side:
         self.listener.ask([b"PSUBSCRIBE", b"__key*", b"end"], b"end\r\n:2\r\n")
 
     def told_of(self, words, number):
-        """Return the lines of MONITOR and the notifications, in their order."""
+        """Return the reply, and then the lines of MONITOR and the notifications, in their order."""
         mark = b"the end %d" % number
         self.asks.socket.sendall(encode(words) + encode([b"PUBLISH", b"end", mark]))
-        self.asks.ask([b"PING", mark], mark + b"\r\n")
+        reply = split(self.asks.ask([b"PING", mark], b"$%d\r\n%s\r\n" % (len(mark), mark)))[0]
         lines = self.monitor.until(b'"PUBLISH" "end" "%s"\r\n' % mark)
         events = self.listener.until(mark + b"\r\n")
-        return TIME_AND_PORT.sub(rb"\1", lines), EVENT.findall(events)
+        return reply, (TIME_AND_PORT.sub(rb"\1", lines), EVENT.findall(events))
 
     def close(self):
         self.asks.socket.sendall(encode([b"CONFIG", b"SET", b"notify-keyspace-events", b""]) + encode([b"QUIT"]))
@@ -72,6 +74,12 @@ def but_by_chance(words, told):
     return lines, events
 
 
+def may_expire_at_once(words):
+    """Return whether a command can give a key a time in the past. Valkey reports that as `expired` instead of `del`."""
+    upper = [word.upper() for word in words]
+    return b"EXPIRE" in upper[0] or not {b"EXAT", b"PXAT", b"ABSTTL"}.isdisjoint(upper)
+
+
 def compare(world, draw):
     """Run some commands on both servers. Return their number and whether the observers saw the
     same."""
@@ -80,8 +88,13 @@ def compare(world, draw):
     for number in range(COMMANDS):
         words = [b"SELECT", b"%d" % random.randrange(17)] if random.random() < SELECTS else draw()
         with silence.told(world.ours[0], lambda: " ".join(map(quoted, words))[:400]):
-            theirs, ours = (side.told_of(words, number) for side in sides)
+            (their_reply, theirs), (our_reply, ours) = (side.told_of(words, number) for side in sides)
+        line = their_reply != our_reply and world.accepted.find(as_text(words[0]).lower(), words, their_reply, our_reply)
+        if line and line.instead:  # Only one of the servers has looked at the key.
+            continue
         theirs = but_by_chance(words, theirs)
+        if world.server == VALKEY_9 and may_expire_at_once(words):
+            theirs, ours = theirs[0], ours[0]
         if theirs != ours:
             print(f"--- MONITOR output and events for {' '.join(map(quoted, words))[:400]}\n  redis: {str(theirs)[:400]}\n"
                   f"  ours:  {str(ours)[:400]}", flush=True)

@@ -3,13 +3,15 @@
 import random
 import socket
 
+from reference import VALKEY_9
 from resp import encode, parse, quoted
 
 ROUNDS = 8       # Transactions in one session.
 QUEUED_MAX = 6
 WAIT_S = 120
 KEYS = [b"{t}1", b"{t}2", b"{t}3"]  # One slot, so that most transactions also run in cluster mode.
-SPECIAL = [[b"MULTI"], [b"WATCH", KEYS[0]], [b"UNWATCH"], [b"PING"], [b"ECHO", b"x"], [b"SELECT", b"1"], [b"SELECT", b"0"],
+NESTED = [[b"MULTI"], [b"WATCH", KEYS[0]]]  # In Valkey, unlike in Redis, they abort the transaction.
+SPECIAL = [[b"UNWATCH"], [b"PING"], [b"ECHO", b"x"], [b"SELECT", b"1"], [b"SELECT", b"0"],
            [b"PUBLISH", b"news", b"x"], [b"MOVE", KEYS[0], b"1"], [b"COPY", KEYS[0], KEYS[1], b"DB", b"1"],
            [b"CLIENT", b"SETNAME", b"x"], [b"GET"], [b"EXEC", b"now"],
            [b"FLUSHDB"], [b"FLUSHALL"], [b"KEYS", b"{t}[1]"], [b"EVAL", b"return #redis.call('keys', '{t}*')", b"0"]]
@@ -27,6 +29,9 @@ def draw_command(world, draw):
 def draw_session(world, draw):
     """Return a list of (client, command)."""
     steps = [(0, [b"FLUSHALL"]), (0, [b"MSET", KEYS[0], b"1", KEYS[1], b"two"])]
+    specials = SPECIAL if world.server == VALKEY_9 else NESTED + SPECIAL
+    if world.server == VALKEY_9 and world.mode == "cluster":  # It has other errors for database 1.
+        specials = [words for words in specials if words[-1] != b"1"]
     for _ in range(ROUNDS):
         if random.random() < 0.5:
             steps.append((0, [b"WATCH", *random.sample(KEYS, 2)]))
@@ -35,7 +40,7 @@ def draw_session(world, draw):
         steps.append((0, [b"MULTI"]))
         for _ in range(random.randint(0, QUEUED_MAX)):
             special = random.random() < 0.2
-            steps.append((0, random.choice(SPECIAL) if special else draw_command(world, draw)))
+            steps.append((0, random.choice(specials) if special else draw_command(world, draw)))
         steps += [(0, [b"DISCARD" if random.random() < 0.1 else b"EXEC"]), (0, [b"UNWATCH"]), (0, [b"MGET", *KEYS])]
     return steps
 

@@ -260,11 +260,11 @@ def spawn(command, log_path, prefix=END_WITH_PARENT, **more):
         return subprocess.Popen([*prefix, *command], stdin=subprocess.DEVNULL, stdout=log, stderr=log, **more)
 
 
-def start_redis(directory, *options):
+def start_redis(directory, *options, program="redis-server"):
     """Start redis-server in `directory`, wait until it responds, and return (process, port)."""
     port = reserve_ports()
     os.makedirs(directory, exist_ok=True)
-    process = spawn(["redis-server", "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--dir", directory,
+    process = spawn([program, "--bind", "127.0.0.1", "--port", str(port), "--save", "", "--dir", directory,
                      "--cluster-port", str(port + 100), *options], os.path.join(directory, "redis.log"))
 
     def answers():
