@@ -13,7 +13,7 @@ of them (\\s is a space). The lines below `[SERVER, SERVER]` apply only to those
     alone         the command is sent only on a separate connection (alone.py)
     says TEXT     Ringfort may reply TEXT instead (`*` matches anything)
     A instead of B
-                  Ringfort replies A where the server replies B, and neither writes anything
+                  Ringfort replies A where the server replies B, and their data stays the same
     any order     the replies have the same elements in any order
     other prose   the replies match except for descriptive fields such as "summary"
     unsigned zero Ringfort may reply 0 where Redis replies -0
