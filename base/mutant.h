@@ -248,6 +248,10 @@
     X(rebuild_waits_for_removed, 6, "a rebuild does not wait for a removed replica")               \
     X(repair_from_first_leaver, 6, "a quarantined key waits for all leaving replicas")             \
     /* The simulator itself. */                                                                    \
+    X(tracking_forgets_recent, 0, "a replica reports a change between a read and its tracking")    \
+    X(tracking_ignores_loss, 0, "clients drop their caches when a feed breaks")                    \
+    X(tracking_announces_early, 0, "BCAST announces a write only when quorum reads see it")        \
+    X(tracking_overtakes_reply, 0, "an invalidation follows the reply that it invalidates")        \
     X(seed_ignored, 0, "a node's random numbers depend only on the seed of the run")
 
 /* Mutants of the storage and I/O layers, which the crash tests must kill (tests/crash). */

@@ -12,7 +12,7 @@ static const char *const DIVIDED_KEYS[] = {
     "maxmemory-clients",      "pubsub-max-bytes",
     "hint-bytes-max",         "hint-bytes-per-second",
     "scrub-bytes-per-second", "transfer-bytes-per-second",
-    "log-max-bytes",
+    "log-max-bytes",          "tracking-table-max-bytes",
 };
 
 void instances_list_ports(const struct options *options,

@@ -163,7 +163,6 @@ static const struct redis_setting SETTINGS[] = {
     {"tls-session-cache-size", NULL, "20480", SETTING_READ_ONLY, 0},
     {"tls-session-cache-timeout", NULL, "300", SETTING_READ_ONLY, 0},
     {"tls-session-caching", NULL, "yes", SETTING_READ_ONLY, 0},
-    {"tracking-table-max-keys", NULL, "1000000", SETTING_READ_ONLY, 0},
     {"unixsocket", NULL, "", SETTING_IMMUTABLE, 0},
     {"unixsocketperm", NULL, "0", SETTING_IMMUTABLE, 0},
     {"key-load-delay", NULL, "0", SETTING_HIDDEN, 0},

@@ -213,6 +213,14 @@ OPTION("maxmemory-clients", uint64_t, clients_max_bytes, RANGE(SIZE, 0, 1024 * G
 OPTION("pubsub-max-bytes", uint64_t, pubsub_max_bytes, RANGE(SIZE, 0, 64 * GB), "256mb",
     SET_AT_RUN_TIME,
     "Memory limit for subscriptions. Above it, new subscriptions are refused.")
+OPTION("tracking-table-max-keys", uint32_t, tracking_max_keys, RANGE(NUMBER, 0, UINT32_MAX),
+    "1000000", SET_FOR_CLUSTER,
+    "The most keys that a node tracks for client-side caching. Above it, the keys that were read "
+    "longest ago are invalidated. 0 means no limit.")
+OPTION("tracking-table-max-bytes", uint64_t, tracking_max_bytes, RANGE(SIZE, 4 * KB, 64 * GB),
+    "256mb", SET_AT_RUN_TIME,
+    "Memory limit for those keys and their clients. The keys that a replica tracks for all nodes "
+    "have the same limit. Above that one, the clients of one node must drop their whole caches.")
 OPTION("pubsub-output-max-bytes", uint64_t, pubsub_output_max_bytes,
     RANGE(SIZE, 4 * KB, OPTIONS_OUTPUT_MAX), "32mb", SET_FOR_CLUSTER,
     "A subscriber with more unsent messages than this is disconnected.")

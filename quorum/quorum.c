@@ -24,6 +24,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     vnode_layer_init(&quorum->vnode, &quorum->env);
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
+    tracker_init(&quorum->tracker, &quorum->notifier.feeds);
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
     bulk_writes_init(&quorum->bulk_writes, &quorum->vnode, &quorum->fence);
@@ -71,6 +72,7 @@ void quorum_free(struct quorum *quorum)
     hints_release(&quorum->hints);
     bulk_writes_release(&quorum->bulk_writes);
     fence_release(&quorum->fence);
+    tracker_release(&quorum->tracker);
     subscriber_release(&quorum->subscriber);
     notifier_release(&quorum->notifier);
     vnode_layer_release(&quorum->vnode);
@@ -207,6 +209,12 @@ void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
     env_enter(&quorum->env, now);
     subscriber_remove(&quorum->subscriber, key);
     env_leave(&quorum->env);
+}
+
+struct tracker *quorum_tracker(struct quorum *quorum, struct now now)
+{
+    env_set_now(&quorum->env, now);
+    return &quorum->tracker;
 }
 
 bool quorum_batch_is_open(const struct quorum *quorum)

@@ -24,6 +24,7 @@
 #include "quorum/scrub/report.h"
 
 struct quorum;
+struct tracker;
 
 /* Create the quorum, which borrows the node's `config` and copies `options`. Recovery (recovery.h)
  * follows, then quorum_serve. */
@@ -44,6 +45,8 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
 MUST_CHECK bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key);
 /* End the subscription to `key`, which must exist. */
 void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key);
+/* Return the tracker of client-side caching (notify/tracker.h), for use during this step. */
+struct tracker *quorum_tracker(struct quorum *quorum, struct now now);
 /* Handle the result of io.read. The record is borrowed. */
 void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     struct bytes record);

@@ -74,6 +74,10 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->valueless = winner != NULL && winner->kind == VERSION_COUNTER;
     result->settled =
         request->op.one_round && is_fully_replicated(coordinator, request, &merged->object);
+    if (request->op.wants_state) {
+        result->state = winner != NULL ? key_state_of(&merged->object)
+                                       : (struct key_state){.kind = KEY_STATE_ABSENT};
+    }
     if (winner == NULL) {
         for (uint32_t i = 0; i < merged->object.versions_count; i++) {
             result->timestamp = MAX(result->timestamp, merged->object.versions[i].timestamp);

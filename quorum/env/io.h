@@ -8,6 +8,7 @@
 #include "quorum/record/txn_request.h"
 
 struct message;
+struct tracking_event;
 struct txn_view;
 
 enum {
@@ -87,4 +88,7 @@ struct quorum_io {
     struct purge_result (*purged)(void *context, struct bytes output);
     /* A key of quorum_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
+    /* Handle an event of client-side caching (notify/tracking_event.h). May be NULL if the tracker
+     * is never started. */
+    bool (*tracking)(void *context, const struct tracking_event *event);
 };

@@ -209,6 +209,9 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 {
     struct notifier *notifier = context;
 
+    if (!list_empty(&notifier->feeds.all)) {
+        feeds_on_change(&notifier->feeds, key, before, after);
+    }
     if (list_empty(&notifier->all)) {
         return;
     }
@@ -233,6 +236,7 @@ void notifier_init(struct notifier *notifier, struct vnodes *vnodes)
     *notifier = (struct notifier){.env = vnodes->env};
     map_init(&notifier->by_key);
     list_init(&notifier->all);
+    feeds_init(&notifier->feeds, vnodes);
     vnodes_observe(vnodes, (struct vnode_observer){.context = notifier, .on_change = on_change});
 }
 
@@ -243,4 +247,5 @@ void notifier_release(struct notifier *notifier)
     }
     ASSERT(notifier->by_key.count == 0);
     map_release(&notifier->by_key);
+    feeds_release(&notifier->feeds);
 }

@@ -11,6 +11,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "quorum/notify/feeds.h"
 #include "quorum/record/message.h"
 #include "ring/configuration.h"
 
@@ -29,6 +30,7 @@ struct notifier {
     struct map by_key; /* Chains of subscriptions, by the hash of the key. */
     struct list all;   /* Oldest first. */
     uint32_t member_bytes[CONFIGURATION_MEMBERS_MAX];
+    struct feeds feeds; /* The subscriptions to many keys at once, for client-side caching. */
 };
 
 /* Initialize a notifier without subscriptions, which observes `vnodes` from now on. */

@@ -18,6 +18,11 @@ static bool is_key(struct bytes key)
     return key_decode(key, &parts) == OK;
 }
 
+static bool is_client_key(struct bytes key)
+{
+    return is_key(key) && key_database(key) < QUORUM_DATABASES;
+}
+
 static bool is_txn_key(struct bytes key)
 {
     struct key_parts parts;

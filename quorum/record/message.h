@@ -52,6 +52,28 @@ enum refuse_reason {
 /* The values of a slot that replicas can compare now. PERSISTENT: those without a TTL. */
 enum comparable { COMPARABLE_ALL, COMPARABLE_PERSISTENT, COMPARABLE_NONE };
 
+/* The kinds of MESSAGE_TRACK and MESSAGE_FEED, which message_table.h describes. */
+enum track_kind {
+    TRACK_OPEN,
+    TRACK_CLOSE,
+    TRACK_PING,
+    TRACK_ADD_KEY,
+    TRACK_REMOVE_KEY,
+    TRACK_REMOVE_KEYS,
+    TRACK_ADD_PREFIX,
+    TRACK_REMOVE_PREFIX,
+    TRACK_FIND_TARGET,
+    TRACK_RELAY,
+};
+enum feed_kind {
+    FEED_BROKEN,
+    FEED_PONG,
+    FEED_CHANGE,
+    FEED_FLUSH,
+    FEED_TARGET_FOUND,
+    FEED_TARGET_GONE
+};
+
 enum { TXN_RESERVE_KEYS_MAX = 65536 }; /* They fill about half of the smallest frame. */
 
 #define SCHEMA_FIELD(member, ...) member

@@ -114,6 +114,13 @@ FIELDS_OF(rank, true,
     FIELD_STRUCT(2, dot, origin)
     FIELD_NUMBER(3, uint64_t, revision))
 
+/* The committed contents of a key, for client-side caching. */
+FIELDS_OF(key_state, true,
+    /* 0 unknown, 1 absent, 2 one value, 3 counters or causal versions. */
+    FIELD_NUMBER(1, enum key_state_kind, kind, .max = KEY_STATE_MERGED)
+    FIELD_STRUCT(2, rank, rank)       /* Of the value or tombstone. */
+    FIELD_NUMBER(3, uint64_t, digest) /* Of the dots of the counters or causal versions. */)
+
 /* The contents of one slot, for a transfer. */
 STRUCT(message_slot_digest, true,
     FIELD_NUMBER(1, uint16_t, slot)
@@ -157,7 +164,8 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(14, bool, is_float)
     FIELD_NUMBER(16, bool, restores)
     FIELD_LIST(17, seen_dot, context)
-    FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */)
+    FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */
+    FIELD_NUMBER(19, bool, wants_state))
 
 /* What a request has waited for, in microseconds. */
 FIELDS_OF(waits, true,
@@ -197,7 +205,8 @@ FIELDS_OF(op_result, true,
     FIELD_NUMBER(20, uint16_t, blocking_partition)
     FIELD_LIST(21, version, siblings)
     FIELD_LIST(22, seen_dot, context)
-    FIELD_LIST(23, replica_view, replicas))
+    FIELD_LIST(23, replica_view, replicas)
+    FIELD_STRUCT(24, key_state, state))
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
@@ -247,7 +256,8 @@ FIELDS_OF(txn_result, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
     FIELD_BYTES(2, output)
     FIELD_NUMBER(3, bool, replayed)
-    FIELD_NUMBER(4, uint16_t, partition))
+    FIELD_NUMBER(4, uint16_t, partition)
+    FIELD_NUMBER(5, bool, is_alone))
 
 /* -- Messages. */
 
@@ -528,6 +538,34 @@ MESSAGE(51, BULK_WRITE, bulk_write, KEY, EPOCH_FENCED,
     FIELD_STRUCT(2, dot, first, .min = 1) /* Of the first entry. The others count up from it. */
     FIELD_NUMBER(3, uint64_t, timestamp, .is_timestamp = true) /* Likewise. */
     FIELD_LIST(4, message_replaced, replaced, .max = BULK_REPLACED_MAX) /* By ascending index. */)
+
+/* A request about the sender's feed of changes at the receiver. `request` identifies the feed. */
+MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
+        feeds_on_message, &quorum->notifier.feeds, true,
+    /* 0 open, 1 close, 2 ping, 3 add a key of the header's partition, 4 remove a key, 5 remove all
+     * keys, 6 add a prefix, 7 remove a prefix, 8 find a client, 9 relay `data` to a client. */
+    FIELD_NUMBER(1, enum track_kind, kind, .max = TRACK_RELAY)
+    FIELD_NUMBER(2, uint64_t, sequence) /* Counts the requests of the feed, from 1. */
+    /* The XXH3 of the stored key, or of the first 63 bytes of the prefix. A ping: its round. */
+    FIELD_NUMBER(3, uint64_t, hash)
+    /* The hybrid clock before the key was read, the size of the prefix, the id of the client, or
+     * the sender's monotonic clock at a ping. */
+    FIELD_NUMBER(4, uint64_t, number)
+    /* The names of invalidated keys, each after its length as a varint. Empty: all keys. */
+    FIELD_BYTES(5, data))
+
+/* One item of a feed of changes. `request` identifies the feed. */
+MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
+        tracker_on_message, &quorum->tracker, true,
+    /* 0 the feed is broken or unknown, 1 the response to a ping, 2 a key has changed, 3 a partition
+     * was flushed, 4 the client is connected to the sender, 5 the client has disconnected. */
+    FIELD_NUMBER(1, enum feed_kind, kind, .max = FEED_TARGET_GONE)
+    FIELD_NUMBER(2, uint64_t, sequence) /* Counts the items of the feed, from 1; 0 if broken. */
+    FIELD_NUMBER(3, uint64_t, hash)     /* Of the key, or as in the ping. */
+    FIELD_NUMBER(4, uint64_t, number)   /* The partition, the client's id, or as in the ping. */
+    FIELD_STRUCT(5, key_state, state)
+    FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */
+    FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -4,6 +4,7 @@
 #include "base/bytes.h"
 #include "base/stopwatch.h"
 #include "quorum/record/dotset.h"
+#include "quorum/record/key_state.h"
 #include "quorum/record/object.h"
 #include "quorum/record/outcome.h"
 
@@ -51,6 +52,7 @@ struct op {
     bool is_float;     /* OP_INCREMENT: the command is INCRBYFLOAT. */
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
     bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
+    bool wants_state;  /* A read: the result carries `state`. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
@@ -97,6 +99,7 @@ struct op_result {
     uint32_t context_count;
     const struct replica_view *replicas; /* EXPLAIN: one entry per replica. */
     uint32_t replicas_count;
+    struct key_state state; /* With `wants_state`: what the read has found. */
 };
 
 /* Return true if an operation of this kind may change the key. */

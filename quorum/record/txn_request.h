@@ -45,6 +45,7 @@ struct txn_result {
     struct bytes output;  /* DONE: what the execution appended to its buffer. */
     struct refbuf *share; /* Contains `output`, and may be retained. NULL for a small output. */
     bool replayed;        /* DONE: the token was known. The side effects must not be repeated. */
+    bool is_alone;        /* DONE: the commit has no writes of other programs. */
     uint16_t partition;   /* After a failure: a partition that was involved. */
     struct waits waits;   /* What the transaction has waited for. */
 };

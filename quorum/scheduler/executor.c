@@ -319,6 +319,7 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         drop_output(job, program->output_start);
     }
     program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
+    program->is_alone = job->programs_count == 1 && executor->jobs->next == executor->jobs->prev;
 }
 
 /* Return false if the job, whose current program has just ended, must leave this attempt. */

@@ -205,6 +205,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
     if (program->outcome == OUTCOME_DONE) {
         ASSERT(program->output_start + program->output_size <= job->output.size);
         result.replayed = program->replayed;
+        result.is_alone = program->is_alone;
         if (program->output_size > 0) {
             result.output =
                 (struct bytes){job->output.data + program->output_start, program->output_size};
@@ -289,6 +290,7 @@ bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *
         const struct txn_result *result = &body->results[i];
         program->outcome = result->outcome;
         program->replayed = result->replayed;
+        program->is_alone = result->is_alone;
         program->partition = result->partition;
         program->output_start = job->output.size;
         program->output_size = result->output.size;

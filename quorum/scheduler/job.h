@@ -23,7 +23,7 @@ struct txn_program {
 
     /* The result of the latest execution. */
     enum outcome outcome;
-    bool replayed, wrote;
+    bool replayed, wrote, is_alone;
     uint16_t partition;
     size_t output_start, output_size; /* A range of the job's output. */
 };

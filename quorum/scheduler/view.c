@@ -692,6 +692,13 @@ const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_
     return &view->entries[index];
 }
 
+const struct txn_view_entry *txn_view_find(const struct txn_view *view, struct bytes key)
+{
+    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
+
+    return found != 0 ? &view->entries[found - 1] : NULL;
+}
+
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count)
 {
     ASSERT(view->used_count <= view->count);

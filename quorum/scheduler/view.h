@@ -194,6 +194,8 @@ void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome
 uint32_t txn_view_count(const struct txn_view *view);
 /* Return an entry. The pointer is valid until the view is used again. */
 const struct txn_view_entry *txn_view_entry(const struct txn_view *view, uint32_t index);
+/* Return the entry of `key`, like txn_view_entry, or NULL if there is none. */
+const struct txn_view_entry *txn_view_find(const struct txn_view *view, struct bytes key);
 /* Return the indexes of the entries that the running program has used, and set `*count`. */
 const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
 /* Return the bytes of memory that the view holds for keys and values. */

@@ -16,7 +16,7 @@
 enum { PAGE_SLOTS = SLOTS_COUNT / SUMMARY_PAGES };
 
 /* A record's contribution to the summary. */
-struct key_state {
+struct key_summary {
     bool live;
     uint64_t end_ms; /* The expiry time; 0: none. */
     struct content content;
@@ -26,7 +26,7 @@ struct key_state {
  * latest state is counted instead. */
 struct changed {
     struct bytes key;
-    struct key_state state;
+    struct key_summary state;
 };
 
 void summary_init(struct summary *summary, struct sweep_schedule *schedule)
@@ -157,9 +157,9 @@ void summary_prefetch(const struct summary *summary, struct bytes key)
     }
 }
 
-static struct key_state state_of(struct bytes key, const struct object *object)
+static struct key_summary state_of(struct bytes key, const struct object *object)
 {
-    struct key_state state = {.content = summary_checksum(key, object)};
+    struct key_summary state = {.content = summary_checksum(key, object)};
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
@@ -242,8 +242,8 @@ static void set_hidden(struct summary *summary, uint16_t partition, uint8_t data
                                         .hidden = count - summary->hidden[partition][database]});
 }
 
-static struct count_change count_change_of(struct bytes key, const struct key_state *was,
-                                           const struct key_state *is)
+static struct count_change count_change_of(struct bytes key, const struct key_summary *was,
+                                           const struct key_summary *is)
 {
     uint64_t ended_ms = was->live ? was->end_ms : 0, ends_ms = is->live ? is->end_ms : 0;
 
@@ -253,8 +253,8 @@ static struct count_change count_change_of(struct bytes key, const struct key_st
                                  .ends_ms = ends_ms - ended_ms};
 }
 
-static void recount_change(struct recount *recount, struct bytes key, const struct key_state *was,
-                           const struct key_state *is)
+static void recount_change(struct recount *recount, struct bytes key, const struct key_summary *was,
+                           const struct key_summary *is)
 {
     struct content *sum = &recount->slots[key_slot(key) - recount->first_slot].sum;
 
@@ -264,7 +264,7 @@ static void recount_change(struct recount *recount, struct bytes key, const stru
 }
 
 static void recount_on_change(struct recount *recount, struct bytes key,
-                              const struct key_state *was, const struct key_state *is)
+                              const struct key_summary *was, const struct key_summary *is)
 {
     if (bytes_compare(key, buf_bytes(&recount->next_key)) < 0) {
         if (!MUTANT(recount_ignores_writes)) {
@@ -297,7 +297,7 @@ void summary_unhide(struct summary *summary, struct bytes key, const struct obje
 void summary_on_change(struct summary *summary, struct bytes key, const struct object *before,
                        const struct object *after)
 {
-    const struct key_state was = state_of(key, before), is = state_of(key, after);
+    const struct key_summary was = state_of(key, before), is = state_of(key, after);
     uint16_t partition = partition_of_key(summary->env, key);
     struct content change = is.content;
 
@@ -579,8 +579,8 @@ bool recount_record(struct recount *recount, struct bytes key, const struct obje
         recount->slots[key_slot(key) - recount->first_slot].has_unreadable = true;
         return true;
     }
-    const struct key_state state = state_of(key, object);
-    recount_change(recount, key, &(struct key_state){0}, &state);
+    const struct key_summary state = state_of(key, object);
+    recount_change(recount, key, &(struct key_summary){0}, &state);
     return true;
 }
 
@@ -620,7 +620,7 @@ uint32_t recount_advance(struct recount *recount, struct bytes last, uint32_t sl
     MAP_FOR (i, &recount->changed) {
         const struct changed *changed = recount->changed.slots[i].value;
         if (last.size > 0 ? bytes_compare(changed->key, last) <= 0 : key_slot(changed->key) < end) {
-            recount_change(recount, changed->key, &(struct key_state){0}, &changed->state);
+            recount_change(recount, changed->key, &(struct key_summary){0}, &changed->state);
         }
     }
     recount_cancel_scan(recount);

@@ -108,6 +108,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->sentinel_pubsub = pubsub_new(clients);
     clients->sentinel = sentinel_new(clients);
     clients->routing = routing_new(clients);
+    clients->tracking = tracking_new(clients);
     clients->hold = hold_new(clients);
     clients->inflight = inflight_new(clients);
     clients->admission = admission_new(clients);
@@ -135,6 +136,7 @@ void clients_free(struct clients *clients)
     }
     sessions_free_closed(clients);
 
+    tracking_free(clients);
     blocked_free(clients);
     latency_monitor_release(clients);
     acl_log_release(clients);
@@ -300,6 +302,15 @@ void clients_on_key_changed(struct clients *clients, struct now now, struct byte
     enter(clients, now);
     wait_queues_on_change(clients, key);
     leave(clients);
+}
+
+bool clients_on_tracking(struct clients *clients, struct now now,
+                         const struct tracking_event *event)
+{
+    enter(clients, now);
+    bool result = tracking_on_event(clients, event);
+    leave(clients);
+    return result;
 }
 
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,

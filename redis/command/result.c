@@ -9,6 +9,7 @@
 #include "redis/session/keyspace_events.h"
 #include "redis/session/outcome.h"
 #include "redis/types/effects.h"
+#include "redis/types/tracked.h"
 
 /* ---- Publishing ---- */
 
@@ -95,6 +96,52 @@ struct bytes result_publish(struct call *call, struct bytes results, struct buf 
     }
     buf_put(copy, copied, (size_t)(in.end - copied));
     return buf_bytes(copy);
+}
+
+/* ---- Client-side caching ---- */
+
+/* A replayed result is that of an earlier time. Unless a program was alone, a key that it has used
+ * may have been written by another one. */
+static void track(struct call *call, const struct side_effect *effect,
+                  const struct txn_result *outcome)
+{
+    if (effect->tag == TRACKED_READ || effect->tag == TRACKED_READ_WRITE) {
+        tracking_on_read(call, &(struct tracked_read){
+                                   .key = effect->first,
+                                   .state = tracked_state(effect),
+                                   .expiry_ms = (int64_t)effect->number,
+                                   .is_unusable = effect->tag != TRACKED_READ || outcome->replayed,
+                               });
+    } else if (!outcome->replayed) {
+        bool overwrites = effect->tag == TRACKED_OVERWRITTEN && outcome->is_alone;
+        tracking_on_write(call, &(struct tracked_write){.key = effect->first,
+                                                        .overwrites = overwrites,
+                                                        .is_alone = outcome->is_alone,
+                                                        .before = tracked_state(effect)});
+    }
+}
+
+/* An attempt that blocks has no reply to cache. Its EFFECT_BLOCK precedes its EFFECT_TRACKED. */
+void result_track(struct call *call, struct bytes results, const struct txn_result *outcome)
+{
+    struct reader in = reader_of(results);
+    struct program_result result;
+    struct side_effect effect;
+
+    tracking_on_attempt(call, false /* waits */);
+    tracking_poll(call->clients);
+    while (call->session != NULL && call->session->tracking.client != NULL &&
+           program_next_result(&in, &result)) {
+        for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
+            if (effect.kind == EFFECT_BLOCK) {
+                tracking_on_attempt(call, true /* waits */);
+                return;
+            }
+            if (effect.kind == EFFECT_TRACKED) {
+                track(call, &effect, outcome);
+            }
+        }
+    }
 }
 
 /* ---- Statistics ---- */

@@ -10,6 +10,9 @@
  * closed. Return the results, in which each PUBLISH command has the number of its local receivers;
  * they are either `results` or the contents of the empty buffer `copy`. */
 struct bytes result_publish(struct call *call, struct bytes results, struct buf *copy);
+/* Report the keys in `results`, the body of `outcome`, to client-side caching. This must precede
+ * the replies. The call's session may be closed. */
+void result_track(struct call *call, struct bytes results, const struct txn_result *outcome);
 /* Record one command's result in the statistics, MONITOR and ACL LOG, write its reply, and finish
  * `call`. `result` is borrowed. */
 void result_reply(struct call *call, const struct program_result *result);

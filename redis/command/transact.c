@@ -108,6 +108,7 @@ static struct transact *create(const struct invocation *in, struct bytes watches
         .monitored = sessions_monitors_count(in->clients) > 0,
         .notify_events = keyspace_events_enabled(in->clients),
         .reports_writes = !wait_queues_are_empty(in->clients),
+        .is_tracked = session->tracking.client != NULL,
         .attempt = attempt,
     };
     transact->header = header;
@@ -241,6 +242,7 @@ static void on_result(struct call *call, const void *answer)
         call->output = refbuf_retain(result->share);
     }
     if (is_retry && is_temporary(result->outcome)) {
+        tracking_on_attempt(call, true /* waits */);
         transact->on_refused(call);
         return;
     }
@@ -258,6 +260,9 @@ static void on_result(struct call *call, const void *answer)
         return;
     }
     update_guarantees(transact);
+    if (clients->tracking->is_started) {
+        result_track(call, output.body, result);
+    }
     struct bytes results =
         result->replayed ? output.body : result_publish(call, output.body, &transact->results);
     if (is_retry || !wait_queues_on_write(call, results, on_waiters_served)) {

@@ -33,8 +33,7 @@ static const char STATS[] =
     "total_eviction_exceeded_time:0 current_eviction_exceeded_time:0 "
     "migrate_cached_sockets:0 slave_expires_tracked_keys:0 active_defrag_hits:0 "
     "active_defrag_misses:0 active_defrag_key_hits:0 active_defrag_key_misses:0 "
-    "total_active_defrag_time:0 current_active_defrag_time:0 tracking_total_keys:0 "
-    "tracking_total_items:0 tracking_total_prefixes:0 dump_payload_sanitizations:0 "
+    "total_active_defrag_time:0 current_active_defrag_time:0 dump_payload_sanitizations:0 "
     "io_threaded_reads_processed:0 io_threaded_writes_processed:0 reply_buffer_shrinks:0 "
     "reply_buffer_expands:0";
 
@@ -130,8 +129,8 @@ void redis_sections_put_clients(struct clients *clients, struct buf *out)
     buf_printf(out,
                "client_recent_max_input_buffer:%zu\r\nclient_recent_max_output_buffer:%llu\r\n",
                input_max, (ull)output_max);
-    buf_printf(out, "blocked_clients:%u\r\ntracking_clients:0\r\nclients_in_timeout_table:%u\r\n",
-               blocked, timed);
+    buf_printf(out, "blocked_clients:%u\r\ntracking_clients:%zu\r\nclients_in_timeout_table:%u\r\n",
+               blocked, clients->tracking->by_id.count, timed);
     buf_printf(out, "paused_clients:%u\r\npeak_clients:%u\r\n", sessions_paused_count(clients),
                clients->stats.clients_peak);
 }
@@ -317,6 +316,9 @@ void redis_sections_put_stats(struct clients *clients, struct buf *out)
                (ull)stats->denied_auth, (ull)stats->denied_commands);
     buf_printf(out, "acl_access_denied_key:%llu\r\nacl_access_denied_channel:%llu\r\n",
                (ull)stats->denied_keys, (ull)stats->denied_channels);
+    buf_printf(out, "tracking_total_keys:%llu\r\ntracking_total_items:%llu\r\n",
+               (ull)clients->tracking->keys.count, (ull)clients->tracking->keys.readers_count);
+    buf_printf(out, "tracking_total_prefixes:%zu\r\n", clients->tracking->groups.count);
     put_constants(out, STATS);
 }
 

@@ -172,6 +172,9 @@ struct call *call_new(struct session *session, const struct command *command)
     if (session->input.request_size > COUNTED_REQUEST_BYTES) {
         call_count_request(call, session->input.request_size);
     }
+    if (session->tracking.client != NULL) {
+        tracking_on_call(call);
+    }
     return call;
 }
 
@@ -282,6 +285,9 @@ static void send_finished(struct session *session)
         }
         list_remove(&call->link);
         session->calls.count--;
+        if (session->tracking.client != NULL) {
+            tracking_on_reply(call);
+        }
         return_to_pool(call);
     }
 }

@@ -12,6 +12,7 @@
 #include "redis/session/env.h"
 #include "redis/session/key_order.h"
 #include "redis/session/timing.h"
+#include "redis/session/tracking.h"
 
 #define ERROR_NO_MEMORY                                                                            \
     "BUSY other clients hold the memory of maxmemory-clients; nothing was applied"
@@ -45,6 +46,7 @@ struct call {
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
     struct consistency_options consistency;
     struct call_key key;
+    struct call_tracking tracking; /* tracking.c */
 
     uint64_t request_start;      /* Offset of the request in the session's stream. */
     uint64_t request_size;       /* In bytes. */

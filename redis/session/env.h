@@ -111,6 +111,7 @@ struct clients {
     struct pubsub *sentinel_pubsub; /* The subscriptions of sentinel-listen. */
     struct sentinel *sentinel;
     struct routing *routing;
+    struct tracking *tracking;
     struct hold *hold;
     struct inflight *inflight;
     struct admission *admission;

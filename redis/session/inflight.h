@@ -19,6 +19,7 @@ struct inflight_entry {
         bool is_lookup; /* The result counts as a keyspace hit or miss. */
         struct guarded_op *guarded;
         struct keyspace_event *event;
+        struct tracked_op *tracked;
         struct coalesce_group *group;
     } op;
 };

@@ -47,6 +47,7 @@ void lifecycle_reset(struct session *session)
     login_reset(session);
     pubsub_unsubscribe_all(session);
     routing_set_pushes(session, false);
+    tracking_disable(session);
 }
 
 void lifecycle_close_after_replies(struct session *session)
@@ -79,6 +80,7 @@ void lifecycle_detach(struct session *session)
     login_detach(session);
     pubsub_unsubscribe_all(session);
     routing_detach(session);
+    tracking_disable(session);
     session->closing = true;
     session_remove(session);
 }

@@ -15,6 +15,7 @@
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
+#include "redis/session/tracking.h"
 #include "redis/session/transaction.h"
 
 enum {
@@ -160,6 +161,7 @@ struct session {
     struct session_admission admission;
     struct session_subscriptions subscriptions;
     struct session_routing routing;
+    struct session_tracking tracking;
     struct session_watches watches;
     struct transaction *transaction; /* NULL outside MULTI. */
     struct session_keys keys;

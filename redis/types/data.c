@@ -5,6 +5,7 @@
 #include "quorum/record/page.h"
 #include "redis/acl/acl.h"
 #include "redis/types/effects.h"
+#include "redis/types/tracked.h"
 
 #include <setjmp.h>
 
@@ -188,6 +189,9 @@ void data_execute(struct data_call *call)
         if (call->expired_count > 0) {
             effects_add(context->effects, &(struct side_effect){.kind = EFFECT_EXPIRED_FIELDS,
                                                                 .number = call->expired_count});
+        }
+        if (context->is_tracked) {
+            tracked_report_reads(call);
         }
     }
     data_charge(call, 8);

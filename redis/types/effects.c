@@ -39,6 +39,7 @@ static bool is_packed_arguments(struct bytes packed)
 static bool is_valid(const struct side_effect *effect)
 {
     enum { EVENT_NAME_MAX = 32 };
+    struct key_parts parts;
 
     switch (effect->kind) {
     case EFFECT_EVENT:
@@ -61,6 +62,9 @@ static bool is_valid(const struct side_effect *effect)
     case EFFECT_BLOCK:
     case EFFECT_UNDO:
         return is_packed_arguments(effect->first) && is_packed_arguments(effect->second);
+    case EFFECT_TRACKED:
+        return effect->number <= INT64_MAX && key_decode(effect->first, &parts) == OK &&
+               parts.database < QUORUM_DATABASES;
     case EFFECT_KINDS_COUNT:
         break;
     }

@@ -4,9 +4,11 @@
 #include "redis/types/blocking.h"
 #include "redis/types/effects.h"
 #include "redis/types/runner.h"
+#include "redis/types/tracked.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
-enum { ATTEMPT_SHIFT = 4 }; /* The higher bits of the flags are an enum attempt. */
+enum { FLAG_TRACKED = 128 };
+enum { ATTEMPT_SHIFT = 4, ATTEMPT_MASK = 3 }; /* Two bits of the flags are an enum attempt. */
 enum { SPLICED_SIZE_MIN = 512 };
 
 #define ERROR_MALFORMED                                                                            \
@@ -23,6 +25,7 @@ void program_begin(struct buf *program, const struct program_header *header)
                                   (header->monitored ? FLAG_MONITORED : 0) |
                                   (header->restricted ? FLAG_RESTRICTED : 0) |
                                   (header->reports_writes ? FLAG_REPORTS_WRITES : 0) |
+                                  (header->is_tracked ? FLAG_TRACKED : 0) |
                                   (int)header->attempt << ATTEMPT_SHIFT));
     buf_put_be32(program, header->notify_events);
     effects_put_string(program, header->user);
@@ -126,7 +129,8 @@ static void begin_execution(struct execution *execution, struct bytes program, s
     uint8_t flags = reader_u8(&in);
     context->cluster_mode = (flags & FLAG_CLUSTER_MODE) != 0;
     context->monitored = (flags & FLAG_MONITORED) != 0;
-    context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT);
+    context->attempt = (enum attempt)(flags >> ATTEMPT_SHIFT & ATTEMPT_MASK);
+    context->is_tracked = (flags & FLAG_TRACKED) != 0;
     execution->reports_writes = (flags & FLAG_REPORTS_WRITES) != 0;
     context->notify_events = reader_be32(&in);
     context->restricted = (flags & FLAG_RESTRICTED) != 0;
@@ -215,6 +219,9 @@ static void end_command(struct execution *execution)
     }
     if (execution->reports_writes && reader_done(&execution->commands)) {
         blocking_report_writes(context);
+    }
+    if (context->is_tracked && reader_done(&execution->commands)) {
+        tracked_report_writes(context);
     }
     effects_put_string(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);

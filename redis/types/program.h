@@ -19,6 +19,7 @@ struct program_header {
     uint8_t resp;
     bool cluster_mode, monitored, restricted; /* See struct data_context. */
     bool reports_writes; /* The client's node has blocked clients, and wants EFFECT_WRITTEN. */
+    bool is_tracked;     /* See struct data_context. */
     enum attempt attempt;
     uint32_t notify_events;
     struct bytes user;

@@ -1,6 +1,7 @@
 #include "redis/command/admin/client.h"
 
 #include "redis/acl/acl.h"
+#include "redis/command/admin/tracking.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
@@ -150,6 +151,7 @@ const char *client_local_address(const struct session *session, char out[CLIENT_
 
 const char *client_flags(const struct session *session, char out[CLIENT_TEXT_SIZE])
 {
+    const struct tracking_client *tracking = session->tracking.client;
     const struct {
         char letter;
         bool is_set;
@@ -158,6 +160,9 @@ const char *client_flags(const struct session *session, char out[CLIENT_TEXT_SIZ
         {'P', pubsub_is_subscriber(session)},
         {'x', session->transaction != NULL},
         {'b', session->block == BLOCK_PAUSE || session->wait.call != NULL},
+        {'t', tracking != NULL},
+        {'R', tracking != NULL && tracking->is_redirect_broken},
+        {'B', tracking != NULL && tracking->options.bcast},
         {'r', session->mode.readonly},
         {'e', session->mode.no_evict},
         {'T', session->mode.no_touch},
@@ -197,9 +202,10 @@ void client_describe(struct buf *out, struct session *session)
                (unsigned long long)(session->calls.held_bytes + session->backlog.unread_bytes),
                limits_session_memory(session), session->paused ? "" : "r",
                session->last_command == NULL ? "NULL" : session->last_command->name);
-    buf_printf(out, " user=%.*s redir=-1 resp=%u lib-name=%s lib-ver=%s\n",
-               (int)session->user->name.size, (const char *)session->user->name.data, session->resp,
-               session->lib_name, session->lib_version);
+    buf_printf(out, " user=%.*s redir=%lld resp=%u lib-name=%s lib-ver=%s\n",
+               (int)session->user->name.size, (const char *)session->user->name.data,
+               (long long)client_redirection(session), session->resp, session->lib_name,
+               session->lib_version);
 }
 
 enum { DESCRIPTIONS_SIZE_MAX = 1 << 30 };
@@ -275,83 +281,7 @@ enum run run_client_reply(struct invocation *in)
     return RUN_REPLIED;
 }
 
-/* ---- CLIENT TRACKING and related subcommands ---- */
-
-static bool is_client(struct invocation *in, int64_t number)
-{
-    LIST_FOR (item, sessions_all(in->clients)) {
-        if (session_client_id(CONTAINER_OF(item, struct session, link)) == (uint64_t)number) {
-            return true;
-        }
-    }
-    return false;
-}
-
-enum run run_client_tracking(struct invocation *in)
-{
-    bool on = bytes_match_option(in->argv[2], "ON");
-
-    for (uint32_t i = 3; i < in->argc; i++) {
-        static const char *const WORDS[] = {"BCAST", "OPTIN", "OPTOUT", "NOLOOP"};
-        bool known = false;
-        for (size_t j = 0; j < ARRAY_COUNT(WORDS); j++) {
-            known = known || bytes_match_option(in->argv[i], WORDS[j]);
-        }
-        if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "REDIRECT")) {
-            int64_t number;
-            if (!invocation_parse_i64(in, in->argv[++i], &number)) {
-                return RUN_REPLIED;
-            }
-            if (!is_client(in, number)) {
-                reply_error(&in->reply, "ERR The client ID you want redirect to does not exist");
-                return RUN_REPLIED;
-            }
-            continue;
-        }
-        if (!known && i + 1 < in->argc && bytes_match_option(in->argv[i], "PREFIX")) {
-            i++;
-        } else if (!known) {
-            return invocation_syntax_error(in);
-        }
-    }
-    if (on) {
-        reply_error_printf(&in->reply,
-                           "ERR CLIENT TRACKING ON is not in Ringfort %s: a node does not see "
-                           "writes made through other nodes; use a TTL in the client's cache",
-                           RINGFORT_VERSION);
-    } else if (bytes_match_option(in->argv[2], "OFF")) {
-        reply_ok(&in->reply);
-    } else {
-        invocation_syntax_error(in);
-    }
-    return RUN_REPLIED;
-}
-
-enum run run_client_trackinginfo(struct invocation *in)
-{
-    reply_map(&in->reply, 3);
-    reply_bulk_text(&in->reply, "flags");
-    reply_set(&in->reply, 1);
-    reply_bulk_text(&in->reply, "off");
-    reply_bulk_text(&in->reply, "redirect");
-    reply_integer(&in->reply, -1);
-    reply_bulk_text(&in->reply, "prefixes");
-    reply_array(&in->reply, 0);
-    return RUN_REPLIED;
-}
-
-enum run run_client_getredir(struct invocation *in)
-{
-    reply_integer(&in->reply, -1);
-    return RUN_REPLIED;
-}
-
-enum run run_client_caching(struct invocation *in)
-{
-    reply_error(&in->reply, "ERR CLIENT CACHING can be called only when the client is in tracking "
-                            "mode with OPTIN or OPTOUT mode enabled");
-    return RUN_REPLIED;
-}
+/* ---- CLIENT MAINT_NOTIFICATIONS ---- */
 
 enum run run_client_maint_notifications(struct invocation *in)
 {

@@ -42,15 +42,6 @@ enum run run_client_pause(struct invocation *in);
 enum run run_client_unpause(struct invocation *in);
 /* CLIENT REPLY ON|OFF|SKIP: turn the connection's replies on or off, or skip the next one. */
 enum run run_client_reply(struct invocation *in);
-/* CLIENT TRACKING ON|OFF [option ...]: accept only OFF. A node cannot send invalidations, because
- * it does not see writes made through other nodes. */
-enum run run_client_tracking(struct invocation *in);
-/* CLIENT TRACKINGINFO: report that tracking is off. */
-enum run run_client_trackinginfo(struct invocation *in);
-/* CLIENT GETREDIR: reply with -1, which means that tracking is off. */
-enum run run_client_getredir(struct invocation *in);
-/* CLIENT CACHING: always reply with an error, because tracking is off. */
-enum run run_client_caching(struct invocation *in);
 /* CLIENT MAINT_NOTIFICATIONS ON|OFF [moving-endpoint-type type]: turn SMIGRATED pushes on or off.
  * The command has no effect in standalone mode. */
 enum run run_client_maint_notifications(struct invocation *in);

@@ -15,10 +15,11 @@
 static void on_end_flush(struct call *call)
 {
     struct fanout *fanout = call->state;
-    struct reply reply = call_reply(call);
     uint32_t done = 0;
     uint32_t unknown = 0;
 
+    tracking_on_flush(call->clients);
+    struct reply reply = call_reply(call);
     for (uint32_t i = 0; i < fanout->parts_count; i++) {
         done += fanout->parts[i].outcome == OUTCOME_DONE;
         unknown += fanout->parts[i].outcome == OUTCOME_UNCERTAIN;

@@ -67,29 +67,11 @@ static bool check_subscription_limits(struct invocation *in)
     return true;
 }
 
-/* Reply with an error and return true if the client subscribes to invalidation messages. CLIENT
- * TRACKING is not supported, so the client would otherwise wait for them indefinitely. */
-static bool refuse_invalidation_channel(struct invocation *in)
-{
-    for (uint32_t i = 1; i < in->argc; i++) {
-        if (bytes_equal(in->argv[i], BYTES_LITERAL("__redis__:invalidate"))) {
-            reply_error_printf(
-                &in->reply,
-                "ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in "
-                "Ringfort %s",
-                RINGFORT_VERSION);
-            return true;
-        }
-    }
-    return false;
-}
-
 enum run run_subscribe(struct invocation *in)
 {
     enum channel_kind kind = in->command->variant;
 
-    if ((kind == CHANNEL_NAME && refuse_invalidation_channel(in)) ||
-        !check_subscription_limits(in)) {
+    if (!check_subscription_limits(in)) {
         return RUN_REPLIED;
     }
     in->reply = call_reply_always(in->call);

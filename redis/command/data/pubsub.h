@@ -6,8 +6,7 @@
 #include "redis/session/env.h"
 
 /* SUBSCRIBE, PSUBSCRIBE and SSUBSCRIBE name ...: subscribe to all the names or none. Errors are a
- * name over KEY_USER_MAX bytes, too many patterns, exceeding pubsub-max-bytes, and
- * __redis__:invalidate. */
+ * name over KEY_USER_MAX bytes, too many patterns, and exceeding pubsub-max-bytes. */
 enum run run_subscribe(struct invocation *in);
 /* UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE [name ...]: end the named subscriptions, or all of
  * that kind. */

@@ -319,6 +319,23 @@ static void format_transfer(struct world *world, struct buf *out, const struct m
     }
 }
 
+/* Pings are not printed. */
+static void format_tracking(struct buf *out, const struct message *message)
+{
+    static const char *const REQUESTS[] = {
+        "open a feed",          "close the feed",  "",
+        "track a key",          "forget a key",    "forget all keys",
+        "track a prefix",       "forget a prefix", "find a client",
+        "relay an invalidation"};
+    static const char *const ITEMS[] = {"the feed is broken", "",
+                                        "a key has changed",  "a partition was flushed",
+                                        "the client is here", "the client is gone"};
+
+    buf_printf(out, "%s",
+               message->type == MESSAGE_TRACK ? REQUESTS[message->track.kind]
+                                              : ITEMS[message->feed.kind]);
+}
+
 static void format_txn(struct world *world, struct buf *out, const struct message *message)
 {
     static const char *const STEPS[TXN_CALL_KINDS] = {
@@ -394,6 +411,10 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_UNSUBSCRIBE:
     case MESSAGE_NOTIFY:
         format_txn(world, out, message);
+        return;
+    case MESSAGE_TRACK:
+    case MESSAGE_FEED:
+        format_tracking(out, message);
         return;
     case MESSAGE_THROTTLE: /* The announcements of work are not printed. */
         buf_printf(out, "%s", message->throttle.is_slow ? "my clients are slow" : "");

@@ -94,6 +94,10 @@ int64_t world_since_ms(const struct world *world, int64_t wall_ms)
 
 static void format_reply(struct world *world, struct buf *out, const struct resp_value *reply)
 {
+    if (reply->type == RESP_MAP && resp_field(reply, "proto") != NULL) {
+        buf_printf(out, "<hello>"); /* It has the version. */
+        return;
+    }
     switch (reply->type) {
     case RESP_NIL:
         buf_printf(out, "(nil)");
@@ -104,6 +108,10 @@ static void format_reply(struct world *world, struct buf *out, const struct resp
             buf_printf(out, "(time %lld)", (long long)since); /* Unix ms, relative to the start. */
         } else {
             buf_printf(out, "%lld", (long long)reply->integer);
+        }
+        if (reply->integer >= (int64_t)1 << 43) { /* A client id. */
+            world->context =
+                bytes_of(arena_printf(&world->memory, "%lld", (long long)reply->integer));
         }
         return;
     }

@@ -38,7 +38,8 @@ static void on_client_bytes(struct world *world, unsigned index, uint64_t id, st
     }
     enum err err = resp_client_feed(&client->parser, bytes);
     while (err == OK && resp_client_next(&client->parser, &world->step, &reply) == OK) {
-        client->waiting -= client->waiting > 0;
+        bool is_invalidation = reply.type == RESP_PUSH && reply.items_count == 2;
+        client->waiting -= client->waiting > 0 && !is_invalidation;
         print_reply(world, client_name(world, index, listener_mode), &reply);
     }
     ASSERT(err == OK);

@@ -17,6 +17,10 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "tracking_forgets_recent": "a_change_before_the_key_is_tracked",
+    "tracking_ignores_loss": "a_lost_link_drops_everything",
+    "tracking_announces_early": "prefixes_are_announced_when_reads_see_the_write",
+    "tracking_overtakes_reply": "an_invalidation_waits_for_the_reply",
     "no_gap": "an_uncertain_set_undoes_no_later_write",
     "absent_delete_leaves_nothing": "a_delete_of_nothing_outranks_an_uncertain_set",
     "hlc_stands_still": "a_write_settles_after_a_clock_was_ahead",

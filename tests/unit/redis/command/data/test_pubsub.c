@@ -455,22 +455,6 @@ TEST(a_write_pause_delays_publish)
     fake_free(fake);
 }
 
-TEST(subscribing_to_invalidations_is_refused)
-{
-    struct fake *fake = new_fake();
-
-    ck_assert_str_eq(
-        fake_ask(fake, 1, "SUBSCRIBE c __redis__:invalidate"),
-        "-ERR __redis__:invalidate never receives messages: CLIENT TRACKING is not in Ringfort "
-        "0.1.0\r\n");
-    ck_assert_str_eq(fake_ask(fake, 2, "PUBLISH c m"), ":0\r\n");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "CLIENT TRACKING ON REDIRECT 1"),
-                                 "ERR CLIENT TRACKING ON is not"));
-    ck_assert_str_eq(fake_ask(fake, 2, "CLIENT TRACKING ON REDIRECT 99"),
-                     "-ERR The client ID you want redirect to does not exist\r\n");
-    fake_free(fake);
-}
-
 TEST(clients_and_statistics_show_subscriptions)
 {
     struct fake *fake = new_fake();
@@ -643,4 +627,4 @@ UNIT_MAIN(numsub_counts_all_nodes_in_standalone_mode, keyspace_events_match_redi
           disconnecting_removes_subscriptions, a_subscriber_flooded_in_one_step_is_closed,
           subscriptions_count_toward_connection_memory, subscriptions_have_a_bound,
           cluster_mode_requires_shard_channels_in_one_slot, a_write_pause_delays_publish,
-          subscribing_to_invalidations_is_refused, clients_and_statistics_show_subscriptions)
+          clients_and_statistics_show_subscriptions)

@@ -1,0 +1,35 @@
+/* quorum/notify/tracking_event.h - what client-side caching reports through quorum_io.tracking. */
+#pragma once
+
+#include "quorum/record/key_state.h"
+
+/* Each comment names the fields that are valid. */
+enum tracking_event_kind {
+    /* For the node whose clients cache: tracker.h. */
+    TRACKING_KEY_CHANGED,    /* A replica of the key with `hash` has reached `state`. */
+    TRACKING_PREFIX_CHANGED, /* The encoded key `data` has `state`; see also `is_final`. */
+    TRACKING_FLUSHED,        /* A partition was flushed. `has_keys`: a key in it was added. */
+    TRACKING_KEYS_LOST,      /* Changes of the added keys may go unreported. */
+    TRACKING_PREFIXES_LOST,  /* Changes of keys with the added prefixes may have gone unreported. */
+    TRACKING_SYNCED,         /* tracker_synced_round has increased. */
+    TRACKING_TARGET_FOUND,   /* `client` is connected to its member. */
+    TRACKING_TARGET_GONE,    /* `client` has disconnected. */
+    TRACKING_MEMBER_LOST,    /* What was relayed to `member` may not have arrived. */
+
+    /* For the node of a REDIRECT target: feeds.h. The result tells whether `client` exists. */
+    TRACKING_FIND_TARGET, /* Another node wants to relay invalidations to `client`. */
+    TRACKING_RELAYED,     /* `data` is to be delivered to `client`. */
+    TRACKING_SOURCE_LOST, /* Relayed invalidations may have been lost. */
+};
+
+/* Everything is borrowed for the duration of the callback. */
+struct tracking_event {
+    enum tracking_event_kind kind;
+    uint16_t member;
+    bool has_keys;
+    bool is_final; /* A transaction has written the key, or it has expired. */
+    uint64_t hash; /* hash_xxh3 of an encoded key. */
+    uint64_t client;
+    struct key_state state;
+    struct bytes data;
+};

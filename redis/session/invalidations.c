@@ -1,0 +1,270 @@
+/* redis/session/invalidations.c - sends a tracking client its invalidations, in the right order. */
+#include "redis/session/invalidations.h"
+
+#include "base/mutant.h"
+#include "quorum/notify/tracker.h"
+#include "redis/session/call.h"
+#include "redis/session/session.h"
+#include "redis/types/effects.h"
+
+#include <string.h>
+
+enum {
+    HELD_COUNT_MAX = 2048,            /* Of one client. */
+    HELD_SIZE_MAX = 32 * 1024 * 1024, /* Of all clients. */
+    NAMES_SIZE = 64 * 1024,           /* A message with this many bytes takes no further key. */
+};
+
+struct held {
+    struct list link;
+    const struct call *call; /* NULL: the end of the running EXEC. */
+    struct invalidation invalidation;
+};
+
+/* ---- Messages ---- */
+
+static void push(struct session *session, struct buf *message)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    if (output_reserve_message(session, message->size)) {
+        output_push_message(session, io->keep(io->context, buf_bytes(message)),
+                            &(struct publication){.share = NULL});
+    }
+    buf_release(message);
+}
+
+static void reply_names(struct reply *reply, struct bytes names)
+{
+    struct reader in = reader_of(names);
+    size_t count = 0;
+
+    for (; reader_left(&in) > 0 && !in.failed; count++) {
+        (void)effects_read_string(&in);
+    }
+    if (count == 0 || in.failed) {
+        reply_null(reply);
+        return;
+    }
+    reply_array(reply, count);
+    for (in = reader_of(names); count > 0; count--) {
+        reply_bulk(reply, effects_read_string(&in));
+    }
+}
+
+void invalidations_push(struct session *target, struct bytes names)
+{
+    struct buf message;
+    struct reply reply = {.buf = &message, .resp = target->resp};
+
+    if (target->resp == 2 && !pubsub_is_subscriber(target)) {
+        return;
+    }
+    buf_init(&message, CLIENTS_BUF_SIZE_MAX);
+    if (target->resp == 2) {
+        reply_array(&reply, 3);
+        reply_bulk_text(&reply, "message");
+        reply_bulk_text(&reply, "__redis__:invalidate");
+    } else {
+        reply_push(&reply, 2);
+        reply_bulk_text(&reply, "invalidate");
+    }
+    reply_names(&reply, names);
+    push(target, &message);
+}
+
+void invalidations_break_redirect(struct tracking_client *client)
+{
+    struct buf message;
+    struct reply reply = {.buf = &message, .resp = client->session->resp};
+
+    client->is_redirect_broken = true;
+    if (reply.resp > 2) {
+        buf_init(&message, CLIENTS_BUF_SIZE_MAX);
+        reply_push(&reply, 2);
+        reply_bulk_text(&reply, "tracking-redir-broken");
+        reply_integer(&reply, (int64_t)client->options.target);
+        push(client->session, &message);
+    }
+}
+
+static void deliver(struct tracking_client *client, struct bytes names)
+{
+    struct clients *clients = client->session->clients;
+    uint64_t target = client->options.target, member = client_id_member(target);
+
+    if (target == 0) {
+        if (client->session->resp > 2) {
+            invalidations_push(client->session, names);
+        }
+        return;
+    }
+    struct session *local = sessions_find_client(clients, target);
+    if (local != NULL) {
+        invalidations_push(local, names);
+    } else if (client->is_redirect_broken || member == clients_view(clients)->self) {
+        invalidations_break_redirect(client);
+    } else {
+        tracker_relay(quorum_tracker(clients_quorum(clients), clients->now), (uint16_t)member,
+                      target, names);
+    }
+}
+
+static void put_name(struct buf *names, struct bytes key)
+{
+    struct key_parts parts;
+
+    if (key.size > 0 && key_decode(key, &parts) == OK) {
+        effects_put_string(names, parts.user);
+    }
+}
+
+/* ---- Holding ---- */
+
+/* A blocking command may wait for any time, so nothing is held behind it between attempts. */
+static bool may_concern(const struct call *call, struct bytes key)
+{
+    const struct command *command = call->command;
+
+    if (command == NULL || call->key.deferred ||
+        (!command_accesses_data(command) && command->in_multi != IN_MULTI_EXEC) ||
+        (call->path == PATH_BLOCKING && !call->done && call->pending == 0 &&
+         !call->tracking.has_result)) {
+        return false;
+    }
+    return key.size == 0 || call->key.position == 0 || call->key.position == key_position(key) ||
+           (command->traits & (COMMAND_SCRIPT | COMMAND_OTHER_DATABASE)) != 0;
+}
+
+static struct call *newest_call(const struct session *session, struct bytes key)
+{
+    const struct list *head = &session->calls.list;
+
+    for (struct list *item = head->prev; item != head; item = item->prev) {
+        struct call *call = CONTAINER_OF(item, struct call, link);
+        if (may_concern(call, key)) {
+            return call;
+        }
+    }
+    return NULL;
+}
+
+static void hold(struct tracking_client *client, struct call *call,
+                 const struct invalidation *invalidation)
+{
+    struct bytes key = invalidation->key;
+
+    if (key.size == 0 && !list_empty(&client->held)) {
+        const struct held *last = CONTAINER_OF(client->held.prev, struct held, link);
+        if (last->invalidation.key.size == 0 && last->call == call) {
+            return;
+        }
+    }
+    struct held *held = mem_alloc(sizeof(*held) + key.size);
+    *held = (struct held){.call = call, .invalidation = *invalidation};
+    if (key.size > 0) {
+        held->invalidation.key.data = memcpy(held + 1, key.data, key.size);
+    }
+    list_push_back(&client->held, &held->link);
+    client->held_count++;
+    client->session->clients->tracking->held_size += sizeof(*held) + key.size;
+    if (call != NULL) {
+        call->tracking.holds_invalidations = true;
+    }
+}
+
+static void free_held(struct tracking_client *client, struct held *held)
+{
+    client->held_count--;
+    client->session->clients->tracking->held_size -= sizeof(*held) + held->invalidation.key.size;
+    list_remove(&held->link);
+    mem_free(held);
+}
+
+void invalidations_send(struct tracking_client *client, const struct invalidation *invalidation)
+{
+    static const struct invalidation ALL;
+    struct session *session = client->session;
+    struct call *call = newest_call(session, invalidation->key);
+
+    if ((call == NULL && !transaction_is_running(session->transaction)) ||
+        MUTANT(tracking_overtakes_reply)) {
+        struct buf names;
+        buf_init(&names, CLIENTS_BUF_SIZE_MAX);
+        put_name(&names, invalidation->key);
+        deliver(client, buf_bytes(&names));
+        buf_release(&names);
+    } else if (client->held_count < HELD_COUNT_MAX &&
+               session->clients->tracking->held_size < HELD_SIZE_MAX) {
+        hold(client, call, invalidation);
+    } else {
+        hold(client, newest_call(session, ALL.key), &ALL);
+    }
+}
+
+bool invalidations_drop(struct tracking_client *client, struct bytes key,
+                        bool (*is_needless)(const struct invalidation *, const struct call *call,
+                                            const void *context),
+                        const void *context)
+{
+    LIST_FOR (item, &client->held) {
+        struct held *held = CONTAINER_OF(item, struct held, link);
+        if (bytes_equal(held->invalidation.key, key) &&
+            is_needless(&held->invalidation, held->call, context)) {
+            free_held(client, held);
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Send the first invalidation of `ready`, together with the others of its prefix. */
+static void deliver_first(struct tracking_client *client, struct list *ready)
+{
+    const void *prefix = CONTAINER_OF(ready->next, struct held, link)->invalidation.prefix;
+    struct buf names;
+
+    buf_init(&names, CLIENTS_BUF_SIZE_MAX);
+    LIST_FOR_SAFE (item, after, ready) {
+        struct held *held = CONTAINER_OF(item, struct held, link);
+        if (held->invalidation.prefix == prefix) {
+            put_name(&names, held->invalidation.key);
+            free_held(client, held);
+        }
+        if (prefix == NULL || names.size >= NAMES_SIZE) {
+            break;
+        }
+    }
+    deliver(client, buf_bytes(&names));
+    buf_release(&names);
+}
+
+void invalidations_on_reply(struct tracking_client *client, const struct call *call)
+{
+    bool is_in_exec = transaction_is_running(client->session->transaction);
+    bool ends_exec = call->command != NULL && call->command->in_multi == IN_MULTI_EXEC;
+    struct list ready;
+
+    if (!call->tracking.holds_invalidations && !ends_exec) {
+        return;
+    }
+    list_init(&ready);
+    LIST_FOR_SAFE (item, after, &client->held) {
+        struct held *held = CONTAINER_OF(item, struct held, link);
+        held->call = held->call == call ? NULL : held->call;
+        if (held->call == NULL && !is_in_exec) {
+            list_remove(item);
+            list_push_back(&ready, item);
+        }
+    }
+    while (!list_empty(&ready)) {
+        deliver_first(client, &ready);
+    }
+}
+
+void invalidations_discard(struct tracking_client *client)
+{
+    LIST_FOR_SAFE (item, after, &client->held) {
+        free_held(client, CONTAINER_OF(item, struct held, link));
+    }
+}

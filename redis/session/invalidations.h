@@ -1,0 +1,43 @@
+/* redis/session/invalidations.h - sends a tracking client its invalidations, in the right order.
+ *
+ * An invalidation must follow the reply that it invalidates, and that of the client's own write, as
+ * in Redis. It is therefore held behind the newest unanswered call that may concern its key, and
+ * behind a running EXEC. It then goes to the client or to its REDIRECT target, which may be
+ * connected to another node. If too many are held, they are replaced by one that invalidates
+ * everything. Pure. */
+#pragma once
+
+#include "base/list.h"
+#include "quorum/record/key_state.h"
+
+struct call;
+struct session;
+struct tracking_client;
+
+struct invalidation {
+    struct bytes key; /* Encoded. Empty: all keys. */
+    /* With `prefix`, the state after the change. Otherwise the state that the client has read. */
+    struct key_state state;
+    const void *prefix; /* The keys of one prefix may share a message. NULL for a tracked key. */
+    bool is_final;      /* With `prefix`: a transaction has written the key, or it has expired. */
+    bool is_of_read;    /* The client's latest read of the key must not be cached. */
+};
+
+/* Send a copy of an invalidation, now or after the replies that must precede it. No reply may be
+ * half written. */
+void invalidations_send(struct tracking_client *client, const struct invalidation *invalidation);
+/* Drop the oldest held invalidation of `key` for which `is_needless` returns true. `call` is what
+ * it is held behind, or NULL. Return false if there is none. */
+bool invalidations_drop(struct tracking_client *client, struct bytes key,
+                        bool (*is_needless)(const struct invalidation *, const struct call *call,
+                                            const void *context),
+                        const void *context);
+/* Send what was held behind `call`, which has been answered or has begun to wait. */
+void invalidations_on_reply(struct tracking_client *client, const struct call *call);
+/* Free the held invalidations of a client. */
+void invalidations_discard(struct tracking_client *client);
+/* Record that the client's REDIRECT target is gone, and tell a client that uses RESP3. */
+void invalidations_break_redirect(struct tracking_client *client);
+/* Write one message to the target of a REDIRECT. `names` has strings in the form of
+ * effects_put_string. If it is empty or malformed, the message invalidates all keys. */
+void invalidations_push(struct session *target, struct bytes names);

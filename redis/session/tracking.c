@@ -1,0 +1,799 @@
+/* redis/session/tracking.c - client-side caching: which clients must hear of a change of which key.
+ */
+#include "redis/session/tracking.h"
+
+#include "base/hash.h"
+#include "quorum/notify/tracker.h"
+#include "redis/session/call.h"
+#include "redis/session/invalidations.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/session.h"
+
+#include <string.h>
+
+static const uint64_t MS = 1000000;
+
+enum {
+    PREFIXES_SIZE_MAX = 16 * 1024 * 1024,
+    CALL_READS_MAX = 65536, /* The messages for more keys at once could fill a link. */
+    OWN_WRITES_COUNT = 1024,
+    KEYS_PER_RUN = 256,      /* Expired or evicted before other events may pass. */
+    FREED_PER_RUN = 8192,    /* Likewise, of a table that was cleared. */
+    LIMITS_CHECK_MS = 500,   /* CONFIG SET may have lowered a limit. */
+    FLUSH_QUIET_MS = 50,     /* A flush counts as ended after this time without a report, */
+    FLUSH_DELAY_MS = 250,    /* and is announced at least this often. */
+    FLUSH_REPEATED_MS = 500, /* A report this soon after an announcement may be of that flush. */
+};
+
+/* The prefixes that replicas cannot tell apart. */
+struct prefix_group {
+    struct list prefixes;
+    uint64_t hash;
+    size_t size;
+};
+
+/* A plain write of a client with BCAST and NOLOOP, which its replicas have yet to report. */
+struct own_write {
+    uint64_t hash, client;
+    struct dot dot;
+    bool deletes;
+};
+
+struct round_waiter {
+    struct list link;
+    struct call *call;
+    uint64_t round;
+    uint64_t wanted; /* The id of a REDIRECT target, or 0. */
+    bool is_found;
+    void (*resume)(struct call *, bool is_found);
+};
+
+static struct tracker *tracker_of(struct clients *clients)
+{
+    return quorum_tracker(clients_quorum(clients), clients->now);
+}
+
+static struct tracking_client *client_at(struct list *item)
+{
+    return CONTAINER_OF(item, struct tracking_client, link);
+}
+
+/* ---- Tracked keys ---- */
+
+static void invalidate_key(struct clients *clients, struct tracked_key *entry)
+{
+    struct tracking *tracking = clients->tracking;
+
+    for (uint32_t i = 0; i < entry->readers_count; i++) {
+        struct tracking_client *client = map_get(&tracking->by_id, entry->readers[i]);
+        if (client != NULL) {
+            invalidations_send(client,
+                               &(struct invalidation){.key = entry->key, .state = entry->state});
+        }
+    }
+    tracker_remove_key(tracker_of(clients), entry->key);
+    tracked_keys_remove(&tracking->keys, entry);
+}
+
+static void invalidate_all(struct tracking_client *client)
+{
+    client->has_reads = false;
+    invalidations_send(client, &(struct invalidation){.prefix = NULL});
+}
+
+static void clear_keys(struct clients *clients)
+{
+    struct tracking *tracking = clients->tracking;
+
+    tracked_keys_clear(&tracking->keys);
+    timer_set(clients->timers, &tracking->timer, clients->now.ns);
+}
+
+/* Empty the table, and tell the clients that had keys in it. */
+static void drop_keys(struct clients *clients, bool is_flush)
+{
+    if (clients->tracking->keys.count > 0) {
+        LIST_FOR (item, &clients->tracking->clients) {
+            struct tracking_client *client = client_at(item);
+            if (client->has_reads) {
+                client->knows_flush = is_flush;
+                invalidate_all(client);
+            }
+        }
+    }
+    tracker_remove_keys(tracker_of(clients));
+    clear_keys(clients);
+}
+
+static bool is_full(const struct clients *clients)
+{
+    const struct tracked_keys *keys = &clients->tracking->keys;
+    uint64_t count_max = clients->options->tracking_max_keys;
+
+    return (count_max != 0 && keys->count > count_max) ||
+           keys->size > clients->options->tracking_max_bytes;
+}
+
+static void evict_keys(struct clients *clients)
+{
+    for (unsigned i = 0; i < KEYS_PER_RUN && is_full(clients); i++) {
+        invalidate_key(clients, tracked_keys_oldest(&clients->tracking->keys));
+    }
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct clients *clients = context;
+    struct tracked_keys *keys = &clients->tracking->keys;
+    struct tracked_key *first = tracked_keys_first_expiry(keys);
+
+    for (unsigned i = 0; i < KEYS_PER_RUN && first != NULL && first->expiry.key <= clients->now.ns;
+         i++) {
+        invalidate_key(clients, first);
+        first = tracked_keys_first_expiry(keys);
+    }
+    evict_keys(clients);
+    first = tracked_keys_first_expiry(keys);
+    if (tracked_keys_collect(keys, FREED_PER_RUN) || is_full(clients)) {
+        timer_set(clients->timers, timer, clients->now.ns);
+    } else if (keys->count > 0) {
+        timer_set(clients->timers, timer,
+                  MIN(clients->now.ns + LIMITS_CHECK_MS * MS,
+                      first != NULL ? first->expiry.key : UINT64_MAX));
+    }
+}
+
+/* Return the entry that covers the read, or NULL if there can be none. A read that has found the
+ * state of the entry needs no message, because the replicas already report what follows it. */
+static struct tracked_key *entry_for(struct call *call, const struct tracked_read *read)
+{
+    struct clients *clients = call->clients;
+    struct tracked_keys *keys = &clients->tracking->keys;
+    uint64_t hash = hash_xxh3(read->key);
+    struct tracked_key *entry = tracked_keys_find(keys, hash);
+
+    if (entry != NULL && !bytes_equal(entry->key, read->key)) {
+        invalidate_key(clients, entry);
+        entry = NULL;
+    }
+    if (entry != NULL && key_state_equal(&entry->state, &read->state)) {
+        return entry;
+    }
+    if (!tracker_add_key(tracker_of(clients), read->key, call->tracking.since,
+                         call->consistency.one_round)) {
+        return NULL;
+    }
+    if (entry != NULL) { /* The readers differ, so any report makes one of them stale. */
+        entry->state = (struct key_state){.kind = KEY_STATE_UNKNOWN};
+        return entry;
+    }
+    entry = tracked_keys_add(keys, read->key, hash);
+    entry->state = read->state;
+    return entry;
+}
+
+/* Prefixes cover the reads of a client with BCAST, unless a read asks fewer replicas than those of
+ * its database do. */
+static bool needs_entry(const struct tracking_client *client, const struct call *call)
+{
+    return !client->options.bcast ||
+           (call->consistency.one_round &&
+            options_has_transactions(call->clients->options, call->database));
+}
+
+void tracking_on_read(struct call *call, const struct tracked_read *read)
+{
+    const int64_t ttl_max_ms = (int64_t)1 << 40;
+    struct clients *clients = call->clients;
+    struct tracking *tracking = clients->tracking;
+    struct tracking_client *client = call->session != NULL ? call->session->tracking.client : NULL;
+
+    if (client == NULL || call->tracking.since == 0 || !needs_entry(client, call)) {
+        return;
+    }
+    bool is_usable = !read->is_unusable && call->tracking.reads_count++ < CALL_READS_MAX;
+    struct tracked_key *entry = is_usable ? entry_for(call, read) : NULL;
+    if (entry == NULL) {
+        invalidations_send(client, &(struct invalidation){.key = read->key, .is_of_read = true});
+        return;
+    }
+    client->has_reads = true;
+    tracked_keys_add_reader(&tracking->keys, entry, client->id, &tracking->by_id);
+    uint64_t check_ns = clients->now.ns + LIMITS_CHECK_MS * MS;
+    if (read->expiry_ms > 0) { /* The replicas report an expiry only when their sweep finds it. */
+        int64_t ttl_ms = MIN(MAX(read->expiry_ms - clients->now.wall_ms, (int64_t)0), ttl_max_ms);
+        tracked_keys_expire_by(&tracking->keys, entry, clients->now.ns + (uint64_t)ttl_ms * MS);
+        check_ns = MIN(check_ns, entry->expiry.key);
+    }
+    timer_set_by(clients->timers, &tracking->timer, check_ns);
+    evict_keys(clients);
+}
+
+/* ---- NOLOOP ---- */
+
+struct own_write_check {
+    const struct call *call;
+    const struct tracked_write *write;
+};
+
+static bool is_version(const struct key_state *state, struct dot dot, bool deletes)
+{
+    return state->kind == (deletes ? KEY_STATE_ABSENT : KEY_STATE_VALUE) &&
+           state->rank.revision == 0 && dot_equal(state->rank.origin, dot);
+}
+
+/* A tracked key needs no invalidation if nobody else has changed what the client's write has kept.
+ *
+ * The rank of a transaction's write is not known here. If another transaction's report is taken for
+ * it, its own report still follows, and invalidates the key. */
+static bool is_of_own_write(const struct invalidation *invalidation, const struct call *call,
+                            const void *context)
+{
+    const struct own_write_check *check = context;
+    const struct tracked_write *write = check->write;
+
+    if (invalidation->prefix == NULL) {
+        return !invalidation->is_of_read &&
+               (write->overwrites ||
+                (write->is_alone && key_state_equal(&write->before, &invalidation->state)));
+    }
+    if (write->dot.counter != 0) {
+        return is_version(&invalidation->state, write->dot, write->deletes);
+    }
+    return write->is_alone && invalidation->is_final && call == check->call &&
+           tracker_has_all_replicas(tracker_of(call->clients), write->key);
+}
+
+static struct own_write *own_write_of(const struct tracking *tracking, uint64_t hash,
+                                      struct dot dot)
+{
+    return &tracking->own_writes[(hash + dot.counter) % OWN_WRITES_COUNT];
+}
+
+static bool has_written(const struct tracking_client *client, const struct tracking_event *event)
+{
+    const struct tracking *tracking = client->session->clients->tracking;
+
+    if (!client->options.noloop || tracking->own_writes == NULL) {
+        return false;
+    }
+    uint64_t hash = hash_xxh3(event->data);
+    const struct own_write *own = own_write_of(tracking, hash, event->state.rank.origin);
+    return own->hash == hash && own->client == client->id &&
+           is_version(&event->state, own->dot, own->deletes);
+}
+
+void tracking_on_write(struct call *call, const struct tracked_write *write)
+{
+    struct tracking *tracking = call->clients->tracking;
+    struct tracking_client *client = call->session != NULL ? call->session->tracking.client : NULL;
+
+    if (client == NULL) {
+        return;
+    }
+    uint64_t hash = hash_xxh3(write->key);
+    struct tracked_key *entry = tracked_keys_find(&tracking->keys, hash);
+    if (entry != NULL && tracked_key_has_reader(entry, client->id)) {
+        invalidate_key(call->clients, entry);
+    }
+    if (!client->options.noloop ||
+        invalidations_drop(client, write->key, is_of_own_write,
+                           &(struct own_write_check){call, write}) ||
+        !client->options.bcast || write->dot.counter == 0) {
+        return;
+    }
+    if (tracking->own_writes == NULL) {
+        tracking->own_writes = mem_alloc_zero(OWN_WRITES_COUNT, sizeof(struct own_write));
+    }
+    *own_write_of(tracking, hash, write->dot) =
+        (struct own_write){hash, client->id, write->dot, write->deletes};
+}
+
+/* ---- Prefixes ---- */
+
+static bool begins_with(struct bytes name, struct bytes prefix)
+{
+    return prefix.size <= name.size && bytes_equal((struct bytes){name.data, prefix.size}, prefix);
+}
+
+static void add_prefix(struct tracking_client *client, struct bytes name)
+{
+    struct clients *clients = client->session->clients;
+    struct tracking *tracking = clients->tracking;
+    struct list *next = client->prefixes.next;
+
+    for (; next != &client->prefixes; next = next->next) {
+        int order =
+            bytes_compare(CONTAINER_OF(next, struct tracking_prefix, client_link)->name, name);
+        if (order == 0) {
+            return;
+        }
+        if (order > 0) {
+            break;
+        }
+    }
+    uint64_t hash = feed_prefix_hash(name, name.size);
+    struct prefix_group *group = map_get(&tracking->groups, hash);
+    if (group == NULL) {
+        group = mem_alloc(sizeof(*group));
+        *group = (struct prefix_group){.hash = hash,
+                                       .size = MIN(name.size, (size_t)FEED_PREFIX_SIZE_MAX)};
+        list_init(&group->prefixes);
+        (void)map_set(&tracking->groups, hash, group);
+        tracking->groups_by_size[group->size]++;
+        tracker_add_prefix(tracker_of(clients), name);
+    }
+    struct tracking_prefix *prefix = mem_alloc(sizeof(*prefix) + name.size);
+    *prefix = (struct tracking_prefix){
+        .group = group, .client = client, .name = {(uint8_t *)(prefix + 1), name.size}};
+    if (name.size > 0) {
+        memcpy(prefix + 1, name.data, name.size);
+    }
+    list_insert_before(next, &prefix->client_link);
+    list_push_back(&group->prefixes, &prefix->group_link);
+    client->prefixes_count++;
+    tracking->prefixes_size += sizeof(*prefix) + name.size;
+}
+
+static void remove_prefix(struct clients *clients, struct tracking_prefix *prefix)
+{
+    struct tracking *tracking = clients->tracking;
+    struct prefix_group *group = prefix->group;
+
+    list_remove(&prefix->client_link);
+    list_remove(&prefix->group_link);
+    tracking->prefixes_size -= sizeof(*prefix) + prefix->name.size;
+    if (list_empty(&group->prefixes)) {
+        tracker_remove_prefix(tracker_of(clients), prefix->name);
+        (void)map_remove(&tracking->groups, group->hash);
+        tracking->groups_by_size[group->size]--;
+        mem_free(group);
+    }
+    mem_free(prefix);
+}
+
+static bool have_room(const struct session *session, const struct bytes *prefixes, uint32_t count)
+{
+    const struct tracking *tracking = session->clients->tracking;
+    const struct tracking_client *client = session->tracking.client;
+    size_t size = tracking->prefixes_size, groups_count = tracking->groups.count;
+
+    for (uint32_t i = 0; i < count; i++) {
+        size += sizeof(struct tracking_prefix) + prefixes[i].size;
+        groups_count +=
+            map_get(&tracking->groups, feed_prefix_hash(prefixes[i], prefixes[i].size)) == NULL;
+    }
+    return size <= PREFIXES_SIZE_MAX && groups_count <= FEED_PREFIXES_MAX &&
+           (client != NULL ? client->prefixes_count : 0) + count <= TRACKING_CLIENT_PREFIXES_MAX;
+}
+
+static void on_prefix_changed(struct clients *clients, const struct tracking_event *event)
+{
+    const struct tracking *tracking = clients->tracking;
+    struct key_parts parts;
+
+    if (key_decode(event->data, &parts) != OK) {
+        return;
+    }
+    for (size_t size = 0; size <= MIN(parts.user.size, (size_t)FEED_PREFIX_SIZE_MAX); size++) {
+        const struct prefix_group *group =
+            tracking->groups_by_size[size] > 0
+                ? map_get(&tracking->groups, feed_prefix_hash(parts.user, size))
+                : NULL;
+        if (group == NULL) {
+            continue;
+        }
+        LIST_FOR (item, &group->prefixes) {
+            struct tracking_prefix *prefix = CONTAINER_OF(item, struct tracking_prefix, group_link);
+            if (begins_with(parts.user, prefix->name) && !has_written(prefix->client, event)) {
+                invalidations_send(prefix->client, &(struct invalidation){
+                                                       .key = event->data,
+                                                       .state = event->state,
+                                                       .prefix = prefix,
+                                                       .is_final = event->is_final,
+                                                   });
+            }
+        }
+    }
+}
+
+/* ---- Flushes ----
+ *
+ * Every replica reports a flush of each partition, but a client expects one message. A client with
+ * tracked keys is told at once, and the others are told when the reports have ended. */
+
+/* Tell the clients with prefixes, and with `tells_all` also the others that do not know yet. */
+static void announce_flush(struct clients *clients, bool tells_all)
+{
+    struct tracking *tracking = clients->tracking;
+
+    LIST_FOR (item, &tracking->clients) {
+        struct tracking_client *client = client_at(item);
+        if (client->options.bcast || (tells_all && !client->knows_flush)) {
+            invalidations_send(client, &(struct invalidation){.prefix = NULL});
+        }
+        client->knows_flush = false;
+    }
+    tracking->flush_announced_ns = clients->now.ns;
+    timer_cancel(clients->timers, &tracking->flush_timer);
+}
+
+static void on_flush_timer(void *context, struct timer *timer)
+{
+    const struct tracking *tracking = ((struct clients *)context)->tracking;
+
+    (void)timer;
+    announce_flush(context,
+                   tracking->flush_announced_ns == 0 ||
+                       tracking->flush_ns >= tracking->flush_announced_ns + FLUSH_REPEATED_MS * MS);
+}
+
+static void on_flushed(struct clients *clients, bool has_keys)
+{
+    struct tracking *tracking = clients->tracking;
+
+    if (timer_at_ns(&tracking->flush_timer) == UINT64_MAX) {
+        tracking->flush_ns = clients->now.ns;
+    }
+    timer_set(clients->timers, &tracking->flush_timer,
+              MIN(clients->now.ns + FLUSH_QUIET_MS * MS, tracking->flush_ns + FLUSH_DELAY_MS * MS));
+    if (has_keys) {
+        drop_keys(clients, true /* is_flush */);
+    }
+}
+
+void tracking_on_flush(struct clients *clients)
+{
+    tracking_poll(clients);
+    if (clients->tracking->is_started) {
+        drop_keys(clients, true /* is_flush */);
+        announce_flush(clients, true /* tells_all */);
+    }
+}
+
+/* ---- Clients ---- */
+
+static void start(struct clients *clients)
+{
+    struct tracking *tracking = clients->tracking;
+
+    if (!tracking->is_started) {
+        tracking->is_started = true;
+        tracker_start(tracker_of(clients));
+        tracking->round = tracker_sync(tracker_of(clients));
+    }
+}
+
+static void stop_if_unused(struct clients *clients)
+{
+    struct tracking *tracking = clients->tracking;
+
+    if (tracking->is_started && list_empty(&tracking->clients) && list_empty(&tracking->waiters)) {
+        tracking->is_started = false;
+        tracker_stop(tracker_of(clients));
+        clear_keys(clients);
+        timer_cancel(clients->timers, &tracking->flush_timer);
+        map_release(&tracking->by_id);
+        map_release(&tracking->groups);
+        mem_free(tracking->own_writes);
+        tracking->own_writes = NULL;
+    }
+}
+
+static struct tracking_client *new_client(struct session *session)
+{
+    struct tracking *tracking = session->clients->tracking;
+    struct tracking_client *client = mem_alloc(sizeof(*client));
+
+    *client = (struct tracking_client){.session = session, .id = ++tracking->id_last};
+    list_init(&client->prefixes);
+    list_init(&client->held);
+    list_push_back(&tracking->clients, &client->link);
+    (void)map_set(&tracking->by_id, client->id, client);
+    return client;
+}
+
+bool tracking_enable(struct session *session, const struct tracking_options *options,
+                     const struct bytes *prefixes, uint32_t count)
+{
+    struct clients *clients = session->clients;
+    struct tracking *tracking = clients->tracking;
+    size_t groups_count = tracking->groups.count;
+    bool is_new = session->tracking.client == NULL;
+
+    if (!have_room(session, prefixes, count)) {
+        return false;
+    }
+    start(clients);
+    if (is_new) {
+        session->tracking.client = new_client(session);
+    }
+    struct tracking_client *client = session->tracking.client;
+    client->is_redirect_broken =
+        client->is_redirect_broken && client->options.target == options->target;
+    client->options = *options;
+    for (uint32_t i = 0; i < count; i++) {
+        add_prefix(client, prefixes[i]);
+    }
+    if (tracking->groups.count > groups_count) {
+        tracking->round = tracker_sync(tracker_of(clients));
+    }
+    /* The reads of this transaction have run already, and were not tracked. */
+    if (is_new && transaction_is_running(session->transaction) && session->transaction->is_atomic) {
+        invalidate_all(client);
+    }
+    return true;
+}
+
+void tracking_disable(struct session *session)
+{
+    struct tracking_client *client = session->tracking.client;
+
+    if (client == NULL) {
+        return;
+    }
+    LIST_FOR_SAFE (item, after, &client->prefixes) {
+        remove_prefix(session->clients, CONTAINER_OF(item, struct tracking_prefix, client_link));
+    }
+    invalidations_discard(client);
+    (void)map_remove(&session->clients->tracking->by_id, client->id);
+    list_remove(&client->link);
+    mem_free(client);
+    session->tracking.client = NULL;
+    stop_if_unused(session->clients);
+}
+
+void tracking_set_caching(struct session *session)
+{
+    session->tracking.client->caching = true;
+}
+
+static bool is_named(const struct command *command, const char *start)
+{
+    return command != NULL && strncmp(command->name, start, strlen(start)) == 0;
+}
+
+/* As in Redis, CLIENT CACHING lasts through other CLIENT commands and through a transaction. */
+void tracking_on_call(struct call *call)
+{
+    struct session *session = call->session;
+    struct tracking_client *client = session->tracking.client;
+    const struct command *command = call->command != NULL ? call->command : session->last_command;
+    bool tracks = client->tracks_exec || (client->options.optin    ? client->caching
+                                          : client->options.optout ? !client->caching
+                                                                   : true);
+
+    if (tracks && call->command != NULL) {
+        call->tracking.since = tracker_begin_read(tracker_of(call->clients));
+    }
+    bool ends_transaction = !transaction_is_running(session->transaction) &&
+                            (is_named(call->command, "exec") || is_named(call->command, "discard"));
+    if (session->transaction != NULL && !ends_transaction) {
+        client->tracks_exec = client->tracks_exec || is_named(command, "client|caching");
+    } else if (!is_named(command, "client|") && !is_named(command, "multi")) {
+        client->caching = client->tracks_exec = false;
+    }
+}
+
+void tracking_on_reply(struct call *call)
+{
+    invalidations_on_reply(call->session->tracking.client, call);
+    evict_keys(call->clients);
+}
+
+void tracking_on_attempt(struct call *call, bool waits)
+{
+    call->tracking.has_result = !waits;
+    if (waits && call->session != NULL && call->session->tracking.client != NULL) {
+        invalidations_on_reply(call->session->tracking.client, call);
+    }
+}
+
+/* ---- Waiting for the other members ---- */
+
+static void add_waiter(struct call *call, uint64_t wanted,
+                       void (*resume)(struct call *, bool is_found))
+{
+    struct tracking *tracking = call->clients->tracking;
+    struct round_waiter *waiter = mem_alloc(sizeof(*waiter));
+
+    *waiter = (struct round_waiter){
+        .call = call, .round = tracking->round, .wanted = wanted, .resume = resume};
+    list_push_back(&tracking->waiters, &waiter->link);
+}
+
+bool tracking_wait(struct call *call, void (*resume)(struct call *, bool is_found))
+{
+    if (tracker_synced_round(tracker_of(call->clients)) >= call->clients->tracking->round) {
+        return false;
+    }
+    add_waiter(call, 0, resume);
+    return true;
+}
+
+void tracking_find_target(struct call *call, uint64_t target,
+                          void (*resume)(struct call *, bool is_found))
+{
+    struct clients *clients = call->clients;
+
+    start(clients);
+    tracker_find_target(tracker_of(clients), (uint16_t)client_id_member(target), target);
+    clients->tracking->round = tracker_sync(tracker_of(clients));
+    add_waiter(call, target, resume);
+}
+
+static void on_synced(struct clients *clients)
+{
+    struct list *waiters = &clients->tracking->waiters;
+
+    while (!list_empty(waiters)) {
+        struct round_waiter *first = CONTAINER_OF(waiters->next, struct round_waiter, link),
+                            waiter = *first;
+        if (waiter.round > tracker_synced_round(tracker_of(clients))) {
+            return;
+        }
+        list_remove(&first->link);
+        mem_free(first);
+        waiter.resume(waiter.call, waiter.is_found);
+    }
+    stop_if_unused(clients);
+}
+
+/* ---- Targets on other nodes ---- */
+
+static void on_target_found(struct clients *clients, uint64_t target)
+{
+    LIST_FOR (item, &clients->tracking->waiters) {
+        struct round_waiter *waiter = CONTAINER_OF(item, struct round_waiter, link);
+        waiter->is_found = waiter->is_found || waiter->wanted == target;
+    }
+}
+
+/* No invalidation can reach the target now, but a client drops its cache when a connection ends. */
+static void on_member_lost(struct clients *clients, uint16_t member)
+{
+    if (member == clients_view(clients)->self) {
+        return;
+    }
+    LIST_FOR (item, &clients->tracking->waiters) {
+        struct round_waiter *waiter = CONTAINER_OF(item, struct round_waiter, link);
+        waiter->is_found = waiter->is_found && client_id_member(waiter->wanted) != member;
+    }
+    LIST_FOR_SAFE (item, after, &clients->tracking->clients) {
+        struct tracking_client *client = client_at(item);
+        uint64_t target = client->options.target;
+        if (target != 0 && client_id_member(target) == member && !client->is_redirect_broken) {
+            invalidations_break_redirect(client);
+            lifecycle_close_after_replies(client->session);
+        }
+    }
+}
+
+static void on_target_gone(struct clients *clients, uint64_t target)
+{
+    LIST_FOR (item, &clients->tracking->clients) {
+        if (target != 0 && client_at(item)->options.target == target) {
+            invalidations_break_redirect(client_at(item));
+        }
+    }
+}
+
+/* Return true if the client of a TRACKING_FIND_TARGET or TRACKING_RELAYED exists. */
+static bool on_relay(struct clients *clients, const struct tracking_event *event)
+{
+    struct session *session = sessions_find_client(clients, event->client);
+
+    if (session == NULL) {
+        return false;
+    }
+    session->tracking.is_remote_target = true;
+    if (event->kind == TRACKING_RELAYED) {
+        invalidations_push(session, event->data);
+    }
+    return true;
+}
+
+static void on_source_lost(struct clients *clients)
+{
+    LIST_FOR (item, sessions_all(clients)) {
+        struct session *session = CONTAINER_OF(item, struct session, link);
+        if (session->tracking.is_remote_target) {
+            invalidations_push(session, (struct bytes){NULL, 0});
+        }
+    }
+}
+
+/* ---- Events ---- */
+
+static void on_key_changed(struct clients *clients, const struct tracking_event *event)
+{
+    struct tracked_key *entry = tracked_keys_find(&clients->tracking->keys, event->hash);
+
+    if (entry != NULL && key_state_supersedes(&event->state, &entry->state)) {
+        invalidate_key(clients, entry);
+    }
+}
+
+static void on_prefixes_lost(struct clients *clients)
+{
+    LIST_FOR (item, &clients->tracking->clients) {
+        if (client_at(item)->options.bcast) {
+            invalidate_all(client_at(item));
+        }
+    }
+}
+
+bool tracking_on_event(struct clients *clients, const struct tracking_event *event)
+{
+    switch (event->kind) {
+    case TRACKING_KEY_CHANGED:
+        on_key_changed(clients, event);
+        break;
+    case TRACKING_PREFIX_CHANGED:
+        on_prefix_changed(clients, event);
+        break;
+    case TRACKING_FLUSHED:
+        on_flushed(clients, event->has_keys);
+        break;
+    case TRACKING_KEYS_LOST:
+        drop_keys(clients, false /* is_flush */);
+        break;
+    case TRACKING_PREFIXES_LOST:
+        on_prefixes_lost(clients);
+        break;
+    case TRACKING_SYNCED:
+        on_synced(clients);
+        break;
+    case TRACKING_TARGET_FOUND:
+        on_target_found(clients, event->client);
+        break;
+    case TRACKING_TARGET_GONE:
+        on_target_gone(clients, event->client);
+        break;
+    case TRACKING_MEMBER_LOST:
+        on_member_lost(clients, event->member);
+        break;
+    case TRACKING_FIND_TARGET:
+    case TRACKING_RELAYED:
+        return on_relay(clients, event);
+    case TRACKING_SOURCE_LOST:
+        on_source_lost(clients);
+        break;
+    }
+    return true;
+}
+
+void tracking_poll(struct clients *clients)
+{
+    if (clients->tracking->is_started) {
+        tracker_poll(tracker_of(clients));
+    }
+}
+
+struct tracking *tracking_new(struct clients *clients)
+{
+    struct tracking *tracking = mem_alloc_zero(1, sizeof(*tracking));
+
+    list_init(&tracking->clients);
+    list_init(&tracking->waiters);
+    tracked_keys_init(&tracking->keys, hash_seeded(BYTES_LITERAL("tracking"), clients->seed));
+    tracking->timer = (struct timer){.fire = on_timer, .context = clients};
+    tracking->flush_timer = (struct timer){.fire = on_flush_timer, .context = clients};
+    return tracking;
+}
+
+void tracking_free(struct clients *clients)
+{
+    struct tracking *tracking = clients->tracking;
+
+    ASSERT(list_empty(&tracking->clients));
+    LIST_FOR_SAFE (item, after, &tracking->waiters) {
+        struct round_waiter *waiter = CONTAINER_OF(item, struct round_waiter, link);
+        list_remove(item);
+        call_free(waiter->call);
+        mem_free(waiter);
+    }
+    stop_if_unused(clients);
+    tracked_keys_release(&tracking->keys);
+    mem_free(tracking);
+}
