@@ -7,6 +7,8 @@
 #include "base/base.h"
 
 #define MARK_LIST(X)                                                                               \
+    X(CACHE_DROPPED, "client told to drop its whole cache")                                        \
+    X(CACHE_AUDITED, "cached value compared after the faults")                                     \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \

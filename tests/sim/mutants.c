@@ -53,6 +53,10 @@ static const struct {
 /* The fault profile of each mutant that random runs expose too rarely. */
 static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_no_gap] = PROFILE_SETTLING,
+    [MUTANT_tracking_forgets_recent] = PROFILE_CACHES,
+    [MUTANT_tracking_ignores_loss] = PROFILE_CACHES,
+    [MUTANT_tracking_announces_early] = PROFILE_CACHES,
+    [MUTANT_tracking_overtakes_reply] = PROFILE_CACHES,
     [MUTANT_absent_delete_leaves_nothing] = PROFILE_SETTLING,
     [MUTANT_ack_twice] = PROFILE_RESEND,
     [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,

@@ -7,6 +7,7 @@
 #include "base/coverage.h"
 #include "node/wiring.h"
 #include "tests/sim/check/audit.h"
+#include "tests/sim/check/caches.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
 #include "tests/sim/check/idle.h"
@@ -138,6 +139,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     }
     members_begin(sim);
     clients_begin(sim);
+    caches_begin(sim);
     faults_begin(sim);
     replica_moves_begin(sim);
 }
@@ -151,6 +153,7 @@ static void end(struct sim *sim)
     clone_release(sim);
     net_release(sim);
     clients_release(sim);
+    caches_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);
@@ -309,6 +312,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         clone_end(sim);
         drain(sim);
         converge(sim);
+        caches_check(sim);
     }
     if (sim->failed == CHECK_NONE) {
         check_run(sim);

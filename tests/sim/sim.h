@@ -43,6 +43,7 @@ struct sim_event {
     X(CAUSAL, "causal siblings")                                                                   \
     X(QUORUM, "quorum keys")                                                                       \
     X(COUNTER, "increments count once")                                                            \
+    X(CACHE, "no stale cache entry stays")                                                         \
     X(REPLY, "one reply per command, in order")                                                    \
     X(DATA_LOSS, "no false report of data loss")                                                   \
     X(DOT, "dot issued twice")                                                                     \
@@ -100,6 +101,7 @@ struct sim {
     struct sim_workload workload;
     struct sim_transactions transactions;
     struct sim_collections collections;
+    struct sim_caches *caches; /* NULL if the run has none. */
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct {

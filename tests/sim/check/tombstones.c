@@ -13,11 +13,12 @@
 #include "quorum/stats.h"
 #include "ring/place.h"
 #include "ring/slot.h"
+#include "tests/sim/check/caches.h"
 #include "tests/sim/sim.h"
 #include "tests/sim/world/state.h"
 
 /* The state of one key on one node: its tombstone, its last collected tombstone and its value. */
-struct key_state {
+struct key_record {
     unsigned node;
     bool held, collected;
     uint64_t epoch; /* Partition epoch at the collection. A returning replica starts empty. */
@@ -89,7 +90,7 @@ static bool is_held_by_one_clone(const struct sim *sim, unsigned partition,
 
 /* Record which older dots a node has when `tombstone` arrives. `before` is its previous state. */
 static void note_known(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
-                       const struct key_state *before, const struct version *tombstone)
+                       const struct key_record *before, const struct version *tombstone)
 {
     const struct dotset *own = vector_of(sim, node, partition);
     for (struct sim_dot *dot = map_get(&sim->invariants.keys, key_hash);
@@ -102,7 +103,7 @@ static void note_known(struct sim *sim, unsigned node, unsigned partition, uint6
 }
 
 static void check_collection(struct sim *sim, unsigned node, unsigned partition, uint64_t key_hash,
-                             const struct key_state *state, const struct object *object)
+                             const struct key_record *state, const struct object *object)
 {
     const struct replica_sets *replicas =
         quorum_replica_sets(node_quorum(sim->nodes[node].core), (uint16_t)partition);
@@ -136,8 +137,14 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
     }
 }
 
+static bool has_flushes(const struct sim *sim)
+{
+    return sim->swarm.flush_percent + sim->collections.flushes_count > 0 ||
+           caches_have_flushes(sim);
+}
+
 /* Check that a stored value is removed only if a newer write of the key exists. */
-static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct key_state *state,
+static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct key_record *state,
                        const struct object *object)
 {
     /* A node that becomes a replica again starts empty. */
@@ -230,11 +237,11 @@ static bool was_collected(struct sim *sim, unsigned node)
     return collected;
 }
 
-static struct key_state *state_of(struct sim *sim, unsigned node, uint64_t key_hash)
+static struct key_record *state_of(struct sim *sim, unsigned node, uint64_t key_hash)
 {
     const uint64_t name[2] = {node, key_hash};
     uint64_t id = hash_xxh3((struct bytes){(const uint8_t *)name, sizeof(name)});
-    struct key_state *state = map_get(&sim->invariants.tombstones, id);
+    struct key_record *state = map_get(&sim->invariants.tombstones, id);
     if (state == NULL) {
         state = arena_alloc_zero(&sim->invariants.arena, sizeof(*state));
         state->node = node;
@@ -257,7 +264,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         return;
     }
     uint64_t key_hash = hash_xxh3(key);
-    struct key_state *state = state_of(sim, node, key_hash);
+    struct key_record *state = state_of(sim, node, key_hash);
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
     uint16_t partition = (uint16_t)invariants_partition(sim, key);
     uint64_t epoch = quorum_replica_sets(quorum, partition)->epoch;
@@ -272,8 +279,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     enum transfer_reason reason = quorum_transfer_reason(quorum, partition);
     bool keeps_store = sim->swarm.faults[FAULT_CORRUPTION] || clone_is_duplicated(sim, node);
     bool rebuilds = reason == TRANSFER_CORRUPT || (reason == TRANSFER_DATA_LOSS && keeps_store);
-    if (rebuilds || sim->swarm.flush_percent + sim->collections.flushes_count >
-                        0) { /* FLUSHDB deletes keys without a dot per key. */
+    if (rebuilds || has_flushes(sim)) { /* FLUSHDB deletes keys without a dot per key. */
         state->shows = false;
     }
     check_kept(sim, node, key_hash, state, object);
@@ -297,7 +303,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         }
     }
     /* FLUSHDB also removes tombstones, without leaving a version of this key. */
-    bool cleared = sim->swarm.flush_percent + sim->collections.flushes_count > 0;
+    bool cleared = has_flushes(sim);
     if (state->held && !still && !outranked && collected && !cleared) {
         check_collection(sim, node, partition, key_hash, state, object);
         state->collected = true;
@@ -319,7 +325,7 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed)
 {
     MAP_FOR (i, &sim->invariants.tombstones) {
-        struct key_state *state = sim->invariants.tombstones.slots[i].value;
+        struct key_record *state = sim->invariants.tombstones.slots[i].value;
         if (state->node == node && state->committed >= committed) {
             state->held = state->collected = state->shows = false;
             state->rank = RANK_BOTTOM;

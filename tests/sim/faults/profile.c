@@ -773,6 +773,7 @@ static const struct {
     [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
     [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
+    [PROFILE_CACHES] = {"caches", profile_transactions},
 };
 
 const char *profile_name(enum profile profile)

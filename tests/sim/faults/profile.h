@@ -47,6 +47,7 @@ enum profile {
     PROFILE_RECOVERY,        /* Coordinators of transactions fail or are cut off all the time. */
     PROFILE_COLLECTIONS,     /* Large collections meet the faults that the seed generates. */
     PROFILE_SETTLING,        /* Writes are stranded on a node that stays cut off for long. */
+    PROFILE_CACHES,          /* Client-side caches meet the faults that the seed generates. */
     PROFILES_COUNT,
 };
 

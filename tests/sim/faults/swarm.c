@@ -425,6 +425,8 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_transactions(swarm, profile);
     draw_flush(swarm, profile);
     draw_collections(swarm, profile);
+    swarm->has_caches =
+        profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM && options->seed % 5 == 2);
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);

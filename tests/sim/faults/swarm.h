@@ -95,6 +95,7 @@ struct swarm {
     unsigned cluster_mode_percent, resp3_percent;
     unsigned database, quorum_database; /* The second has consistency = quorum. */
     bool one_slot;                      /* All keys share one slot, and so one replica set. */
+    bool has_caches;                    /* Further clients use CLIENT TRACKING: check/caches.h. */
     bool locality;                      /* Each client prefers one node. */
     /* Faults. */
     bool faults[FAULTS_COUNT];

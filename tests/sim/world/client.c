@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "tests/sim/check/caches.h"
 #include "tests/sim/sim.h"
 
 struct sim_client_events {
@@ -145,6 +146,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= CACHES_FIRST_CLIENT) {
+        caches_on_open(sim, index);
+        return;
+    }
     struct sim_client *client = &sim->clients.items[index];
     ASSERT(client->connecting);
     ASSERT(client->conn == conn);
@@ -172,6 +177,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index >= CACHES_FIRST_CLIENT) {
+        caches_on_bytes(sim, index, bytes);
+        return;
+    }
     struct sim_client *client = &sim->clients.items[index];
     ASSERT(client->open);
     ASSERT(client->conn == conn);
@@ -201,6 +210,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= CACHES_FIRST_CLIENT) {
+        caches_on_closed(sim, index);
+        return;
+    }
     struct sim_client *client = &sim->clients.items[index];
     ASSERT(client->conn == conn);
     if (client->open) {
