@@ -33,7 +33,7 @@ enum {
     RETRY_MS = 20,     /* The pause after the first failure. It doubles with each further one. */
     FAILURES_MAX = 8,
     BATCH_PAGES = 64,
-    BATCH_BYTES = 1024 * 1024,
+    BATCH_BYTES = 256 * 1024,
     WEIGHT_BYTES =
         16 * 1024,    /* A page counts once more for so many bytes, which its intent rewrites. */
     PAGE_NS = 250000, /* The throttle: 4,000 pages per second. */

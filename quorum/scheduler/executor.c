@@ -10,7 +10,7 @@
 enum {
     LOADS_IN_FLIGHT_MAX = 256,
     LOADS_PER_RUN = 2048,
-    LOAD_BYTES = 1024, /* A load counts once more for so many bytes. */
+    LOAD_BYTES = 512, /* A load counts once more for so many bytes. */
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
     OUTPUT_KEEP_SIZE = 64 * 1024,

@@ -40,9 +40,10 @@ static void charge(struct collection *collection, uint32_t units, size_t size)
     data_charge(collection->call, units + (uint32_t)(size * PAGE_WORK / TREE_PAGE_SIZE));
 }
 
+/* Large copies go to memory that has yet to be mapped, which costs more than the copy. */
 static void charge_copy(void *state, size_t size)
 {
-    charge(state, 0, size);
+    charge(state, 0, size > 2 * TREE_PAGE_SIZE ? 4 * size : size);
 }
 
 void collection_fail_corrupt(struct collection *collection)
@@ -111,7 +112,7 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
         contents = arena_copy_bytes(data_arena(collection->call), contents);
     }
     if (is_large) {
-        charge(collection, 0, contents.size);
+        charge_copy(collection, contents.size);
     }
     return contents;
 }
@@ -138,7 +139,7 @@ static void write_page(void *state, uint64_t page, uint64_t version, struct byte
     buf_put_bytes(out, contents);
     data_put_record(collection->call, key_of_page(collection, page),
                     &(struct txn_value){.bytes = buf_bytes(out)});
-    charge(collection, 0, MAX(contents.size, (size_t)TREE_PAGE_SIZE));
+    charge_copy(collection, MAX(contents.size, (size_t)TREE_PAGE_SIZE));
 }
 
 static void remove_page(void *state, uint64_t page, size_t size)

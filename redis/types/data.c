@@ -15,7 +15,7 @@ enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
     BYTES_PER_WORK = 512,            /* Allocating or reading 16 MB fills a slice. */
     COPY_SIZE = 256 * 1024,          /* data_append copies this much at a time, */
-    COPY_WORK = SLICE_WORK / 8,      /* usually to memory that has yet to be mapped. */
+    COPY_WORK = SLICE_WORK / 2,      /* usually to memory that has yet to be mapped. */
     STACK_BYTES = 32 * 1024,         /* What a program typically touches of its fiber's stack. */
     FETCHED_MEMORY_MAX = 512 * 1024, /* A collection read that needs more becomes a transaction. */
 };

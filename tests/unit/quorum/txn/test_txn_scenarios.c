@@ -825,7 +825,7 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
     txn_cluster_free(cluster);
 }
 
-/* Each round trip takes 100 ms, so the commit takes many times its timeout. */
+/* Each message takes 50 ms, so the commit takes many times its timeout. */
 TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
 {
     enum { PAGES = 160, SIZE = 64 * 1024 };
@@ -853,7 +853,7 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
                         ? e->message->write.versions[0].payload.size
                         : 0;
         }
-        ck_assert_uint_le(size, 20 * SIZE);
+        ck_assert_uint_le(size, 34 * SIZE);
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
     }

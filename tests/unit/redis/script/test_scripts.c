@@ -474,9 +474,10 @@ TEST(a_reply_of_few_large_elements_is_built_in_slices)
     ck_assert_str_eq(EVAL(f, "return redis.call('hset', 'h', 'f', ('x'):rep(1e6))"), ":1");
     struct started *s = started_new(&f->host, argv, ARRAY_COUNT(argv));
     buf_clear(&f->host.output);
-    ck_assert(!runner_resume(s->runner));
-    ck_assert(!data_has_failed(&s->context));
-    ck_assert_uint_gt(f->host.output.size, 1000000);
+    while (f->host.output.size <= 1000000) {
+        ck_assert(!runner_resume(s->runner));
+        ck_assert(!data_has_failed(&s->context));
+    }
     ck_assert_uint_lt(f->host.output.size, COUNT / 2 * 1000000);
     started_free(s);
     fixture_free(f);
