@@ -193,9 +193,12 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         end_load(executor, 0 /* disk_us */);
         return OUTCOME_DONE;
     }
-    job->local = !job->from_router; /* A router cannot commit, so its jobs stay where they are. */
+    job->local |= !job->from_router; /* A router cannot commit, so its jobs stay where they are. */
     if (job->local && job->hops > 0) {
         return OUTCOME_BUSY; /* See may_stay. */
+    }
+    if (job->hops > 0) {
+        txn_view_set_remote(executor->view);
     }
     job->has_waited = true;
     begin_load(executor);

@@ -31,7 +31,7 @@ static void insert(struct txn_overlay *overlay, uint32_t index)
 {
     struct bytes key = txn_view_entry(overlay->view, index)->base.key;
 
-    if (key_is_internal(key)) {
+    if (key_database(key) >= QUORUM_DATABASES) {
         return;
     }
     uint64_t position = key_position(key);

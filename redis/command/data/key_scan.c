@@ -45,6 +45,9 @@ static bool covers_partition(const struct call *call, uint32_t partition)
 {
     const struct key_scan *scan = call->state;
 
+    if (nested_of(call) != NULL && txn_view_is_remote(nested_of(call)->overlay.view)) {
+        return false; /* The slots of the client's node count, and it has none. */
+    }
     return slot_map_is_local(clients_view(call->clients), partition) ||
            ((scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_FLUSH) &&
             routing_was_local(call->session, partition));
@@ -165,7 +168,10 @@ static void add_match(struct call *call, struct bytes key)
     }
     nested->scans.listed_count++;
     if (nested->scans.uses_keys && scan->matched <= 2 * PAGE_KEYS) {
-        txn_view_prefetch(nested->overlay.view, key_encode(&scan->arena, scan->database, key));
+        struct bytes encoded = key_encode(&scan->arena, scan->database, key);
+        if (!txn_view_is_written(nested->overlay.view, encoded)) {
+            txn_view_prefetch(nested->overlay.view, encoded);
+        }
     }
 }
 
