@@ -36,7 +36,8 @@ static struct nested *nested_of(struct data_context *context)
 
 /* ---- The program ---- */
 
-void nested_run(struct data_call *call)
+/* Run the handler of `call`, and return its reply. The caller releases the buffer. */
+static struct buf *await_reply(const struct data_call *call)
 {
     struct data_context *context = call->context;
     struct nested *nested = nested_of(context);
@@ -51,6 +52,14 @@ void nested_run(struct data_call *call)
     if (nested->shared.has_failed) {
         data_abort(context, (struct bytes){reply->data + 1, reply->size - strlen("-\r\n")});
     }
+    return reply;
+}
+
+void nested_run(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct buf *reply = await_reply(call);
+
     if ((call->command->traits & COMMAND_WRITE) != 0 && reply->data[0] != '-') {
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_FLUSH,
@@ -60,6 +69,43 @@ void nested_run(struct data_call *call)
     buf_put_bytes(call->reply->buf, buf_bytes(reply));
     data_charge_bytes(call, reply->size);
     buf_release(reply);
+}
+
+/* Read the line that begins an array or a bulk string, and return its number. */
+static size_t read_size(struct reader *in)
+{
+    size_t size = 0;
+
+    (void)reader_u8(in);
+    for (uint8_t digit; (digit = reader_u8(in)) != '\r';) {
+        ASSERT(!in->failed);
+        size = 10 * size + (size_t)(digit - '0');
+    }
+    (void)reader_u8(in);
+    return size;
+}
+
+const struct bytes *nested_list_keys(struct data_call *call, size_t *count)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("keys"), BYTES_LITERAL("*")};
+    struct buf *reply = await_reply(
+        &(struct data_call){.context = call->context,
+                            .command = command_find_full(call->context->host.index, argv[0]),
+                            .argv = argv,
+                            .argc = ARRAY_COUNT(argv),
+                            .reply = call->reply});
+    struct reader in = reader_of(buf_bytes(reply));
+
+    *count = read_size(&in);
+    struct bytes *names = data_alloc_array(call, *count, sizeof(*names));
+    for (size_t i = 0; i < *count; i++) {
+        size_t size = read_size(&in);
+        names[i] = arena_copy_bytes(data_arena(call), reader_bytes(&in, size));
+        (void)reader_be16(&in);
+        data_charge(call, 1);
+    }
+    buf_release(reply);
+    return names;
 }
 
 /* Return the number of keys that the view has created in the database, less those that it has

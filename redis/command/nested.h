@@ -21,5 +21,8 @@ void nested_run(struct data_call *call);
 void nested_start(struct data_context *context);
 /* Resume the program of a nested call, whose reply is complete. */
 void nested_on_done(struct call *call);
+/* Return the names of all keys of the current database, in data_arena, and set `*count`. If the
+ * scan fails, the transaction is aborted. */
+const struct bytes *nested_list_keys(struct data_call *call, size_t *count);
 /* DBSIZE: count the keys, with those that the transaction has created and deleted. */
 void apply_dbsize(struct data_call *call);

@@ -40,6 +40,7 @@
 #include "redis/command/read.h"
 #include "redis/command/read_keys.h"
 #include "redis/command/string.h"
+#include "redis/command/swapdb.h"
 #include "redis/script/eval.h"
 #include "redis/script/function.h"
 #include "redis/types/bitfield.h"

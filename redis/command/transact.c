@@ -142,8 +142,10 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
-    transact->has_scan = transact->has_scan ||
-                         (in->command->path == PATH_HANDLER && command_accesses_data(in->command));
+    transact->has_scan =
+        transact->has_scan ||
+        (in->command->path == PATH_HANDLER && command_accesses_data(in->command)) ||
+        ((traits & COMMAND_OTHER_DATABASE) != 0 && count == 0);
     for (uint32_t i = 0; i < count; i++) {
         add_key(transact, database, in->argv[command_key_index(&keys, i)]);
         if ((traits & COMMAND_WRITE) != 0 || /* A transaction does not advance the timestamp. */

@@ -12,13 +12,11 @@
 static const struct {
     const char *subject, *names;
 } UNSUPPORTED[] = {
-    {"exchanges of whole databases are", " swapdb "},
     {"script debugging sessions are", " script "},
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */
-static const char REPLICATION[] =
-    " failover migrate psync replconf replicaof restore-asking slaveof sync ";
+static const char REPLICATION[] = " failover migrate psync replconf restore-asking sync ";
 
 /* Reply that a Redis command is unsupported. `kind` is "command" or "subcommand", `argument` is
  * what the client sent, and `name` is the entry in REDIS_COMMANDS. */

@@ -128,6 +128,17 @@ bool catalog_remove(struct catalog *catalog, struct bytes name)
     return kept < count;
 }
 
+bool catalog_is_repetition(lua_State *lua, const struct catalog *catalog,
+                           const struct library *library)
+{
+    for (uint32_t i = 0; script_run_of(lua)->context->cluster_mode && i < catalog->count; i++) {
+        if (strcmp(catalog->libraries[i].sha, library->sha) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struct bytes code,
                                   bool replace)
 {
@@ -138,6 +149,7 @@ const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struc
     if (!library_parse(lua, code, &library)) {
         return NULL;
     }
+    replace = replace || catalog_is_repetition(lua, catalog, &library);
     if (catalog_remove(catalog, library.name) && !replace) {
         reply_error_with_argument(&run->reply, "ERR Library '", library.name, "' already exists");
         return NULL;

@@ -37,3 +37,7 @@ const struct library *catalog_add(struct lua_State *lua, struct catalog *catalog
 /* Return the function `name` and set `*library` to its library, or return NULL. */
 const struct library_function *catalog_find(struct lua_State *lua, const struct catalog *catalog,
                                             struct bytes name, const struct library **library);
+/* Return true if a client in cluster mode adds a library whose code is already in the catalog. Such
+ * a client sends the library to every node, and all nodes share one catalog. */
+bool catalog_is_repetition(struct lua_State *lua, const struct catalog *catalog,
+                           const struct library *library);

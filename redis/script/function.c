@@ -82,6 +82,8 @@ static int function_delete(lua_State *lua)
     if (catalog_remove(&catalog, run->argv[2])) {
         catalog_save(lua, &catalog);
         reply_ok(&run->reply);
+    } else if (run->context->cluster_mode) { /* The client has asked another node first. */
+        reply_ok(&run->reply);
     } else {
         reply_error(&run->reply, "ERR Library not found");
     }
@@ -148,7 +150,8 @@ static bool merge(lua_State *lua, const struct catalog *restored, bool replace)
     for (uint32_t i = 0; i < restored->count; i++) {
         struct bytes name = restored->libraries[i].name;
         vm_charge(lua, catalog.count);
-        if (catalog_remove(&catalog, name) && !replace) {
+        bool may_exist = replace || catalog_is_repetition(lua, &catalog, &restored->libraries[i]);
+        if (catalog_remove(&catalog, name) && !may_exist) {
             reply_error_with_argument(&script_run_of(lua)->reply, "ERR Library ", name,
                                       " already exists");
             return false;

@@ -19,7 +19,7 @@
 #include "redis/session/transaction.h"
 
 enum {
-    SESSION_NAME_MAX = 128,
+    SESSION_NAME_MAX = 512,
     SESSION_INPUT_SLACK_BYTES = 64 << 20, /* What may arrive after a request of maximum size. */
     SESSION_BACKLOG_BYTES = 64 * 1024,    /* The most input that is buffered during a wait. */
 };

@@ -19,6 +19,19 @@ enum run run_role(struct invocation *in)
     return RUN_REPLIED;
 }
 
+enum run run_replicaof(struct invocation *in)
+{
+    if (in->session->listener_mode == LISTENER_CLUSTER) {
+        reply_error(&in->reply, "ERR REPLICAOF not allowed in cluster mode.");
+    } else if (bytes_match_option(in->argv[1], "NO") && bytes_match_option(in->argv[2], "ONE")) {
+        reply_ok(&in->reply);
+    } else {
+        reply_error(&in->reply, "ERR a Ringfort node cannot be a replica; use 'ringfort join' to "
+                                "add a node, or 'ringfort import' to copy the data of a server");
+    }
+    return RUN_REPLIED;
+}
+
 enum run run_lastsave(struct invocation *in)
 {
     reply_integer(&in->reply, 0); /* No snapshot was ever written. */

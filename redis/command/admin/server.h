@@ -8,6 +8,8 @@
 
 /* ROLE: report a master without replicas. */
 enum run run_role(struct invocation *in);
+/* REPLICAOF and SLAVEOF host port: reply with OK to NO ONE. Any other master is an error. */
+enum run run_replicaof(struct invocation *in);
 /* LASTSAVE: reply with 0. */
 enum run run_lastsave(struct invocation *in);
 /* SAVE (variant 0), BGSAVE (1) and BGREWRITEAOF (2): always reply with an error. */

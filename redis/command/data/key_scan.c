@@ -15,7 +15,8 @@
 
 enum {
     PAGE_KEYS = 1000,
-    SCAN_PAGES_MAX = 64,           /* The most pages that one SCAN reads. */
+    SCAN_PAGES_MAX = 64, /* The most pages that one SCAN reads. */
+    WANTED_MAX = SCAN_PAGES_MAX * PAGE_KEYS,
     SCAN_REPLY_SIZE = 1024 * 1024, /* A SCAN stops reading at this reply size. */
     SCAN_MS = 100,                 /* A SCAN stops reading after this time. */
     RANDOM_KEYS = 16,              /* RANDOMKEY picks one of this many adjacent keys. */
@@ -521,7 +522,7 @@ static bool scan_options(struct invocation *in, struct key_scan *scan)
                 invocation_syntax_error(in);
                 return false;
             }
-            scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+            scan->wanted = (uint32_t)MIN(count, (int64_t)WANTED_MAX);
         } else if (bytes_match_option(word, "MATCH") && has_value) {
             set_pattern(scan, value);
         } else if (bytes_match_option(word, "TYPE") && has_value) {
@@ -647,7 +648,7 @@ enum run run_cluster_getkeysinslot(struct invocation *in)
         return RUN_REPLIED;
     }
     struct key_scan *scan = key_scan_new(in, KEY_SCAN_SLOT);
-    scan->wanted = (uint32_t)MIN(count, (int64_t)PAGE_KEYS);
+    scan->wanted = (uint32_t)MIN(count, (int64_t)WANTED_MAX);
     scan->position = (uint64_t)slot << 32;
     scan->limit = (uint64_t)(slot + 1) << 32;
     key_scan_pump(in->call);

@@ -80,7 +80,7 @@ enum run run_randomkey(struct invocation *in);
 /* DBSIZE: count the keys. Standalone mode adds up the nodes' counters and gives -TRYAGAIN if too
  * few respond; cluster mode scans. */
 enum run run_dbsize(struct invocation *in);
-/* CLUSTER GETKEYSINSLOT slot count: list up to `count` keys, at most 1000. A slot advertised at
+/* CLUSTER GETKEYSINSLOT slot count: list up to `count` keys, at most 64,000. A slot advertised at
  * another node appears empty, because tools assume that a node with keys serves the slot.
  * Standalone mode and invalid numbers are errors. */
 enum run run_cluster_getkeysinslot(struct invocation *in);

@@ -87,9 +87,6 @@ END_TEST
 TEST(an_unsupported_redis_command_gets_a_reason)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    expect(fake, "SWAPDB 0 1",
-           "-ERR unknown command 'SWAPDB': exchanges of whole databases are not in "
-           "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");
     expect(fake, "script debug yes",
            "-ERR unknown subcommand 'debug': script debugging sessions are not in "
            "Ringfort " RINGFORT_VERSION " yet, see docs/clients/redis-compatibility.md\r\n");

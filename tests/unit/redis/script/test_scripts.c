@@ -690,6 +690,22 @@ TEST(stored_scripts_are_bounded_and_loaded_ones_are_evicted_last)
     "#!lua name=" name "\nredis.register_function('" function "', function(keys, args) "           \
     "return " result " end)"
 
+TEST(a_cluster_client_can_repeat_a_change_of_the_libraries)
+{
+    struct fixture *f = fixture_new(false);
+
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "1")), "$1 a");
+    expect_part("standalone", RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "1")), "already exists");
+    f->host.context.cluster_mode = true;
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "1")), "$1 a");
+    expect_part("other code", RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "2")), "already exists");
+    ck_assert_str_eq(RUN(f, "FCALL", "f", "0"), ":1");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "DELETE", "a"), "+OK");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "DELETE", "a"), "+OK");
+    fixture_free(f);
+}
+END_TEST
+
 TEST(functions_are_loaded_replaced_dumped_and_restored_as_a_whole)
 {
     struct fixture *f = fixture_new(false);
@@ -769,7 +785,8 @@ TEST(scripts_have_the_additions_of_redis_7_2_and_valkey)
 }
 END_TEST
 
-UNIT_MAIN(values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
+UNIT_MAIN(a_cluster_client_can_repeat_a_change_of_the_libraries,
+          values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
           long_work_is_sliced_and_then_aborted_despite_pcall,
           the_memory_limit_aborts_despite_pcall_and_frees_everything,
