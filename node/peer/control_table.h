@@ -213,7 +213,8 @@ CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, t
 /* A request to the receiver's Redis server. An unknown topic is answered with UNSUPPORTED. */
 CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_query, true,
     FIELD_BYTES(1, body)
-    /* 0: `redis/activity/report.h` has the formats; 1: `redis/command/client_search.h`. */
+    /* 0: `redis/activity/report.h` has the formats; 1: `redis/command/client_search.h`;
+     * 2: `redis/command/data/channel_list.h`. */
     FIELD_NUMBER(2, uint8_t, topic))
 
 /* The server's response. */

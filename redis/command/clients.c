@@ -11,6 +11,7 @@
 #include "redis/command/blocked.h"
 #include "redis/command/client_search.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/data/channel_list.h"
 #include "redis/command/data/field_purge.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/table.h"
@@ -338,8 +339,9 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
                      struct bytes request, struct buf *out)
 {
     enter(clients, now);
-    bool is_valid = topic == SERVER_TOPIC_ACTIVITY ? put_report(clients, request, out)
-                                                   : client_search_respond(clients, request, out);
+    bool is_valid = topic == SERVER_TOPIC_ACTIVITY   ? put_report(clients, request, out)
+                    : topic == SERVER_TOPIC_CHANNELS ? channel_list_respond(clients, request, out)
+                                                     : client_search_respond(clients, request, out);
     leave(clients);
     return is_valid;
 }

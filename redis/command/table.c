@@ -29,6 +29,7 @@
 #include "redis/command/client_search.h"
 #include "redis/command/data/bulk_write.h"
 #include "redis/command/data/causal.h"
+#include "redis/command/data/channel_list.h"
 #include "redis/command/data/flush.h"
 #include "redis/command/data/key_scan.h"
 #include "redis/command/data/pubsub.h"

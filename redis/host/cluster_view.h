@@ -168,6 +168,7 @@ struct subscribers_query {
 enum server_topic {
     SERVER_TOPIC_ACTIVITY, /* redis/activity/report.h */
     SERVER_TOPIC_CLIENTS,  /* redis/command/client_search.h */
+    SERVER_TOPIC_CHANNELS, /* redis/command/data/channel_list.h */
     SERVER_TOPICS_COUNT,
 };
 

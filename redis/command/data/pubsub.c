@@ -1,7 +1,6 @@
 #include "redis/command/data/pubsub.h"
 
 #include "base/refbuf.h"
-#include "redis/resp/glob.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/pipeline.h"
@@ -132,37 +131,6 @@ enum run run_publish(struct invocation *in)
 
 /* ---- PUBSUB ---- */
 
-enum run run_pubsub_channels(struct invocation *in)
-{
-    const struct list *topics = &in->clients->pubsub->kinds[in->command->variant];
-    uint64_t budget = GLOB_STEPS;
-    size_t count = 0;
-
-    if (in->argc > 3) {
-        return invocation_subcommand_error(in);
-    }
-    struct bytes *names = ARENA_ARRAY(&in->clients->arena, struct bytes,
-                                      in->clients->pubsub->counts[in->command->variant]);
-    LIST_FOR (item, topics) {
-        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
-        struct bytes name = {topic->name, topic->size};
-        enum glob_result result =
-            in->argc == 3 ? glob_match(in->argv[2], name, &budget) : GLOB_MATCH;
-        if (result == GLOB_OVER_BUDGET) {
-            reply_error(&in->reply, ERROR_PATTERN_COST);
-            return RUN_REPLIED;
-        }
-        if (result == GLOB_MATCH) {
-            names[count++] = name;
-        }
-    }
-    reply_array(&in->reply, count);
-    for (size_t i = 0; i < count; i++) {
-        reply_bulk(&in->reply, names[i]);
-    }
-    return RUN_REPLIED;
-}
-
 static void on_listeners(struct call *call, const void *answer)
 {
     const uint64_t *others = answer;
@@ -209,10 +177,4 @@ enum run run_pubsub_numsub(struct invocation *in)
                         on_listeners, NULL);
     }
     return RUN_STARTED;
-}
-
-enum run run_pubsub_numpat(struct invocation *in)
-{
-    reply_integer(&in->reply, in->clients->pubsub->counts[CHANNEL_PATTERN]);
-    return RUN_REPLIED;
 }

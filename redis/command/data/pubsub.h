@@ -15,11 +15,6 @@ enum run run_unsubscribe(struct invocation *in);
  * this node's receivers, as in Redis Cluster. A channel name over KEY_USER_MAX bytes is an
  * error. */
 enum run run_publish(struct invocation *in);
-/* PUBSUB CHANNELS and SHARDCHANNELS [pattern]: list the channels with subscribers on this node. A
- * pattern that costs too much to match is an error. */
-enum run run_pubsub_channels(struct invocation *in);
 /* PUBSUB NUMSUB and SHARDNUMSUB [channel ...]: count subscribers on all nodes, or in cluster mode
  * on this node, because the client adds the counts. Names over 256 KB in total are an error. */
 enum run run_pubsub_numsub(struct invocation *in);
-/* PUBSUB NUMPAT: count the distinct patterns on this node. */
-enum run run_pubsub_numpat(struct invocation *in);
