@@ -240,8 +240,9 @@ static uint64_t read_released(struct decoder *decoder)
     uint64_t count = rdb_read_count(decoder->input, ID_SIZE);
 
     if (count > 0 && decoder->sink->consumer != NULL) { /* The group may have that name already. */
-        (void)decoder->sink->consumer(decoder->context,
-                                      &(struct rdb_stream_consumer){.name = BYTES_LITERAL("")});
+        (void)decoder->sink->consumer(
+            decoder->context,
+            &(struct rdb_stream_consumer){.name = BYTES_LITERAL(""), .active_ms = -1});
     }
     assign_pending(decoder, count);
     return count;

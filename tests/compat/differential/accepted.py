@@ -73,6 +73,14 @@ def same_numbers(theirs, ours, is_padded):
         return False
 
 
+def are_within(theirs, ours, most):
+    """Return whether two parsed integers, or arrays of them, differ by at most `most` and have the same signs."""
+    (kind, their), (our_kind, our) = theirs, ours
+    if isinstance(their, list) and isinstance(our, list) and len(their) == len(our):
+        return all(are_within(*items, most) for items in zip(their, our))
+    return kind == our_kind == b":" and abs(int(their) - int(our)) <= most and (int(their) < 0) == (int(our) < 0)
+
+
 def pattern_of(text):
     return re.compile(fnmatch.translate(text).encode(), re.DOTALL)
 
@@ -122,8 +130,7 @@ class Line:
         if self.how == "other digits":
             return same_numbers((their_type, their), (our_type, our), "Redis 7.0" in self.servers)
         if self.within:
-            return their_type == b":" and abs(int(their) - int(our)) <= self.within \
-                and (int(their) < 0) == (int(our) < 0)
+            return are_within((their_type, their), (our_type, our), self.within)
         if self.how == "other prose":
             return in_order(without_prose((our_type, our))) == in_order(without_prose((their_type, their)))
         return self.how == "any order" and all_in_order(ours) == all_in_order(theirs)

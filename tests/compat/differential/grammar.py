@@ -69,7 +69,7 @@ NAMED = {"seconds": SECONDS, "milliseconds": MILLISECONDS, "ttl": MILLISECONDS, 
          "ip:port": [b"127.0.0.1:1", b"", b"x"], "client-id": [b"999999999", *NUMBERS[13:]], "node-id": [b"", b"x", b"0" * 40],
          "version": [b"0", b"7", b"abc", b"9999999999"]}
 AHEAD = {b"EX", b"PX"}  # Options followed by a relative time.
-AHEAD_SECOND = {b"SETEX", b"PSETEX", b"EXPIRE", b"PEXPIRE", b"RESTORE"}
+AHEAD_SECOND = {b"SETEX", b"PSETEX", b"EXPIRE", b"PEXPIRE", b"HEXPIRE", b"HPEXPIRE", b"RESTORE"}
 
 PAUSE_MAX = 3
 # The position of the timeout in each command that can block.
@@ -157,6 +157,13 @@ def add_options(options, words):
     options.clear()
 
 
+def count_fields(name, words):
+    """Make the number after FIELDS right, most of the time."""
+    at = next((i for i, word in enumerate(words[:-1]) if word.upper() == b"FIELDS"), None)
+    if at is not None and random.random() < 0.9:
+        words[at + 1] = b"%d" % ((len(words) - at - 2) // (2 if name == "hsetex" else 1))
+
+
 def broken(words):
     """Return the command with one word changed, removed, duplicated or added."""
     at = random.randrange(len(words))
@@ -199,6 +206,7 @@ class Grammar:
             words += self.inner.draw()[1]
         else:
             add_all(self.commands[name], words)
+            count_fields(name, words)
         if random.random() < BROKEN:
             broken(words)
         make_harmless(words)

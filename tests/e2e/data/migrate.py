@@ -334,9 +334,10 @@ def the_snapshots_and_streams_of_newer_servers_are_imported(world):
 def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
     """The key would be copied again, but this source answers no DUMP."""
     snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000, b"new", 7, FAR_MS])))
-    for field, result in (("new", (0, True)), ("old", (3, False))):
+    for field, result in (("new", (0, True)), ("old", (1, False))):
         world.clear()
         check_equal(acknowledged_by_import(world, snapshot, [("HINCRBY", "h", field, 1)]), result, f"HINCRBY of {field}")
+    world.wait_for("HINCRBY: the TTL may have ended")
 
 
 def an_export_keeps_field_ttls_in_either_format(world):
