@@ -267,11 +267,39 @@ static bool holds_large_reply(struct session *session)
     return session->backlog.unread_bytes > 0;
 }
 
+bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct call *))
+{
+    struct session *session = call->session;
+
+    ASSERT(call->pending == 0);
+    if (size < SHARED_REPLY_MIN || session == NULL ||
+        transaction_is_running(session->transaction) ||
+        (call_is_oldest(call) && !holds_large_reply(session))) {
+        return false;
+    }
+    call->awaits_turn = true;
+    call->on_wake = on_wake;
+    return true;
+}
+
+bool calls_are_held(const struct session *session)
+{
+    const struct session_calls *calls = &session->calls;
+
+    return calls->held_bytes > 0 ||
+           (calls->count > 0 && CONTAINER_OF(calls->list.next, struct call, link)->awaits_turn);
+}
+
 /* Send the replies of the oldest calls, up to the first call that has not finished. */
 static void send_finished(struct session *session)
 {
     while (!list_empty(&session->calls.list)) {
         struct call *call = CONTAINER_OF(session->calls.list.next, struct call, link);
+        if (call->awaits_turn && !holds_large_reply(session)) {
+            call->awaits_turn = false;
+            call->started_ns = session->clients->now.ns; /* A slow client is no sign of overload. */
+            call_sleep(call, call->started_ns, call->on_wake);
+        }
         if (!call->done || (call->shared_reply.size > 0 && holds_large_reply(session))) {
             return;
         }
@@ -340,7 +368,7 @@ void calls_detach(struct session *session)
 {
     LIST_FOR_SAFE (item, after, &session->calls.list) {
         struct call *call = CONTAINER_OF(item, struct call, link);
-        bool is_running = !call->done && !call->key.deferred;
+        bool is_running = !call->done && !call->key.deferred && !call->awaits_turn;
         if (call->key.deferred) {
             key_order_take(call);
         }

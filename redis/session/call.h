@@ -37,6 +37,7 @@ struct call {
     bool done, failed;             /* The reply is complete; the reply has an error. */
     bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
     bool lacks_memory;    /* call_claim has failed. */
+    bool awaits_turn;     /* See call_await_turn. */
     uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
     uint32_t pending;     /* Operations in flight. */
     uint64_t value_bytes; /* The largest value that the call has read or written. */
@@ -106,6 +107,11 @@ struct reply call_reply_always(struct call *call);
  * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
  */
 void call_finish(struct call *call);
+/* Return false if the call may fetch a reply of `size` bytes now. Otherwise call `on_wake` when the
+ * client has read the earlier replies, so that a pipeline holds one large value at a time. */
+bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct call *));
+/* Return true if a reply or a call may be waiting for the client to read. */
+bool calls_are_held(const struct session *session);
 /* Send the large replies that have waited for the client to read, as far as it has. */
 void calls_send_held(struct session *session);
 /* Detach all calls from a session that is being closed. Running calls continue without a client. */

@@ -356,7 +356,7 @@ static void schedule(struct session *session)
 static void run(struct session *session, struct bytes bytes)
 {
     session_dequeue(session);
-    if (session->calls.held_bytes > 0) {
+    if (calls_are_held(session)) {
         calls_send_held(session);
     }
     resume_runnable(session);
@@ -425,9 +425,8 @@ void pipeline_on_backlog(struct session *session, uint64_t unread_bytes)
     if (unread_bytes > 0 && !login_is_authenticated(session)) {
         session->clients->stats.evicted++;
         lifecycle_close(session);
-    } else if (unread_bytes == 0 &&
-               (session->block == BLOCK_FULL || session->calls.held_bytes > 0 ||
-                key_order_first_runnable(session) != NULL)) {
+    } else if (unread_bytes == 0 && (session->block == BLOCK_FULL || calls_are_held(session) ||
+                                     key_order_first_runnable(session) != NULL)) {
         session_enqueue(session, SESSIONS_READY);
     }
 }

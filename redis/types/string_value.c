@@ -1,6 +1,8 @@
 /* redis/types/string_value.c - reads and writes ranges of a string, and chooses its extents. */
 #include "redis/types/string_value.h"
 
+#include "quorum/record/page.h"
+
 enum {
     /* An aligned block of zeros is a hole, so a lone bit costs one block. */
     BLOCK_SIZE = 1024,
@@ -99,6 +101,16 @@ bool string_value_open(struct data_call *call, struct bytes name, unsigned acces
     }
     *string = string_value_of(call, &key);
     return true;
+}
+
+uint64_t string_value_peek_size(struct bytes head)
+{
+    struct reader in = reader_of(head);
+    struct collection_id id;
+
+    (void)page_head_read(&in, &id);
+    (void)reader_varint(&in); /* The size of the header. */
+    return reader_varint(&in);
 }
 
 uint64_t string_value_stored(const struct string_value *string)

@@ -59,6 +59,8 @@ MUST_CHECK bool string_value_open(struct data_call *call, struct bytes name, uns
                                   struct string_value *string);
 /* Open a key from data_get that is missing or a string (value_type_is_string). */
 struct string_value string_value_of(struct data_call *call, const struct data_key *key);
+/* Return the size in the head of a VALUE_PAGED_STRING, or any number if the head is corrupt. */
+uint64_t string_value_peek_size(struct bytes head);
 /* Return the number of bytes that are stored, without the holes. */
 uint64_t string_value_stored(const struct string_value *string);
 /* Iterate over the stored parts of the bytes `first` to `end` - 1, in ascending order. */

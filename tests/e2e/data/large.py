@@ -73,7 +73,7 @@ def string_commands_work_on_large_values(cluster):
         check(line and int(line[0].split("tot-mem=")[1].split()[0]) < 2 * len(value), f"tot-mem: {line}")
 
 
-def one_value_is_read_repeatedly(binary):
+def a_pipeline_reads_more_than_the_output_limit(binary):
     """Pipelined reads stay below client-output-max-bytes, even while their replies wait for a slow write."""
     # The node pauses well below the limit, so the test does not depend on how fast this client reads.
     options = {"client-output-max-bytes": 4 * LARGE, "client-pause-bytes": LARGE // 4}
@@ -82,6 +82,12 @@ def one_value_is_read_repeatedly(binary):
         check_equal(client.call("SET", "k", value), "OK", "SET")
         replies = client.pipeline([("SET", "other", "small")] + [("GET", "k")] * 7)
         check(replies == ["OK"] + [value] * 7, f"the last reply: {replies[-1][:99]}")
+        keys = [f"k{i}" for i in range(48)]
+        client.pipeline([("COPY", "k", key) for key in keys])
+        check(client.pipeline([("GET", key) for key in keys]) == [value] * len(keys), "the values of many keys")
+        with cluster[0].connect(60) as leaving:
+            leaving.send(b"".join(encode("GET", key) for key in keys))
+            wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the reads have begun")
 
 
 def an_oversized_reply_is_an_error(cluster):
@@ -211,7 +217,7 @@ def body():
             a_stalled_reader_does_not_delay_shutdown,
         ], cluster)
     run_claims([a_deleted_value_leaves_no_record], given)
-    run_claims([one_value_is_read_repeatedly, restored_and_imported_strings_are_ordinary_strings,
+    run_claims([a_pipeline_reads_more_than_the_output_limit, restored_and_imported_strings_are_ordinary_strings,
                 records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
 
 
