@@ -48,6 +48,17 @@ uint64_t hash_xxh3_2(struct bytes first, struct bytes second)
     return XXH3_64bits_digest(&state);
 }
 
+uint64_t hash_xxh3_parts(struct bytes (*next)(void *context), void *context)
+{
+    XXH3_state_t state;
+
+    (void)XXH3_64bits_reset(&state);
+    for (struct bytes part; (part = next(context)).size > 0;) {
+        (void)XXH3_64bits_update(&state, readable(part), part.size);
+    }
+    return XXH3_64bits_digest(&state);
+}
+
 uint64_t hash_seeded(struct bytes bytes, uint64_t seed)
 {
     return XXH3_64bits_withSeed(readable(bytes), bytes.size, seed);

@@ -7,6 +7,9 @@
 uint64_t hash_xxh3(struct bytes bytes);
 /* Return XXH3-64 of the concatenation of `first` and `second`. */
 uint64_t hash_xxh3_2(struct bytes first, struct bytes second);
+/* Return XXH3-64 of the concatenation of the parts that `next` gives, up to the first empty one.
+ * No memory is allocated, so `next` need not return. */
+uint64_t hash_xxh3_parts(struct bytes (*next)(void *context), void *context);
 /* Return XXH3-64 with a secret seed, for hash tables whose keys come from clients. */
 uint64_t hash_seeded(struct bytes bytes, uint64_t seed);
 /* Compute 128-bit SipHash-2-4 (Aumasson and Bernstein, 2012), which authenticates causal

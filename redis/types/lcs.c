@@ -137,6 +137,12 @@ static bool parse_options(struct reply *reply, const struct bytes *argv, uint32_
     return true;
 }
 
+/* Return true if the table for strings of these sizes is small enough. */
+static bool fits(uint64_t a_size, uint64_t b_size)
+{
+    return a_size + 1 <= LCS_CELLS_MAX / (b_size + 1);
+}
+
 void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, struct bytes a,
                struct bytes b)
 {
@@ -145,7 +151,7 @@ void lcs_reply(struct reply *reply, const struct bytes *argv, uint32_t argc, str
     if (!parse_options(reply, argv, argc, &options)) {
         return;
     }
-    if ((a.size + 1) > LCS_CELLS_MAX / (b.size + 1)) {
+    if (!fits(a.size, b.size)) {
         reply_error_printf(reply,
                            "ERR LCS of strings of %zu and %zu bytes would block the node: the "
                            "product of the sizes must be at most %d",
@@ -165,7 +171,10 @@ void apply_lcs(struct data_call *call)
         return;
     }
     const struct string_value left = string_value_of(call, &a), right = string_value_of(call, &b);
-    const struct bytes left_bytes = string_value_bytes(&left, left.size);
-    lcs_reply(call->reply, call->argv, call->argc, left_bytes,
-              string_value_bytes(&right, right.size));
+    struct bytes left_bytes = {.size = left.size}, right_bytes = {.size = right.size};
+    if (fits(left.size, right.size)) { /* The refusal needs only the sizes. */
+        left_bytes = string_value_bytes(&left, left.size);
+        right_bytes = string_value_bytes(&right, right.size);
+    }
+    lcs_reply(call->reply, call->argv, call->argc, left_bytes, right_bytes);
 }

@@ -1,6 +1,5 @@
 #include "redis/types/string.h"
 
-#include "base/hash.h"
 #include "quorum/record/number.h"
 #include "redis/types/string_value.h"
 
@@ -31,9 +30,7 @@ static bool compares(enum set_condition condition)
 
 static const char *digest_of(const struct string_value *string)
 {
-    uint64_t hash = hash_xxh3(string_value_bytes(string, string->size));
-
-    return arena_printf(data_arena(string->call), "%016" PRIx64, hash);
+    return arena_printf(data_arena(string->call), "%016" PRIx64, string_value_hash(string));
 }
 
 /* Set `*holds` to the result of a condition that compares `string` with `expected`. A missing key

@@ -1,6 +1,7 @@
 /* redis/types/string_value.c - reads and writes ranges of a string, and chooses its extents. */
 #include "redis/types/string_value.h"
 
+#include "base/hash.h"
 #include "quorum/record/page.h"
 
 enum {
@@ -196,6 +197,39 @@ bool string_value_equals(const struct string_value *string, struct bytes expecte
 {
     return string->key.found && string->size == expected.size &&
            data_compare(string->call, string_value_bytes(string, string->size), expected) == 0;
+}
+
+struct hashing {
+    struct extent_iterator extents;
+    struct extent next; /* The extent at or after `offset`, or an empty one. */
+    uint64_t offset;
+};
+
+/* Return the next extent, or a part of the hole before it. */
+static struct bytes next_to_hash(void *context)
+{
+    static const uint8_t ZEROS[WINDOW_SIZE];
+    struct hashing *hashing = context;
+    const struct string_value *string = hashing->extents.string;
+
+    if (extent_end(hashing->next) <= hashing->offset &&
+        !string_value_next(&hashing->extents, &hashing->next)) {
+        hashing->next = (struct extent){.offset = string->size};
+    }
+    struct bytes part = hashing->next.bytes;
+    if (hashing->offset < hashing->next.offset) {
+        part = (struct bytes){ZEROS, MIN(hashing->next.offset - hashing->offset, sizeof(ZEROS))};
+        data_charge_bytes(string->call, part.size);
+    }
+    hashing->offset += part.size;
+    return part;
+}
+
+uint64_t string_value_hash(const struct string_value *string)
+{
+    struct hashing hashing = {.extents = string_value_iterate(string, 0, string->size)};
+
+    return hash_xxh3_parts(next_to_hash, &hashing);
 }
 
 void string_value_reply_range(const struct string_value *string, uint64_t offset, uint64_t size)
