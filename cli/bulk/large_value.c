@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
+#include "redis/types/string_value.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -385,12 +386,29 @@ static void on_string_part(void *context, uint64_t offset, struct bytes part)
     }
 }
 
+/* Create the string as zeros. Only a bit field can end beyond STRING_SIZE_MAX. */
+static void add_size(struct upload *upload, uint64_t size)
+{
+    if (size <= STRING_SIZE_MAX || size > STRING_END_MAX) {
+        add_range(upload, size - 1, (struct bytes){(const uint8_t *)"", 1});
+        return;
+    }
+    const struct bytes argv[] = {
+        BYTES_LITERAL("BITFIELD"),
+        upload->record->key,
+        BYTES_LITERAL("SET"),
+        bytes_of(arena_printf(&upload->arena, "i%u", (unsigned)(size - STRING_SIZE_MAX) * 8)),
+        number_text(upload, (int64_t)STRING_SIZE_MAX * 8 - 1),
+        BYTES_LITERAL("0")};
+    add_command(upload, argv, ARRAY_COUNT(argv));
+}
+
 static enum rdb_result load_string(struct upload *upload)
 {
     const struct rdb_record *record = upload->record;
 
     /* The string gets its size first, because max-value-bytes limits how much a write may add. */
-    add_range(upload, record->decoded_size - 1, (struct bytes){(const uint8_t *)"", 1});
+    add_size(upload, record->decoded_size);
     if (record->is_encoded) {
         rdb_read_parts(&upload->input, (struct rdb_part_sink){on_string_part, upload});
     } else {

@@ -358,7 +358,7 @@ static void write_range(struct string_value *string, uint64_t offset, struct byt
     struct data_call *call = string->call;
     uint64_t end = offset + part.size;
 
-    if (end > STRING_SIZE_MAX) {
+    if (end > MAX(string->size, (uint64_t)STRING_SIZE_MAX)) {
         reply_error(call->reply, "ERR string exceeds maximum allowed size (proto-max-bulk-len)");
         return;
     }

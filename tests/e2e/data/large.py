@@ -169,6 +169,7 @@ def restored_and_imported_strings_are_ordinary_strings(binary):
         data = os.path.join(directory, "data.rdb")
         client.pipeline([("SETBIT", "bits", bit, 1) for bit in bits] + [("SETRANGE", "log", len(log) - 1, "x")] +
                         [("SETRANGE", "log", at, log[at:at + LARGE]) for at in range(0, len(log), LARGE)])
+        client.call("BITFIELD", "bits", "SET", "u2", bits[-1], 3)  # The field ends in one more byte.
         run([binary, "backup", "-p", port, directory], 120)
         check(os.path.getsize(data) < 8 << 20, f"the backup has {os.path.getsize(data)} bytes")
         for command in ["restore", "-p", port, directory], ["import", "-p", port, data]:
@@ -177,7 +178,7 @@ def restored_and_imported_strings_are_ordinary_strings(binary):
             check(client.call("GET", "log") == log, f"the log after the {command[0]}")
             check_equal(client.pipeline([("STRLEN", "bits"), ("BITCOUNT", "bits"), ("SETRANGE", "log", 9, "x")] +
                                         [("SETBIT", "bits", bit, 0) for bit in bits]),
-                        [1 << 29, len(bits), len(log)] + [1] * len(bits), f"the replies after the {command[0]}")
+                        [(1 << 29) + 1, len(bits) + 1, len(log)] + [1] * len(bits), f"the replies after the {command[0]}")
             check(client.call("MEMORY", "USAGE", "bits") < LARGE, "the bitmap is still sparse")
 
 
