@@ -23,6 +23,7 @@ struct peer {
     struct peer_set *set;
     uint64_t id;
     bool is_blocked, is_closing, has_input;
+    size_t excess; /* The bytes of the large sends since the queue was last short. */
     struct list closing_link;
     char address[128];
 };
@@ -92,6 +93,7 @@ static void on_drained(struct tcp_stream *stream)
     if (peer->is_blocked &&
         tcp_stream_pending(stream) < peer->set->options->peer_queue_max_bytes / 2) {
         peer->is_blocked = false;
+        peer->excess = 0;
         struct event event = {.type = EVENT_PEER_BLOCKED,
                               .peer_blocked = {.id = peer->id, .blocked = false}};
         loop_event(stream->loop, &event);
@@ -369,8 +371,11 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
     if (peer == NULL) {
         return;
     }
-    /* The limit applies to what is already queued, or a record above it could never be sent. */
-    if (tcp_stream_pending(&peer->stream) > 2 * set->options->peer_queue_max_bytes ||
+    /* A large send does not count toward the limit, or a record above it could never be delivered.
+     * The core sends no further records once it knows that the connection is blocked. */
+    size_t queue_max = set->options->peer_queue_max_bytes;
+    peer->excess += bytes.size > queue_max ? bytes.size : 0;
+    if (tcp_stream_pending(&peer->stream) + bytes.size > 2 * queue_max + peer->excess ||
         tcp_stream_send(&peer->stream, bytes) != OK) {
         log_line(set->log, LOG_WARNING,
                  "peer connection %s closed: more than twice peer-queue-max-bytes unsent",
@@ -380,8 +385,7 @@ void peer_set_send(struct peer_set *set, uint64_t id, struct bytes bytes)
         loop_defer_event(set->loop, EVENT_PEER_CLOSED, 1)->event.peer_closed.id = id;
         return;
     }
-    if (!peer->is_blocked &&
-        tcp_stream_pending(&peer->stream) > set->options->peer_queue_max_bytes) {
+    if (!peer->is_blocked && tcp_stream_pending(&peer->stream) > queue_max) {
         peer->is_blocked = true;
         struct deferred_event *deferred = loop_defer_event(set->loop, EVENT_PEER_BLOCKED, 1);
         deferred->event.peer_blocked.id = id;

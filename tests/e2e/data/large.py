@@ -12,7 +12,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Error, arguments, check, check_equal, count, encode, fields, main,
-                     run, run_claims, served, wait_until)
+                     read_text, run, run_claims, served, wait_until)
 
 LARGE = 256 * 1024       # large-value-bytes
 MAX = 8 * 1024 * 1024    # max-value-bytes, half of client-output-max-bytes
@@ -203,6 +203,7 @@ def records_of_any_size_reach_a_replica_that_was_down(binary):
             wait_until(lambda: int(client.info()["storage_commit_bytes"]) >= 2 * MAX, "n3 stores both values")
             shown = [fields(sibling)["value"] for sibling in fields(served(client, "RF.GET", "k"))["siblings"]]
             check(shown == values[::-1], f"the siblings: {len(shown)}")
+        check(not any("peer-queue-max-bytes unsent" in read_text(node.log) for node in cluster), "no connection was closed")
 
 
 def body():
