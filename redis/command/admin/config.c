@@ -101,10 +101,9 @@ static struct bytes reply_name(const struct invocation *in, const char *name)
     return (struct bytes){0};
 }
 
-/* Return true if `name` is among every `step`-th argument of the subcommand. */
-static bool is_named(const struct invocation *in, const char *name, uint32_t step)
+static bool is_named(const struct invocation *in, const char *name)
 {
-    for (uint32_t i = 2; i < in->argc; i += step) {
+    for (uint32_t i = 2; i < in->argc; i++) {
         if (bytes_equal_nocase(in->argv[i], name)) {
             return true;
         }
@@ -167,7 +166,7 @@ static void show_redis_settings(struct shown *shown)
         const struct redis_setting *setting = redis_setting_at(i);
         const char *value =
             redis_settings_get(&shown->in->clients->config->redis_settings, setting);
-        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name, 1);
+        bool visible = setting->kind != SETTING_HIDDEN || is_named(shown->in, setting->name);
         if (visible && is_wanted(shown, setting->name)) {
             show(shown, setting->name, value);
         }
@@ -177,10 +176,25 @@ static void show_redis_settings(struct shown *shown)
     }
 }
 
+/* Return true if CONFIG SET requirepass has given the cluster a password. */
+static bool has_shared_password(const struct clients *clients)
+{
+    struct bytes unused;
+
+    return cluster_settings_find(buf_bytes(&clients->config->installed),
+                                 BYTES_LITERAL("requirepass"), &unused);
+}
+
 /* Format an option. Sizes have a unit, except maxmemory-clients, which Redis tools parse as a plain
  * number. Like Redis, omit the event class n if A is shown. */
-static const char *option_text(const struct options *options, const char *key, struct arena *arena)
+static const char *option_text(struct clients *clients, const char *key)
 {
+    const struct options *options = clients->options;
+    struct arena *arena = &clients->arena;
+
+    if (strcmp(key, "requirepass") == 0 && has_shared_password(clients)) {
+        return "(set)";
+    }
     if (strcmp(key, "maxmemory-clients") == 0) {
         return arena_printf(arena, "%llu", (unsigned long long)options->clients_max_bytes);
     }
@@ -210,7 +224,7 @@ static void show_all(struct shown *shown)
     show_redis_settings(shown);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         if (is_wanted(shown, options_key(i))) {
-            show(shown, options_key(i), option_text(options, options_key(i), arena));
+            show(shown, options_key(i), option_text(in->clients, options_key(i)));
         }
     }
 }
@@ -340,6 +354,7 @@ struct changed {
     struct redis_settings redis_settings;
     struct bytes shared[SHARED_WORDS_MAX]; /* The names and values for the whole cluster. */
     uint32_t shared_count;
+    const char *password;    /* For the whole cluster: a new one, "" for none, or NULL. */
     bool names_local_option; /* The command names an option that it can change on this node. */
 };
 
@@ -428,6 +443,31 @@ static bool set_option(struct invocation *in, struct changed *changed, const cha
     return ok && !refuse_above_startup_value(in, &changed->options, name, index);
 }
 
+/* A password belongs to the cluster. The empty string removes that one, and also the one in this
+ * node's configuration. As in Redis, it leaves the passwords of ACL SETUSER if there is neither. */
+static bool set_password(struct invocation *in, struct changed *changed, const char *value)
+{
+    const struct clients *clients = in->clients;
+    const char *configured = clients->options->requirepass;
+    bool names_local_option = changed->names_local_option;
+    bool removes_configured = value[0] == '\0' && configured[0] != '\0';
+
+    if (!set_option(in, changed, "requirepass", "requirepass", value)) {
+        return false;
+    }
+    if (removes_configured) {
+        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
+    } else {
+        memcpy(changed->options.requirepass, configured, sizeof(changed->options.requirepass));
+        changed->names_local_option = names_local_option;
+    }
+    if (value[0] != '\0' || has_shared_password(clients) ||
+        (removes_configured && acl_catalog_has(clients->acl, BYTES_LITERAL("default")))) {
+        changed->password = value;
+    }
+    return true;
+}
+
 /* Return the value of log-level for a value of Redis's loglevel. */
 static const char *log_level_of(const char *value)
 {
@@ -450,6 +490,8 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
         problem = "the value must not contain a NUL byte";
     } else if (strcmp(name, "client-output-buffer-limit") == 0) {
         problem = output_limits_set(&changed->options, value_bytes, arena, &named);
+    } else if (strcmp(name, "requirepass") == 0) {
+        return set_password(in, changed, value);
     } else if (strcmp(name, "loglevel") == 0) {
         return set_option(in, changed, name, "log-level",
                           log_level_of(lower_text(arena, value_bytes)));
@@ -577,22 +619,7 @@ static void apply_locally(struct clients *clients, struct options *changed)
             state->is_temporary = strcmp(new, state->start_text) != 0;
         }
     }
-    if (changed->requirepass[0] != '\0') { /* The catalog keeps a password. */
-        clients->config->options[options_index("requirepass")].is_temporary = false;
-    }
     apply_options(clients, changed);
-}
-
-/* Return the password that a valid CONFIG SET gives to the whole cluster, or NULL. An unchanged
- * password is shared too, because the command may be a retry. */
-static const char *password_to_share(struct invocation *in, const char *password)
-{
-    bool has_changed = strcmp(password, in->clients->options->requirepass) != 0;
-    bool is_shared = password[0] != '\0' ? is_named(in, "requirepass", 2)
-                                         : has_changed && acl_catalog_has(in->clients->acl,
-                                                                          BYTES_LITERAL("default"));
-
-    return is_shared ? arena_printf(&in->clients->arena, "%s", password) : NULL;
 }
 
 /* Apply a CONFIG SET whose pairs are valid, unless they do not fit together. */
@@ -601,14 +628,11 @@ static enum run commit_set(struct invocation *in, struct changed *changed, struc
     const struct settings_change change = {
         .words = changed->shared,
         .words_count = changed->shared_count,
-        .password = password_to_share(in, changed->options.requirepass),
+        .password = changed->password,
         .is_partly_applied = changed->names_local_option,
     };
     bool is_shared = change.words_count > 0 || change.password != NULL;
 
-    if (strcmp(changed->options.requirepass, in->clients->options->requirepass) != 0) {
-        changed->options.default_user = DEFAULT_USER_AS_REQUIREPASS;
-    }
     if (options_check(&changed->options, error) != OK) {
         reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error->size,
                            (const char *)error->data);
@@ -659,7 +683,7 @@ static void install_one(struct clients *clients, struct options *options, struct
     struct buf error = arena_buf(arena, 4096);
 
     if (name == NULL) {
-        return; /* The setting is one of another version. */
+        return; /* It is requirepass, which the user default has, or is of another version. */
     }
     const struct redis_setting *setting = redis_setting_find(name);
     const char *own =
@@ -736,6 +760,11 @@ enum run run_rf_config_reset(struct invocation *in)
 
     for (uint32_t i = 2; i < in->argc; i++) {
         const char *name = cluster_name_of(in->argv[i]);
+        if (bytes_equal_nocase(in->argv[i], "requirepass")) {
+            reply_error(&in->reply, "ERR requirepass has changed the user default, and cannot be "
+                                    "reset; give it another value with CONFIG SET");
+            return RUN_REPLIED;
+        }
         if (name == NULL) {
             reply_error_with_argument(
                 &in->reply, "ERR '", in->argv[i],

@@ -49,7 +49,8 @@ static struct change change_decode(struct reader *in)
 }
 
 /* Write to the empty buffer `next` the result of CONFIG SET or RF.CONFIG RESET, whose names and
- * values have been checked. The value of `requirepass` is a rule for the user "default". */
+ * values have been checked. The value of `requirepass` is a rule for the user "default", and the
+ * settings record only that there is a password. */
 static void change_settings(const struct acl *acl, struct bytes base, const struct bytes *argv,
                             uint32_t argc, struct buf *next, struct buf *error)
 {
@@ -62,6 +63,8 @@ static void change_settings(const struct acl *acl, struct bytes base, const stru
     for (uint32_t i = 2; i + step <= MIN(argc, (uint32_t)COMMAND_EXPENSIVE_ARGS_MAX); i += step) {
         if (step == 2 && bytes_equal(argv[i], PASSWORD_NAME)) {
             password = &argv[i + 1];
+            bool is_removed = bytes_equal(*password, BYTES_LITERAL("nopass"));
+            cluster_settings_set(&settings, argv[i], is_removed ? NULL : &BYTES_LITERAL("(set)"));
         } else {
             cluster_settings_set(&settings, argv[i], step == 2 ? &argv[i + 1] : NULL);
         }
