@@ -253,7 +253,9 @@ static enum run start(struct invocation *in, enum action action, const struct by
     visit.lines = &search->lines;
     visit_sessions(clients, &visit, SIZE_MAX);
     search->count = visit.count;
+    /* Without current users, the caller may have been revoked. */
     if (in->session->listener_mode == LISTENER_STANDALONE &&
+        clients_view(clients)->users == USERS_CURRENT &&
         (search->lines.size == 0 || call_keep_bytes(in->call, search->lines.size))) {
         choose_members(search, clients_view(clients), &visit.filter.wanted[CLIENT_ID]);
     }

@@ -3,7 +3,8 @@
  *
  * In standalone mode, a command visits this node and then each other live member in turn. A filter
  * with ids visits only the members that the ids name. In cluster mode, a command covers this node
- * alone, as in Redis Cluster. A member that is not live counts as having no connections.
+ * alone, as in Redis Cluster. So it does on a node whose users are not confirmed. A member that is
+ * not live counts as having no connections.
  *
  *     request    action u8 | id of the first connection to examine, or 0 | word of the filter...
  *     response   number of matches | id at which to continue, or 0 | lines of CLIENT LIST

@@ -126,6 +126,18 @@ TEST(a_list_above_the_output_limit_is_an_error)
 }
 END_TEST
 
+TEST(a_node_with_unconfirmed_users_kills_no_connection_of_another_node)
+{
+    struct fake *fake = fake_with_second();
+
+    fake->view.users = USERS_UNCONFIRMED;
+    expect(fake, "CLIENT KILL TYPE normal", ":0\r\n");
+    ck_assert_uint_eq(sessions_count(fake->second->clients), REMOTE_COUNT);
+    fake_free(fake->second);
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_malformed_request_of_another_node_does_nothing)
 {
     const struct bytes requests[] = {
@@ -162,4 +174,5 @@ END_TEST
 UNIT_MAIN(each_filter_and_its_negation_select_the_right_connections,
           a_long_list_arrives_in_pages_while_connections_close,
           a_list_above_the_output_limit_is_an_error,
+          a_node_with_unconfirmed_users_kills_no_connection_of_another_node,
           a_malformed_request_of_another_node_does_nothing, the_largest_id_is_exact_in_javascript)

@@ -415,7 +415,7 @@ TEST(a_key_or_value_over_its_limit_is_refused)
 }
 END_TEST
 
-TEST(client_list_id_follows_the_order_of_its_arguments)
+TEST(client_list_id_shows_each_connection_once)
 {
     struct fake *fake = fake_new(1);
 
@@ -473,7 +473,7 @@ TEST(expensive_commands_limit_their_arguments)
 }
 
 UNIT_MAIN(expensive_commands_limit_their_arguments, unread_output_appears_in_client_list_and_info,
-          client_list_id_follows_the_order_of_its_arguments,
+          client_list_id_shows_each_connection_once,
           cluster_mode_shows_each_slot_once_with_a_live_primary,
           cluster_mode_follows_the_rules_of_redis_cluster, a_command_waits_while_the_node_starts,
           a_member_without_a_cluster_port_is_shown_as_noaddr, slots_without_a_quorum_are_not_ok,
