@@ -797,7 +797,7 @@ enum err options_check(const struct options *options, struct buf *error)
         {"cluster-listen", options->cluster_listen, "advertise-cluster", options->advertise_cluster,
          password, has_password},
         {"sentinel-listen", options->sentinel_listen, "advertise-sentinel",
-         options->advertise_sentinel, "", true /* It serves no data. */},
+         options->advertise_sentinel, password, has_password},
         {"peer-listen", options->peer_listen, "advertise-peer", options->advertise_peer,
          "secret-file", options->secret_file[0] != '\0'},
         {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,

@@ -50,7 +50,7 @@ void pubsub_attach(struct session *session)
 
 /* ---- Lookup ---- */
 
-static struct pubsub *table_of(const struct session *session)
+struct pubsub *pubsub_of(const struct session *session)
 {
     return session->listener_mode == LISTENER_SENTINEL ? session->clients->sentinel_pubsub
                                                        : session->clients->pubsub;
@@ -83,7 +83,7 @@ static struct subscription *subscription_find(const struct session *session,
                                               const struct topic *topic)
 {
     struct subscription *subscription =
-        map_get(&table_of(session)->subscriptions, hash_subscription(session, topic));
+        map_get(&pubsub_of(session)->subscriptions, hash_subscription(session, topic));
 
     while (subscription != NULL &&
            (subscription->topic != topic || subscription->session != session)) {
@@ -161,7 +161,7 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic)
 
 void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct pubsub *pubsub = table_of(session);
+    struct pubsub *pubsub = pubsub_of(session);
     struct topic *topic = topic_find(pubsub, kind, name);
 
     if (topic != NULL && subscription_find(session, topic) != NULL) {
@@ -185,7 +185,7 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
 
 static void subscription_free(struct subscription *subscription)
 {
-    struct pubsub *pubsub = table_of(subscription->session);
+    struct pubsub *pubsub = pubsub_of(subscription->session);
     struct subscription *first = map_get(&pubsub->subscriptions, subscription->hash);
     struct topic *topic = subscription->topic;
 
@@ -213,7 +213,7 @@ static void subscription_free(struct subscription *subscription)
 
 void pubsub_unsubscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
-    struct topic *topic = topic_find(table_of(session), kind, name);
+    struct topic *topic = topic_find(pubsub_of(session), kind, name);
     struct subscription *subscription = topic == NULL ? NULL : subscription_find(session, topic);
 
     if (subscription != NULL) {

@@ -59,6 +59,8 @@ struct pubsub {
 struct pubsub *pubsub_new(struct clients *clients);
 /* Free a table. No subscription may be left. */
 void pubsub_free(struct pubsub *pubsub);
+/* Return the table of the session's subscriptions. sentinel-listen has one of its own. */
+struct pubsub *pubsub_of(const struct session *session);
 /* Initialize session->subscriptions. */
 void pubsub_attach(struct session *session);
 

@@ -41,7 +41,7 @@ static uint32_t count_of(const struct session *session, enum channel_kind kind)
  * an error. */
 static bool check_subscription_limits(struct invocation *in)
 {
-    const struct clients *clients = in->clients;
+    const struct pubsub *pubsub = pubsub_of(in->session);
     uint64_t cost = 0;
 
     for (uint32_t i = 1; i < in->argc; i++) {
@@ -53,12 +53,12 @@ static bool check_subscription_limits(struct invocation *in)
         }
     }
     if (in->command->variant == CHANNEL_PATTERN &&
-        clients->pubsub->counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
+        pubsub->counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
         reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
                            PUBSUB_PATTERNS_MAX);
         return false;
     }
-    if (clients->pubsub->bytes + cost > clients->options->pubsub_max_bytes) {
+    if (pubsub->bytes + cost > in->clients->options->pubsub_max_bytes) {
         reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
                                 "pubsub-max-bytes of memory");
         return false;

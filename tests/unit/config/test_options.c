@@ -503,6 +503,9 @@ static const struct rule {
     {{{"cluster-listen", "a.example:1"}},
      "cluster-listen a.example:1 can be reached from other hosts: set requirepass, or set "
      "allow-open yes to accept the risk"},
+    {{{"sentinel-listen", "a.example:1"}},
+     "sentinel-listen a.example:1 can be reached from other hosts: set requirepass, or set "
+     "allow-open yes to accept the risk"},
     {{{"peer-listen", "10.0.0.1:8379"}, {"requirepass", "x"}},
      "peer-listen 10.0.0.1:8379 can be reached from other hosts: set secret-file, or set "
      "allow-open yes to accept the risk"},

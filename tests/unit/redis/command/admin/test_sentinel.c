@@ -1,5 +1,6 @@
 /* tests/unit/redis/command/admin/test_sentinel.c - the choice of the master, and what
  * sentinel-listen reveals. */
+#include "redis/session/pubsub.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 #define ADDRESS(port) "*2\r\n$9\r\n127.0.0.1\r\n$4\r\n" #port "\r\n"
@@ -98,6 +99,20 @@ TEST(sentinel_listen_needs_no_password_and_reveals_no_data)
 }
 END_TEST
 
+TEST(the_subscriptions_of_sentinel_listen_have_a_limit_of_their_own)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.pubsub_max_bytes = pubsub_cost(BYTES_LITERAL("a"));
+    fake_open(fake, 2, LISTENER_SENTINEL);
+    fake_open(fake, 3, LISTENER_SENTINEL);
+    expect_prefix(fake, "SUBSCRIBE a", "*3");
+    ck_assert_int_eq(fake_ask(fake, 2, "SUBSCRIBE b")[0], '*');
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "SUBSCRIBE c"), "pubsub-max-bytes"));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_switch_does_not_reach_an_application_that_subscribes_to_everything)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -122,4 +137,5 @@ UNIT_MAIN(the_master_is_the_first_member_that_is_ready_and_stays,
           a_host_with_several_members_is_named_by_its_shared_port,
           masters_lists_the_configured_names_and_none_hides_the_command,
           sentinel_listen_needs_no_password_and_reveals_no_data,
+          the_subscriptions_of_sentinel_listen_have_a_limit_of_their_own,
           a_switch_does_not_reach_an_application_that_subscribes_to_everything)
