@@ -15,8 +15,12 @@ enum {
 
 bool sentinel_is_offered(const struct session *session)
 {
+    /* StackExchange.Redis sends SENTINEL MASTERS to every server. After a reply it sends no data
+     * commands there, until INFO, which may be disabled, says that the server is no Sentinel. */
+    bool is_probing = strncmp(session->lib_name, "SE.Redis", strlen("SE.Redis")) == 0;
+
     return session->listener_mode == LISTENER_SENTINEL ||
-           (session->listener_mode == LISTENER_STANDALONE &&
+           (session->listener_mode == LISTENER_STANDALONE && !is_probing &&
             session->clients->options->sentinel_master_names[0] != '\0');
 }
 

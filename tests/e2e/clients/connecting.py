@@ -45,7 +45,7 @@ BOTH = {
     "Lettuce 7": "HELLO 3 SETNAME app/+CLIENT SETINFO lib-name Lettuce/+CLIENT SETINFO lib-ver 7.7/PING",
     "StackExchange.Redis 3": "HELLO 3/CLIENT SETNAME app/+CLIENT SETINFO lib-name SE.Redis/~CLIENT ID/"
                              "CONFIG GET timeout/CONFIG GET replica-read-only/CONFIG GET databases/"
-                             "~INFO replication/~INFO server/GET __Booksleeve_TieBreak/"
+                             "SENTINEL MASTERS/~INFO replication/~INFO server/GET __Booksleeve_TieBreak/"
                              "ECHO 1b4e28ba/SUBSCRIBE __Booksleeve_MasterChanged",
     "redis-rs": "SELECT 0/+CLIENT SETINFO LIB-NAME redis-rs/+CLIENT SETINFO LIB-VER 1.6",
     "redis_exporter": "CLIENT SETNAME redis_exporter/~CONFIG GET */~INFO ALL/LATENCY LATEST/~SLOWLOG LEN/"

@@ -12,6 +12,7 @@ import sys
 import time
 
 import redis
+from redis.sentinel import Sentinel
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import npm_client
@@ -87,6 +88,25 @@ def unmodified_clients_work_on_both_listeners(cluster):
     script = npm_client.prepare(cluster.npm, "ioredis_tls.mjs")
     check("ok" in run([*script, str(node.port), str(node.cluster_port), cluster.authority.cert, *cluster.client],
                       cwd=cluster.npm), "ioredis works")
+
+
+def sentinel_clients_use_tls_on_both_ports(cluster):
+    files = {"ssl": True, "ssl_ca_certs": cluster.authority.cert, "ssl_certfile": cluster.client.cert,
+             "ssl_keyfile": cluster.client.key, "ssl_check_hostname": True}
+    own_port = reserve_ports()
+    base, command = cluster.lone_node(*as_flags({**cluster.security, "sentinel-listen": f"{HOST}:{own_port}"}))
+    log = os.path.join(cluster.root, "sentinel.log")
+    process = spawn(command, log)
+    try:
+        wait_logged(log, "serving")
+        for port in (base, own_port):
+            master = Sentinel([(HOST, port)], sentinel_kwargs=files).master_for("mymaster", **files)
+            check_equal(master.info("server")["tcp_port"], base, "the master")
+        with socket.create_connection((HOST, own_port), START_S) as plain:
+            plain.sendall(encode("PING"))
+            check_equal(plain.recv(100), b"", "the reply to plaintext")
+    finally:
+        stop(process)
 
 
 def a_slow_reader_gets_every_reply(cluster):
@@ -245,6 +265,7 @@ def body():
     with TlsCluster(arguments("npm")) as cluster:
         run_claims([
             unmodified_clients_work_on_both_listeners,
+            sentinel_clients_use_tls_on_both_ports,
             a_slow_reader_gets_every_reply,
             a_subscriber_that_reads_nothing_is_closed,
             bad_client_certificates_are_refused,
