@@ -243,7 +243,7 @@ def without_prose(value):
 # The commands whose arity, flags or older arguments have changed since Redis 7.0.
 CHANGED = {"INFO": {"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "command|getkeys",
                     "command|getkeysandflags", "zrank", "zrevrank"},
-           "DOCS": {"bitcount", "geosearch", "geosearchstore"}}
+           "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore"}}
 
 
 def without_newer(value):
@@ -256,7 +256,7 @@ def without_newer(value):
 
 
 def command_metadata_matches_redis(cluster, redis):
-    theirs = set(ask3(redis, "COMMAND", "LIST")) - {"client|kill", "client|list"}  # These have Valkey's filters.
+    theirs = set(ask3(redis, "COMMAND", "LIST"))
     names = [name for name in ask3(cluster[0].port, "COMMAND", "LIST") if name in theirs]
     check(len(names) > 100, f"{len(names)} commands are those of Redis")
     for what in ("INFO", "DOCS"):
