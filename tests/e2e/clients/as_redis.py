@@ -242,7 +242,7 @@ def without_prose(value):
 
 # The commands whose arity, flags or older arguments have changed since Redis 7.0.
 CHANGED = {"INFO": {"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "command|getkeys",
-                    "command|getkeysandflags", "zrank", "zrevrank"},
+                    "command|getkeysandflags", "wait", "zrank", "zrevrank"},
            "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore"}}
 
 
