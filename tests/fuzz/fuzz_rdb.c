@@ -148,7 +148,8 @@ static void check_rewritten(const struct rdb_record *record)
     struct buf out;
 
     buf_init(&out, OUTPUT_SIZE_MAX);
-    rdb_file_put_header(&out, RDB_COMMON);
+    rdb_file_put_header(&out, record->type_byte == rdb_hash_type_byte(RDB_VALKEY) ? RDB_VALKEY
+                                                                                  : RDB_COMMON);
     rdb_file_put_database(&out, record->database);
     rdb_file_put_key(&out, record->key, record->expiry_ms, record->type_byte);
     (record->type == VALUE_STRING ? rdb_put_string : buf_put_bytes)(&out, record->body);
