@@ -652,7 +652,7 @@ def seeds_collection():
             for offset in offsets:
                 seed("collection", mode, edit(record, offset, 1, b"\x01"))
                 seed("collection", mode, edit(record, offset, 1, varint(BIG)))
-    for kind, tag in ((7, 1), (7, 0x85), (7, 0x7f), (8, 0), (9, 0)):
+    for kind, tag in ((6, 1), (6, 0x85), (6, 0x7f), (7, 0), (8, 0)):
         seed("collection", 10, kind, tag, varint(500), packed(b"group", b"key"), packed(b"LPUSH", b"key", b"x"))
 
 
