@@ -15,6 +15,7 @@ The exit status is 1 if a test fails that skipped.txt does not list.
 import argparse
 import collections
 import os
+import pathlib
 import re
 import shutil
 import subprocess
@@ -39,6 +40,10 @@ OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
 # Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
 # effect. Only these units, which are about strings, check OBJECT ENCODING.
 CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
+# Errors that Redis 7.2 has reworded. The script changes the tests to expect the new texts.
+REWORDED = {"*NOPERM*keys*": "*NOPERM*key*", "*NOPERM*channels*": "*NOPERM*channel*",
+            'assert_equal "This user has no': 'assert_match "User * has no', "{This user has no": "{User * has no",
+            '"*no longer exists*"': '"*NOGROUP*"'}
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 
@@ -77,6 +82,15 @@ def fetch(directory):
     for name in ("redis-cli", "redis-benchmark"):  # The suite expects them in its build directory.
         os.symlink(shutil.which(name), os.path.join(source, "src", name))
     return source
+
+
+def reword(source):
+    for unit in ("acl", "acl-v2", "type/stream-cgroups"):
+        path = pathlib.Path(source, "tests", "unit", unit + ".tcl")
+        text = path.read_text(encoding="latin-1")
+        for old, new in REWORDED.items():
+            text = text.replace(old, new)
+        path.write_text(text, encoding="latin-1")
 
 
 # --- skipped tests
@@ -139,6 +153,7 @@ def run_suite():
     given = parser.parse_intermixed_args()  # --again may precede the units.
     os.makedirs(given.directory, exist_ok=True)
     source = fetch(given.directory)
+    reword(source)
     skipped = read_skipped()
     known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split()
              if name.startswith(KINDS)]
