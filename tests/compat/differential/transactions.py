@@ -60,8 +60,9 @@ def ask(connection, words):
 
 
 def are_both_aborts(words, theirs, ours):
-    """Return whether an EXEC had a failed WATCH and keys of several slots. Redis reports the former, Ringfort the latter."""
-    return words == [b"EXEC"] and theirs in (b"*-1\r\n", b"_\r\n") and ours.startswith(b"-CROSSSLOT")
+    """Return whether an EXEC had keys of several slots, which Ringfort reports, and another reason to abort, which the
+    server reports: a failed WATCH, or in Valkey a rejected command."""
+    return words == [b"EXEC"] and theirs.startswith((b"*-1\r\n", b"_\r\n", b"-EXECABORT")) and ours.startswith(b"-CROSSSLOT")
 
 
 def compare(world, draw):

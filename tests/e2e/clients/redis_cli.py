@@ -211,7 +211,7 @@ def interactive_hints_appear(cluster):
     try:
         wait_until(lambda: shows(b"> "), lambda: f"a prompt: {output}")
         os.write(terminal, b"set typed ")
-        wait_until(lambda: shows(b"value [NX|XX] [GET]"), lambda: f"the hint of SET: {output}")
+        wait_until(lambda: shows(b"value [NX|XX|IFEQ old-value|"), lambda: f"the hint of SET: {output}")
         os.write(terminal, b"here\r")
         wait_until(lambda: shows(b"OK\r\n"), lambda: f"the reply: {output}")
     finally:

@@ -247,7 +247,8 @@ TEST(a_plus_reads_the_last_entry_that_exists)
     struct world *world = world_new();
 
     world_run(world, "XADD s 1 f v;XADD s 2 f v;XADD s 3 f v;XDEL s 3");
-    EXPECT(world, "XREAD COUNT 9 STREAMS none s + +", "*1 *2 $1 s *1 *2 $3 2-0 *2 $1 f $1 v ");
+    EXPECT(world, "XREAD COUNT 9 STREAMS none s + +",
+           "*1 *2 $1 s *1 *2 $3 2-0 *2 $1 f $1 v [keymiss][keymiss]");
     EXPECT(world, "XDEL s 2;XREAD STREAMS s +", ":1 [xdel]*1 *2 $1 s *1 *2 $3 1-0 *2 $1 f $1 v ");
     EXPECT(world, "XDEL s 1;XREAD STREAMS s +", ":1 [xdel]*-1 ");
     world_free(world);
