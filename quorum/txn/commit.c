@@ -22,9 +22,9 @@ enum {
     CALLS_MAX = 1024,                /* In flight for one transaction. */
     /* The transactions with more keys share this many calls, so that they do not fill the links. */
     LARGE_CALLS_MAX = 2048,
-    WINDOW_SIZE_MIN = 192 * 1024, /* See window_size. */
-    WINDOW_SIZE_MAX = 2 * 1024 * 1024,
-    WINDOW_NS_PER_BYTE = 32,
+    WINDOW_SIZE_MIN = 128 * 1024, /* See window_size. */
+    WINDOW_QUEUE_DIVISOR = 512,
+    SMALL_ITEM_DIVISOR = 32,
     EARLY_SIZE = 16 * 1024,    /* See order_items. */
     ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision, and at least of a bulk call. */
@@ -38,7 +38,6 @@ struct item {
     uint16_t member; /* The replica that has issued the intent or holds the watch. */
     struct dot dot;  /* The intent; zero if none was issued. */
     uint64_t watch;
-    uint64_t called_ns;
     bool called; /* A call was made for the key. */
 };
 
@@ -65,10 +64,9 @@ struct transaction {
     uint32_t next;           /* The first item that the phase has not reached. */
     uint32_t in_flight;      /* Calls. */
     uint64_t in_flight_size; /* The sum of their size_of. */
-    uint64_t fastest_ns; /* The shortest time in which a key was prepared; 0 before the first. */
-    bool is_bulk;        /* The items have more than TXN_BULK_SIZE bytes. */
-    uint32_t disk_us;    /* The longest disk wait in this phase, whose calls run in parallel. */
-    bool advancing;      /* A reply arrived while a call was being started. */
+    bool is_bulk;            /* The items have more than TXN_BULK_SIZE bytes. */
+    uint32_t disk_us;        /* The longest disk wait in this phase, whose calls run in parallel. */
+    bool advancing;          /* A reply arrived while a call was being started. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
     uint32_t *stale;
@@ -200,10 +198,12 @@ static void note_failure(struct transaction *txn, uint32_t index, const struct t
 }
 
 /* Return the bytes that a replica stores for an item: an intent shares a record with the old value.
- */
+ * A small item counts far less, or a batch of ordinary commands would need many round trips. */
 static uint64_t size_of(const struct item *item)
 {
-    return item->access.write.value.size + item->access.replaced_size;
+    uint64_t size = item->access.write.value.size + item->access.replaced_size;
+
+    return size >= EARLY_SIZE ? size : size / SMALL_ITEM_DIVISOR;
 }
 
 /* The speed of a bulk transaction depends on all others, so it fails only if it stands still. */
@@ -236,8 +236,6 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
             checked.outcome = OUTCOME_CONFLICT; /* No correct replica sends this. */
         }
         if (txn->is_bulk && checked.outcome == OUTCOME_DONE) {
-            uint64_t took_ns = 1 + txn->protocol->env->now.ns - item->called_ns;
-            txn->fastest_ns = txn->fastest_ns == 0 ? took_ns : MIN(txn->fastest_ns, took_ns);
             extend_deadline(txn);
         }
     }
@@ -296,7 +294,6 @@ static void call_item(struct transaction *txn, uint32_t index)
     }
     item->watch = 0;
     item->called = true;
-    item->called_ns = txn->protocol->env->now.ns;
     txn->in_flight++;
     txn->in_flight_size += size_of(item);
     txn_call_start(&txn->protocol->calls, &call, item->member,
@@ -383,13 +380,13 @@ static uint32_t index_at(const struct transaction *txn, uint32_t position)
 }
 
 /* Return the bytes that a bulk transaction may have in flight. A small request waits behind them in
- * the links and in the storage batch, so the window is small unless the replicas are far away or
- * their disks are slow. All bulk transactions of a node share it. */
+ * the links and in the storage batch, so the window is small. It does not follow the measured round
+ * trips, which the bulk transactions of other nodes lengthen. All those of this node share it. */
 static uint64_t window_size(const struct transaction *txn)
 {
-    uint64_t size = MAX(txn->fastest_ns / WINDOW_NS_PER_BYTE, (uint64_t)WINDOW_SIZE_MIN);
+    uint64_t size = txn->protocol->env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR;
 
-    return 1 + MIN(size, (uint64_t)WINDOW_SIZE_MAX) / txn->protocol->bulk_count;
+    return MAX(MAX(size, (uint64_t)WINDOW_SIZE_MIN) / txn->protocol->bulk_count, (uint64_t)1);
 }
 
 /* Start the calls that may be started. Return true if the phase has ended. */
@@ -495,7 +492,8 @@ static void join_decision(struct transaction *txn)
 
     for (uint32_t i = 0; i < txn->count; i++) {
         const struct txn_access *access = &txn->items[i].access;
-        size += DECISION_ENTRY_SIZE + access->read.key.size + size_of(&txn->items[i]);
+        size += DECISION_ENTRY_SIZE + access->read.key.size +
+                MAX(access->write.value.size, size_of(&txn->items[i]));
         first = first == NULL && access->writes ? access : first;
     }
     if (first == NULL || txn->result.outcome != OUTCOME_DONE) {

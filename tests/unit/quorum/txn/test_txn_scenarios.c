@@ -828,7 +828,7 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
 /* Each message takes 50 ms, so the commit takes many times its timeout. */
 TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
 {
-    enum { PAGES = 160, SIZE = 64 * 1024 };
+    enum { PAGES = 32, SIZE = 64 * 1024 };
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
     struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, PAGES);
     const struct bytes value = {arena_alloc_zero(&cluster->arena, SIZE), SIZE};
@@ -853,7 +853,7 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
                         ? e->message->write.versions[0].payload.size
                         : 0;
         }
-        ck_assert_uint_le(size, 34 * SIZE);
+        ck_assert_uint_le(size, 3 * SIZE);
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
     }
