@@ -10,7 +10,7 @@ import threading
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import Cluster, Error, arguments, check, check_equal, main, run_claims, served, wait_until
 
-KEYS = [f"item:{number}".encode() for number in range(200)]  # Each node is no replica of some.
+KEYS = [f"item:{number}".encode() for number in range(100)]  # Each node is no replica of some.
 
 
 class Cache:
@@ -88,7 +88,9 @@ def no_stale_entry_stays(cluster):
             wait_until(lambda: len(caches[0].entries) < len(KEYS) * 0.9, "the writes have begun")
             victim.kill()
         while any(writer.is_alive() for writer in writers):
-            random.choice(caches).fill(random.choice(KEYS))
+            cache = random.choice(caches)
+            cache.fill(random.choice(KEYS))
+            cache.data.call("PING")  # A hit waits for nothing, and would starve the other threads.
         check_current(cluster, caches)
         if victim:
             wait_until(lambda counts=drops_counts: all(cache.drops_count > count for cache, count in zip(caches, counts)),

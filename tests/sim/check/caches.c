@@ -384,6 +384,9 @@ static void run_step(struct sim *sim, struct sim_event *event)
         connect_to_any(sim, cache, &cache->data);
     } else if (cache->is_tracking && cache->data.count < IN_FLIGHT_MAX / 2) {
         (prng_chance(&caches->prng, 3) ? send_write : send_read)(sim, cache, key);
+        if (prng_chance(&caches->prng, 2 * STEPS_PER_KEY)) { /* Faults may have passed since. */
+            send_write(sim, cache, (unsigned)prng_below(&caches->prng, key + 1));
+        }
     }
     bool ends_key = caches->steps_count % STEPS_PER_KEY == 0;
     sim_after(sim, event,

@@ -1,8 +1,8 @@
 /* tests/sim/check/caches.h - clients with a cache, and the check that no stale entry stays.
  *
  * Each client turns CLIENT TRACKING on in a random mode, stores what it reads, and drops what is
- * invalidated. The clients read and write one key for a few milliseconds, and then leave it for
- * good, so that no later write hides a lost invalidation. Two things are checked:
+ * invalidated. The clients read and write one key for a few milliseconds, and rarely write it
+ * again, so that no later write hides a lost invalidation. Two things are checked:
  *
  *   - An entry is gone two seconds after a later SET of its key was acknowledged.
  *   - After the recovery, every entry equals the value of its key. */
