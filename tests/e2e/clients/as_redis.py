@@ -468,7 +468,7 @@ def databases_have_their_own_defaults(cluster, _):
 
 
 def redis_cli_tools_work(cluster, redis):
-    for message in ("set", "client pause", "memory usage", "slowlog get", "mset", "cluster slots"):
+    for message in ("getex", "client pause", "memory usage", "slowlog get", "mset", "cluster slots"):
         ours, theirs = (run(["redis-cli", "-p", str(one)], input=f"help {message}\n")
                         for one in (cluster[0].port, redis))
         check("summary:" in ours and "summary:" in theirs, ours + theirs)
@@ -513,6 +513,14 @@ REQUESTS = ["get a1", "get b", "get c1", "set a1 v", "set c1 v", "set c1 v get",
             "subscribe x z", "psubscribe y*", "psubscribe y", "acl whoami", "expire c 1", "getex b", "incr s", "scan 0", "auth x"]
 
 
+def as_since_7_2(reply):
+    """Return the refusals of Redis 7.0 in their later words. ACL DRYRUN is about the user x, and the others about y."""
+    reply = re.sub(rb"^\$(\d+)\r\nThis user ", lambda found: b"$%d\r\nUser x " % (int(found[1]) - 3), reply)
+    reply = re.sub(rb"this user has no permissions to access one of the (key|channel)s used as arguments",
+                   rb"No permissions to access a \1", reply)
+    return reply.replace(b"-NOPERM this user ", b"-NOPERM User y ")
+
+
 def acl_rules_match_redis(cluster, redis):
     random = Random(7)
     both = Raw(redis), Raw(cluster[0].port)
@@ -520,6 +528,7 @@ def acl_rules_match_redis(cluster, redis):
 
     def ask(line, of=lambda reply: reply):
         theirs, ours = (of(one.ask(line.encode())) for one in both)
+        theirs = as_since_7_2(theirs)
         if theirs != ours:
             differing.append(f"{rules}: {line}\n  redis: {theirs}\n  ours:  {ours}")
     for _ in range(80):
