@@ -6,7 +6,7 @@
 #include <stdio.h>
 #include <string.h>
 
-enum { CHECK_MS = 100, NAMES_MAX = 16, NAME_SIZE = 128 };
+enum { CHECK_MS = 100, RECONNECT_MS = 1000, NAMES_MAX = 16, NAME_SIZE = 128 };
 
 static const char SEPARATORS[] = " ,\t\r\n";
 
@@ -20,6 +20,8 @@ struct sentinel {
     struct timer check;
     bool is_watching;
     struct master announced;
+    struct master delayed; /* The master that queries name, until it is announced at `due_ns`. */
+    uint64_t due_ns;       /* 0 if no change is delayed. */
     char names[NAMES_MAX][NAME_SIZE]; /* The latest first; "" if unused. */
 };
 
@@ -168,6 +170,24 @@ static void announce_all(struct clients *clients, const struct master *new)
     }
 }
 
+/* Return true while the clients of an old master that has closed its connections may be connecting
+ * again. ioredis gives up for good if +switch-master arrives during such an attempt. */
+static bool must_delay(struct clients *clients)
+{
+    const struct cluster_view *view = clients_view(clients);
+    struct sentinel *sentinel = clients->sentinel;
+    unsigned index = sentinel->announced.member;
+    const struct view_member *old = index < view->members_count ? &view->members[index] : NULL;
+
+    if (old == NULL || old->self || (old->connected && !old->stopping)) {
+        return false;
+    }
+    if (sentinel->due_ns == 0) {
+        sentinel->due_ns = clients->now.ns + (uint64_t)RECONNECT_MS * 1000000;
+    }
+    return clients->now.ns < sentinel->due_ns;
+}
+
 void sentinel_check(struct clients *clients)
 {
     struct master *old = &clients->sentinel->announced;
@@ -183,9 +203,17 @@ void sentinel_check(struct clients *clients)
     struct master new = {.member = (unsigned)(member - view->members),
                          .port = sentinel_client_port(view, member)};
     snprintf(new.host, sizeof(new.host), "%s", member->client_host);
+    if (old->port != 0 && clients->sentinel->due_ns != 0 && old->member == new.member) {
+        *old = clients->sentinel->delayed; /* The old one is back, but its clients have moved. */
+    }
     if (old->port != 0 && (old->port != new.port || strcmp(old->host, new.host) != 0)) {
+        if (must_delay(clients)) {
+            clients->sentinel->delayed = new;
+            return;
+        }
         announce_all(clients, &new);
     }
+    clients->sentinel->due_ns = 0;
     *old = new;
 }
 
