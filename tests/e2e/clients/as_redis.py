@@ -243,7 +243,7 @@ def without_prose(value):
 # The commands whose arity, flags or older arguments have changed since Redis 7.0.
 CHANGED = {"INFO": {"blmove", "blpop", "brpop", "brpoplpush", "bzpopmax", "bzpopmin", "command|getkeys",
                     "command|getkeysandflags", "wait", "zrank", "zrevrank"},
-           "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore"}}
+           "DOCS": {"bitcount", "client|kill", "client|list", "geosearch", "geosearchstore", "replicaof", "slaveof"}}
 
 
 def without_newer(value):

@@ -49,7 +49,7 @@ BOTH = {
                              "ECHO 1b4e28ba/SUBSCRIBE __Booksleeve_MasterChanged",
     "redis-rs": "SELECT 0/+CLIENT SETINFO LIB-NAME redis-rs/+CLIENT SETINFO LIB-VER 1.6",
     "redis_exporter": "CLIENT SETNAME redis_exporter/~CONFIG GET */~INFO ALL/LATENCY LATEST/~SLOWLOG LEN/"
-                      "~SLOWLOG GET 1/~LATENCY HISTOGRAM/COMMAND INFO COMMANDLOG",
+                      "~SLOWLOG GET 1/~LATENCY HISTOGRAM/~COMMAND INFO COMMANDLOG",
     "RedisInsight": "~INFO/MODULE LIST/CONFIG GET databases/~CLIENT LIST/DBSIZE/~SCAN 0/TTL key",
     "iredis": "~CLIENT ID/~INFO/~COMMAND",
 }
@@ -90,6 +90,7 @@ def ask(port, sequence):
         data = b""
         while not data.endswith(mark) and (more := one.recv(1 << 18)):
             data += more
+    data = re.sub(rb"(\$7\r\nversion\r\n)\$\d+\r\n[\d.]+", rb"\1+VERSION", data)
     return [re.sub(rb"(\$2\r\nid\r\n):\d+", rb"\1:ID", reply) for reply in split(data)]
 
 
