@@ -54,7 +54,7 @@ def a_router_joins_with_the_users_and_serves_every_kind_of_command(cluster):
                                (("EVAL", "return redis.call('incr', 'n')", 0), 3), (("DBSIZE",), 403),
                                (("ACL", "SETUSER", "old", "on", ">secret"), "OK")):
             check_equal(client.call(*command), reply, f"{command[0]} through a router")
-        check("can't run" in client.call("EVAL", "return redis.call('del', 'n')", 0), "a script obeys the ACL")
+        check("no permissions to run" in client.call("EVAL", "return redis.call('del', 'n')", 0), "a script obeys the ACL")
         keys, cursor = set(), None
         while cursor != b"0":
             cursor, page = client.call("SCAN", cursor or 0, "COUNT", 200)

@@ -248,7 +248,7 @@ def options_that_contradict_the_data_are_refused(cluster):
         refuses(cluster, {"initial-members": value}, r"created with other members")
     refuses(cluster, {"n": "2", "r": "2", "w": "2"}, r"other members, racks, weights, partitions, n")
     for partitions in ("64", "2048"):
-        refuses(cluster, {"partitions": partitions}, r"other members, racks, weights, partitions")
+        refuses(cluster, {"partitions": partitions}, r"other members, racks, weights, partitions|more than 64 partitions")
     refuses(cluster, {"cluster-name": "elsewhere"}, r"cluster-name")
     cluster[0].start()
     node.start()

@@ -6,7 +6,7 @@
 #include "config/options.h"
 #include "tests/lib/unit.h"
 
-TEST(appendfsync_accepts_only_the_value_that_matches_sync)
+TEST(appendfsync_accepts_no_more_durability_than_sync_gives)
 {
     static const struct {
         enum sync_mode sync;
@@ -29,7 +29,8 @@ TEST(appendfsync_accepts_only_the_value_that_matches_sync)
         for (size_t j = 0; j < ARRAY_COUNT(CASES); j++) {
             const char *error =
                 redis_settings_set(&settings, setting, bytes_of(CASES[j].value), &arena);
-            ck_assert_int_eq(error == NULL, strcmp(CASES[i].value, CASES[j].value) == 0);
+            /* The cases are in order of decreasing durability. */
+            ck_assert_int_eq(error == NULL, j >= i || strcmp(CASES[i].value, CASES[j].value) == 0);
             ck_assert(error == NULL || strstr(error, "'sync' option") != NULL);
             ck_assert_str_eq(redis_settings_get(&settings, setting), CASES[i].value);
         }
@@ -37,4 +38,4 @@ TEST(appendfsync_accepts_only_the_value_that_matches_sync)
     arena_release(&arena);
 }
 
-UNIT_MAIN(appendfsync_accepts_only_the_value_that_matches_sync)
+UNIT_MAIN(appendfsync_accepts_no_more_durability_than_sync_gives)

@@ -91,6 +91,8 @@ static uint64_t fill(enum storage_family family, unsigned large_every)
         unsigned slot = i * 7919 % KEYS;
         put(family, slot, large_every != 0 && slot % large_every == 0 ? LARGE_SIZE : VALUE_SIZE);
     }
+    /* The files that the first compaction leaves depend on how far RocksDB's own had come. */
+    ck_assert_int_eq(rocks_compact(storage), OK);
     ck_assert_int_eq(rocks_compact(storage), OK);
     return rocks_count_bytes(storage, family);
 }

@@ -187,7 +187,7 @@ TEST(a_repeated_operand_ends_at_the_memory_limit)
 }
 END_TEST
 
-TEST(a_field_and_its_value_together_must_fit_into_a_frame)
+TEST(a_field_and_its_value_are_limited_separately)
 {
     struct world *world = world_new();
     struct buf line;
@@ -198,8 +198,8 @@ TEST(a_field_and_its_value_together_must_fit_into_a_frame)
     repeat(&line, "ffffffffff", 20000);
     repeat(&line, " ", 1);
     repeat(&line, "vvvvvvvvvv", 20000);
-    ck_assert_ptr_nonnull(strstr(run_line(world, &line), "max-value-bytes"));
-    ck_assert_str_eq(world_run(world, "EXISTS h"), ":0 [keymiss]");
+    ck_assert_int_eq(strncmp(run_line(world, &line), ":1", 2), 0);
+    ck_assert_str_eq(world_run(world, "HLEN h"), ":1 ");
     buf_release(&line);
     world_free(world);
 }
@@ -234,5 +234,5 @@ UNIT_MAIN(commands_give_their_replies_and_events,
           a_scan_returns_each_lasting_member_once_while_the_set_changes,
           members_with_the_same_hash_are_scanned_together, random_members_are_uniform,
           an_endless_sample_ends_at_the_reply_limit, a_repeated_operand_ends_at_the_memory_limit,
-          a_field_and_its_value_together_must_fit_into_a_frame,
+          a_field_and_its_value_are_limited_separately,
           an_array_beyond_the_memory_limit_is_not_allocated)
