@@ -37,5 +37,7 @@ def scenario(pair):
             words += [word for option in options for word in option]
             if not alpha and random.random() < 0.2:
                 broken(words)
+            # Redis 7.0 does not clear errno before it parses a score for SORT, so one overflow can fail the next SORT. ZADD clears it.
+            pair.same("ZADD", "missing", "XX", 1, "a")
             pair.same(*words)
             pair.same("LRANGE", "out", 0, -1)
