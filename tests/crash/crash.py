@@ -7,6 +7,7 @@ runs (campaign.py).
 """
 
 import argparse
+import copy
 import errno
 import os
 import shutil
@@ -59,7 +60,10 @@ def tries(rig, name, seed):
             cuts.any_story(rig, seed + number, 10, **how)
         else:
             scene, class_name, call, fault, error, thread = how
-            faults.inject(rig, faults.SCENES[scene], class_name, call + number, fault, error, seed, thread)
+            scene = copy.copy(faults.SCENES[scene])
+            if thread:
+                scene.rounds *= 4  # Compactions have a low priority, so on a busy machine they begin late.
+            faults.inject(rig, scene, class_name, call + number, fault, error, seed, thread)
 
 
 def all_mutants(rig, seed):
