@@ -51,8 +51,7 @@ enum option_setting {
      * file. No rule of options_check may involve such an option. */
     SET_FOR_CLUSTER,
     SET_AT_RUN_TIME, /* CONFIG SET changes the option on one node, until that node stops. */
-    SET_UP_TO_START, /* The same, but it may not exceed the startup value, which sizes a resource.
-                      */
+    SET_UP_TO_START, /* CONFIG SET works on one node, up to the value that the node started with. */
     SET_AT_RESTART,
     SET_NEVER, /* The option applies when the cluster is created. */
 };

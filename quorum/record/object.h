@@ -51,7 +51,7 @@ enum {
 enum {
     VALUE_RECORD_MAX = 8 * 1024 * 1024,        /* One value. */
     SIBLINGS_SIZE_MAX = 2 * VALUE_RECORD_MAX,  /* The values that a causal write may leave. */
-    RESTORED_SIZE_MAX = 4 * SIBLINGS_SIZE_MAX, /* The same for a restore. */
+    RESTORED_SIZE_MAX = 4 * SIBLINGS_SIZE_MAX, /* The values that a restore may leave. */
     /* Every replica applies those limits to its own copy, and may add an intent. Frames and disk
      * reads must hold the merge of all copies. */
     OBJECT_SIZE_MAX = 64 * VALUE_RECORD_MAX,

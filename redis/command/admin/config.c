@@ -28,7 +28,7 @@ enum {
 /* What is known of one option that CONFIG SET can change. */
 struct option_state {
     const char *start_text; /* The value from the configuration. */
-    uint64_t start_number;  /* The same, for SET_UP_TO_START. */
+    uint64_t start_number;  /* The configured value as a number, which limits SET_UP_TO_START. */
     bool is_temporary;      /* CONFIG SET has given it a value that a restart would lose. */
 };
 
