@@ -14,7 +14,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Error, Failed, arguments, check, check_equal, count, main, read_text,
-                     reserve_ports, run_claims, spawn, stop, wait_until)
+                     reserve_ports, run_claims, served, spawn, stop, wait_until)
 
 IMAGE_MB = 112
 RESERVE_MB = 24
@@ -23,11 +23,10 @@ BALLAST_MB = 32       # Freed later in the test.
 VALUE_SIZE = 64 * 1024
 INODES = 1024
 INODES_LEFT = 60      # Below the node's inode reserve.
-LATE_MAX = 20
 BEYOND = 200          # Consecutive writes sent through the full node.
 TRIES_AGAIN_S = 10
 KEYS_MAX = 2000       # More than fit on the disk.
-FULL = "MISCONF"
+ONE_HAS_SPACE = "needs 2 of its replicas, 1 with free space above disk-reserve"
 
 
 def tool(*command):
@@ -105,14 +104,20 @@ def value_of(key):
 
 
 def set_key(cluster, connection, key):
-    """SET a key, record it if acknowledged, and return the reply. Retry if a replica times out."""
-    for _ in range(LATE_MAX):
-        reply = connection.call("SET", key, value_of(key))
-        if not (isinstance(reply, Error) and reply.word() == "UNCERTAIN"):
-            break
-    if reply == "OK":
+    """SET a key, and record it. Retry while n1 or n2 is slow.
+
+    With write buffers this small, compaction falls behind on a busy machine and stalls a node. The
+    other two are then no quorum for a write, because one of them is full."""
+    replies = []
+
+    def is_decided():
+        replies.append(connection.call("SET", key, value_of(key)))
+        return not isinstance(replies[-1], Error) or not (
+            replies[-1].word() in ("UNCERTAIN", "BUSY", "TRYAGAIN") or ONE_HAS_SPACE in replies[-1])
+    wait_until(is_decided, lambda: f"SET {key} is served: {replies[-1]}")
+    if replies[-1] == "OK":
         cluster.acked.add(key)
-    return reply
+    return replies[-1]
 
 
 def room_of(node):
@@ -130,9 +135,9 @@ def audit(cluster, nodes, step=4):
     for first, node in enumerate(nodes):
         with node.connect(30) as connection:
             for key in sorted(cluster.acked)[first::step]:
-                check_equal(connection.call("GET", key), value_of(key), f"{key} through {node.name}")
+                check_equal(served(connection, "GET", key), value_of(key), f"{key} through {node.name}")
             for key in cluster.gone:
-                check_equal(connection.call("GET", key), None, f"deleted {key} through {node.name}")
+                check_equal(served(connection, "GET", key), None, f"deleted {key} through {node.name}")
 
 
 def a_full_node_forwards_writes(cluster):
@@ -164,7 +169,7 @@ def reads_and_forwarded_writes_continue(cluster):
     free = cluster.disk.free_mb()
     with cluster[2].connect(30) as connection:
         for i in range(50):
-            check_equal(connection.call("GET", f"beside:{i}"), value_of(f"beside:{i}"), "what n3 has not got")
+            check_equal(served(connection, "GET", f"beside:{i}"), value_of(f"beside:{i}"), "what n3 has not got")
     # A compaction may be using space temporarily.
     wait_until(lambda: cluster.disk.free_mb() >= free - 8,
                "reading through n3 fills its disk slowly at most")
@@ -220,11 +225,11 @@ def writes_fail_when_two_replicas_are_full(cluster):
         wait_until(lambda: room_of(cluster[1]) != "ok", "n2 is low on disk space")
 
         def refused():
-            reply = set_key(cluster, first, "nobody")
-            return isinstance(reply, Error) and "needs 2 of its replicas, 1 with free space above disk-reserve" in reply
+            reply = first.call("SET", "nobody", value_of("nobody"))
+            return isinstance(reply, Error) and ONE_HAS_SPACE in reply
         wait_until(refused, "n1 finds no second replica with space")
         check_equal(second.call("CONFIG", "SET", "disk-reserve", "0"), "OK", "CONFIG SET")
-        wait_until(lambda: set_key(cluster, first, "somebody") == "OK", "n2 takes writes again")
+        check_equal(set_key(cluster, first, "somebody"), "OK", "SET once n2 takes writes again")
 
 
 def writes_resume_without_a_restart(cluster):
