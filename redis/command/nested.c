@@ -48,8 +48,9 @@ static struct buf *await_reply(const struct data_call *call)
     while (nested->call != NULL) {
         data_suspend(context);
     }
-    ASSERT(reply->size > strlen("-\r\n"));
+    ASSERT(reply->size > 0);
     if (nested->shared.has_failed) {
+        ASSERT(reply->size > strlen("-\r\n"));
         data_abort(context, (struct bytes){reply->data + 1, reply->size - strlen("-\r\n")});
     }
     return reply;
