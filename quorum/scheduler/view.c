@@ -496,13 +496,6 @@ struct bytes txn_view_key(struct txn_view *view, uint8_t database, struct bytes 
     return key;
 }
 
-bool txn_view_has_written(const struct txn_view *view, struct bytes key)
-{
-    uint32_t found = find(view, key, hash_seeded(key, view->options.hash_seed));
-
-    return found != 0 && view->entries[found - 1].written;
-}
-
 void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size)
 {
     uint32_t index = index_of(view, key);

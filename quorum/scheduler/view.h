@@ -83,9 +83,6 @@ enum txn_get txn_view_stamp(struct txn_view *view, struct bytes key, struct txn_
  * EXEC. `*unchanged` is set for TXN_GET_FOUND and TXN_GET_ABSENT. */
 enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
                                   const struct txn_stamp *stamp, bool *unchanged);
-/* Return true if the view has a buffered write of `key`, whose value txn_view_rewrite may change.
- */
-bool txn_view_has_written(const struct txn_view *view, struct bytes key);
 /* Note that the stored value of a key that was not loaded has about `size` bytes. */
 void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size);
 /* Return the splices of the running program (txn_request.splices), or NULL. */
