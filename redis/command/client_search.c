@@ -5,9 +5,7 @@
 #include "redis/command/blocked.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
-#include "redis/session/operation.h"
-
-enum { PAGE_SIZE = 64 * 1024 };
+#include "redis/session/member_pages.h"
 
 /* The values are part of the peer protocol. */
 enum action { ACTION_LIST, ACTION_KILL, ACTION_UNBLOCK, ACTION_UNBLOCK_WITH_ERROR, ACTIONS_COUNT };
@@ -71,9 +69,9 @@ bool client_search_respond(struct clients *clients, struct bytes request, struct
     struct reply errors = {.buf = output_discard_buffer(clients), .resp = 2};
     struct reader in = reader_of(request);
     struct buf lines;
-    struct visit visit = {.action = reader_u8(&in), .lines = &lines};
+    struct visit visit = {.next_id = reader_varint(&in), .lines = &lines};
 
-    visit.next_id = reader_varint(&in);
+    visit.action = reader_u8(&in);
     while (!in.failed && reader_left(&in) > 0 && source.words_count < COMMAND_EXPENSIVE_ARGS_MAX) {
         words[source.words_count++] = reader_bytes(&in, reader_varint(&in));
     }
@@ -83,9 +81,9 @@ bool client_search_respond(struct clients *clients, struct bytes request, struct
         return false;
     }
     buf_init(&lines, CLIENTS_BUF_SIZE_MAX);
-    visit_sessions(clients, &visit, PAGE_SIZE);
-    buf_put_varint(out, visit.count);
+    visit_sessions(clients, &visit, MEMBER_PAGE_SIZE);
     buf_put_varint(out, visit.next_id);
+    buf_put_varint(out, visit.count);
     buf_put_bytes(out, buf_bytes(&lines));
     buf_release(&lines);
     return true;
@@ -95,23 +93,19 @@ bool client_search_respond(struct clients *clients, struct bytes request, struct
 
 /* The state of a command. */
 struct search {
+    struct member_pages pages;
     enum action action;
     bool is_by_address; /* CLIENT KILL ip:port */
-    struct buf filter;  /* The encoded words. */
     struct buf lines;
     uint64_t count;
-    bool is_wanted[CONFIGURATION_MEMBERS_MAX]; /* The members that are still to be asked. */
-    uint16_t member;                           /* The one that is being asked. */
-    uint64_t next_id;                          /* Where that member continues. */
-    bool is_busy;                              /* A request could not be started. */
-    int silent_member;                         /* A live member that has not responded, or -1. */
+    int silent_member; /* A live member that has not responded, or -1. */
 };
 
 static void release_search(struct call *call)
 {
     struct search *search = call->state;
 
-    buf_release(&search->filter);
+    buf_release(&search->pages.request);
     buf_release(&search->lines);
 }
 
@@ -119,18 +113,19 @@ static void finish(struct call *call)
 {
     const struct search *search = call->state;
     struct reply reply = call_reply(call);
+    int silent_member = search->pages.is_busy ? search->pages.member : search->silent_member;
 
-    if (search->action == ACTION_LIST && search->is_busy) {
+    if (search->action == ACTION_LIST && search->pages.is_busy) {
         reply_error(&reply, "BUSY too many operations in flight");
     } else if (search->action == ACTION_LIST) {
         if (!call_reply_if_refused(call, &reply)) {
             reply_verbatim(&reply, buf_bytes(&search->lines));
         }
-    } else if (search->silent_member >= 0) {
+    } else if (silent_member >= 0) {
         reply_error_printf(&reply,
                            "UNCERTAIN %s has not confirmed the command, which has been applied to "
                            "%llu connections of other nodes; repeat it",
-                           clients_view(call->clients)->members[search->silent_member].name,
+                           clients_view(call->clients)->members[silent_member].name,
                            (unsigned long long)search->count);
     } else if (!search->is_by_address) {
         reply_integer(&reply, (int64_t)search->count);
@@ -142,85 +137,36 @@ static void finish(struct call *call)
     call_finish(call);
 }
 
-static void ask_next(struct call *call);
-
-/* `answer` is NULL if the request could not be started. */
-static void on_response(struct call *call, const void *answer)
+static bool on_page(struct call *call, struct reader *page)
 {
-    const struct member_responses *responses = answer;
     struct search *search = call->state;
-    bool has_response = responses != NULL && search->member < responses->count;
-    struct reader in =
-        reader_of(has_response ? responses->bodies[search->member] : (struct bytes){NULL, 0});
-    uint64_t count = reader_varint(&in);
-    uint64_t next_id = reader_varint(&in);
+    uint64_t count = reader_varint(page);
 
-    search->next_id = !in.failed && next_id > search->next_id ? next_id : 0;
-    search->is_wanted[search->member] = search->next_id != 0;
-    search->is_busy = responses == NULL;
-    if (in.failed && clients_view(call->clients)->members[search->member].connected) {
-        search->silent_member = search->member;
-    }
-    if (search->is_busy || (search->action == ACTION_LIST && call->session == NULL) ||
-        (!in.failed && reader_left(&in) > 0 && !call_keep_bytes(call, reader_left(&in)))) {
-        search->silent_member = search->member;
-        finish(call);
-        return;
-    }
-    if (!in.failed) {
+    if (page->failed && clients_view(call->clients)->members[search->pages.member].connected) {
+        search->silent_member = search->pages.member;
+    } else if (!page->failed && search->action != ACTION_LIST) {
         search->count += count;
-        buf_put_bytes(&search->lines, reader_bytes(&in, reader_left(&in)));
+    } else if (!page->failed && reader_left(page) > 0) {
+        if (call->session == NULL || !call_keep_bytes(call, reader_left(page))) {
+            return false;
+        }
+        buf_put_bytes(&search->lines, reader_bytes(page, reader_left(page)));
     }
-    ask_next(call);
-}
-
-/* Ask for the next page or ask the next member, or else finish. */
-static void ask_next(struct call *call)
-{
-    const struct cluster_view *view = clients_view(call->clients);
-    struct search *search = call->state;
-    struct buf body;
-
-    while (search->member < view->members_count &&
-           !(search->is_wanted[search->member] && view->members[search->member].live)) {
-        search->member++;
-        search->next_id = 0;
-    }
-    if (search->member >= view->members_count) {
-        finish(call);
-        return;
-    }
-    if (call->session != NULL) {
-        call_set_exclusive(call);
-    }
-    buf_init(&body, CLIENTS_BUF_SIZE_MAX);
-    buf_put_u8(&body, (uint8_t)search->action);
-    buf_put_varint(&body, search->next_id);
-    buf_put_bytes(&body, buf_bytes(&search->filter));
-    const struct server_request request = {
-        .topic = SERVER_TOPIC_CLIENTS,
-        .body = buf_bytes(&body),
-        .only_member = &search->member,
-        .timeout_ms = call->clients->options->request_timeout_ms,
-    };
-    operation_query(call, (struct cluster_query){CLUSTER_QUERY_SERVERS, .server = &request},
-                    on_response, NULL);
-    buf_release(&body);
+    return true;
 }
 
 static void choose_members(struct search *search, const struct cluster_view *view,
                            const struct client_condition *ids)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
-        search->is_wanted[i] = !ids->is_given;
+        search->pages.is_wanted[i] = !ids->is_given;
     }
     for (uint32_t i = 0; i < ids->ids_count; i++) {
         uint64_t member = client_id_member(ids->ids[i]);
         if (member < view->members_count) {
-            search->is_wanted[member] = true;
+            search->pages.is_wanted[member] = true;
         }
     }
-    search->is_wanted[view->self] = false;
 }
 
 /* ---- The commands ---- */
@@ -238,14 +184,18 @@ static enum run start(struct invocation *in, enum action action, const struct by
     }
     struct search *search =
         call_set_state(in->call, mem_alloc_zero(1, sizeof(*search)), release_search);
+    search->pages.topic = SERVER_TOPIC_CLIENTS;
+    search->pages.on_page = on_page;
+    search->pages.on_end = finish;
     search->action = action;
     search->is_by_address = action == ACTION_KILL && in->argc == 3;
     search->silent_member = -1;
     buf_init(&search->lines, CLIENTS_BUF_SIZE_MAX);
-    buf_init(&search->filter, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&search->pages.request, CLIENTS_BUF_SIZE_MAX);
+    buf_put_u8(&search->pages.request, (uint8_t)action);
     for (uint32_t i = 0; i < words_count; i++) {
-        buf_put_varint(&search->filter, words[i].size);
-        buf_put_bytes(&search->filter, words[i]);
+        buf_put_varint(&search->pages.request, words[i].size);
+        buf_put_bytes(&search->pages.request, words[i]);
     }
     const struct client_condition *skipme = &visit.filter.wanted[CLIENT_SKIPME];
     visit.skips_caller =
@@ -259,7 +209,7 @@ static enum run start(struct invocation *in, enum action action, const struct by
         (search->lines.size == 0 || call_keep_bytes(in->call, search->lines.size))) {
         choose_members(search, clients_view(clients), &visit.filter.wanted[CLIENT_ID]);
     }
-    ask_next(in->call);
+    member_pages_start(in->call);
     return RUN_STARTED;
 }
 

@@ -6,12 +6,11 @@
  * alone, as in Redis Cluster. So it does on a node whose users are not confirmed. A member that is
  * not live counts as having no connections.
  *
- *     request    action u8 | id of the first connection to examine, or 0 | word of the filter...
- *     response   number of matches | id at which to continue, or 0 | lines of CLIENT LIST
+ *     request    action u8 | word of the filter...
+ *     page       number of matches | lines of CLIENT LIST
  *
- * Numbers are varints, and a word is its size and then its bytes. A response has at most about
- * 64 KB of lines, and one request is in flight at a time. A listing therefore needs little more
- * memory than its reply, which counts toward the memory budget. Pure. */
+ * These follow the cursor of redis/session/member_pages.h, which is the id of the first connection
+ * to examine. Numbers are varints, and a word is its size and then its bytes. Pure. */
 #pragma once
 
 #include "redis/session/env.h"

@@ -3,10 +3,10 @@
 #include "base/hash.h"
 #include "redis/resp/glob.h"
 #include "redis/session/invocation.h"
-#include "redis/session/operation.h"
+#include "redis/session/member_pages.h"
 #include "redis/types/effects.h"
 
-enum { PAGE_SIZE = 64 * 1024, NAME_OVERHEAD = 48 };
+enum { NAME_OVERHEAD = 48 };
 
 struct filter {
     enum channel_kind kind;
@@ -16,11 +16,10 @@ struct filter {
 
 /* The state of a command. */
 struct listing {
-    struct filter filter; /* The pattern is in call->args. */
-    struct map seen;      /* The hashes of the names. */
-    struct buf names;     /* Bulk strings. */
-    uint16_t member;      /* The one that is being asked. */
-    uint64_t skipped;     /* Where that member continues. */
+    struct member_pages pages;
+    struct map seen;  /* The hashes of the names. */
+    struct buf names; /* Bulk strings. */
+    bool is_too_costly;
 };
 
 /* Append the names of this node's matching topics after the first `*skipped`, up to about
@@ -55,9 +54,9 @@ static bool list_topics(const struct clients *clients, const struct filter *filt
 bool channel_list_respond(struct clients *clients, struct bytes request, struct buf *out)
 {
     struct reader in = reader_of(request);
+    uint64_t skipped = reader_varint(&in);
     uint8_t kind = reader_u8(&in);
     struct filter filter = {.kind = kind, .has_pattern = reader_u8(&in) != 0};
-    uint64_t skipped = reader_varint(&in);
     struct buf names;
 
     filter.pattern = reader_bytes(&in, reader_left(&in));
@@ -65,8 +64,9 @@ bool channel_list_respond(struct clients *clients, struct bytes request, struct 
         return false;
     }
     buf_init(&names, CLIENTS_BUF_SIZE_MAX);
-    buf_put_u8(out, !list_topics(clients, &filter, PAGE_SIZE, &skipped, &names));
+    bool is_listed = list_topics(clients, &filter, MEMBER_PAGE_SIZE, &skipped, &names);
     buf_put_varint(out, skipped);
+    buf_put_u8(out, !is_listed);
     buf_put_bytes(out, buf_bytes(&names));
     buf_release(&names);
     return true;
@@ -78,6 +78,7 @@ static void release_listing(struct call *call)
 {
     struct listing *listing = call->state;
 
+    buf_release(&listing->pages.request);
     map_release(&listing->seen);
     buf_release(&listing->names);
 }
@@ -102,107 +103,73 @@ static bool add_names(struct call *call, struct reader *in)
     return true;
 }
 
+static bool on_page(struct call *call, struct reader *page)
+{
+    struct listing *listing = call->state;
+
+    listing->is_too_costly = reader_u8(page) != 0;
+    return !listing->is_too_costly && call->session != NULL && add_names(call, page);
+}
+
 static void finish(struct call *call)
 {
     const struct listing *listing = call->state;
     struct reply reply = call_reply(call);
-    bool is_refused = call_reply_if_refused(call, &reply);
 
-    if (!is_refused && listing->filter.kind == CHANNEL_PATTERN) {
-        reply_integer(&reply, (int64_t)listing->seen.count);
-    } else if (!is_refused) {
-        reply_array(&reply, listing->seen.count);
-        buf_put_bytes(reply.buf, buf_bytes(&listing->names));
+    if (listing->pages.is_busy) {
+        reply_error(&reply, "BUSY too many operations in flight");
+    } else if (listing->is_too_costly) {
+        reply_error(&reply, ERROR_PATTERN_COST);
+    } else if (!call_reply_if_refused(call, &reply)) {
+        if (call->command->variant == CHANNEL_PATTERN) {
+            reply_integer(&reply, (int64_t)listing->seen.count);
+        } else {
+            reply_array(&reply, listing->seen.count);
+            buf_put_bytes(reply.buf, buf_bytes(&listing->names));
+        }
     }
     call_finish(call);
 }
 
-static void ask_next(struct call *call);
-
-/* `answer` is NULL if the request could not be started. */
-static void on_response(struct call *call, const void *answer)
+static struct listing *listing_new(struct call *call, const struct filter *filter)
 {
-    const struct member_responses *responses = answer;
-    struct listing *listing = call->state;
-    bool has_response = responses != NULL && listing->member < responses->count;
-    struct reader in =
-        reader_of(has_response ? responses->bodies[listing->member] : (struct bytes){NULL, 0});
+    struct listing *listing = mem_alloc_zero(1, sizeof(*listing));
+    struct member_pages *pages = &listing->pages;
 
-    if (responses == NULL || reader_u8(&in) != 0) {
-        struct reply reply = call_reply(call);
-        reply_error(&reply,
-                    responses == NULL ? "BUSY too many operations in flight" : ERROR_PATTERN_COST);
-        call_finish(call);
-        return;
-    }
-    uint64_t skipped = reader_varint(&in);
-    listing->skipped = !in.failed && skipped > listing->skipped ? skipped : 0;
-    if (listing->skipped == 0) {
-        listing->member++;
-    }
-    if (call->session != NULL && add_names(call, &in)) {
-        ask_next(call);
-    } else {
-        finish(call);
-    }
-}
-
-/* Ask for the next page or ask the next member, or else finish. */
-static void ask_next(struct call *call)
-{
-    const struct cluster_view *view = clients_view(call->clients);
-    struct listing *listing = call->state;
-    struct buf body;
-
-    while (listing->member < view->members_count &&
-           (listing->member == view->self || !view->members[listing->member].live)) {
-        listing->member++;
-        listing->skipped = 0;
-    }
-    if (listing->member >= view->members_count) {
-        finish(call);
-        return;
-    }
-    buf_init(&body, CLIENTS_BUF_SIZE_MAX);
-    buf_put_u8(&body, (uint8_t)listing->filter.kind);
-    buf_put_u8(&body, listing->filter.has_pattern);
-    buf_put_varint(&body, listing->skipped);
-    buf_put_bytes(&body, listing->filter.pattern);
-    const struct server_request request = {
-        .topic = SERVER_TOPIC_CHANNELS,
-        .body = buf_bytes(&body),
-        .only_member = &listing->member,
-        .timeout_ms = call->clients->options->request_timeout_ms,
-    };
-    operation_query(call, (struct cluster_query){CLUSTER_QUERY_SERVERS, .server = &request},
-                    on_response, NULL);
-    buf_release(&body);
+    map_init(&listing->seen);
+    buf_init(&listing->names, CLIENTS_BUF_SIZE_MAX);
+    pages->topic = SERVER_TOPIC_CHANNELS;
+    pages->on_page = on_page;
+    pages->on_end = finish;
+    buf_init(&pages->request, CLIENTS_BUF_SIZE_MAX);
+    buf_put_u8(&pages->request, (uint8_t)filter->kind);
+    buf_put_u8(&pages->request, filter->has_pattern);
+    buf_put_bytes(&pages->request, filter->pattern);
+    return call_set_state(call, listing, release_listing);
 }
 
 enum run run_pubsub_channels(struct invocation *in)
 {
-    struct call *call = in->call;
+    const struct filter filter = {in->command->variant, in->argc == 3, invocation_arg(in, 2)};
+    uint64_t skipped = 0;
     struct buf own;
 
     if (in->argc > 3) {
         return invocation_subcommand_error(in);
     }
-    struct listing *listing =
-        call_set_state(call, mem_alloc_zero(1, sizeof(*listing)), release_listing);
-    map_init(&listing->seen);
-    buf_init(&listing->names, CLIENTS_BUF_SIZE_MAX);
-    buf_put_bytes(&call->args, invocation_arg(in, 2));
-    listing->filter = (struct filter){in->command->variant, in->argc == 3, buf_bytes(&call->args)};
     buf_init(&own, CLIENTS_BUF_SIZE_MAX);
-    if (call->args.size > KEY_USER_MAX ||
-        !list_topics(in->clients, &listing->filter, SIZE_MAX, &listing->skipped, &own)) {
+    if (filter.pattern.size > KEY_USER_MAX ||
+        !list_topics(in->clients, &filter, SIZE_MAX, &skipped, &own)) {
         buf_release(&own);
         reply_error(&in->reply, ERROR_PATTERN_COST);
         return RUN_REPLIED;
     }
+    struct listing *listing = listing_new(in->call, &filter);
     struct reader names = reader_of(buf_bytes(&own));
-    bool asks_others = add_names(call, &names) && in->session->listener_mode != LISTENER_CLUSTER;
+    if (add_names(in->call, &names) && in->session->listener_mode != LISTENER_CLUSTER) {
+        memset(listing->pages.is_wanted, true, sizeof(listing->pages.is_wanted));
+    }
     buf_release(&own);
-    (asks_others ? ask_next : finish)(call);
+    member_pages_start(in->call);
     return RUN_STARTED;
 }

@@ -3,12 +3,12 @@
  * In standalone mode, a command lists this node's topics and then those of each other live member
  * in turn, and drops the duplicates. In cluster mode it covers this node, as in Redis Cluster.
  *
- *     request    enum channel_kind u8 | 1 if there is a pattern u8 | topics to skip | pattern
- *     response   1 if the pattern costs too much u8 | topics to skip in the next request, or 0 |
- * name...
+ *     request    enum channel_kind u8 | 1 if there is a pattern u8 | pattern
+ *     page       1 if the pattern costs too much u8 | name...
  *
- * Numbers are varints, and a name is its size and then its bytes. A response has about 64 KB of
- * names. A listing of several responses can miss a topic if an older one ends meanwhile. Pure. */
+ * These follow the cursor of redis/session/member_pages.h, which is the number of topics to skip. A
+ * name is its size as a varint and then its bytes. A listing of several pages can miss a topic if
+ * an older one ends meanwhile. Pure. */
 #pragma once
 
 #include "redis/session/env.h"

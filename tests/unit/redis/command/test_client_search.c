@@ -141,8 +141,8 @@ END_TEST
 TEST(a_malformed_request_of_another_node_does_nothing)
 {
     const struct bytes requests[] = {
-        BYTES_LITERAL(""),          BYTES_LITERAL("\1"),       BYTES_LITERAL("\4\0"),
-        BYTES_LITERAL("\1\0\11ID"), BYTES_LITERAL("\1\0\2ID"), BYTES_LITERAL("\1\0\2DB\1x"),
+        BYTES_LITERAL(""),          BYTES_LITERAL("\1"),       BYTES_LITERAL("\0\4"),
+        BYTES_LITERAL("\0\1\11ID"), BYTES_LITERAL("\0\1\2ID"), BYTES_LITERAL("\0\1\2DB\1x"),
     };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
     struct buf out = arena_buf(&fake->kept, 64);
