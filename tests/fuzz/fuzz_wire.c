@@ -319,8 +319,7 @@ static void check_message(const struct frame *frame)
     check_control(frame, &arena);
     enum err err = read_message(frame, &arena, &message);
     ASSERT(err == OK || err == ERR_MALFORMED || err == ERR_UNSUPPORTED);
-    bool is_unassigned = frame->type > MESSAGE_SCRUB_RESPONSE && frame->type < MESSAGE_TXN_CALL;
-    bool known = frame->type >= MESSAGE_READ && frame->type < MESSAGE_END && !is_unassigned;
+    bool known = message_row(frame->type) != NULL;
     ASSERT((err == ERR_UNSUPPORTED) == !known);
     fuzz_mark(err == OK ? MARK_MESSAGE : MARK_MALFORMED);
     if (err == OK) {

@@ -101,8 +101,7 @@ TEST(a_type_that_is_not_a_message_is_unsupported)
     for (unsigned type = 0; type < 256; type++) {
         struct frame frame = {.type = (uint8_t)type, .body = BYTES_LITERAL("\x80")};
         enum err err = wire_get_message(&frame, &arena, &message);
-        bool is_unassigned = type > MESSAGE_SCRUB_RESPONSE && type < MESSAGE_TXN_CALL;
-        bool known = type >= MESSAGE_READ && type < MESSAGE_END && !is_unassigned;
+        bool known = message_row(type) != NULL;
         ck_assert((err == ERR_UNSUPPORTED) == !known);
         ck_assert(!known || control_schema(type) == NULL);
     }
