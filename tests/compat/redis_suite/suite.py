@@ -30,7 +30,8 @@ from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-i
 
 VERSION = "7.0.15"  # The Redis version that skipped.txt is based on.
 SKIPPED = os.path.join(HERE, "skipped.txt")
-UNIT_S = 900
+UNIT_S = 3600
+TEST_S = 900  # One test runs 20,000 transactions in sequence.
 KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
 # A long timeout tolerates a busy machine. The suite begins each test with DEBUG LOG.
 OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os",
@@ -108,8 +109,8 @@ def read_skipped():
 def run_unit(source, port, unit, *more):
     """Run a unit. Return [result, name, output] for each of its tests."""
     where = ["--clients", "1"] if unit in OWN else ["--host", "127.0.0.1", "--port", str(port)]
-    # --durable continues after a test raises an error.
-    command = ["./runtest", *where, "--durable", "--dont-clean", "--single", unit, *more]
+    # --durable continues after a test raises an error. At its own timeout, the suite names the test.
+    command = ["./runtest", *where, "--durable", "--dont-clean", "--timeout", str(TEST_S), "--single", unit, *more]
     if unit not in CHECK_ENCODING:
         command.append("--ignore-encoding")
     try:
@@ -117,6 +118,7 @@ def run_unit(source, port, unit, *more):
     except subprocess.TimeoutExpired as expired:
         said = (expired.output or b"").decode(errors="replace") + f"\n[exception]: no end after {UNIT_S} s\n"
     said = re.sub(r"\x1b\[[0-9;]*m", "", said).partition("\n                   The End\n")[0]
+    said = said.replace("[TIMEOUT]: clients state report follows.", f"[exception]: no test has ended for {TEST_S} s")
     results = []
     for line in said.split("\n"):
         found = RESULT.fullmatch(line)
