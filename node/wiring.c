@@ -69,11 +69,6 @@ static void on_bus_resumed(void *context)
     clients_on_peers_writable(node_of(context)->clients, env_of(context)->now);
 }
 
-static uint64_t count_local_subscribers(void *context, enum channel_kind kind, struct bytes channel)
-{
-    return clients_subscribers_count(node_of(context)->clients, kind, channel);
-}
-
 static bool respond(void *context, enum server_topic topic, struct bytes request, struct buf *out)
 {
     return clients_respond(node_of(context)->clients, env_of(context)->now, topic, request, out);
@@ -153,12 +148,6 @@ static void wire_peer_modules(struct node *node)
         USES(node, links),
         USES(node, queries),
         .events = {.context = node, .respond = respond},
-    };
-    node->subscribers = (struct subscriber_count){
-        USES(node, env),
-        USES(node, links),
-        USES(node, queries),
-        .events = {.context = node, .count_local = count_local_subscribers},
     };
 }
 
@@ -486,9 +475,6 @@ static void client_query(void *context, const struct cluster_query *query)
         break;
     case CLUSTER_QUERY_SHARE_USERS:
         user_replication_share(&node->user_replication, query->catalog, query->waiter);
-        break;
-    case CLUSTER_QUERY_SUBSCRIBERS:
-        subscriber_count_start(&node->subscribers, query->subscribers, query->waiter);
         break;
     case CLUSTER_QUERY_SERVERS:
         server_query_start(&node->server_query, query->server, query->waiter);

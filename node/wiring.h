@@ -14,7 +14,6 @@
 #include "node/cluster/view_cache.h"
 #include "node/frames.h"
 #include "node/peer/server_query.h"
-#include "node/peer/subscriber_count.h"
 #include "node/shutdown.h"
 #include "node/snapshots.h"
 #include "node/startup.h"
@@ -31,7 +30,6 @@ struct node {
     struct clock_skew clock_skew;
     struct pubsub_bus bus;
     struct peer_queries queries;
-    struct subscriber_count subscribers;
     struct server_query server_query;
 
     /* node/identity */

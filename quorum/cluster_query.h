@@ -18,7 +18,6 @@
 #include "quorum/snapshot/request.h"
 
 struct server_request;
-struct subscribers_query;
 
 /* Each comment gives the argument of the query and the type of its result. */
 enum cluster_query_kind {
@@ -31,7 +30,6 @@ enum cluster_query_kind {
     /* The node answers these. */
     CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
     CLUSTER_QUERY_SHARE_USERS, /* `catalog`, for all nodes -> bool: a majority has stored it */
-    CLUSTER_QUERY_SUBSCRIBERS, /* `subscribers`, on other nodes -> one uint64_t per channel */
     CLUSTER_QUERY_SERVERS,     /* `server`, to other nodes -> struct member_responses */
 };
 
@@ -47,7 +45,6 @@ struct cluster_query {
             const struct snapshot_request *request;
         } snapshot;
         struct bytes catalog;
-        const struct subscribers_query *subscribers;
         const struct server_request *server;
     };
     struct callback waiter;

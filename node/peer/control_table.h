@@ -194,17 +194,6 @@ CONTROL(128, PUBLISH_CHUNK, publish_chunk, pubsub_bus_on_chunk, &node->bus,
 CONTROL(129, PUBLISH_CHUNK_ACK, publish_chunk_ack, pubsub_bus_on_chunk_ack, &node->bus, true,
     FIELD_NUMBER(1, uint64_t, received) /* The total of the `data` received. */)
 
-/* Asks for the number of subscribers of some channels. */
-CONTROL(130, SUBSCRIBERS, subscribers, subscriber_count_on_request, &node->subscribers,
-        it->kind != CHANNEL_PATTERN,
-    FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
-    FIELD_STRINGS(2, names))
-
-/* The numbers of subscribers. */
-CONTROL(131, SUBSCRIBERS_RESPONSE, subscribers_response, peer_query_on_response, &node->queries,
-        true,
-    FIELD_NUMBERS(1, uint32_t, counts) /* One for each name. */)
-
 /* The state of the catalog of users. */
 CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, true,
     FIELD_NUMBER(1, uint64_t, stored) /* The version that the sender has stored. */
@@ -214,7 +203,7 @@ CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, t
 CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_query, true,
     FIELD_BYTES(1, body)
     /* 0: `redis/activity/report.h` has the formats; 1: `redis/command/client_search.h`;
-     * 2: `redis/command/data/channel_list.h`. */
+     * 2: `redis/command/data/channel_list.h`; 3: `redis/command/data/pubsub.h`. */
     FIELD_NUMBER(2, uint8_t, topic))
 
 /* The server's response. */

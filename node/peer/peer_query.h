@@ -17,7 +17,6 @@ struct peer_query_request {
     void (*done)(const struct peer_query_request *request, const struct control *const *responses,
                  unsigned members_count);
     struct callback waiter; /* For `done`. */
-    uint32_t items_count;   /* For `done`: how many items the request asks about. */
 };
 
 struct peer_queries {

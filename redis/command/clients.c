@@ -13,6 +13,7 @@
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/field_purge.h"
+#include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/table.h"
 #include "redis/command/transact.h"
@@ -338,10 +339,16 @@ static bool put_report(struct clients *clients, struct bytes request, struct buf
 bool clients_respond(struct clients *clients, struct now now, enum server_topic topic,
                      struct bytes request, struct buf *out)
 {
+    static bool (*const RESPONDERS[])(struct clients *, struct bytes, struct buf *) = {
+        [SERVER_TOPIC_ACTIVITY] = put_report,
+        [SERVER_TOPIC_CLIENTS] = client_search_respond,
+        [SERVER_TOPIC_CHANNELS] = channel_list_respond,
+        [SERVER_TOPIC_SUBSCRIBERS] = pubsub_numsub_respond,
+    };
+
+    ASSERT(topic < ARRAY_COUNT(RESPONDERS));
     enter(clients, now);
-    bool is_valid = topic == SERVER_TOPIC_ACTIVITY   ? put_report(clients, request, out)
-                    : topic == SERVER_TOPIC_CHANNELS ? channel_list_respond(clients, request, out)
-                                                     : client_search_respond(clients, request, out);
+    bool is_valid = RESPONDERS[topic](clients, request, out);
     leave(clients);
     return is_valid;
 }
@@ -360,12 +367,6 @@ bool clients_on_users(struct clients *clients, struct now now, struct bytes cata
 }
 
 /* ---- Pub/sub ---- */
-
-uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
-                                   struct bytes channel)
-{
-    return pubsub_count(clients->pubsub, kind, channel);
-}
 
 void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message)

@@ -79,9 +79,6 @@ MUST_CHECK bool clients_on_users(struct clients *clients, struct now now, struct
 
 /* ---- Pub/sub ---- */
 
-/* Return the number of this node's subscribers of a channel. */
-uint64_t clients_subscribers_count(const struct clients *clients, enum channel_kind kind,
-                                   struct bytes channel);
 /* Deliver a message that was published on another node. */
 void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message);

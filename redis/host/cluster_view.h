@@ -157,18 +157,12 @@ struct change_result {
     struct bytes configuration; /* For a join: the new member's first configuration, encoded. */
 };
 
-/* The channels whose subscribers are to be counted. */
-struct subscribers_query {
-    enum channel_kind kind;
-    const struct bytes *names;
-    uint32_t names_count;
-};
-
 /* What a node can ask the Redis server of another. The values are part of the peer protocol. */
 enum server_topic {
-    SERVER_TOPIC_ACTIVITY, /* redis/activity/report.h */
-    SERVER_TOPIC_CLIENTS,  /* redis/command/client_search.h */
-    SERVER_TOPIC_CHANNELS, /* redis/command/data/channel_list.h */
+    SERVER_TOPIC_ACTIVITY,    /* redis/activity/report.h */
+    SERVER_TOPIC_CLIENTS,     /* redis/command/client_search.h */
+    SERVER_TOPIC_CHANNELS,    /* redis/command/data/channel_list.h */
+    SERVER_TOPIC_SUBSCRIBERS, /* redis/command/data/pubsub.h */
     SERVER_TOPICS_COUNT,
 };
 

@@ -7,7 +7,8 @@
 #include "redis/session/pubsub.h"
 #include "redis/session/sentinel.h"
 
-enum { NUMSUB_SIZE_MAX = 256 * 1024 }; /* The size of the channel names in one query to peers. */
+/* The channel names of one query to peers. The limit on their number keeps the response small. */
+enum { NUMSUB_SIZE_MAX = 256 * 1024, NUMSUB_NAMES_MAX = 30000 };
 
 /* Write one subscribe or unsubscribe confirmation, which is a push in RESP3. `name` is NULL if the
  * session had no subscription. */
@@ -131,25 +132,48 @@ enum run run_publish(struct invocation *in)
 
 /* ---- PUBSUB ---- */
 
-static void on_listeners(struct call *call, const void *answer)
+bool pubsub_numsub_respond(struct clients *clients, struct bytes request, struct buf *out)
 {
-    const uint64_t *others = answer;
+    struct reader in = reader_of(request);
+    uint8_t kind = reader_u8(&in);
+
+    if (kind != CHANNEL_NAME && kind != CHANNEL_SHARD) {
+        return false;
+    }
+    for (uint32_t i = 0; i < NUMSUB_NAMES_MAX && !in.failed && reader_left(&in) > 0; i++) {
+        struct bytes name = reader_bytes(&in, reader_be32(&in));
+        buf_put_be32(out, in.failed ? 0 : (uint32_t)pubsub_count(clients->pubsub, kind, name));
+    }
+    return reader_done(&in);
+}
+
+/* `answer` is NULL if the request could not be started. A response of the wrong size counts as
+ * missing. */
+static void on_counts(struct call *call, const void *answer)
+{
+    const struct member_responses *responses = answer;
     struct clients *clients = call->clients;
     struct reply reply = call_reply(call);
     uint32_t count;
     const struct bytes *names =
         command_args_unpack(&clients->arena, buf_bytes(&call->args), &count);
 
-    if (others == NULL) {
+    if (responses == NULL) {
         reply_error(&reply, "BUSY too many operations in flight");
         call_finish(call);
         return;
     }
     reply_array(&reply, 2 * (size_t)count);
     for (uint32_t i = 0; i < count; i++) {
-        uint64_t local = pubsub_count(clients->pubsub, call->command->variant, names[i]);
+        uint64_t sum = pubsub_count(clients->pubsub, call->command->variant, names[i]);
+        for (unsigned member = 0; member < responses->count; member++) {
+            struct bytes body = responses->bodies[member];
+            if (body.size == count * sizeof(uint32_t)) {
+                sum += be32_at(body.data + i * sizeof(uint32_t));
+            }
+        }
         reply_bulk(&reply, names[i]);
-        reply_integer(&reply, (int64_t)(local + others[i]));
+        reply_integer(&reply, (int64_t)sum);
     }
     call_finish(call);
 }
@@ -157,24 +181,29 @@ static void on_listeners(struct call *call, const void *answer)
 enum run run_pubsub_numsub(struct invocation *in)
 {
     struct call *call = in->call;
-    struct subscribers_query query = {
-        .kind = in->command->variant, .names = in->argv + 2, .names_count = in->argc - 2};
+    struct buf body;
 
-    command_args_pack(&call->args, query.names, query.names_count);
-    if (call->args.size > NUMSUB_SIZE_MAX) {
+    command_args_pack(&call->args, in->argv + 2, in->argc - 2);
+    if (call->args.size > NUMSUB_SIZE_MAX || in->argc - 2 > NUMSUB_NAMES_MAX) {
         reply_error(&in->reply,
                     "ERR the channel names are too long in total; send fewer at a time");
         return RUN_REPLIED;
     }
-
-    if (query.names_count == 0 || in->session->listener_mode == LISTENER_CLUSTER ||
+    if (in->argc == 2 || in->session->listener_mode == LISTENER_CLUSTER ||
         clients_view(in->clients)->members_count < 2) {
-        on_listeners(call, arena_alloc_zero(&in->clients->arena,
-                                            (query.names_count + 1) * sizeof(uint64_t)));
-    } else {
-        operation_query(call,
-                        (struct cluster_query){CLUSTER_QUERY_SUBSCRIBERS, .subscribers = &query},
-                        on_listeners, NULL);
+        on_counts(call, &(struct member_responses){NULL, 0});
+        return RUN_STARTED;
     }
+    buf_init(&body, CLIENTS_BUF_SIZE_MAX);
+    buf_put_u8(&body, (uint8_t)in->command->variant);
+    buf_put_bytes(&body, buf_bytes(&call->args));
+    const struct server_request request = {
+        .topic = SERVER_TOPIC_SUBSCRIBERS,
+        .body = buf_bytes(&body),
+        .timeout_ms = in->clients->options->request_timeout_ms,
+    };
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_SERVERS, .server = &request},
+                    on_counts, NULL);
+    buf_release(&body);
     return RUN_STARTED;
 }

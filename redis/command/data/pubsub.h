@@ -16,5 +16,13 @@ enum run run_unsubscribe(struct invocation *in);
  * error. */
 enum run run_publish(struct invocation *in);
 /* PUBSUB NUMSUB and SHARDNUMSUB [channel ...]: count subscribers on all nodes, or in cluster mode
- * on this node, because the client adds the counts. Names over 256 KB in total are an error. */
+ * on this node, because the client adds the counts. A member that does not respond within
+ * request-timeout-ms counts as having none. More than 30,000 names, or 256 KB, are an error. */
 enum run run_pubsub_numsub(struct invocation *in);
+/* Append the response to another node's request for NUMSUB to `out`. Return false if the request is
+ * malformed; the caller must then discard `out`.
+ *
+ *     request    enum channel_kind u8 | (size u32 | name)...
+ *     response   (number of subscribers u32)... */
+MUST_CHECK bool pubsub_numsub_respond(struct clients *clients, struct bytes request,
+                                      struct buf *out);

@@ -53,7 +53,6 @@ struct fake_pending {
     struct op op;
     struct list_query query;
     uint64_t stream;         /* Of a transaction. */
-    uint32_t names_count;    /* Of a query for subscribers. */
     enum server_topic topic; /* Of a query to other servers. Its body is in op.value. */
 };
 
@@ -78,7 +77,7 @@ struct fake {
     bool counted; /* Reads report that the value has been incremented. */
     unsigned started, logged;
     struct arena kept;
-    unsigned pushed, published, elsewhere;
+    unsigned pushed, published;
     size_t pushed_more;
     bool full;              /* The links to other nodes cannot take messages. */
     bool large_leaves;      /* A large message is in flight to other nodes. */
@@ -547,23 +546,12 @@ static inline void fake_io_stop(void *context)
     ((struct fake *)context)->stopped = true;
 }
 
-/* Report fake->elsewhere remote subscribers for each channel. */
-static inline void fake_subscribers(struct fake *fake, uint32_t names_count, struct callback waiter)
-{
-    uint64_t *counts = mem_alloc_zero(names_count, sizeof(*counts));
-    for (uint32_t i = 0; i < names_count; i++) {
-        counts[i] = fake->elsewhere;
-    }
-    callback_run(&waiter, counts);
-    mem_free(counts);
-}
-
 /* The other nodes send no activity reports, and have no clients unless there is fake->second. */
 static inline void fake_servers(struct fake *fake, const struct fake_pending *pending)
 {
     const struct bytes none = BYTES_LITERAL("\0\0");
     struct bytes bodies[FAKE_MEMBERS] = {none, none, none};
-    bool is_about_clients = pending->topic == SERVER_TOPIC_CLIENTS;
+    bool is_about_clients = pending->topic != SERVER_TOPIC_ACTIVITY;
     struct buf response;
 
     buf_init(&response, 128 * 1024);
@@ -599,9 +587,6 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_SHARE_USERS:
         ck_assert(clients_on_users(fake->clients, fake->now, pending->op.value));
         callback_run(&pending->waiter, &(bool){true});
-        break;
-    case CLUSTER_QUERY_SUBSCRIBERS:
-        fake_subscribers(fake, pending->names_count, pending->waiter);
         break;
     case CLUSTER_QUERY_SERVERS:
         fake_servers(fake, pending);
@@ -639,9 +624,6 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         break;
     case CLUSTER_QUERY_SHARE_USERS:
         pending.op.value = query->catalog;
-        break;
-    case CLUSTER_QUERY_SUBSCRIBERS:
-        pending.names_count = query->subscribers->names_count;
         break;
     case CLUSTER_QUERY_SERVERS:
         pending.topic = query->server->topic;

@@ -34,7 +34,7 @@
  *     pause n2 3000             pause the process, as with SIGSTOP
  *     busy n2 7                 set the duration of each event loop iteration
  *     skew n2 -300              set the wall clock offset
- *     older n3                  emulate a version without SUBSCRIBERS and REFUSE_UNREADABLE
+ *     older n3                  emulate a version without SERVER_QUERY and REFUSE_UNREADABLE
  *     join n1 | join n1 n4      have n1 admit a new node, as a replacement for n4; `start` runs it
  *     clone n2                  start a clone, n2', from a copy of the data directory
  *

@@ -262,7 +262,7 @@ static struct bytes as_older(struct world *world, struct bytes bytes)
 
     buf_init(&out, SIZE_MAX);
     while (bytes.size > 0 && wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
-        if (frame.type == WIRE_SUBSCRIBERS) {
+        if (frame.type == WIRE_SERVER_QUERY) {
             frame.type = UNKNOWN;
             size_t start = wire_begin(&out, &frame);
             buf_put_bytes(&out, frame.body);

@@ -76,8 +76,6 @@ TEST(a_pattern_is_no_channel)
                   is_channel);
         ck_assert(accepts((struct control){.type = WIRE_PUBLISH_CHUNK,
                                            .publish_chunk.kind = kind}) == is_channel);
-        ck_assert(accepts((struct control){.type = WIRE_SUBSCRIBERS, .subscribers.kind = kind}) ==
-                  is_channel);
     }
 }
 

@@ -293,7 +293,6 @@ TEST(a_query_may_outlive_its_client_and_its_node)
         [CLUSTER_QUERY_COUNT] = "DBSIZE\r\n",
         [CLUSTER_QUERY_SNAPSHOT] = "RF.SNAPSHOT CREATE\r\n",
         [CLUSTER_QUERY_SHARE_USERS] = "ACL SETUSER u\r\n",
-        [CLUSTER_QUERY_SUBSCRIBERS] = "PUBSUB NUMSUB c\r\n",
         [CLUSTER_QUERY_SERVERS] = "RF.ACTIVITY\r\n",
     };
 

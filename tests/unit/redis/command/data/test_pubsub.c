@@ -610,15 +610,35 @@ TEST(numsub_counts_all_nodes_in_standalone_mode)
     fake_open(fake, 2, LISTENER_CLUSTER);
     fake_open(fake, 3, LISTENER_STANDALONE);
     fake_ask(fake, 3, "SUBSCRIBE a");
-    fake->elsewhere = 2;
+    fake->second = fake_ready(LISTENER_STANDALONE);
+    fake_open(fake->second, 2, LISTENER_STANDALONE);
+    fake_ask(fake->second, 1, "SUBSCRIBE a b");
+    fake_ask(fake->second, 2, "SUBSCRIBE a b");
     ck_assert_str_eq(fake_ask(fake, 1, "PUBSUB NUMSUB a b\r\nPING"),
                      "*4\r\n$1\r\na\r\n:3\r\n$1\r\nb\r\n:2\r\n+PONG\r\n");
     ck_assert_str_eq(fake_ask(fake, 2, "PUBSUB NUMSUB a"), "*2\r\n$1\r\na\r\n:1\r\n");
+    fake_free(fake->second);
     fake_free(fake);
 }
 END_TEST
 
-UNIT_MAIN(numsub_counts_all_nodes_in_standalone_mode, keyspace_events_match_redis,
+TEST(a_malformed_request_for_subscribers_is_refused)
+{
+    const struct bytes requests[] = {BYTES_LITERAL(""), BYTES_LITERAL("\1"), BYTES_LITERAL("\3"),
+                                     BYTES_LITERAL("\0\0"), BYTES_LITERAL("\0\0\0\0\2x")};
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    struct buf out = arena_buf(&fake->kept, 64);
+
+    for (size_t i = 0; i < ARRAY_COUNT(requests); i++) {
+        ck_assert(!clients_respond(fake->clients, fake->now, SERVER_TOPIC_SUBSCRIBERS, requests[i],
+                                   &out));
+    }
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(numsub_counts_all_nodes_in_standalone_mode,
+          a_malformed_request_for_subscribers_is_refused, keyspace_events_match_redis,
           only_enabled_events_of_successful_writes_are_published,
           events_in_flight_at_shutdown_are_freed, the_primary_of_a_slot_publishes_its_expiry_events,
           classes_are_shown_as_redis_shows_them, replies_match_a_recorded_redis_exchange,
