@@ -123,6 +123,22 @@ static bool check_keys(struct data_call *call)
 
 /* ---- Executing ---- */
 
+/* A script need not declare its keys, and a command would wait for each of them in turn. */
+static void prefetch_keys(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct command_keys keys = command_keys(call->command, call->argv, call->argc);
+
+    for (uint32_t i = 0; keys.count > 1 && i < keys.count; i++) {
+        struct bytes key = key_encode(data_arena(call), context->database,
+                                      call->argv[command_key_index(&keys, i)]);
+        if (!txn_view_is_written(context->view, key)) {
+            txn_view_prefetch(context->view, key);
+        }
+        data_charge(call, 1);
+    }
+}
+
 /* Report a script's call to the client's node, for its statistics and for MONITOR. */
 static void record_call(const struct data_call *call, enum effect_call outcome, uint8_t database)
 {
@@ -180,6 +196,9 @@ void data_execute(struct data_call *call)
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
         arena_reset(context->scratch);
+        if (call->from_script && command_accesses_data(call->command)) {
+            prefetch_keys(call);
+        }
         call->reply->append = append_to_reply;
         call->reply->context = call;
         (call->command->apply != NULL ? call->command->apply : context->host.run_handler)(call);
