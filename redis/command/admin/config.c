@@ -701,10 +701,12 @@ static void install_one(struct clients *clients, struct options *options, struct
                                  "%s is '%s' from CONFIG SET, which overrides the configuration's "
                                  "'%s' until RF.CONFIG RESET",
                                  name, text, own));
-    } else if (setting != NULL && setting->kind == SETTING_POLICY && strcmp(text, own) != 0) {
-        clients_log(
-            clients, LOG_WARNING,
-            "maxmemory-policy has no effect: keys are never evicted, so a cache needs TTLs");
+    } else if (command_has_word("maxmemory maxmemory-policy", bytes_of(name)) &&
+               strcmp(text, own) != 0) {
+        clients_log(clients, LOG_WARNING,
+                    arena_printf(arena,
+                                 "%s has no effect: keys are never evicted, so a cache needs TTLs",
+                                 name));
     }
 }
 
