@@ -9,6 +9,7 @@
 #include <lua.h>
 
 enum {
+    AGGREGATE_GROWTH = 5,
     LOG_MESSAGE_SIZE = 512,
     REPLICATION_FLAGS = 3,
     /* The versions with one byte for each part. */
@@ -84,7 +85,9 @@ static bool execute(lua_State *lua)
     data_execute(&call);
     vm_charge(lua, 512);
     lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
-    vm_allow_input(lua, call.reply->buf->size);
+    /* Short elements take several times as much memory in Lua as in RESP. */
+    bool is_aggregate = strchr("*%~", call.reply->buf->data[0]) != NULL;
+    vm_allow_input(lua, call.reply->buf->size * (is_aggregate ? AGGREGATE_GROWTH : 1));
     convert_to_lua(lua, buf_bytes(call.reply->buf));
     return call.reply->buf->data[0] == '-';
 }

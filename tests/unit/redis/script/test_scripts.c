@@ -526,6 +526,19 @@ TEST(a_large_heap_is_freed_in_slices)
     fixture_free(f);
 }
 
+TEST(a_large_reply_of_short_elements_raises_the_memory_limit)
+{
+    struct fixture *f = fixture_new(false);
+
+    f->host.options.script_max_time_ms = 10000;
+    EVAL(f, "for i = 1, 40 do local t = {} for j = 1, 1000 do t[j] = 'wp:posts:cache:' .. i .. ':' "
+            ".. j end "
+            "redis.call('rpush', 'l', unpack(t)) end");
+    f->host.options.script_max_memory_bytes = 1 << 20;
+    ck_assert_str_eq(EVAL(f, "return #redis.call('lrange', 'l', 0, -1)"), ":40000");
+    fixture_free(f);
+}
+
 TEST(the_log_of_scripts_is_limited_in_lines_and_bytes)
 {
     struct fixture *f = fixture_new(false);
@@ -798,6 +811,7 @@ UNIT_MAIN(a_cluster_client_can_repeat_a_change_of_the_libraries,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
           a_reply_of_few_large_elements_is_built_in_slices, a_sort_by_long_weights_runs_in_slices,
           no_error_handler_runs_inside_the_parser, a_large_heap_is_freed_in_slices,
+          a_large_reply_of_short_elements_raises_the_memory_limit,
           the_log_of_scripts_is_limited_in_lines_and_bytes,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
           json_is_read_and_written_as_in_redis,
