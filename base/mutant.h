@@ -318,6 +318,7 @@
     X(page_gc_expired_head_kept, 0, "an expired head is deleted with its descriptor")              \
     X(page_gc_no_retry, 0, "a reclaim that has failed or was interrupted is repeated")             \
     X(page_gc_jump_ignored, 0, "a head that a clock jump hides keeps its pages")                   \
+    X(page_upload_unguarded, 0, "new pages are written only after their descriptor's intent")      \
     X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 
 /* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */

@@ -18,8 +18,12 @@ A collection is a tree. Its root is in the key's record, the head, and its other
      is unchanged (descriptor_unvalidated). Another value in the key is confirmed by a linearizable GET, which cannot starve
      on a busy key (head_not_confirmed). An absent key is validated (head_unvalidated) and deleted, because a replica may
      still hold an expired head (expired_head_kept). The collector waits for a value that a clock jump hides (jump_ignored).
-  7. The collector deletes pages in transactions that find their descriptor absent (absence_unvalidated). It looks for
+  7. The collector deletes the pages that it has seen before a transaction found their descriptor absent
+     (absence_unvalidated). These deletes are *direct writes*, which have no intents. It looks for
      pages and not only for descriptors (only_descriptors), because it may crash at any step.
+  8. A transaction may store the pages of an id that it has created (old_pages_direct) by direct writes too. It first
+     prepares the intent of the descriptor, which keeps the collector away (upload_unguarded), and commits only after
+     all these writes. If it aborts, the pages are garbage.
 
 Checked: every reply is that of a plain list at the commit, and is never a corruption error; every stored head has all
 its pages; a key that a clock jump hid comes back; once the collector has run, no other page is left.
@@ -62,6 +66,7 @@ class World:
         self.held = [collections.Counter() for _ in REPLICAS]     # by key: an index into its history
         self.expired = {}                     # name -> "jump" while a clock jump hides the key, or "due"
         self.expected = {}                    # name -> a tuple of elements, or a string
+        self.intents = set()                  # the descriptors that have a prepared intent
         self.serial = itertools.count(1)
 
     def current(self, key):
@@ -101,6 +106,7 @@ class Transaction:
     def __init__(self, world, replica):
         self.world, self.held = world, world.held[replica]
         self.loaded, self.validated, self.writes = {}, set(), {}
+        self.created, self.guards = [], set()
 
     def peek(self, key, latest=False):
         if key not in self.writes and (latest or key not in self.loaded):
@@ -116,8 +122,23 @@ class Transaction:
             self.validated.add(key)
         return (yield from self.peek(key, latest))
 
+    def upload(self):
+        """Rule 8."""
+        pages = [key for key in self.writes if key not in NAMES and key[1] != DESCRIPTOR]
+        if "upload_unguarded" not in MUTANTS:
+            self.guards = {(id, DESCRIPTOR) for id in self.created}
+            self.world.intents |= self.guards
+        for key in pages:
+            if key[0] in self.created or "old_pages_direct" in MUTANTS:
+                yield
+                self.world.write(key, self.writes.pop(key))
+
     def commit(self):
         world = self.world
+        is_aborted = not self.guards <= world.intents or self.validated & world.intents
+        world.intents -= self.guards
+        if is_aborted:
+            return False
         stale = [key for key in self.validated if world.shown(key, world.current(key))[1] != self.loaded[key][1]]
         for key in stale:
             self.held[key] = world.current(key)
@@ -163,6 +184,7 @@ class Tree:
         if self.id is None and len(self.root) == FANOUT:
             self.id = self.name if "id_reused" in MUTANTS else next(self.txn.world.serial)
             self.txn.writes[self.id, DESCRIPTOR] = self.name
+            self.txn.created.append(self.id)
             self.root = self.store(self.store(self.root))
         self.root = yield from self.append(self.root, element)
 
@@ -245,6 +267,8 @@ def client(world):
                 replies.append((yield from execute(txn, *command)))
         except Corrupt:
             txn.writes, replies = {}, "corrupt"
+        if txn.writes and choose.random() < 0.5:
+            yield from txn.upload()
         yield
         lists = {name: world.visible(name) for name in NAMES}
         if txn.commit():
@@ -294,13 +318,13 @@ def collector(world, replica):
         if not (yield from end_collection(world, replica, id)):
             continue
         yield
-        for key in (key for key in local() if key[0] == id and key[1] != DESCRIPTOR):
-            txn = Transaction(world, replica)
-            if "absence_unvalidated" not in MUTANTS and (yield from txn.get((id, DESCRIPTOR))) is not None:
-                break
-            txn.writes[key] = None
+        pages = [key for key in local() if key[0] == id and key[1] != DESCRIPTOR]
+        txn = Transaction(world, replica)
+        if "absence_unvalidated" not in MUTANTS and (yield from txn.get((id, DESCRIPTOR))) is not None:
+            continue
+        for key in pages if txn.commit() else ():
             yield
-            txn.commit()
+            world.write(key, None)
 
 
 def disturb(world):
@@ -347,6 +371,8 @@ def simulate(world):
             disturb(world)
         elif draw < 0.035 and tasks:
             tasks.pop(choose.randrange(len(tasks)))               # a crash
+        elif draw < 0.045:
+            world.intents.clear()                                 # recovery, which may abort a live transaction
         elif not tasks or draw < 0.2 and len(tasks) < 4:
             tasks.append(collector(world, choose.choice(REPLICAS)) if choose.random() < 0.3 else client(world))
         else:
@@ -355,6 +381,7 @@ def simulate(world):
                 tasks.remove(task)
                 check_trees(world)
     world.expired.clear()
+    world.intents.clear()
     for _ in itertools.chain([None], collector(world, 0)):        # one pass, on a replica that misses nothing
         for key in list(world.history):
             world.held[0][key] = world.current(key)
@@ -371,9 +398,9 @@ def run(seed):
 
 
 CAUGHT_BY = {"path_not_written": 1, "counter_unchecked": 1, "mismatch_trusted": 1, "id_reused": 1, "copy_shares_pages": 1,
-             "empty_page_kept": 10, "rename_keeps_descriptor": 4, "descriptor_unvalidated": 12, "head_unvalidated": 1,
-             "head_not_confirmed": 10, "expired_head_kept": 1, "jump_ignored": 6, "absence_unvalidated": 12,
-             "only_descriptors": 1}
+             "empty_page_kept": 37, "rename_keeps_descriptor": 1, "descriptor_unvalidated": 12, "head_unvalidated": 6,
+             "head_not_confirmed": 35, "expired_head_kept": 6, "jump_ignored": 1, "absence_unvalidated": 1,
+             "only_descriptors": 1, "upload_unguarded": 5, "old_pages_direct": 1}
 
 if __name__ == "__main__":
     sys.exit(seeds.main(run, MUTANTS, CAUGHT_BY))

@@ -3,6 +3,7 @@
 #include "quorum/env/backpressure.h"
 
 #include "quorum/env/env.h"
+#include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
 enum {
@@ -25,6 +26,12 @@ bool disk_space_here(const struct env *env, bool deletes)
     return disk_space_at(env, env->options.self, deletes);
 }
 
+bool disk_space_is_new_page(const struct message *message)
+{
+    return message->type == MESSAGE_WRITE && message->write.versions[0].kind == VERSION_VALUE &&
+           message->write.replaced_count == 0 && key_is_page(message->key);
+}
+
 bool disk_space_refuses(const struct env *env, const struct message *message)
 {
     if (message->type == MESSAGE_WRITE || message->type == MESSAGE_HINT) {
@@ -34,7 +41,7 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
         /* A transaction is admitted by the replica that issues its intent, and must then finish. */
         bool small =
             written->kind != VERSION_VALUE || (written->flags & VERSION_TRANSACTIONAL) != 0;
-        return !disk_space_here(env, small);
+        return !disk_space_here(env, small && !disk_space_is_new_page(message));
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }

@@ -34,10 +34,9 @@ enum {
     FAILURES_MAX = 8,
     BATCH_PAGES = 64,
     BATCH_BYTES = 256 * 1024,
-    WEIGHT_BYTES =
-        16 * 1024,    /* A page counts once more for so many bytes, which its intent rewrites. */
-    PAGE_NS = 250000, /* The throttle: 4,000 pages per second. */
-    PAGE_URGENT_NS = 50000, /* The throttle while the disk is too full for writes. */
+    WEIGHT_BYTES = 64 * 1024, /* A page counts once more for so many bytes, which are read. */
+    PAGE_NS = 250000,         /* The throttle: 4,000 pages per second. */
+    PAGE_URGENT_NS = 50000,   /* The throttle while the disk is too full for writes. */
 };
 
 static void read_descriptor(struct page_reclaim *reclaim);
@@ -124,6 +123,8 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
     if (result->outcome == OUTCOME_DONE) {
         reclaim->all->env->stats.page_gc_pages_deleted += reclaim->pages_count;
         next_batch(reclaim);
+    } else if (result->blocker != QUORUM_MEMBER_NONE) {
+        end(reclaim, false /* is_complete */); /* The pages may still be arriving (rule 8). */
     } else {
         retry(reclaim);
     }
@@ -137,14 +138,15 @@ static void delete_pages(struct page_reclaim *reclaim)
 
     ASSERT(reclaim->pages_count > 0);
     if (!MUTANT(page_gc_absence_unvalidated)) {
-        accesses[count++] =
-            (struct txn_access){.read.key = page_key(step, &reclaim->id, PAGE_DESCRIPTOR)};
+        accesses[count++] = (struct txn_access){
+            .read.key = page_key(step, &reclaim->id, PAGE_DESCRIPTOR), .role = TXN_ROLE_GUARD};
     }
     for (uint32_t i = 0; i < reclaim->pages_count; i++) {
         accesses[count++] =
             (struct txn_access){.read.key = page_key(step, &reclaim->id, reclaim->pages[i]),
                                 .blind = true,
-                                .writes = true};
+                                .writes = true,
+                                .role = TXN_ROLE_DIRECT};
     }
     txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
                (struct txn_commit_waiter){on_pages_deleted, reclaim, 0});

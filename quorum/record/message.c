@@ -85,10 +85,14 @@ static bool write_has_payloads(const struct message_write *write)
 
 static bool txn_call_has_arguments(const struct message_txn_call *call)
 {
+    bool has_value = call->versions_count == 1 && call->versions->kind <= VERSION_VALUE &&
+                     !call->versions->payload_absent;
+
     switch (call->kind) {
+    case TXN_CALL_WRITE:
+        return has_value;
     case TXN_CALL_INTEND:
-        return call->decision.sequence != 0 && call->versions_count == 1 &&
-               call->versions->kind <= VERSION_VALUE && !call->versions->payload_absent;
+        return call->decision.sequence != 0 && has_value;
     case TXN_CALL_INQUIRE:
     case TXN_CALL_DECIDE:
         return call->decision.sequence != 0;

@@ -458,7 +458,7 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
     FIELD_STRUCT(5, txn_stamp, stamp)        /* What was read. */
     FIELD_NUMBER(6, bool, blind)             /* The key was not read. */
     FIELD_NUMBER(7, bool, sole)              /* The transaction has no other key. */
-    FIELD_LIST(8, version, versions, .max = 1) /* INTEND: the value to write. */
+    FIELD_LIST(8, version, versions, .max = 1) /* INTEND, WRITE: the value to write. */
     FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
     FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
     FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */)

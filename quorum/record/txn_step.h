@@ -48,6 +48,7 @@ enum txn_call_kind {
     TXN_CALL_INQUIRE,  /* Ask a coordinator for its decision. OUTCOME_CONFLICT: it has none. */
     TXN_CALL_DECIDE,   /* Rules 12 and 15: return a decision, by Paxos with the empty set. */
     TXN_CALL_REFRESH,  /* Return the replica's copy after it has merged a quorum read. */
+    TXN_CALL_WRITE,    /* Store a version on W replicas, without an intent. */
     TXN_CALL_KINDS,
 };
 
@@ -59,8 +60,8 @@ struct txn_reply {
     /* OUTCOME_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer
      * works on the transaction. */
     bool stale;
-    struct dot dot;   /* INTEND: the intent, whatever the outcome; zero if none was issued. */
-    uint64_t watch;   /* CONFIRM. */
+    struct dot dot; /* INTEND, WRITE: the version that was issued, whatever the outcome, or zero. */
+    uint64_t watch; /* CONFIRM. */
     uint32_t disk_us; /* How long that replica waited for its own disk. */
     /* READ: without its key. INQUIRE, DECIDE: `value` is the decision, and `live` is false if the
      * decision has been deleted. */

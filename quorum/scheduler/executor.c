@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/page.h"
 #include "quorum/scheduler/route.h"
 
 enum {
@@ -443,6 +444,23 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
     };
 }
 
+/* Rule 8 of model/collection_model.py: the pages of a new collection need no intents. */
+static enum txn_role role_of(const struct txn_executor *executor, const struct txn_access *access)
+{
+    struct collection_id id;
+    uint64_t number;
+
+    if (!access->blind || !page_key_parse(access->read.key, &id, &number)) {
+        return TXN_ROLE_ORDINARY;
+    }
+    const struct txn_view_entry *descriptor =
+        txn_view_find(executor->view, page_key(&executor->env->step, &id, PAGE_DESCRIPTOR));
+    if (descriptor == NULL || !descriptor->has_new_id || !descriptor->written) {
+        return TXN_ROLE_ORDINARY;
+    }
+    return number == PAGE_DESCRIPTOR ? TXN_ROLE_GUARD : TXN_ROLE_DIRECT;
+}
+
 static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
@@ -460,6 +478,11 @@ static void commit(struct txn_executor *executor)
             accesses[count++] = access_of(entry);
             written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
         }
+    }
+    /* Direct writes cost one more round, which a small commit would not win back. */
+    for (uint32_t i = 0; written_size >= executor->env->config->large_value_bytes && i < count;
+         i++) {
+        accesses[i].role = role_of(executor, &accesses[i]);
     }
     executor->accessed_count = count;
     if (count == 0) {

@@ -503,6 +503,13 @@ void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size
     view->entries[index].expected_size = size;
 }
 
+void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key)
+{
+    uint32_t index = index_of(view, descriptor_key);
+
+    view->entries[index].has_new_id = true;
+}
+
 const struct splices *txn_view_splices(const struct txn_view *view)
 {
     return view->splices;

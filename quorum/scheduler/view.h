@@ -85,6 +85,8 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
                                   const struct txn_stamp *stamp, bool *unchanged);
 /* Note that the stored value of a key that was not loaded has about `size` bytes. */
 void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size);
+/* Note that the program has just invented the collection id in the key of this descriptor. */
+void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key);
 /* Return the splices of the running program (txn_request.splices), or NULL. */
 const struct splices *txn_view_splices(const struct txn_view *view);
 /* Return the time of the transaction in Unix ms. It does not change during an execution. */
@@ -162,6 +164,7 @@ struct txn_view_entry {
     bool read;         /* A program depends on `base`, which must therefore be validated. */
     bool written;      /* A program has set (`live`) or deleted the key. */
     bool live;
+    bool has_new_id; /* See txn_view_note_new_id. */
 };
 
 /* A position in the history of a view. */

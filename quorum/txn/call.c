@@ -70,12 +70,12 @@ static void on_reply(struct forward *forward, uint16_t from, struct txn_reply *r
 {
     bool is_served = reply->outcome == OUTCOME_DONE || reply->outcome == OUTCOME_CONFLICT ||
                      reply->outcome == OUTCOME_BLOCKED;
-    bool has_intent = reply->dot.counter != 0;
+    bool has_written = reply->dot.counter != 0;
 
     if (forward_settle(forward, from,
-                       is_served    ? FORWARD_SERVED
-                       : has_intent ? FORWARD_FAILED
-                                    : FORWARD_REFUSED)) {
+                       is_served     ? FORWARD_SERVED
+                       : has_written ? FORWARD_FAILED
+                                     : FORWARD_REFUSED)) {
         reply->member = from;
         finish(forward, reply);
     }
@@ -91,7 +91,8 @@ static void on_answer(struct forward *forward, uint16_t from, const struct messa
     on_reply(forward, from, &reply);
 }
 
-/* An intent whose reply is lost is in no decision, so it has no effect. */
+/* An intent whose reply is lost is in no decision, so it has no effect. Nobody reads a direct write
+ * whose reply is lost, because its transaction fails. */
 static void on_end(struct forward *forward, enum forward_end end)
 {
     struct txn_reply reply = txn_reply_of(OUTCOME_NO_QUORUM);
@@ -115,7 +116,7 @@ static struct forward_plan plan_of(const struct env *env, const struct txn_call 
         .fullest = DISK_SPACE_FULL,
         .takes_any = true,
         .pinned = pinned,
-        .repeatable = !pinned && kind != TXN_CALL_INTEND,
+        .repeatable = !pinned && !txn_call_has_value(kind),
         .patience_ns = (call->deadline_ns - MIN(call->deadline_ns, env->now.ns)) / PATIENCE_SHARES,
     };
 }
@@ -129,7 +130,7 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
     uint8_t *copy = (uint8_t *)(open + 1);
 
     ASSERT(call->kind < TXN_CALL_KINDS);
-    ASSERT(call->kind != TXN_CALL_INTEND || call->access.writes);
+    ASSERT(!txn_call_has_value(call->kind) || call->access.writes);
     open->call = *call;
     open->waiter = waiter;
     access->read.key.data = memcpy(copy, key.data, key.size);

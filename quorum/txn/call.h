@@ -19,6 +19,12 @@ struct txn_call {
     int64_t wall_ms; /* Set by the receiver: the time of a remote caller, in Unix ms. */
 };
 
+/* Return true if a call of this kind carries `access.write`. Only one replica may serve it. */
+static inline bool txn_call_has_value(enum txn_call_kind kind)
+{
+    return kind == TXN_CALL_INTEND || kind == TXN_CALL_WRITE;
+}
+
 /* `on_reply` is called once, possibly before txn_call_start returns. The reply is borrowed. */
 struct txn_call_waiter {
     void (*on_reply)(void *context, uint64_t token, const struct txn_reply *reply);

@@ -5,7 +5,7 @@
  *         |              |                            ^
  *         +--------------+------- any failure --------+
  *
- * Each phase but DECIDING makes at most one call per key. */
+ * Each phase but DECIDING makes at most one call per key. Direct writes are part of PREPARING. */
 #include "quorum/txn/commit.h"
 
 #include "base/mutant.h"
@@ -55,7 +55,8 @@ struct transaction {
     struct txn_commit_waiter waiter;
     struct item *items;
     uint32_t count;
-    uint32_t *order, early_count;  /* See order_items. `order` is NULL unless `is_bulk`. */
+    uint32_t guards_count, direct_count;
+    uint32_t *order, early_count;  /* See order_items. `order` is NULL if there is no need. */
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
     struct txn_decision_waiter prepared;
     uint16_t first_partition; /* Of the first written key. */
@@ -212,10 +213,20 @@ static void extend_deadline(struct transaction *txn)
     const struct env *env = txn->protocol->env;
     uint64_t deadline_ns = MIN(env->now.ns + RESOLVE_TIMEOUT_MS * MS, env->drain_ns);
 
-    if (deadline_ns > txn->attempt.deadline_ns) {
+    if (deadline_ns > txn->attempt.deadline_ns && txn->decision != NULL) {
         txn->attempt.deadline_ns = deadline_ns;
         txn_decision_extend(txn->decision, deadline_ns);
     }
+}
+
+static bool needs_intent(const struct txn_access *access)
+{
+    return access->writes && access->role != TXN_ROLE_DIRECT;
+}
+
+static bool is_sole(const struct transaction *txn)
+{
+    return txn->count - txn->direct_count == 1;
 }
 
 static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
@@ -230,7 +241,7 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
     txn->disk_us = MAX(txn->disk_us, reply->disk_us);
     if (txn->phase == PREPARING) {
         item->member = reply->member;
-        item->dot = item->access.writes ? reply->dot : (struct dot){0};
+        item->dot = needs_intent(&item->access) ? reply->dot : (struct dot){0};
         item->watch = reply->watch;
         if (item->access.writes && reply->outcome == OUTCOME_DONE && reply->dot.counter == 0) {
             checked.outcome = OUTCOME_CONFLICT; /* No correct replica sends this. */
@@ -250,11 +261,14 @@ static void on_reply(void *context, uint64_t token, const struct txn_reply *repl
 /* Return the call that the phase makes for `item`, or TXN_CALL_KINDS if it makes none. */
 static enum txn_call_kind call_kind(const struct transaction *txn, const struct item *item)
 {
+    if (item->access.role == TXN_ROLE_DIRECT) {
+        return txn->phase == PREPARING ? TXN_CALL_WRITE : TXN_CALL_KINDS;
+    }
     if (txn->phase == PREPARING) {
         return item->access.writes ? TXN_CALL_INTEND : TXN_CALL_CONFIRM;
     }
     if (txn->phase == VALIDATING) {
-        bool validates = !item->access.writes && txn->count > 1 && !MUTANT(txn_no_validation);
+        bool validates = !item->access.writes && !is_sole(txn) && !MUTANT(txn_no_validation);
         return validates ? TXN_CALL_VALIDATE : TXN_CALL_KINDS;
     }
     if (item->watch != 0) {
@@ -271,13 +285,14 @@ static enum txn_call_kind call_kind(const struct transaction *txn, const struct 
     return txn->result.outcome == OUTCOME_DONE ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
 }
 
-static void call_item(struct transaction *txn, uint32_t index)
+/* Make the call of the phase for an item. Return its size_of, or 0 if it needs no call. */
+static uint64_t call_item(struct transaction *txn, uint32_t index)
 {
     struct item *item = &txn->items[index];
     struct txn_call call = {
         .kind = call_kind(txn, item),
         .access.read = item->access.read,
-        .sole = txn->count == 1,
+        .sole = is_sole(txn),
         .dot = item->dot,
         .watch = item->watch,
         .deadline_ns = txn->phase == RESOLVING
@@ -286,10 +301,12 @@ static void call_item(struct transaction *txn, uint32_t index)
     };
 
     if (call.kind == TXN_CALL_KINDS) {
-        return;
+        return 0;
+    }
+    if (txn_call_has_value(call.kind)) {
+        call.access = item->access;
     }
     if (call.kind == TXN_CALL_INTEND) {
-        call.access = item->access;
         call.decision = txn->decision->name;
     }
     item->watch = 0;
@@ -298,6 +315,7 @@ static void call_item(struct transaction *txn, uint32_t index)
     txn->in_flight_size += size_of(item);
     txn_call_start(&txn->protocol->calls, &call, item->member,
                    (struct txn_call_waiter){on_reply, txn, index});
+    return size_of(item);
 }
 
 /* -- The decision. */
@@ -340,7 +358,7 @@ static void propose(struct transaction *txn)
 {
     ASSERT(txn->result.outcome == OUTCOME_DONE);
     for (uint32_t i = 0; i < txn->count; i++) {
-        if (txn->items[i].access.writes) {
+        if (needs_intent(&txn->items[i].access)) {
             txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
         }
     }
@@ -351,17 +369,28 @@ static void propose(struct transaction *txn)
 
 /* -- The phases. */
 
-/* Put the large items of a bulk transaction first. They are mostly pages that nobody else uses, and
- * their head then has no intent while they are being sent. */
+enum stage { STAGE_GUARD, STAGE_EARLY, STAGE_LATE, STAGES };
+
+static enum stage stage_of(const struct item *item)
+{
+    if (item->access.role == TXN_ROLE_GUARD) {
+        return STAGE_GUARD;
+    }
+    bool is_early = item->access.role == TXN_ROLE_DIRECT || size_of(item) >= EARLY_SIZE;
+    return is_early ? STAGE_EARLY : STAGE_LATE;
+}
+
+/* Put the guards first, and then the direct writes and the large items. These are mostly pages that
+ * nobody else uses, and their head then has no intent while they are being sent. */
 static void order_items(struct transaction *txn)
 {
     uint32_t count = 0;
 
     txn->order = ARENA_ARRAY(&txn->attempt.arena, uint32_t, txn->count);
-    for (int is_early = 1; is_early >= 0; is_early--) {
+    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
         txn->early_count = count;
         for (uint32_t i = 0; i < txn->count; i++) {
-            if ((size_of(&txn->items[i]) >= EARLY_SIZE) == is_early) {
+            if (stage_of(&txn->items[i]) == stage) {
                 txn->order[count++] = i;
             }
         }
@@ -372,11 +401,14 @@ static void order_items(struct transaction *txn)
  * backward, so that a reader of the pages meets an intent before it has read many. */
 static uint32_t index_at(const struct transaction *txn, uint32_t position)
 {
-    if (txn->is_bulk && txn->phase == RESOLVING) {
+    if (txn->order == NULL) {
+        return position;
+    }
+    if (txn->phase == RESOLVING) {
         bool is_early = txn->early_count + position >= txn->count;
         position = is_early ? txn->count - 1 - position : txn->early_count + position;
     }
-    return txn->is_bulk ? txn->order[position] : position;
+    return txn->order[position];
 }
 
 /* Return the bytes that a bulk transaction may have in flight. A small request waits behind them in
@@ -387,6 +419,12 @@ static uint64_t window_size(const struct transaction *txn)
     uint64_t size = txn->protocol->env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR;
 
     return MAX(MAX(size, (uint64_t)WINDOW_SIZE_MIN) / txn->protocol->bulk_count, (uint64_t)1);
+}
+
+static bool awaits_guards(const struct transaction *txn)
+{
+    return txn->phase == PREPARING && txn->next == txn->guards_count && txn->in_flight > 0 &&
+           !MUTANT(page_upload_unguarded);
 }
 
 /* Start the calls that may be started. Return true if the phase has ended. */
@@ -402,8 +440,8 @@ static bool run_phase(struct transaction *txn)
         calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
     }
     pending_wake_at(env, &txn->attempt.pending, UINT64_MAX);
-    for (unsigned left = ITEMS_PER_RUN;
-         txn->next < txn->count && txn->in_flight < calls_max && txn->in_flight_size < size_max;
+    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max &&
+                                        txn->in_flight_size < size_max && !awaits_guards(txn);
          left--) {
         if (left == 0 || started_size >= size_max) {
             pending_wake_at(env, &txn->attempt.pending, env->now.ns + 1);
@@ -413,9 +451,7 @@ static bool run_phase(struct transaction *txn)
         if (failed) {
             txn->next = txn->count;
         } else {
-            uint32_t index = index_at(txn, txn->next++);
-            started_size += txn->phase == VALIDATING ? 0 : size_of(&txn->items[index]);
-            call_item(txn, index);
+            started_size += call_item(txn, index_at(txn, txn->next++));
         }
     }
     /* The reply follows the last resolution, so that the caller's next read finds no intent. */
@@ -469,11 +505,13 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
     const struct txn_record *write = &access->write;
 
     ASSERT(access->writes || !access->blind);
+    ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
     item.access.read = (struct txn_record){.key = arena_copy_bytes(arena, access->read.key),
                                            .live = access->read.live,
                                            .stamp = access->read.stamp};
     item.access.blind = access->blind;
     item.access.writes = access->writes;
+    item.access.role = access->role;
     item.access.replaced_size = access->writes ? access->replaced_size : 0;
     if (access->writes && write->live) {
         item.access.write = (struct txn_record){.live = true,
@@ -494,7 +532,7 @@ static void join_decision(struct transaction *txn)
         const struct txn_access *access = &txn->items[i].access;
         size += DECISION_ENTRY_SIZE + access->read.key.size +
                 MAX(access->write.value.size, size_of(&txn->items[i]));
-        first = first == NULL && access->writes ? access : first;
+        first = first == NULL && needs_intent(access) ? access : first;
     }
     if (first == NULL || txn->result.outcome != OUTCOME_DONE) {
         return;
@@ -514,7 +552,7 @@ static bool decision_fits(const struct env *env, const struct txn_access *access
     uint64_t size = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        size += accesses[i].writes ? DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
+        size += needs_intent(&accesses[i]) ? DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
     }
     return size <= MAX(env->config->max_value_bytes, (uint64_t)DECISION_SIZE_MIN);
 }
@@ -543,10 +581,12 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     for (uint32_t i = 0; i < count; i++) {
         txn->items[i] = item_of(&accesses[i], arena);
         size += size_of(&txn->items[i]);
+        txn->guards_count += accesses[i].role == TXN_ROLE_GUARD;
+        txn->direct_count += accesses[i].role == TXN_ROLE_DIRECT;
     }
     txn->is_bulk = size > TXN_BULK_SIZE;
-    if (txn->is_bulk) {
-        protocol->bulk_count++;
+    protocol->bulk_count += txn->is_bulk;
+    if (txn->is_bulk || txn->guards_count > 0) {
         order_items(txn);
     }
     join_decision(txn);

@@ -20,11 +20,21 @@ enum { TXN_DECIDE_OVERTIME_MS = 5000 };
 /* A commit that writes or replaces more bytes is a bulk commit, which is paced. */
 enum { TXN_BULK_SIZE = 256 * 1024 };
 
+/* How a key takes part in a commit (rules 7 and 8 of model/collection_model.py). */
+enum txn_role {
+    TXN_ROLE_ORDINARY,
+    TXN_ROLE_GUARD, /* An ordinary key that is prepared or confirmed before any direct write. */
+    /* A blind write without an intent. It is on W replicas before the decision, and can take effect
+     * even if the commit fails. No other transaction may be able to use the key. */
+    TXN_ROLE_DIRECT,
+};
+
 /* One key of a transaction. A key may occur only once in a transaction. */
 struct txn_access {
     struct txn_record read; /* As txn_read returned it. Only `key`, `live` and `stamp` are used. */
     bool blind;             /* The key was not read, so only `read.key` is used. Needs `writes`. */
     bool writes;
+    enum txn_role role;
     uint32_t replaced_size; /* For pacing: the size of the old value, as far as it is known. */
     /* The new state, if `writes`: `live` (false deletes), `type`, `value` and `expiry_ms`. */
     struct txn_record write;

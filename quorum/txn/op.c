@@ -177,8 +177,10 @@ static void begin_round(struct txn_op *op, const struct object *object)
     static const struct object EMPTY;
     struct round *round = &op->round;
     /* The issuer has admitted the transaction, which must then finish. */
-    const struct round_write write = {
-        .message = op->write, .sequence = op->sequence, .small = true};
+    const struct round_write write = {.message = op->write,
+                                      .sequence = op->sequence,
+                                      .small =
+                                          op->write == NULL || !disk_space_is_new_page(op->write)};
 
     if (op->has_sent) {
         round_renumber(round);

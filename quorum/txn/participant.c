@@ -40,7 +40,7 @@ static void finish(struct txn_op *op, enum outcome outcome)
     struct service *service = service_of(op);
     struct txn_participant *participant = service->participant;
 
-    ASSERT(service->reply.dot.counter == 0 || service->call.kind == TXN_CALL_INTEND);
+    ASSERT(service->reply.dot.counter == 0 || txn_call_has_value(service->call.kind));
     txn_watch_end(participant->watches, service->call.watch);
     if (outcome != OUTCOME_DONE) {
         txn_watch_end(participant->watches, service->reply.watch);
@@ -259,6 +259,35 @@ static void serve_intend(struct txn_op *op, const struct object *object)
     txn_op_round(op, TXN_ROUND_INTENT, message, on_intent_acked);
 }
 
+static void on_stored(struct txn_op *op, const struct object *object)
+{
+    (void)object;
+    finish(op, OUTCOME_DONE);
+}
+
+/* A direct write: issue at once the version that the commit of an intent would leave. */
+static void serve_write(struct txn_op *op, const struct object *object)
+{
+    struct service *service = service_of(op);
+    const struct txn_record *write = &service->call.access.write;
+    enum outcome admitted = txn_op_admit(op, !write->live);
+    struct version version = {.kind = write->live ? VERSION_VALUE : VERSION_TOMBSTONE,
+                              .type = write->type,
+                              .expiry_ms = write->expiry_ms,
+                              .payload = write->value};
+
+    if (is_blocked(service, object)) {
+        conflict(op);
+    } else if (admitted != OUTCOME_DONE) {
+        finish(op, admitted);
+    } else {
+        rank_assign(&version, intent_rank(op, object));
+        struct message *message = txn_op_issue(op, object, version, NULL, 0);
+        service->reply.dot = message->write.versions[0].dot;
+        txn_op_round(op, TXN_ROUND_ACKS, message, on_stored);
+    }
+}
+
 /* -- Keys that are only read. */
 
 /* Rules 5 and 21. Any intent may rank below the version that was written back. The responses are
@@ -318,12 +347,6 @@ static void on_validate_read(struct txn_op *op, const struct object *object)
 
 /* -- Resolution. */
 
-static void on_resolved(struct txn_op *op, const struct object *object)
-{
-    (void)object;
-    finish(op, OUTCOME_DONE);
-}
-
 /* Commit the intent, or tell the other replicas that it is gone. Return false, without an effect,
  * if this replica does not know the intent. */
 static bool commit_intent(struct txn_op *op, const struct object *object)
@@ -344,7 +367,7 @@ static bool commit_intent(struct txn_op *op, const struct object *object)
         write->repair.obsolete = &service->call.dot;
         write->repair.obsolete_count = 1;
     }
-    txn_op_round(op, TXN_ROUND_ACKS, write, on_resolved);
+    txn_op_round(op, TXN_ROUND_ACKS, write, on_stored);
     return true;
 }
 
@@ -360,7 +383,7 @@ static void on_commit_read(struct txn_op *op, const struct object *object)
     if (repair->repair.versions_count == 0) {
         finish(op, OUTCOME_DONE);
     } else {
-        txn_op_round(op, TXN_ROUND_ACKS, repair, on_resolved);
+        txn_op_round(op, TXN_ROUND_ACKS, repair, on_stored);
     }
 }
 
@@ -429,7 +452,7 @@ static void serve_decide(struct txn_participant *participant, struct forward_ori
 static bool is_overloaded(const struct txn_participant *participant, enum txn_call_kind kind)
 {
     size_t most = MAX(4 * (size_t)participant->env->config->requests_max, (size_t)OPS_MIN);
-    bool begins = kind <= TXN_CALL_CONFIRM || kind == TXN_CALL_REFRESH;
+    bool begins = kind <= TXN_CALL_CONFIRM || kind >= TXN_CALL_REFRESH;
 
     return begins &&
            (participant->ops->count >= most || participant->watches->count >= TXN_WATCHES_MAX);
@@ -461,6 +484,8 @@ void txn_participant_serve(void *context, struct forward_origin caller, const st
         txn_op_round(op, TXN_ROUND_READ, NULL, serve_read);
     } else if (call->kind == TXN_CALL_INTEND) {
         txn_op_load(op, serve_intend);
+    } else if (call->kind == TXN_CALL_WRITE) {
+        txn_op_load(op, serve_write);
     } else if (call->kind == TXN_CALL_CONFIRM) {
         txn_op_round(op, TXN_ROUND_READ, NULL, on_confirm_read);
     } else if (call->kind == TXN_CALL_VALIDATE) {

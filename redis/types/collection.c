@@ -261,6 +261,7 @@ static void write_records(struct collection *collection)
         collection->id = collection_id_make(slot, random, data_random(call));
         collection->has_id = true;
         write_descriptor(call, &collection->id, key);
+        txn_view_note_new_id(call->context->view, key_of_page(collection, PAGE_DESCRIPTOR));
     }
     page_head_begin(&start, has_pages ? &collection->id : NULL);
     page_head_put_ttls(&start, &collection->ttls);

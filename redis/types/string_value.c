@@ -9,7 +9,7 @@ enum {
     BLOCK_SIZE = 1024,
     /* A small write replaces the aligned window around it, and cuts that out of a larger extent. */
     WINDOW_SIZE = TREE_PAGE_SIZE,
-    /* Each page costs an intent and a resolution, so a large write makes larger extents. The first
+    /* Each page costs a replicated write, so a large write makes larger extents. The first
      * small write to one rewrites it, which must not cost more than three small writes. */
     EXTENT_SIZE_MAX = 32 * 1024,
     /* Up to this size, rewriting one record is cheaper than writing a head and a page. */

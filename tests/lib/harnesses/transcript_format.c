@@ -343,7 +343,7 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         [TXN_CALL_CONFIRM] = "confirm", [TXN_CALL_VALIDATE] = "validate",
         [TXN_CALL_UNWATCH] = "unwatch", [TXN_CALL_COMMIT] = "commit",
         [TXN_CALL_ABORT] = "abort",     [TXN_CALL_INQUIRE] = "inquire about",
-        [TXN_CALL_DECIDE] = "decide",
+        [TXN_CALL_DECIDE] = "decide",   [TXN_CALL_WRITE] = "write",
     };
 
     switch (message->type) {

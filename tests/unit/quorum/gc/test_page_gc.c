@@ -496,6 +496,131 @@ TEST(new_pages_of_a_live_collection_cause_no_check)
     txn_cluster_free(cluster);
 }
 
+/* -- Direct writes. */
+
+/* Begin to create the collection "a", with direct writes of its pages. */
+static const struct outcome_of *upload(struct txn_cluster *cluster, uint16_t node,
+                                       uint32_t pages_count)
+{
+    const struct collection_id id = new_id(cluster, "a");
+    struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, pages_count + 2);
+
+    for (uint32_t i = 0; i < pages_count; i++) {
+        accesses[i] = put(page_key(&cluster->arena, &id, i + 1), VALUE_STRING, bytes_of("page"));
+        accesses[i].role = TXN_ROLE_DIRECT;
+    }
+    accesses[pages_count] = put_head(cluster, &id, "a");
+    accesses[pages_count + 1] = put_descriptor(cluster, &id, "a");
+    accesses[pages_count + 1].role = TXN_ROLE_GUARD;
+    return txn_cluster_commit(cluster, node, accesses, pages_count + 2);
+}
+
+static bool is_about_page(const struct envelope *e)
+{
+    return key_is_page(e->message->key) && !is_about_descriptor(e);
+}
+
+static unsigned page_writes_count;
+
+static enum fate count_page_writes(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    page_writes_count += is_about_page(e) && e->message->type == MESSAGE_WRITE;
+    return FATE_DELIVER;
+}
+
+TEST(a_new_page_is_sent_to_each_replica_once_and_so_is_its_delete)
+{
+    for (uint16_t node = 0; node < 4; node++) { /* One of them is no replica. */
+        struct txn_cluster *cluster = cluster_of(4);
+        page_writes_count = 0;
+        txn_cluster_filter(cluster, count_page_writes);
+        ck_assert(upload(cluster, node, 10)->ok);
+        txn_cluster_run(cluster, LATE_MS);
+        ck_assert_uint_eq(pages_on(cluster, third), 11);
+        ck_assert_uint_eq(page_writes_count, 2 * 10);
+
+        ck_assert(set(cluster, third, "a", NULL)->ok);
+        txn_cluster_run(cluster, PROMPT_MS);
+        ck_assert_uint_eq(page_writes_count, 4 * 10);
+        expect_no_pages(cluster);
+    }
+}
+
+static enum fate park_pages(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    return is_about_page(e) ? FATE_PARK : drop_reports(cluster, e);
+}
+
+TEST(a_head_is_not_committed_before_its_pages_are_on_a_quorum)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    txn_cluster_filter(cluster, park_pages);
+    const struct outcome_of *outcome = upload(cluster, first, 3);
+    txn_cluster_run(cluster, LATE_MS);
+    ck_assert(!outcome->done);
+    ck_assert(!peek(cluster, third, "a")->record.live);
+
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, LATE_MS);
+    ck_assert(outcome->ok);
+    ck_assert_uint_eq(pages_on(cluster, third), 4);
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_failures, 0);
+    txn_cluster_free(cluster);
+}
+
+static enum fate park_a(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return is_about_a(e) ? FATE_PARK : FATE_DELIVER;
+}
+
+TEST(the_pages_of_a_coordinator_that_dies_before_its_decision_are_collected)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    txn_cluster_filter(cluster, park_a);
+    ck_assert(!upload(cluster, second, 3)->done);
+    txn_cluster_run(cluster, LATE_MS);
+    ck_assert_uint_eq(pages_on(cluster, third), 3);
+    txn_cluster_kill(cluster, second, true /* noticed */);
+    txn_cluster_run(cluster, LATE_MS);
+
+    ck_assert_uint_eq(pages_on(cluster, first), 0);
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
+static enum fate park_descriptor(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return is_about_descriptor(e) ? FATE_PARK : FATE_DELIVER;
+}
+
+TEST(new_pages_leave_the_disk_reserve_alone)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    /* Only the third replica knows yet that it is short of space. */
+    quorum_set_disk_space(cluster->nodes[third].quorum, third, DISK_SPACE_LOW);
+    ck_assert(upload(cluster, first, 3)->ok);
+    ck_assert_uint_eq(pages_on(cluster, third), 1); /* The descriptor. */
+
+    txn_cluster_filter(cluster, park_descriptor);
+    const struct outcome_of *outcome = upload(cluster, first, 3);
+    for (uint16_t i = 0; i < 3; i++) {
+        quorum_set_disk_space(cluster->nodes[i].quorum, second, DISK_SPACE_LOW);
+        quorum_set_disk_space(cluster->nodes[i].quorum, third, DISK_SPACE_LOW);
+    }
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 100);
+    ck_assert(outcome->done);
+    ck_assert_int_eq(outcome->outcome, OUTCOME_DISK_FULL);
+    ck_assert_uint_eq(pages_on(cluster, first), 4);
+    txn_cluster_free(cluster);
+}
+
 /* -- Other work. */
 
 TEST(active_expiry_skips_the_pages_of_its_slot)
@@ -623,6 +748,23 @@ static bool the_descriptor_is_not_yet_resolved(struct txn_cluster *cluster)
     return stays_whole(cluster);
 }
 
+static enum fate park_descriptor_of_second(const struct txn_cluster *cluster,
+                                           const struct envelope *e)
+{
+    bool is_hidden = is_about_descriptor(e) && (e->from == second || e->to == second);
+    return is_hidden ? FATE_PARK : drop_reports(cluster, e);
+}
+
+static bool the_intent_of_a_new_descriptor_is_slow(struct txn_cluster *cluster)
+{
+    txn_cluster_filter(cluster, park_descriptor_of_second);
+    const struct outcome_of *outcome = upload(cluster, second, 2);
+    txn_cluster_run(cluster, PROMPT_MS);
+    bool is_whole = stays_whole(cluster);
+    ck_assert(outcome->ok);
+    return is_whole;
+}
+
 static bool a_replica_is_late_to_expire_the_head(struct txn_cluster *cluster)
 {
     create(cluster, "a", 2, 100);
@@ -664,6 +806,7 @@ static const struct {
     {the_head_is_not_yet_resolved, MUTANT_page_gc_head_unvalidated},
     {the_head_has_not_yet_replaced_a_string, MUTANT_page_gc_head_not_confirmed},
     {the_descriptor_is_not_yet_resolved, MUTANT_page_gc_absence_unvalidated},
+    {the_intent_of_a_new_descriptor_is_slow, MUTANT_page_upload_unguarded},
     {a_replica_is_late_to_expire_the_head, MUTANT_page_gc_expired_head_kept},
     {the_clocks_jump_and_are_corrected, MUTANT_page_gc_jump_ignored},
     {the_first_attempt_of_every_replica_fails, MUTANT_page_gc_no_retry},
@@ -700,6 +843,10 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head,
           a_replica_that_becomes_responsible_collects_what_it_had_left_to_another,
           new_pages_of_a_live_collection_cause_no_check, active_expiry_skips_the_pages_of_its_slot,
+          a_new_page_is_sent_to_each_replica_once_and_so_is_its_delete,
+          a_head_is_not_committed_before_its_pages_are_on_a_quorum,
+          the_pages_of_a_coordinator_that_dies_before_its_decision_are_collected,
+          new_pages_leave_the_disk_reserve_alone,
           more_page_tombstones_than_the_queue_holds_are_collected,
           a_replica_that_missed_many_pages_needs_one_more_attempt,
           each_scenario_passes_and_fails_with_its_mutant)
