@@ -375,6 +375,11 @@ bool collection_get(struct collection *collection, struct bytes key, struct byte
     return true;
 }
 
+void collection_lend(struct collection *collection, struct bytes bytes)
+{
+    tree_lend(collection->tree, bytes);
+}
+
 bool collection_put(struct collection *collection, struct bytes key, struct bytes value)
 {
     admit(collection, key, value);

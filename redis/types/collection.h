@@ -72,6 +72,8 @@ NORETURN void collection_fail_corrupt(struct collection *collection);
 
 /* Return true if an element has `key`, and then set `*value` unless `value` is NULL. */
 bool collection_get(struct collection *collection, struct bytes key, struct bytes *value);
+/* Call tree_lend. */
+void collection_lend(struct collection *collection, struct bytes bytes);
 /* Insert or replace an element. Return true if it is new. */
 bool collection_put(struct collection *collection, struct bytes key, struct bytes value);
 /* Remove an element. Return true if it existed. */

@@ -348,9 +348,11 @@ static void write_extents(struct string_value *string, struct extent data)
 
 /* ---- Writing ---- */
 
-static void move_to_extents(struct string_value *string)
+/* `lent` is passed to collection_lend. */
+static void move_to_extents(struct string_value *string, struct bytes lent)
 {
     string->extents = collection_create_for(string->call, &string->key, VALUE_PAGED_STRING);
+    collection_lend(string->extents, lent);
     collection_set_expiry(string->extents, string->key.value.expiry_ms);
     string->size = 0;
     write_extents(string, (struct extent){.bytes = string->key.value.bytes});
@@ -381,7 +383,7 @@ void string_value_write(struct string_value *string, uint64_t offset, struct byt
     ASSERT(size <= STRING_END_MAX);
     if (string->extents == NULL &&
         (size > REWRITTEN_SIZE_MAX || size >= large_size(string->call))) {
-        move_to_extents(string);
+        move_to_extents(string, (struct bytes){0});
     }
     (string->extents == NULL ? write_record : write_extents)(string, data);
 }
@@ -409,6 +411,6 @@ void string_value_put(struct data_call *call, const struct data_key *key)
         return;
     }
     struct string_value string = string_value_of(call, key);
-    move_to_extents(&string);
+    move_to_extents(&string, key->value.bytes);
     string_value_save(&string, NULL);
 }

@@ -19,7 +19,8 @@ struct tree {
     struct removed_page *removed; /* Since the last save. */
     /* All that are or were in a node in memory, except those that a save has removed. */
     struct tree_overflow *overflows;
-    struct buf page; /* The page that is being written. */
+    struct buf page;   /* The page that is being written. */
+    struct bytes lent; /* See tree_lend. */
     /* The leaf of the last lookup, or NULL after a change, and the rank of its first element. */
     const struct tree_node *recent;
     uint64_t recent_first;
@@ -65,11 +66,17 @@ static void visit_overflows(struct tree *tree, const struct tree_node *node,
     }
 }
 
-/* Return a copy of `bytes` as a key or value of a node. */
+void tree_lend(struct tree *tree, struct bytes bytes)
+{
+    tree->lent = bytes;
+}
+
+/* Return `bytes` as a key or value of a node. They are copied unless they have been lent. */
 static struct bytes text_new(struct tree *tree, struct bytes bytes)
 {
     if (bytes.size <= TREE_INLINE_MAX) {
-        return arena_copy_bytes(tree->arena, bytes);
+        bool is_lent = (uintptr_t)bytes.data - (uintptr_t)tree->lent.data < tree->lent.size;
+        return is_lent ? bytes : arena_copy_bytes(tree->arena, bytes);
     }
     struct tree_overflow *overflow = arena_alloc(tree->arena, sizeof(*overflow));
     uint8_t *data = arena_alloc(tree->arena, bytes.size);

@@ -68,6 +68,9 @@ bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank);
  * about `ahead` further elements, or of earlier ones if `ahead` is negative. */
 struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead);
 
+/* Promise that `bytes` stay valid and unchanged for as long as the tree is used. The functions
+ * below then need not copy a part of them. */
+void tree_lend(struct tree *tree, struct bytes bytes);
 /* Insert a copy of an element by its key, or replace the value. Return true if the key is new. */
 bool tree_put(struct tree *tree, struct element element);
 /* Insert a copy of an element before `rank`, which is at most tree_count. All keys of the tree must
