@@ -6,10 +6,15 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 
-/* Run the pure function of `call` over the result of a read. Return false, without a reply, if it
- * needs a transaction. Set `has_missed` if it has asked for a key that is absent. */
-static bool apply(const struct call *call, const struct op_result *result, struct reply *reply,
-                  bool *has_missed)
+struct applied {
+    bool is_done;           /* If false, there is no reply, and the call needs a transaction. */
+    bool has_missed;        /* The function has asked for a key that is absent. */
+    uint64_t expected_size; /* Of that transaction's reply; 0 if it is unknown. */
+};
+
+/* Run the pure function of `call` over the result of a read. */
+static struct applied apply(const struct call *call, const struct op_result *result,
+                            struct reply *reply)
 {
     struct clients *clients = call->clients;
     const struct txn_value value = {
@@ -24,8 +29,7 @@ static bool apply(const struct call *call, const struct op_result *result, struc
 
     data.argv = command_args_unpack(&clients->arena, buf_bytes(&call->args), &data.argc);
     bool is_done = data_execute_fetched(&data);
-    *has_missed = context.misses > 0;
-    return is_done;
+    return (struct applied){is_done, context.misses > 0, context.expected_size};
 }
 
 void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses)
@@ -46,17 +50,34 @@ void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses
     }
 }
 
+static void on_turn(struct call *call)
+{
+    read_again_as_transaction(call, 1 /* hits */, 0 /* misses */);
+}
+
+void read_pages(struct call *call, uint64_t size)
+{
+    if (!call_await_turn(call, size, on_turn)) {
+        on_turn(call);
+    }
+}
+
 static void on_read(struct call *call, uint32_t part, const struct op_result *result)
 {
     struct reply reply = call_reply(call);
-    bool has_missed;
 
     ASSERT(part == 0);
-    if (call_reply_if_refused(call, &reply) || !outcome_check(&reply, result, false) ||
-        apply(call, result, &reply, &has_missed)) {
+    if (call_reply_if_refused(call, &reply) || !outcome_check(&reply, result, false)) {
         call_finish(call);
+        return;
+    }
+    const struct applied applied = apply(call, result, &reply);
+    if (applied.is_done) {
+        call_finish(call);
+    } else if (result->found) {
+        read_pages(call, applied.expected_size);
     } else {
-        read_again_as_transaction(call, result->found, !result->found);
+        read_again_as_transaction(call, 0 /* hits */, 1 /* misses */);
     }
 }
 
@@ -66,13 +87,14 @@ static bool rejects_arguments(struct invocation *in)
 {
     const struct op_result missing = {.found = false};
     struct buf ignored;
-    bool failed = false, has_missed;
+    bool failed = false;
     struct reply trial = {.buf = &ignored, .resp = in->call->resp, .failed = &failed};
 
     buf_init(&ignored, CLIENTS_BUF_SIZE_MAX);
-    bool is_done = apply(in->call, &missing, &trial, &has_missed);
+    const struct applied applied = apply(in->call, &missing, &trial);
     buf_release(&ignored);
-    return is_done && failed && !has_missed && apply(in->call, &missing, &in->reply, &has_missed);
+    return applied.is_done && failed && !applied.has_missed &&
+           apply(in->call, &missing, &in->reply).is_done;
 }
 
 static enum run start_read(struct invocation *in, bool checks_arguments)

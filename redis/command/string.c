@@ -22,18 +22,11 @@ static void reply_value(struct reply *reply, const struct op_result *result)
     }
 }
 
-static void get_pages(struct call *call)
-{
-    read_again_as_transaction(call, 1 /* hits */, 0 /* misses */);
-}
-
 static void on_get(struct call *call, uint32_t part, const struct op_result *result)
 {
     ASSERT(part == 0);
     if (result->outcome == OUTCOME_DONE && result->type == VALUE_PAGED_STRING) {
-        if (!call_await_turn(call, string_value_peek_size(result->value), get_pages)) {
-            get_pages(call);
-        }
+        read_pages(call, string_value_peek_size(result->value));
         return;
     }
     struct reply reply = call_reply(call);

@@ -403,12 +403,6 @@ bool call_claim(struct call *call, uint64_t size)
     return answer == BUDGET_GRANTED;
 }
 
-void call_unclaim(struct call *call, uint64_t size)
-{
-    ASSERT(call->claim.size >= size);
-    budget_shrink(&call->claim, call->claim.size - size);
-}
-
 bool call_keep_bytes(struct call *call, uint64_t size)
 {
     if (call->kept_bytes + size > call->clients->options->client_output_max_bytes) {

@@ -122,11 +122,9 @@ void call_free(struct call *call);
 /* Count `size` bytes toward the buffers of the call's connection until the call finishes. This is
  * for what a call keeps of its request, because a blocked call can keep that for any time. */
 void call_count_request(struct call *call, uint64_t size);
-/* Take `size` more bytes from the memory budget, until call_unclaim or the end of the call. Return
- * false, and note the reason in the call, if the budget refuses. */
+/* Take `size` more bytes from the memory budget, until the end of the call. Return false, and note
+ * the reason in the call, if the budget refuses. */
 MUST_CHECK bool call_claim(struct call *call, uint64_t size);
-/* Give back `size` bytes of call_claim. */
-void call_unclaim(struct call *call, uint64_t size);
 /* Claim `size` bytes for the reply, like call_claim. Also return false if all such bytes together
  * would exceed client-output-max-bytes. */
 MUST_CHECK bool call_keep_bytes(struct call *call, uint64_t size);

@@ -171,6 +171,12 @@ void data_check_output_size(struct data_call *call, size_t more)
     }
 }
 
+void data_expect_output(struct data_call *call, size_t size)
+{
+    call->context->expected_size = size;
+    data_check_output_size(call, size);
+}
+
 /* Return the bytes that an execution holds besides its view and the buffer of call->reply. */
 static uint64_t memory_of(const struct data_context *context)
 {

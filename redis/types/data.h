@@ -86,6 +86,7 @@ struct data_context {
     uint32_t skipped_count;   /* Commands that did not run because their script is unknown. */
     uint64_t script_size;     /* Bytes that the running script holds. */
     uint64_t claimed;         /* The memory of the execution is counted again above this size. */
+    uint64_t expected_size;   /* Of the last data_expect_output. */
     uint32_t work;            /* Units of data_charge since the last suspension. */
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */
@@ -174,6 +175,9 @@ struct arena *data_arena(const struct data_call *call);
 void data_reserve(struct data_call *call, uint64_t size);
 /* Abort the transaction if `more` bytes of reply would exceed client-output-max-bytes. */
 void data_check_output_size(struct data_call *call, size_t more);
+/* Call data_check_output_size before the pages for `size` bytes of the reply are read. A pipelined
+ * read of many bytes then waits for its client before it becomes a transaction. */
+void data_expect_output(struct data_call *call, size_t size);
 /* Allocate `count` items in data_arena, for an array whose size depends on the size of a
  * collection. If data_arena would outgrow its limit, abort the transaction instead. */
 void *data_alloc_array(struct data_call *call, uint64_t count, size_t item_size);

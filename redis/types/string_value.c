@@ -237,7 +237,7 @@ void string_value_reply_range(const struct string_value *string, uint64_t offset
     struct data_call *call = string->call;
 
     if (string->extents != NULL || call->context->view != NULL) {
-        data_check_output_size(call, size);
+        data_expect_output(call, size);
     }
     reply_bulk_begin(call->reply, size);
     string_value_read(string, offset, size, call->reply->buf);

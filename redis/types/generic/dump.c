@@ -51,7 +51,7 @@ void apply_dump(struct data_call *call)
         rdb_put_string(out, key.value.bytes);
     } else if (key.value.type == VALUE_PAGED_STRING) {
         const struct string_value string = string_value_of(call, &key);
-        data_check_output_size(call, string.size);
+        data_expect_output(call, string.size);
         rdb_object_put_type(out, VALUE_STRING);
         rdb_put_length(out, string.size);
         string_value_read(&string, 0, string.size, out);

@@ -85,9 +85,26 @@ def a_pipeline_reads_more_than_the_output_limit(binary):
         keys = [f"k{i}" for i in range(48)]
         client.pipeline([("COPY", "k", key) for key in keys])
         check(client.pipeline([("GET", key) for key in keys]) == [value] * len(keys), "the values of many keys")
+        check(client.pipeline([("GETRANGE", key, 1, -1) for key in keys]) == [value[1:]] * len(keys), "their ranges")
+        check(all(value in dump for dump in client.pipeline([("DUMP", key) for key in keys])), "their dumps")
         with cluster[0].connect(60) as leaving:
             leaving.send(b"".join(encode("GET", key) for key in keys))
             wait_until(lambda: b"cmd=get" in client.call("CLIENT", "LIST"), "the reads have begun")
+
+
+def a_client_that_does_not_read_holds_few_values(binary):
+    value, keys = value_of(4 * LARGE), [f"k{i}" for i in range(16)]
+    with Cluster(binary, 1, {"client-pause-bytes": LARGE // 4}) as cluster, cluster[0].connect(60) as client:
+        check_equal(client.pipeline([("SET", key, value) for key in keys]), ["OK"] * len(keys), "SET")
+        with cluster[0].connect(60) as slow:
+            slow.send(b"".join(encode("GET", key) + encode("GETRANGE", key, 0, -1) for key in keys))
+            held = 0
+            for _ in range(2 * len(keys)):
+                for _ in range(3):  # Each of these transactions gives the others time to run.
+                    check_equal(client.call("GETRANGE", keys[0], 0, 0), value[:1], "GETRANGE")
+                    held = max(held, int(client.info("everything")["client_memory_buffers"]))
+                check(slow.read() == value, "the client receives each value in the end")
+            check(held < 4 * len(value), f"the connections held {held} bytes")
 
 
 def an_oversized_reply_is_an_error(cluster):
@@ -219,7 +236,8 @@ def body():
             a_stalled_reader_does_not_delay_shutdown,
         ], cluster)
     run_claims([a_deleted_value_leaves_no_record], given)
-    run_claims([a_pipeline_reads_more_than_the_output_limit, restored_and_imported_strings_are_ordinary_strings,
+    run_claims([a_pipeline_reads_more_than_the_output_limit, a_client_that_does_not_read_holds_few_values,
+                restored_and_imported_strings_are_ordinary_strings,
                 records_of_any_size_reach_a_replica_that_was_down], given.ringfort)
 
 
