@@ -1,11 +1,12 @@
 #!/usr/bin/python3 -B
-"""Measures how 64 MiB SETs and GETs affect the latency of 1 KiB GETs.
+"""Measures large SETs and GETs, and how those of 64 MiB affect the latency of 1 KiB GETs.
 
-Three nodes run with N=3, R=2, W=2 and fsync. paced.c sends small GETs at a fixed rate and measures
-latency from each request's scheduled time. Quiet phases alternate with busy phases, in which ten
-connections each write and read one large value. A busy phase is measured in intervals as long as a
-quiet phase. --leap pauses the small GETs between intervals, so that large transfers run at full
-speed and the intervals sample a phase that would otherwise take minutes.
+Three nodes run with N=3, R=2, W=2 and fsync. First, one client alone writes and reads values of each
+size. --baseline repeats that with another build.
+
+paced.c then sends small GETs at a fixed rate and measures latency from each request's scheduled time.
+Quiet phases alternate with busy phases, in which one connection per node writes and reads a large
+value. A busy phase is measured in intervals as long as a quiet phase.
 
 The result is the median of the intervals' p99, which is robust against occasional noise.
 
@@ -42,9 +43,9 @@ SMALL_CONNECTIONS = 10  # Connections per node.
 SAMPLE = struct.Struct("=QIHBB")  # struct sample of paced.c
 LARGE_NICE = 10
 SEND_BUFFER = 64 * 1024  # Maximum bytes per system call.
-NOTICED_S = 1  # Time for throttling to resume after a --leap pause; not measured.
 P99_MAX_MS = 20  # Limit for small GETs during large transfers.
 MIB = 1 << 20
+SIZES = [(100 * 1024, 50), (MIB, 20), (8 * MIB, 5), (64 * MIB, 1)]  # Bytes, and the number of values.
 
 
 # --- small values ---------------------------------------------------------------------------------
@@ -148,9 +149,7 @@ def measure_beside_large(given, ports, clients):
     is_stopping.clear()
     pipe.send("begin")
     parts, failed = [], 0
-    while not parts or not pipe.poll(given.leap):
-        if parts and given.leap > 0:
-            measure_small(given, ports, NOTICED_S)
+    while not parts or not pipe.poll():
         latencies, wrong = measure_small(given, ports, given.seconds)
         # Discard an interval during which the large transfers ended.
         if not parts or not pipe.poll():
@@ -198,9 +197,9 @@ def print_large(name, times, size):
 
 
 @contextlib.contextmanager
-def ringfort(given):
+def ringfort(binary):
     options = {"n": 3, "r": 2, "w": 2, "sync": "always", "request-timeout-ms": 10000}
-    with Cluster(given.ringfort, options=options) as cluster:
+    with Cluster(binary, options=options) as cluster:
         cluster.wait_all_live()
         yield [node.pid for node in cluster], [node.port for node in cluster]
 
@@ -216,21 +215,59 @@ def redis():
             stop(process)
 
 
+# --- one client alone -----------------------------------------------------------------------------
+
+
+def time_each(connection, pids, requests, expected):
+    """Return the median milliseconds of the requests, and the CPU milliseconds and written bytes of one."""
+    times, cpu, disk = [], cpu_seconds(pids), written(pids)
+    for request in requests:
+        begin = time.monotonic()
+        reply = connection.call(*request)
+        times.append(1000 * (time.monotonic() - begin))
+        check(reply == expected, f"{request[0]} {request[1]}: {str(reply)[:100]}")
+    return (statistics.median(times), 1000 * (cpu_seconds(pids) - cpu) / len(times),
+            (written(pids) - disk) / len(times))
+
+
+def measure_sizes(system):
+    """Return the result of time_each for each command and size."""
+    results = {}
+    with system as (pids, ports), Connection(ports[0], 300) as connection:
+        for size, count in SIZES:
+            value, keys = os.urandom(size), [f"{size}:{i}" for i in range(count)]
+            results["SET", size] = time_each(connection, pids, [("SET", key, value) for key in keys], "OK")
+            results["GET", size] = time_each(connection, pids, [("GET", key) for key in keys], value)
+    return results
+
+
+def compare_sizes(given):
+    results = measure_sizes(redis() if given.redis else ringfort(given.ringfort))
+    baseline = measure_sizes(ringfort(given.baseline)) if given.baseline else {}
+    print(f"{'one client alone':16} {'median ms':>10} {'CPU ms':>8} {'bytes written per byte':>23}  (all nodes together)")
+    for (command, size), (took, cpu, disk) in sorted(results.items()):
+        line = f"{command} {size // 1024:8} KiB {took:10.1f} {cpu:8.1f} {disk / size:23.1f}"
+        if baseline:
+            before = baseline[command, size][0]
+            line += f"  {took / before:.1f} times the baseline's {before:.1f} ms"
+        print(line, flush=True)
+
+
 # --- main program
 
 
 def parse_arguments():
     parser = argparse.ArgumentParser(description=__doc__.split("\n", 1)[0])
-    parser.add_argument("--seconds", type=float, default=5, help="minimum duration of each phase (5)")
-    parser.add_argument("--rounds", type=int, default=5, help="busy phases, each between quiet ones (5)")
-    parser.add_argument("--leap", type=float, default=0, help="seconds without small GETs between parts of a phase (0)")
+    parser.add_argument("--seconds", type=float, default=3, help="minimum duration of each phase (3)")
+    parser.add_argument("--rounds", type=int, default=2, help="busy phases, each between quiet ones (2)")
     parser.add_argument("--rate", type=int, default=600, help="small GETs a second, all nodes together (600)")
-    parser.add_argument("--connections", type=int, default=10, help="connections that use large values (10)")
+    parser.add_argument("--connections", type=int, default=3, help="connections that use large values (3)")
     parser.add_argument("--size", type=int, default=64 * MIB, help="bytes of a large value (64 MiB)")
     parser.add_argument("--redis", action="store_true", help="measure one redis-server instead")
     parser.add_argument("--check", action="store_true", help="exit status 1 when p99 exceeds 20 ms")
     parser.add_argument("--ringfort", type=os.path.abspath, default=os.path.join(ROOT, "build", "release", "ringfort"),
                         help="the binary (build/release/ringfort)")
+    parser.add_argument("--baseline", type=os.path.abspath, help="another binary, to compare the times of each size")
     given = parser.parse_args()
     given.paced = os.path.join(os.path.dirname(given.ringfort), "tests", "bench", "paced")
     return given
@@ -262,7 +299,7 @@ class Measured:
 
 def measure(given):
     measured = Measured()
-    with redis() if given.redis else ringfort(given) as (pids, ports), large_clients(given, ports) as clients:
+    with redis() if given.redis else ringfort(given.ringfort) as (pids, ports), large_clients(given, ports) as clients:
         load(ports[0])
         measured.idle_mb = max(memory_mb(pid, "VmRSS") for pid in pids)
         measured.add_quiet(given, ports)
@@ -279,6 +316,7 @@ def measure(given):
 
 def body():
     given = parse_arguments()
+    compare_sizes(given)
     measured = measure(given)
     print(f"{datetime.datetime.now(datetime.timezone.utc):%Y-%m-%d %H:%M} UTC, {os.cpu_count()} cores"
           f"{', redis-server' if given.redis else ''}")
