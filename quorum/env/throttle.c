@@ -147,6 +147,12 @@ void throttle_begin(struct env *env, struct throttle_stream *stream)
     note_own_work(env);
 }
 
+bool throttle_delays_clients(struct env *env)
+{
+    note_own_work(env);
+    return is_recent(env, env->throttle.slowed_ns, NO_SLOW_MS);
+}
+
 void throttle_end(struct throttle_stream *stream, uint64_t units)
 {
     units = MIN(units, (uint64_t)UINT32_MAX); /* The size may come from a peer. */

@@ -99,6 +99,9 @@ bool throttle_permits(struct env *env, struct throttle_stream *stream, uint64_t 
 void throttle_begin(struct env *env, struct throttle_stream *stream);
 /* Correct that charge, now that the step is known to have `units`. A failed step need not end. */
 void throttle_end(struct throttle_stream *stream, uint64_t units);
+/* Record a step of work that a client awaits, which therefore has no rate. Return true if any
+ * member has had a slow window lately. The steps should then be small. */
+bool throttle_delays_clients(struct env *env);
 /* Return the units that one step should have, at most `units_max`. Steps shrink with the rate,
  * because a client that arrives during a step waits for all of it. */
 uint32_t throttle_step_units(const struct env *env, uint32_t units_max);

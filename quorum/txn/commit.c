@@ -11,6 +11,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/throttle.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
 
@@ -23,7 +24,8 @@ enum {
     /* The transactions with more keys share this many calls, so that they do not fill the links. */
     LARGE_CALLS_MAX = 2048,
     WINDOW_SIZE_MIN = 128 * 1024, /* See window_size. */
-    WINDOW_QUEUE_DIVISOR = 512,
+    WINDOW_QUEUE_DIVISOR = 64,
+    WINDOW_YIELD_DIVISOR = 8,
     SMALL_ITEM_DIVISOR = 32,
     EARLY_SIZE = 16 * 1024,    /* See order_items. */
     ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
@@ -412,12 +414,15 @@ static uint32_t index_at(const struct transaction *txn, uint32_t position)
 }
 
 /* Return the bytes that a bulk transaction may have in flight. A small request waits behind them in
- * the links and in the storage batch, so the window is small. It does not follow the measured round
- * trips, which the bulk transactions of other nodes lengthen. All those of this node share it. */
+ * the links and in the storage batch, so the window shrinks while any member has slow clients. It
+ * does not follow the measured round trips, which the bulk transactions of other nodes lengthen.
+ * All those of this node share it. */
 static uint64_t window_size(const struct transaction *txn)
 {
-    uint64_t size = txn->protocol->env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR;
+    struct env *env = txn->protocol->env;
+    uint64_t size = env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR;
 
+    size /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
     return MAX(MAX(size, (uint64_t)WINDOW_SIZE_MIN) / txn->protocol->bulk_count, (uint64_t)1);
 }
 

@@ -1,6 +1,7 @@
 #include "redis/command/dispatch.h"
 
 #include "quorum/quorum.h"
+#include "quorum/txn/commit.h"
 #include "redis/acl/acl.h"
 #include "redis/activity/activity.h"
 #include "redis/command/admin/acl.h"
@@ -975,14 +976,16 @@ void dispatch_resume(struct call *call)
     }
 }
 
-/* Report the latency of a command that accesses data, and does not wait for other clients. */
+/* Report the latency of a command that accesses data, and does not wait for other clients. The time
+ * of a large value says nothing about the load. */
 static void report_latency(const struct call *call, uint64_t took_us)
 {
     const unsigned data = COMMAND_READ | COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_NO_SLOWLOG;
     struct quorum *quorum = clients_quorum(call->clients);
 
     if (quorum != NULL && (call->command->traits & data) != 0 &&
-        call->command->path != PATH_BLOCKING) {
+        call->command->path != PATH_BLOCKING &&
+        MAX(call->value_bytes, (uint64_t)call->request_size) <= TXN_BULK_SIZE) {
         quorum_observe_latency(quorum, took_us);
     }
 }

@@ -825,10 +825,11 @@ TEST(a_read_of_an_absent_key_conflicts_with_a_delete_that_its_replica_missed)
     txn_cluster_free(cluster);
 }
 
-/* Each message takes 50 ms, so the commit takes many times its timeout. */
+/* Each message takes 50 ms, so the commit takes many times its timeout. After the first window,
+ * another member reports slow clients. */
 TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
 {
-    enum { PAGES = 32, SIZE = 64 * 1024 };
+    enum { PAGES = 40, SIZE = 64 * 1024, WINDOW_PAGES = 16 };
     struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
     struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, PAGES);
     const struct bytes value = {arena_alloc_zero(&cluster->arena, SIZE), SIZE};
@@ -843,6 +844,7 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
     }
     txn_cluster_filter(cluster, park_all);
     cluster->timeout_ms = 500;
+    cluster->config.peer_queue_max_bytes = 64 << 20;
     const struct outcome_of *outcome = txn_cluster_begin_commit(cluster, A, accesses, PAGES);
     for (unsigned round = 0; round < 100; round++) {
         size_t size = 0;
@@ -853,7 +855,14 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
                         ? e->message->write.versions[0].payload.size
                         : 0;
         }
-        ck_assert_uint_le(size, 3 * SIZE);
+        if (round == 0) {
+            ck_assert_uint_eq(size / SIZE, WINDOW_PAGES);
+            throttle_on_message(
+                &cluster->nodes[A].quorum->env, B,
+                &(struct message){.type = MESSAGE_THROTTLE, .throttle.is_slow = true});
+        } else {
+            ck_assert_uint_le(size, 3 * SIZE);
+        }
         sent_size += size;
         txn_cluster_deliver_parked(cluster);
     }
