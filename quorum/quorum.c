@@ -23,6 +23,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     env_init(&quorum->env, config, options, (struct dispatcher){message_dispatch, quorum});
     vnode_layer_init(&quorum->vnode, &quorum->env);
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
+    quorum->notifier.feeds.intents = &quorum->vnode.intents;
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
     tracker_init(&quorum->tracker, &quorum->notifier.feeds);
     fence_init(&quorum->fence, &quorum->vnode);

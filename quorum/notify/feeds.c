@@ -8,20 +8,28 @@
 #include "quorum/env/send.h"
 #include "quorum/notify/tracking_event.h"
 #include "quorum/record/key.h"
+#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
 
-enum { RECENT_COUNT = 32768, LEASE_EXTRA_MS = 500, LEASE_MIN_MS = 1500 };
+static const uint64_t MS = 1000000;
+
+enum {
+    RECENT_COUNT = 32768,
+    LEASE_MIN_MS = 1500,
+    INTENT_AGE_MS = 500, /* An older intent counts as a change. */
+    INTENTS_CHECK_MS = 50,
+};
 
 struct feed {
     struct list link;
-    struct timer timer; /* Ends a feed whose member no longer pings. */
+    struct timer timer; /* Expires a feed whose member no longer pings, and later frees it. */
     uint16_t member;
     uint64_t id;
     uint64_t received, sent;   /* The sequence numbers of the last messages. */
     struct map keys, prefixes; /* Sets of hashes. */
     uint64_t prefix_sizes;     /* Bit n: a prefix of n bytes was added. */
-    bool is_broken;
+    bool is_broken, is_expired;
     bool has_targets; /* Clients of this node rely on the invalidations that the member relays. */
 };
 
@@ -34,7 +42,7 @@ struct recent_change {
 
 uint64_t feed_lease_ns(const struct env *env)
 {
-    return MAX(env->config->peer_alive_ms + LEASE_EXTRA_MS, (uint32_t)LEASE_MIN_MS) * 1000000ULL;
+    return MAX(env->config->peer_alive_ms + FEED_PING_MS, (uint32_t)LEASE_MIN_MS) * MS;
 }
 
 uint64_t feed_prefix_hash(struct bytes name, size_t size)
@@ -84,8 +92,7 @@ static void remove_keys(struct feeds *feeds, struct feed *feed)
     map_release(&feed->keys);
 }
 
-/* The feed stays until its member has noticed, so that the clients of `has_targets` drop their
- * caches only after the member has stopped relying on it. */
+/* The feed stays until its member has noticed. */
 static void break_feed(struct feeds *feeds, struct feed *feed)
 {
     feed->is_broken = true;
@@ -118,14 +125,24 @@ static bool raise_event(struct feeds *feeds, struct tracking_event event)
     return io->tracking != NULL && io->tracking(io->context, &event);
 }
 
+/* The clients of `has_targets` drop their caches twice: when the feed expires, and when its member
+ * can no longer be serving reads that rely on it. */
 static void on_timer(void *context, struct timer *timer)
 {
+    struct feeds *feeds = context;
+    struct env *env = feeds->env;
     struct feed *feed = CONTAINER_OF(timer, struct feed, timer);
     bool has_targets = feed->has_targets;
 
-    free_feed(context, feed);
+    if (feed->is_expired || !has_targets) {
+        free_feed(feeds, feed);
+    } else {
+        feed->is_broken = feed->is_expired = true;
+        remove_keys(feeds, feed);
+        timer_set(env->timers, timer, env->now.ns + feed_lease_ns(env) + FEED_PING_MS * MS);
+    }
     if (has_targets) {
-        (void)raise_event(context, (struct tracking_event){.kind = TRACKING_SOURCE_LOST});
+        (void)raise_event(feeds, (struct tracking_event){.kind = TRACKING_SOURCE_LOST});
     }
 }
 
@@ -133,7 +150,7 @@ static void renew(struct feeds *feeds, struct feed *feed)
 {
     struct env *env = feeds->env;
 
-    timer_set(env->timers, &feed->timer, env->now.ns + 2 * feed_lease_ns(env));
+    timer_set(env->timers, &feed->timer, env->now.ns + feed_lease_ns(env));
 }
 
 static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
@@ -163,7 +180,19 @@ static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
     }
 }
 
+void feeds_on_member_down(struct feeds *feeds, uint16_t member)
+{
+    struct feed *feed = list_empty(&feeds->all) ? NULL : feeds->by_member[member];
+
+    if (feed != NULL && !feed->is_expired) {
+        feed->is_broken = true;
+        timer_set(feeds->env->timers, &feed->timer, feeds->env->now.ns);
+    }
+}
+
 /* -- Requests. */
+
+static void report_old_intents(struct feeds *feeds);
 
 static struct feed *largest_feed(const struct feeds *feeds)
 {
@@ -236,6 +265,7 @@ static void on_request(struct feeds *feeds, struct feed *feed, const struct mess
     switch (request->kind) {
     case TRACK_PING:
         renew(feeds, feed);
+        report_old_intents(feeds);
         send_item(feeds, feed,
                   (struct message_feed){
                       .kind = FEED_PONG, .hash = request->hash, .number = request->number});
@@ -365,14 +395,29 @@ static void remember(struct feeds *feeds, uint64_t hash, const struct key_state 
     };
 }
 
-void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object *before,
-                     const struct object *after)
+static void report(struct feeds *feeds, struct bytes key, struct message_feed change)
 {
     uint16_t partition = partition_of_key(feeds->env, key);
 
+    change.hash = hash_xxh3(key);
+    remember(feeds, change.hash, &change.state);
+    LIST_FOR (item, &feeds->all) {
+        struct feed *feed = CONTAINER_OF(item, struct feed, link);
+        bool has_prefix = matches_prefix(feeds, feed, key) && is_in_service(feeds, partition);
+        change.key = has_prefix ? key : (struct bytes){NULL, 0};
+        if (!feed->is_broken &&
+            (has_prefix || map_get(&feed->keys, scrambled(feeds, change.hash)) != NULL)) {
+            send_item(feeds, feed, change);
+        }
+    }
+}
+
+void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object *before,
+                     const struct object *after)
+{
     ASSERT(!list_empty(&feeds->all));
     if (key_is_range_tombstone(key)) {
-        on_flush(feeds, partition, before, after);
+        on_flush(feeds, partition_of_key(feeds->env, key), before, after);
         return;
     }
     if (key_is_internal(key)) {
@@ -382,20 +427,37 @@ void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object 
     if (key_state_equal(&was, &is)) {
         return;
     }
-    struct message_feed change = {.kind = FEED_CHANGE, .hash = hash_xxh3(key)};
+    struct message_feed change = {.kind = FEED_CHANGE};
     /* A repair can lower the rank. Such a change must not pass for that of a replica that lags. */
     if (key_state_supersedes(&is, &was)) {
         change.state = is;
         change.is_final = is_final(&was, &is, after);
     }
-    remember(feeds, change.hash, &change.state);
-    LIST_FOR (item, &feeds->all) {
-        struct feed *feed = CONTAINER_OF(item, struct feed, link);
-        bool has_prefix = matches_prefix(feeds, feed, key) && is_in_service(feeds, partition);
-        change.key = has_prefix ? key : (struct bytes){NULL, 0};
-        if (!feed->is_broken &&
-            (has_prefix || map_get(&feed->keys, scrambled(feeds, change.hash)) != NULL)) {
-            send_item(feeds, feed, change);
+    report(feeds, key, change);
+}
+
+/* The transaction of an old intent may have been acknowledged, and a partition can keep its
+ * outcome from this replica for any time. Reads wait for the intent, so one report is enough. */
+static void report_old_intents(struct feeds *feeds)
+{
+    const struct list *head = &feeds->intents->intents;
+    uint64_t now_ns = feeds->env->now.ns, reported = feeds->intent_serial;
+
+    if (intent_index_oldest_ns(feeds->intents) < INTENT_AGE_MS * MS ||
+        now_ns < feeds->intents_check_ns) {
+        return;
+    }
+    feeds->intents_check_ns = now_ns + INTENTS_CHECK_MS * MS;
+    for (struct list *item = head->prev; item != head; item = item->prev) {
+        const struct intent_entry *entry = CONTAINER_OF(item, struct intent_entry, link);
+        if (entry->serial <= reported) {
+            return;
+        }
+        if (now_ns - entry->since_ns >= INTENT_AGE_MS * MS) {
+            feeds->intent_serial = MAX(feeds->intent_serial, entry->serial);
+            if (!key_is_internal(entry->key)) {
+                report(feeds, entry->key, (struct message_feed){.kind = FEED_CHANGE});
+            }
         }
     }
 }

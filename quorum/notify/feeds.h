@@ -16,9 +16,11 @@
 #include "quorum/record/message.h"
 
 struct env;
+struct intent_index;
 struct vnodes;
 
 enum {
+    FEED_PING_MS = 500,
     FEED_PREFIX_SIZE_MAX = 63, /* A replica compares only this many bytes of a prefix. */
     FEED_PREFIXES_MAX = 16384, /* The distinct prefixes of one feed. */
     FEED_KEY_SIZE = 40,        /* What one key counts toward tracking-table-max-bytes. */
@@ -27,6 +29,9 @@ enum {
 struct feeds {
     struct env *env;
     struct vnodes *vnodes;
+    const struct intent_index *intents;
+    uint64_t intent_serial;    /* The intents up to this one have been reported as changes. */
+    uint64_t intents_check_ns; /* They are not searched again before this time. */
     struct list all;
     struct feed **by_member;
     struct recent_change *recent; /* By the hash of the key. NULL without feeds. */
@@ -37,13 +42,15 @@ struct feeds {
     void *context;
 };
 
-/* Initialize without feeds. The owner then sets `send_local` and `context`. */
+/* Initialize without feeds. The owner then sets `intents`, `send_local` and `context`. */
 void feeds_init(struct feeds *feeds, struct vnodes *vnodes);
 /* Free all feeds, without sending anything. */
 void feeds_release(struct feeds *feeds);
 /* Handle MESSAGE_TRACK. If the keys of all feeds exceed tracking-table-max-bytes, the largest feed
  * breaks. */
 void feeds_on_message(struct feeds *feeds, uint16_t from, const struct message *message);
+/* End the feed of a member whose connection has closed. */
+void feeds_on_member_down(struct feeds *feeds, uint16_t member);
 /* Report that a record is about to change from `before` to `after`. There must be a feed. */
 void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object *before,
                      const struct object *after);

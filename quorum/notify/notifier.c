@@ -176,6 +176,7 @@ void notifier_on_member_down(struct notifier *notifier, uint16_t member)
         }
     }
     ASSERT(notifier->member_bytes[member] == 0);
+    feeds_on_member_down(&notifier->feeds, member);
 }
 
 /* Return the value with the highest rank, or NULL if the record has none. */

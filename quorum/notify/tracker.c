@@ -234,7 +234,7 @@ static void on_timer(void *context, struct timer *timer)
         }
     }
     if (env->now.ns >= tracker->ping_ns) {
-        tracker->ping_ns = env->now.ns + TRACKER_PING_MS * MS;
+        tracker->ping_ns = env->now.ns + FEED_PING_MS * MS;
         send_to_all(tracker, ping(tracker));
     }
     timer_set(env->timers, timer, tracker->ping_ns);
@@ -645,7 +645,7 @@ void tracker_start(struct tracker *tracker)
         tracker->has_keys = mem_alloc_zero(env->options.partitions_count, sizeof(bool));
     }
     tracker->is_started = true;
-    tracker->ping_ns = env->now.ns + TRACKER_PING_MS * MS;
+    tracker->ping_ns = env->now.ns + FEED_PING_MS * MS;
     timer_set(env->timers, &tracker->timer, tracker->ping_ns);
     open_links(tracker);
 }

@@ -8,7 +8,7 @@
  *        | <------------------------------------- PONG |   all earlier changes have been reported
  *
  * The guarantee: if a replica that has answered a read changes the key afterwards, the tracker
- * reports that change or a loss, within the lease of a feed plus TRACKER_PING_MS. The events
+ * reports that change or a loss, within the lease of a feed plus FEED_PING_MS. The events
  * (tracking_event.h) go to quorum_io.tracking, which may call this module. Only tracker_poll,
  * tracker_on_message and the timers raise events.
  *
@@ -24,8 +24,6 @@
 
 struct env;
 struct feeds;
-
-enum { TRACKER_PING_MS = 500 };
 
 struct tracker {
     struct env *env;
@@ -60,7 +58,7 @@ void tracker_start(struct tracker *tracker);
 /* Close all feeds, and forget all keys and prefixes. The tracker must be started. */
 void tracker_stop(struct tracker *tracker);
 /* Return the number of a new round. Once tracker_synced_round has reached it, every live member has
- * handled the earlier calls. That takes at most the lease of a feed plus TRACKER_PING_MS. */
+ * handled the earlier calls. That takes at most the lease of a feed plus FEED_PING_MS. */
 uint64_t tracker_sync(struct tracker *tracker);
 /* Return the last round that has ended. */
 uint64_t tracker_synced_round(const struct tracker *tracker);

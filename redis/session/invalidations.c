@@ -262,6 +262,11 @@ void invalidations_on_reply(struct tracking_client *client, const struct call *c
     }
 }
 
+void invalidations_send_last(struct tracking_client *client)
+{
+    deliver(client, (struct bytes){NULL, 0});
+}
+
 void invalidations_discard(struct tracking_client *client)
 {
     LIST_FOR_SAFE (item, after, &client->held) {

@@ -36,6 +36,8 @@ bool invalidations_drop(struct tracking_client *client, struct bytes key,
 void invalidations_on_reply(struct tracking_client *client, const struct call *call);
 /* Free the held invalidations of a client. */
 void invalidations_discard(struct tracking_client *client);
+/* Tell the client's REDIRECT target to drop everything, without waiting for any reply. */
+void invalidations_send_last(struct tracking_client *client);
 /* Record that the client's REDIRECT target is gone, and tell a client that uses RESP3. */
 void invalidations_break_redirect(struct tracking_client *client);
 /* Write one message to the target of a REDIRECT. `names` has strings in the form of

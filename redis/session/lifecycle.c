@@ -80,7 +80,7 @@ void lifecycle_detach(struct session *session)
     login_detach(session);
     pubsub_unsubscribe_all(session);
     routing_detach(session);
-    tracking_disable(session);
+    tracking_detach(session);
     session->closing = true;
     session_remove(session);
 }

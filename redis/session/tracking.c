@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "quorum/notify/tracker.h"
 #include "redis/session/call.h"
+#include "redis/session/hold.h"
 #include "redis/session/invalidations.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/session.h"
@@ -541,6 +542,19 @@ void tracking_disable(struct session *session)
     mem_free(client);
     session->tracking.client = NULL;
     stop_if_unused(session->clients);
+}
+
+/* A Redis server that stops also closes the target, and clients watch only that connection. */
+void tracking_detach(struct session *session)
+{
+    struct tracking_client *client = session->tracking.client;
+
+    if (client != NULL && client->options.target != 0 && !client->is_redirect_broken &&
+        client_id_member(client->options.target) != clients_view(session->clients)->self &&
+        hold_is_draining(session->clients)) {
+        invalidations_send_last(client);
+    }
+    tracking_disable(session);
 }
 
 void tracking_set_caching(struct session *session)

@@ -118,6 +118,8 @@ MUST_CHECK bool tracking_enable(struct session *session, const struct tracking_o
                                 const struct bytes *prefixes, uint32_t count);
 /* Turn tracking off, if it is on. */
 void tracking_disable(struct session *session);
+/* Turn tracking off for a session that has closed. */
+void tracking_detach(struct session *session);
 /* Make the next command an exception to OPTIN or OPTOUT. Tracking must be on. */
 void tracking_set_caching(struct session *session);
 /* Return false if the other members already report all that the clients have enabled. Otherwise

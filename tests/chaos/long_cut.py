@@ -5,6 +5,8 @@
 
 TCP retransmits after 0.2, 0.6, 1.4, 3, 6.2, 12.6 and 25.4 s. A node that relied on retransmission
 would stay disconnected for 11 s after this partition, and for a minute after a longer one.
+
+The node must also tell a client with a cache to drop everything while it is cut off.
 """
 
 import os
@@ -33,12 +35,25 @@ def serves(node):
         link.close()
 
 
+def track(node):
+    """Return a connection that tracks the key, and the one that receives its invalidations."""
+    reader, target = node.link(60), node.link(60)
+    target_id = target.call("CLIENT", "ID")
+    target.call("SUBSCRIBE", "__redis__:invalidate")
+    check(reader.call("CLIENT", "TRACKING", "ON", "REDIRECT", target_id) == "OK", "tracking is on")
+    wait_until(lambda: reader.call("GET", "key") is None, "the key is read")
+    return reader, target
+
+
 def main():
     enter_user_namespace()
     with Cluster(os.path.abspath(sys.argv[1]), 3) as cluster:
         isolated, other = cluster.nodes[:2]
+        reader, target = track(isolated)
         cluster.apply_cuts({pair: "drop" for pair in ((0, 1), (0, 2), (1, 0), (2, 0))})
         wait_until(lambda: not serves(isolated), "the node that is cut off refuses")
+        check(target.read()[:2] == [b"message", b"__redis__:invalidate"], "the cache is invalidated")
+        reader.close()
         time.sleep(CUT_S)  # The duration of the partition is the fault under test.
         check(serves(other), "the others serve")
         cluster.apply_cuts({})
