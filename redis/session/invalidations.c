@@ -2,6 +2,7 @@
 #include "redis/session/invalidations.h"
 
 #include "base/mutant.h"
+#include "base/refbuf.h"
 #include "quorum/notify/tracker.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
@@ -13,6 +14,7 @@ enum {
     HELD_COUNT_MAX = 2048,            /* Of one client. */
     HELD_SIZE_MAX = 32 * 1024 * 1024, /* Of all clients. */
     NAMES_SIZE = 64 * 1024,           /* A message with this many bytes takes no further key. */
+    SHARED_SIZE_MIN = 2048,
 };
 
 struct held {
@@ -23,13 +25,17 @@ struct held {
 
 /* ---- Messages ---- */
 
-static void push(struct session *session, struct buf *message)
+/* Send `message`, followed by `share` unless that is NULL, and release `message`. */
+static void push(struct session *session, struct buf *message, struct refbuf *share)
 {
     const struct clients_io *io = &session->clients->io;
+    struct publication rest = {.share = share};
 
-    if (output_reserve_message(session, message->size)) {
-        output_push_message(session, io->keep(io->context, buf_bytes(message)),
-                            &(struct publication){.share = NULL});
+    if (share != NULL) { /* output_push_message adds the last CRLF. */
+        rest.message = (struct bytes){share->buf.data, share->buf.size - strlen("\r\n")};
+    }
+    if (output_reserve_message(session, message->size + rest.message.size)) {
+        output_push_message(session, io->keep(io->context, buf_bytes(message)), &rest);
     }
     buf_release(message);
 }
@@ -52,7 +58,20 @@ static void reply_names(struct reply *reply, struct bytes names)
     }
 }
 
-void invalidations_push(struct session *target, struct bytes names)
+/* An array of strings is the same in RESP2 and RESP3. */
+struct refbuf *invalidations_share(struct bytes names)
+{
+    struct buf encoded;
+
+    if (names.size < SHARED_SIZE_MIN) {
+        return NULL;
+    }
+    buf_init(&encoded, CLIENTS_BUF_SIZE_MAX);
+    reply_names(&(struct reply){.buf = &encoded, .resp = 2}, names);
+    return refbuf_from_buf(&encoded);
+}
+
+static void push_names(struct session *target, struct bytes names, struct refbuf *share)
 {
     struct buf message;
     struct reply reply = {.buf = &message, .resp = target->resp};
@@ -69,8 +88,15 @@ void invalidations_push(struct session *target, struct bytes names)
         reply_push(&reply, 2);
         reply_bulk_text(&reply, "invalidate");
     }
-    reply_names(&reply, names);
-    push(target, &message);
+    if (share == NULL) {
+        reply_names(&reply, names);
+    }
+    push(target, &message, share);
+}
+
+void invalidations_push(struct session *target, struct bytes names)
+{
+    push_names(target, names, NULL);
 }
 
 void invalidations_break_redirect(struct tracking_client *client)
@@ -84,24 +110,24 @@ void invalidations_break_redirect(struct tracking_client *client)
         reply_push(&reply, 2);
         reply_bulk_text(&reply, "tracking-redir-broken");
         reply_integer(&reply, (int64_t)client->options.target);
-        push(client->session, &message);
+        push(client->session, &message, NULL);
     }
 }
 
-static void deliver(struct tracking_client *client, struct bytes names)
+static void deliver(struct tracking_client *client, struct bytes names, struct refbuf *share)
 {
     struct clients *clients = client->session->clients;
     uint64_t target = client->options.target, member = client_id_member(target);
 
     if (target == 0) {
         if (client->session->resp > 2) {
-            invalidations_push(client->session, names);
+            push_names(client->session, names, share);
         }
         return;
     }
     struct session *local = sessions_find_client(clients, target);
     if (local != NULL) {
-        invalidations_push(local, names);
+        push_names(local, names, share);
     } else if (client->is_redirect_broken || member == clients_view(clients)->self) {
         invalidations_break_redirect(client);
     } else {
@@ -110,7 +136,7 @@ static void deliver(struct tracking_client *client, struct bytes names)
     }
 }
 
-static void put_name(struct buf *names, struct bytes key)
+void invalidations_put_name(struct buf *names, struct bytes key)
 {
     struct key_parts parts;
 
@@ -149,25 +175,33 @@ static struct call *newest_call(const struct session *session, struct bytes key)
     return NULL;
 }
 
+static size_t size_of(const struct invalidation *invalidation)
+{
+    return invalidation->key.size > 0 ? invalidation->key.size : invalidation->names.size;
+}
+
 static void hold(struct tracking_client *client, struct call *call,
                  const struct invalidation *invalidation)
 {
-    struct bytes key = invalidation->key;
+    size_t size = size_of(invalidation);
 
-    if (key.size == 0 && !list_empty(&client->held)) {
+    if (size == 0 && !list_empty(&client->held)) {
         const struct held *last = CONTAINER_OF(client->held.prev, struct held, link);
-        if (last->invalidation.key.size == 0 && last->call == call) {
+        if (size_of(&last->invalidation) == 0 && last->call == call) {
             return;
         }
     }
-    struct held *held = mem_alloc(sizeof(*held) + key.size);
+    struct held *held = mem_alloc(sizeof(*held) + size);
     *held = (struct held){.call = call, .invalidation = *invalidation};
-    if (key.size > 0) {
-        held->invalidation.key.data = memcpy(held + 1, key.data, key.size);
+    held->invalidation.share = NULL;
+    if (invalidation->key.size > 0) {
+        held->invalidation.key.data = memcpy(held + 1, invalidation->key.data, size);
+    } else if (size > 0) {
+        held->invalidation.names.data = memcpy(held + 1, invalidation->names.data, size);
     }
     list_push_back(&client->held, &held->link);
     client->held_count++;
-    client->session->clients->tracking->held_size += sizeof(*held) + key.size;
+    client->session->clients->tracking->held_size += sizeof(*held) + size;
     if (call != NULL) {
         call->tracking.holds_invalidations = true;
     }
@@ -176,7 +210,7 @@ static void hold(struct tracking_client *client, struct call *call,
 static void free_held(struct tracking_client *client, struct held *held)
 {
     client->held_count--;
-    client->session->clients->tracking->held_size -= sizeof(*held) + held->invalidation.key.size;
+    client->session->clients->tracking->held_size -= sizeof(*held) + size_of(&held->invalidation);
     list_remove(&held->link);
     mem_free(held);
 }
@@ -191,8 +225,9 @@ void invalidations_send(struct tracking_client *client, const struct invalidatio
         MUTANT(tracking_overtakes_reply)) {
         struct buf names;
         buf_init(&names, CLIENTS_BUF_SIZE_MAX);
-        put_name(&names, invalidation->key);
-        deliver(client, buf_bytes(&names));
+        invalidations_put_name(&names, invalidation->key);
+        deliver(client, names.size > 0 ? buf_bytes(&names) : invalidation->names,
+                invalidation->share);
         buf_release(&names);
     } else if (client->held_count < HELD_COUNT_MAX &&
                session->clients->tracking->held_size < HELD_SIZE_MAX) {
@@ -228,14 +263,15 @@ static void deliver_first(struct tracking_client *client, struct list *ready)
     LIST_FOR_SAFE (item, after, ready) {
         struct held *held = CONTAINER_OF(item, struct held, link);
         if (held->invalidation.prefix == prefix) {
-            put_name(&names, held->invalidation.key);
+            invalidations_put_name(&names, held->invalidation.key);
+            buf_put_bytes(&names, held->invalidation.names);
             free_held(client, held);
         }
         if (prefix == NULL || names.size >= NAMES_SIZE) {
             break;
         }
     }
-    deliver(client, buf_bytes(&names));
+    deliver(client, buf_bytes(&names), NULL);
     buf_release(&names);
 }
 
@@ -264,7 +300,7 @@ void invalidations_on_reply(struct tracking_client *client, const struct call *c
 
 void invalidations_send_last(struct tracking_client *client)
 {
-    deliver(client, (struct bytes){NULL, 0});
+    deliver(client, (struct bytes){NULL, 0}, NULL);
 }
 
 void invalidations_discard(struct tracking_client *client)

@@ -11,11 +11,14 @@
 #include "quorum/record/key_state.h"
 
 struct call;
+struct refbuf;
 struct session;
 struct tracking_client;
 
 struct invalidation {
-    struct bytes key; /* Encoded. Empty: all keys. */
+    struct bytes key;   /* Encoded. Empty: the keys of `names`, or all keys if that is empty too. */
+    struct bytes names; /* See invalidations_put_name. */
+    struct refbuf *share; /* NULL, or the result of invalidations_share for `names`. */
     /* With `prefix`, the state after the change. Otherwise the state that the client has read. */
     struct key_state state;
     const void *prefix; /* The keys of one prefix may share a message. NULL for a tracked key. */
@@ -23,6 +26,11 @@ struct invalidation {
     bool is_of_read;    /* The client's latest read of the key must not be cached. */
 };
 
+/* Append the name of an encoded key to the names of one message. */
+void invalidations_put_name(struct buf *names, struct bytes key);
+/* Return the encoding of `names` for many clients, or NULL if copies are cheaper. The caller
+ * releases it. */
+struct refbuf *invalidations_share(struct bytes names);
 /* Send a copy of an invalidation, now or after the replies that must precede it. No reply may be
  * half written. */
 void invalidations_send(struct tracking_client *client, const struct invalidation *invalidation);
@@ -40,6 +48,6 @@ void invalidations_discard(struct tracking_client *client);
 void invalidations_send_last(struct tracking_client *client);
 /* Record that the client's REDIRECT target is gone, and tell a client that uses RESP3. */
 void invalidations_break_redirect(struct tracking_client *client);
-/* Write one message to the target of a REDIRECT. `names` has strings in the form of
- * effects_put_string. If it is empty or malformed, the message invalidates all keys. */
+/* Write one message to the target of a REDIRECT. If `names` is empty or malformed, the message
+ * invalidates all keys. */
 void invalidations_push(struct session *target, struct bytes names);

@@ -3,6 +3,7 @@
 #include "redis/session/tracking.h"
 
 #include "base/hash.h"
+#include "base/refbuf.h"
 #include "quorum/notify/tracker.h"
 #include "redis/session/call.h"
 #include "redis/session/hold.h"
@@ -16,7 +17,9 @@ static const uint64_t MS = 1000000;
 
 enum {
     PREFIXES_SIZE_MAX = 16 * 1024 * 1024,
-    CALL_READS_MAX = 65536, /* The messages for more keys at once could fill a link. */
+    CALL_READS_MAX = 65536,   /* The messages for more keys at once could fill a link. */
+    BURST_COUNT_MAX = 131072, /* Rather than send more invalidations at once, drop all keys. */
+    CHANGES_SIZE_MAX = 64 * 1024,
     OWN_WRITES_COUNT = 1024,
     KEYS_PER_RUN = 256,      /* Expired or evicted before other events may pass. */
     FREED_PER_RUN = 8192,    /* Likewise, of a table that was cleared. */
@@ -29,8 +32,16 @@ enum {
 /* The prefixes that replicas cannot tell apart. */
 struct prefix_group {
     struct list prefixes;
+    struct list changes, changed_link;
     uint64_t hash;
     size_t size;
+};
+
+/* A change of a key that begins with the bytes of a group. */
+struct change {
+    struct list link;
+    struct invalidation invalidation;
+    uint64_t writer; /* The id of a client with NOLOOP that has made the change, or 0. */
 };
 
 /* A plain write of a client with BCAST and NOLOOP, which its replicas have yet to report. */
@@ -61,21 +72,6 @@ static struct tracking_client *client_at(struct list *item)
 
 /* ---- Tracked keys ---- */
 
-static void invalidate_key(struct clients *clients, struct tracked_key *entry)
-{
-    struct tracking *tracking = clients->tracking;
-
-    for (uint32_t i = 0; i < entry->readers_count; i++) {
-        struct tracking_client *client = map_get(&tracking->by_id, entry->readers[i]);
-        if (client != NULL) {
-            invalidations_send(client,
-                               &(struct invalidation){.key = entry->key, .state = entry->state});
-        }
-    }
-    tracker_remove_key(tracker_of(clients), entry->key);
-    tracked_keys_remove(&tracking->keys, entry);
-}
-
 static void invalidate_all(struct tracking_client *client)
 {
     client->has_reads = false;
@@ -104,6 +100,29 @@ static void drop_keys(struct clients *clients, bool is_flush)
     }
     tracker_remove_keys(tracker_of(clients));
     clear_keys(clients);
+}
+
+/* Remove a key from the table and tell its readers, or else do so for all keys. */
+static void invalidate_key(struct clients *clients, struct tracked_key *entry)
+{
+    struct tracking *tracking = clients->tracking;
+
+    tracking->burst_count = tracking->burst_ns == clients->now.ns ? tracking->burst_count : 0;
+    tracking->burst_ns = clients->now.ns;
+    tracking->burst_count += entry->readers_count;
+    if (tracking->burst_count > BURST_COUNT_MAX) {
+        drop_keys(clients, false /* is_flush */);
+        return;
+    }
+    for (uint32_t i = 0; i < entry->readers_count; i++) {
+        struct tracking_client *client = map_get(&tracking->by_id, entry->readers[i]);
+        if (client != NULL) {
+            invalidations_send(client,
+                               &(struct invalidation){.key = entry->key, .state = entry->state});
+        }
+    }
+    tracker_remove_key(tracker_of(clients), entry->key);
+    tracked_keys_remove(&tracking->keys, entry);
 }
 
 static bool is_full(const struct clients *clients)
@@ -251,17 +270,14 @@ static struct own_write *own_write_of(const struct tracking *tracking, uint64_t 
     return &tracking->own_writes[(hash + dot.counter) % OWN_WRITES_COUNT];
 }
 
-static bool has_written(const struct tracking_client *client, const struct tracking_event *event)
+static uint64_t writer_of(const struct tracking *tracking, const struct tracking_event *event)
 {
-    const struct tracking *tracking = client->session->clients->tracking;
-
-    if (!client->options.noloop || tracking->own_writes == NULL) {
-        return false;
+    if (tracking->own_writes == NULL) {
+        return 0;
     }
     uint64_t hash = hash_xxh3(event->data);
     const struct own_write *own = own_write_of(tracking, hash, event->state.rank.origin);
-    return own->hash == hash && own->client == client->id &&
-           is_version(&event->state, own->dot, own->deletes);
+    return own->hash == hash && is_version(&event->state, own->dot, own->deletes) ? own->client : 0;
 }
 
 void tracking_on_write(struct call *call, const struct tracked_write *write)
@@ -320,6 +336,8 @@ static void add_prefix(struct tracking_client *client, struct bytes name)
         *group = (struct prefix_group){.hash = hash,
                                        .size = MIN(name.size, (size_t)FEED_PREFIX_SIZE_MAX)};
         list_init(&group->prefixes);
+        list_init(&group->changes);
+        list_init(&group->changed_link);
         (void)map_set(&tracking->groups, hash, group);
         tracking->groups_by_size[group->size]++;
         tracker_add_prefix(tracker_of(clients), name);
@@ -336,6 +354,17 @@ static void add_prefix(struct tracking_client *client, struct bytes name)
     tracking->prefixes_size += sizeof(*prefix) + name.size;
 }
 
+static void free_changes(struct tracking *tracking, struct prefix_group *group)
+{
+    LIST_FOR_SAFE (item, after, &group->changes) {
+        struct change *change = CONTAINER_OF(item, struct change, link);
+        tracking->changes_size -= change->invalidation.key.size;
+        mem_free(change);
+    }
+    list_init(&group->changes);
+    list_remove(&group->changed_link);
+}
+
 static void remove_prefix(struct clients *clients, struct tracking_prefix *prefix)
 {
     struct tracking *tracking = clients->tracking;
@@ -348,6 +377,7 @@ static void remove_prefix(struct clients *clients, struct tracking_prefix *prefi
         tracker_remove_prefix(tracker_of(clients), prefix->name);
         (void)map_remove(&tracking->groups, group->hash);
         tracking->groups_by_size[group->size]--;
+        free_changes(tracking, group);
         mem_free(group);
     }
     mem_free(prefix);
@@ -368,33 +398,126 @@ static bool have_room(const struct session *session, const struct bytes *prefixe
            (client != NULL ? client->prefixes_count : 0) + count <= TRACKING_CLIENT_PREFIXES_MAX;
 }
 
+/* ---- Changes of keys with a prefix ----
+ *
+ * The changes that arrive together are announced together, so that the work grows with the sum of
+ * clients and keys, and not with their product. */
+
+/* Return true if NOLOOP may have to omit one of the changes, now or when a call ends. */
+static bool may_have_written(const struct tracking_client *client)
+{
+    if (!client->options.noloop) {
+        return false;
+    }
+    LIST_FOR (item, &client->session->calls.list) {
+        const struct call *call = CONTAINER_OF(item, struct call, link);
+        if (call->writes || call->path == PATH_TRANSACTION) {
+            return true;
+        }
+    }
+    return client->is_writer || transaction_is_running(client->session->transaction);
+}
+
+static void announce_each(const struct tracking_prefix *prefix)
+{
+    struct tracking_client *client = prefix->client;
+
+    LIST_FOR (item, &prefix->group->changes) {
+        struct change *change = CONTAINER_OF(item, struct change, link);
+        struct key_parts parts;
+        if (key_decode(change->invalidation.key, &parts) == OK &&
+            begins_with(parts.user, prefix->name) &&
+            (change->writer != client->id || !client->options.noloop)) {
+            change->invalidation.prefix = prefix;
+            invalidations_send(client, &change->invalidation);
+        }
+    }
+    client->is_writer = false;
+}
+
+static void announce_group(struct tracking *tracking, struct prefix_group *group)
+{
+    struct buf names;
+
+    buf_init(&names, CLIENTS_BUF_SIZE_MAX);
+    LIST_FOR (item, &group->changes) {
+        const struct change *change = CONTAINER_OF(item, struct change, link);
+        struct tracking_client *writer =
+            change->writer != 0 ? map_get(&tracking->by_id, change->writer) : NULL;
+        if (writer != NULL) {
+            writer->is_writer = true;
+        }
+        invalidations_put_name(&names, change->invalidation.key);
+    }
+    struct invalidation all = {.names = buf_bytes(&names)};
+    all.share = invalidations_share(all.names);
+    LIST_FOR (item, &group->prefixes) {
+        struct tracking_prefix *prefix = CONTAINER_OF(item, struct tracking_prefix, group_link);
+        if (prefix->name.size > group->size || may_have_written(prefix->client)) {
+            announce_each(prefix);
+        } else {
+            all.prefix = prefix;
+            invalidations_send(prefix->client, &all);
+        }
+    }
+    refbuf_release(all.share);
+    buf_release(&names);
+    free_changes(tracking, group);
+}
+
+static void announce_changes(struct tracking *tracking)
+{
+    LIST_FOR_SAFE (item, after, &tracking->changed_groups) {
+        announce_group(tracking, CONTAINER_OF(item, struct prefix_group, changed_link));
+    }
+}
+
+static void on_changes_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    announce_changes(((struct clients *)context)->tracking);
+}
+
+static void add_change(struct tracking *tracking, struct prefix_group *group,
+                       const struct tracking_event *event)
+{
+    struct bytes key = event->data;
+    struct change *change = mem_alloc(sizeof(*change) + key.size);
+
+    *change = (struct change){
+        .invalidation = {.key = {memcpy(change + 1, key.data, key.size), key.size},
+                         .state = event->state,
+                         .is_final = event->is_final},
+        .writer = writer_of(tracking, event),
+    };
+    if (list_empty(&group->changes)) {
+        list_push_back(&tracking->changed_groups, &group->changed_link);
+    }
+    list_push_back(&group->changes, &change->link);
+    tracking->changes_size += key.size;
+}
+
 static void on_prefix_changed(struct clients *clients, const struct tracking_event *event)
 {
-    const struct tracking *tracking = clients->tracking;
+    struct tracking *tracking = clients->tracking;
     struct key_parts parts;
 
     if (key_decode(event->data, &parts) != OK) {
         return;
     }
     for (size_t size = 0; size <= MIN(parts.user.size, (size_t)FEED_PREFIX_SIZE_MAX); size++) {
-        const struct prefix_group *group =
+        struct prefix_group *group =
             tracking->groups_by_size[size] > 0
                 ? map_get(&tracking->groups, feed_prefix_hash(parts.user, size))
                 : NULL;
-        if (group == NULL) {
-            continue;
+        if (group != NULL) {
+            add_change(tracking, group, event);
         }
-        LIST_FOR (item, &group->prefixes) {
-            struct tracking_prefix *prefix = CONTAINER_OF(item, struct tracking_prefix, group_link);
-            if (begins_with(parts.user, prefix->name) && !has_written(prefix->client, event)) {
-                invalidations_send(prefix->client, &(struct invalidation){
-                                                       .key = event->data,
-                                                       .state = event->state,
-                                                       .prefix = prefix,
-                                                       .is_final = event->is_final,
-                                                   });
-            }
-        }
+    }
+    if (tracking->changes_size >= CHANGES_SIZE_MAX) {
+        announce_changes(tracking);
+    } else if (tracking->changes_size > 0) {
+        timer_set_by(clients->timers, &tracking->changes_timer, clients->now.ns);
     }
 }
 
@@ -474,6 +597,7 @@ static void stop_if_unused(struct clients *clients)
         tracker_stop(tracker_of(clients));
         clear_keys(clients);
         timer_cancel(clients->timers, &tracking->flush_timer);
+        timer_cancel(clients->timers, &tracking->changes_timer);
         map_release(&tracking->by_id);
         map_release(&tracking->groups);
         mem_free(tracking->own_writes);
@@ -781,6 +905,7 @@ void tracking_poll(struct clients *clients)
 {
     if (clients->tracking->is_started) {
         tracker_poll(tracker_of(clients));
+        announce_changes(clients->tracking);
     }
 }
 
@@ -790,9 +915,11 @@ struct tracking *tracking_new(struct clients *clients)
 
     list_init(&tracking->clients);
     list_init(&tracking->waiters);
+    list_init(&tracking->changed_groups);
     tracked_keys_init(&tracking->keys, hash_seeded(BYTES_LITERAL("tracking"), clients->seed));
     tracking->timer = (struct timer){.fire = on_timer, .context = clients};
     tracking->flush_timer = (struct timer){.fire = on_flush_timer, .context = clients};
+    tracking->changes_timer = (struct timer){.fire = on_changes_timer, .context = clients};
     return tracking;
 }
 

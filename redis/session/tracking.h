@@ -43,6 +43,7 @@ struct tracking_client {
     bool tracks_exec; /* The transaction has a CLIENT CACHING, which runs after its reads. */
     bool has_reads;   /* The table may have the client as a reader. */
     bool knows_flush; /* The client was told of the flush that is being reported. */
+    bool is_writer;   /* With NOLOOP: a change that is about to be announced is the client's own. */
 
     /* Written by invalidations.c. */
     bool is_redirect_broken;
@@ -69,11 +70,15 @@ struct tracking {
     struct map by_id;
     uint64_t id_last;
     struct tracked_keys keys;
-    struct timer timer; /* Expires, evicts and frees keys. */
+    struct timer timer;             /* Expires, evicts and frees keys. */
+    uint64_t burst_ns, burst_count; /* The invalidations of tracked keys in one instant. */
 
     struct map groups; /* The prefixes, by feed_prefix_hash. */
     uint32_t groups_by_size[FEED_PREFIX_SIZE_MAX + 1];
     size_t prefixes_size;
+    struct list changed_groups; /* Those with changes that `changes_timer` will announce. */
+    size_t changes_size;        /* The bytes of their keys. */
+    struct timer changes_timer;
     struct own_write *own_writes; /* NULL until a client with BCAST and NOLOOP has written. */
 
     struct list waiters; /* Calls that wait for a round of the tracker, oldest first. */

@@ -1,0 +1,150 @@
+/* tests/unit/redis/session/test_tracking.c - invalidations for many clients and keys at once. */
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { CLIENTS_MAX = 400, KEYS_COUNT = 400 };
+
+/* What a client has received since its last reply. */
+struct inbox {
+    struct resp_client parser;
+    unsigned messages_count, keys_count, drops_count;
+};
+
+struct world {
+    struct cluster cluster;
+    struct arena arena;
+    struct inbox inboxes[CLIENTS_MAX]; /* By the id of the connection, less 1. */
+};
+
+static bool on_effect(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    struct world *world = CONTAINER_OF(cluster, struct world, cluster);
+    struct resp_value value;
+
+    (void)index;
+    if (effect->type != EFFECT_CLIENT_SEND || effect->client_send.id > CLIENTS_MAX) {
+        return true;
+    }
+    struct inbox *inbox = &world->inboxes[effect->client_send.id - 1];
+    ASSERT(resp_client_feed(&inbox->parser, effect->client_send.bytes) == OK);
+    while (resp_client_next(&inbox->parser, &world->arena, &value) == OK) {
+        ASSERT(value.type != RESP_ERROR);
+        if (value.type == RESP_PUSH) {
+            inbox->messages_count++;
+            inbox->keys_count += value.items[1].items_count;
+            inbox->drops_count += value.items[1].type == RESP_NIL;
+        } else {
+            *inbox = (struct inbox){.parser = inbox->parser};
+        }
+    }
+    arena_reset(&world->arena);
+    return true;
+}
+
+static struct world *world_new(void)
+{
+    struct world *world = mem_alloc_zero(1, sizeof(*world));
+    struct cluster *cluster = &world->cluster;
+
+    arena_init(&world->arena, 64 * 1024);
+    cluster_init(cluster, 1);
+    cluster_set_members(cluster, 1);
+    cluster->options->partitions = 1;
+    cluster->options->n = cluster->options->r = cluster->options->w = 1;
+    cluster->hooks.effect = on_effect;
+    cluster_start(cluster, 0);
+    cluster_run(cluster, SECOND);
+    for (unsigned i = 0; i < CLIENTS_MAX; i++) {
+        resp_client_init(&world->inboxes[i].parser, 1 << 20);
+        ASSERT(cluster_connect(cluster, 0, LISTENER_STANDALONE) == i + 1);
+    }
+    return world;
+}
+
+static void world_free(struct world *world)
+{
+    cluster_release(&world->cluster);
+    for (unsigned i = 0; i < CLIENTS_MAX; i++) {
+        resp_client_release(&world->inboxes[i].parser);
+    }
+    arena_release(&world->arena);
+    mem_free(world);
+}
+
+static void send_text(struct world *world, unsigned client, const char *text)
+{
+    cluster_send(&world->cluster, 0, client + 1, bytes_of(text));
+}
+
+/* Send a command with all keys, each followed by `value`. */
+static void send_keys(struct world *world, unsigned client, const char *name, const char *value)
+{
+    struct buf line;
+
+    buf_init(&line, 1 << 20);
+    buf_printf(&line, "%s", name);
+    for (unsigned i = 0; i < KEYS_COUNT; i++) {
+        buf_printf(&line, " key:%u %s", i, value);
+    }
+    buf_printf(&line, "\r\n");
+    cluster_send(&world->cluster, 0, client + 1, buf_bytes(&line));
+    buf_release(&line);
+}
+
+TEST(a_prefix_announces_the_keys_of_one_write_in_one_message)
+{
+    struct world *world = world_new();
+
+    for (unsigned i = 0; i < CLIENTS_MAX; i++) {
+        send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON BCAST NOLOOP PREFIX key:\r\n");
+    }
+    cluster_run(&world->cluster, 100 * MS);
+    send_keys(world, 0, "MSET", "v");
+    cluster_run(&world->cluster, SECOND);
+    ck_assert_uint_eq(world->inboxes[0].messages_count, 0);
+    for (unsigned i = 1; i < CLIENTS_MAX; i++) {
+        ck_assert_uint_eq(world->inboxes[i].messages_count, 1);
+        ck_assert_uint_eq(world->inboxes[i].keys_count, KEYS_COUNT);
+    }
+    world_free(world);
+}
+
+TEST(a_long_prefix_announces_only_its_own_keys)
+{
+    struct world *world = world_new();
+    const char *common = arena_printf(&world->cluster.arena, "%070d", 0);
+    char text[256];
+
+    (void)snprintf(text, sizeof(text), "HELLO 3\r\nCLIENT TRACKING ON BCAST PREFIX %sa\r\n",
+                   common);
+    send_text(world, 1, text);
+    cluster_run(&world->cluster, 100 * MS);
+    (void)snprintf(text, sizeof(text), "MSET %sa1 v %sb1 v\r\n", common, common);
+    send_text(world, 0, text);
+    cluster_run(&world->cluster, SECOND);
+    ck_assert_uint_eq(world->inboxes[1].keys_count, 1);
+    world_free(world);
+}
+
+TEST(too_many_invalidations_at_once_become_one_per_client)
+{
+    struct world *world = world_new();
+
+    for (unsigned i = 0; i < CLIENTS_MAX; i++) {
+        send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON\r\n");
+        send_keys(world, i, "EXISTS", "");
+        cluster_run(&world->cluster, 10 * MS);
+    }
+    send_keys(world, 0, "MSET", "v");
+    cluster_run(&world->cluster, SECOND);
+    for (unsigned i = 0; i < CLIENTS_MAX; i++) {
+        ck_assert_uint_eq(world->inboxes[i].drops_count, 1);
+        ck_assert_uint_lt(world->inboxes[i].messages_count, KEYS_COUNT);
+    }
+    world_free(world);
+}
+
+UNIT_MAIN(a_prefix_announces_the_keys_of_one_write_in_one_message,
+          a_long_prefix_announces_only_its_own_keys,
+          too_many_invalidations_at_once_become_one_per_client)
