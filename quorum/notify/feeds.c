@@ -383,6 +383,19 @@ static bool is_final(const struct key_state *was, const struct key_state *is,
            (was->kind == KEY_STATE_VALUE && rank_compare(was->rank, is->rank) == 0);
 }
 
+/* A replica may collect the tombstone of an expired value at once. It still reports that
+ * tombstone, like the replicas that keep it. */
+static void note_expiry(const struct feeds *feeds, const struct object *before,
+                        struct message_feed *change)
+{
+    const struct version *top = object_top(before);
+
+    if (top != NULL && top->expiry_ms > 0 && top->expiry_ms <= feeds->env->now.wall_ms) {
+        change->state.rank = rank_of(top);
+        change->is_final = true;
+    }
+}
+
 static void remember(struct feeds *feeds, uint64_t hash, const struct key_state *state)
 {
     struct recent_change *recent = recent_of(feeds, hash);
@@ -432,6 +445,9 @@ void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object 
     if (key_state_supersedes(&is, &was)) {
         change.state = is;
         change.is_final = is_final(&was, &is, after);
+    }
+    if (was.kind == KEY_STATE_VALUE && after->versions_count == 0) {
+        note_expiry(feeds, before, &change);
     }
     report(feeds, key, change);
 }
