@@ -157,8 +157,6 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
-    [MUTANT_tracking_ignores_loss] = true,
-    [MUTANT_tracking_announces_early] = true,
     [MUTANT_blind_del] = true,
     [MUTANT_mset_partial_ok] = true,
     [MUTANT_dropped_log_returns] = true,

@@ -19,6 +19,7 @@ enum {
 };
 
 enum mode { MODE_DEFAULT, MODE_OPTIN, MODE_BCAST, MODE_REDIRECT, MODES_COUNT };
+/* A SET certainly changes its key, and a WRITE may. */
 enum kind { IGNORED, TARGET_ID, TRACKING, READ, SET, WRITE, AUDIT };
 
 struct request {
@@ -38,7 +39,7 @@ struct connection {
 struct entry {
     bool is_cached;
     char value[64];
-    uint64_t read_ns;
+    uint64_t read_ns;     /* When a client, not necessarily this one, had received the value. */
     uint64_t dropped_ns;  /* When the key was last invalidated. */
     uint64_t deadline_ns; /* 0: none. */
 };
@@ -58,6 +59,7 @@ struct sim_caches {
     bool has_flushes;
     struct arena arena;
     struct cache items[CACHES_COUNT];
+    struct entry last_reads[KEYS_COUNT];
 };
 
 /* The database holds no other keys. */
@@ -137,7 +139,7 @@ static void send_write(struct sim *sim, struct cache *cache, unsigned key)
     if (key % WEAK_ONE_IN == 0) {
         SEND(sim, data, WRITE, key, "RF.WITH CONSISTENCY quorum SET c%u %u", key, value);
     } else if (form < 2) {
-        SEND(sim, data, WRITE, key, "APPEND c%u +%u", key, value);
+        SEND(sim, data, SET, key, "APPEND c%u +%u", key, value);
     } else if (form == 2) {
         SEND(sim, data, WRITE, key, "DEL c%u", key);
     } else if (form == 3 && has_good_clocks(sim)) {
@@ -164,6 +166,7 @@ static void connect_to_any(struct sim *sim, struct cache *cache, struct connecti
 static void connect_cache(struct sim *sim, struct cache *cache)
 {
     cache->mode = (enum mode)prng_below(&sim->caches->prng, MODES_COUNT);
+    cache->mode = cache == sim->caches->items ? MODE_BCAST : cache->mode;
     cache->has_noloop = prng_chance(&sim->caches->prng, 3);
     connect_to_any(sim, cache, cache->mode == MODE_REDIRECT ? &cache->target : &cache->data);
 }
@@ -239,6 +242,15 @@ static void format_value(const struct resp_value *reply, char *out, size_t size)
                    value->text.size > 0 ? (const char *)value->text.data : "");
 }
 
+/* A read right after an announcement may ask the replicas that have not reported the write. */
+static void refresh(struct sim *sim, struct cache *cache, unsigned key)
+{
+    if (cache->mode == MODE_BCAST && cache->is_tracking && !sim->faults_ended &&
+        key % WEAK_ONE_IN != 0 && cache->data.count < IN_FLIGHT_MAX / 2) {
+        SEND(sim, &cache->data, READ, key, "GET c%u", key);
+    }
+}
+
 static void on_push(struct sim *sim, struct cache *cache, const struct resp_value *push)
 {
     if (push->items_count != 2 || !bytes_equal(push->items[0].text, BYTES_LITERAL("invalidate"))) {
@@ -255,6 +267,7 @@ static void on_push(struct sim *sim, struct cache *cache, const struct resp_valu
             trace_line(&sim->trace, sim->now_ns, "cache connection %" PRIu64 " drops c%u",
                        cache->data.id, (unsigned)key);
             drop(sim, &cache->entries[key]);
+            refresh(sim, cache, (unsigned)key);
         }
     }
 }
@@ -285,10 +298,27 @@ static void check_deadlines(struct sim *sim, const struct cache *cache, uint64_t
     for (unsigned key = 0; key < KEYS_COUNT; key++) {
         uint64_t deadline_ns = cache->entries[key].deadline_ns;
         if (deadline_ns != 0 && deadline_ns < sent_ns) {
-            sim_fail(sim, CHECK_CACHE, "connection %" PRIu64 " still caches c%u long after a SET",
+            sim_fail(sim, CHECK_CACHE, "connection %" PRIu64 " still caches c%u long after a write",
                      cache->data.id, key);
         }
     }
+}
+
+/* No value is written twice. A write that began after any read of a value therefore replaces it,
+ * even in a cache that has read it during that write. */
+static uint64_t first_read_ns(struct sim *sim, unsigned key, const char *value)
+{
+    struct entry *last = &sim->caches->last_reads[key];
+    size_t size = strlen(value);
+
+    if (key % WEAK_ONE_IN == 0 || size == 0 || size + 1 == sizeof(last->value)) {
+        return sim->now_ns;
+    }
+    if (strcmp(last->value, value) != 0) {
+        memcpy(last->value, value, size + 1);
+        last->read_ns = sim->now_ns;
+    }
+    return last->read_ns;
 }
 
 /* Only a client with two connections must expect an invalidation ahead of the reply. */
@@ -309,8 +339,9 @@ static void on_read(struct sim *sim, struct cache *cache, const struct request *
                      cache->data.id, entry->value, request->key, value);
         }
     } else if (cache->mode != MODE_REDIRECT || entry->dropped_ns < request->sent_ns) {
-        *entry = (struct entry){
-            .is_cached = true, .read_ns = sim->now_ns, .dropped_ns = entry->dropped_ns};
+        *entry = (struct entry){.is_cached = true,
+                                .read_ns = first_read_ns(sim, request->key, value),
+                                .dropped_ns = entry->dropped_ns};
         memcpy(entry->value, value, sizeof(value));
     }
 }
@@ -368,6 +399,18 @@ void caches_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
 
 /* -- The run. */
 
+/* Change a key that another client has cached for some time, so that faults have passed since. */
+static void write_cached_key(struct sim *sim, struct cache *writer, unsigned keys_count)
+{
+    struct sim_caches *caches = sim->caches;
+    const struct cache *reader = &caches->items[prng_below(&caches->prng, CACHES_COUNT)];
+    unsigned key = (unsigned)prng_below(&caches->prng, keys_count);
+
+    if (reader != writer && reader->entries[key].is_cached) {
+        send_write(sim, writer, key);
+    }
+}
+
 static void run_step(struct sim *sim, struct sim_event *event)
 {
     struct sim_caches *caches = sim->caches;
@@ -384,8 +427,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
         connect_to_any(sim, cache, &cache->data);
     } else if (cache->is_tracking && cache->data.count < IN_FLIGHT_MAX / 2) {
         (prng_chance(&caches->prng, 3) ? send_write : send_read)(sim, cache, key);
-        if (prng_chance(&caches->prng, 2 * STEPS_PER_KEY)) { /* Faults may have passed since. */
-            send_write(sim, cache, (unsigned)prng_below(&caches->prng, key + 1));
+        if (prng_chance(&caches->prng, 4)) {
+            write_cached_key(sim, cache, key + 1);
         }
     }
     bool ends_key = caches->steps_count % STEPS_PER_KEY == 0;

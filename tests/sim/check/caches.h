@@ -1,10 +1,11 @@
 /* tests/sim/check/caches.h - clients with a cache, and the check that no stale entry stays.
  *
  * Each client turns CLIENT TRACKING on in a random mode, stores what it reads, and drops what is
- * invalidated. The clients read and write one key for a few milliseconds, and rarely write it
- * again, so that no later write hides a lost invalidation. Two things are checked:
+ * invalidated. The clients read and write one key for a few milliseconds. Later they write it
+ * only while it is cached, so that few writes can hide a lost invalidation. A client with BCAST
+ * reads each key that is announced. Two things are checked:
  *
- *   - An entry is gone two seconds after a later SET of its key was acknowledged.
+ *   - An entry is gone two seconds after a later SET or APPEND of its key was acknowledged.
  *   - After the recovery, every entry equals the value of its key. */
 #pragma once
 

@@ -733,6 +733,30 @@ static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->anti_entropy_interval_ms = 200;
 }
 
+/* In every other run, the node of a cache is often no replica of a key, and the replicas receive a
+ * write at very different times. Links stay cut for longer than a cache may be stale. Half of
+ * these runs have no faults, which would empty the caches and so hide an early announcement. */
+static void profile_caches(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (prng_chance(prng, 2)) {
+        profile_transactions(swarm, prng, any_shape);
+        return;
+    }
+    if (any_shape) {
+        swarm->shape = (struct shape){5, 3, 2, 2};
+    }
+    only_keys(swarm, KEY_PLAIN, 2);
+    only_faults(swarm, prng_chance(prng, 2) ? 1U << FAULT_PARTITION | 1U << FAULT_RESET : 0);
+    wide_limits(swarm);
+    busy(swarm, 30);
+    swarm->load_ns = 8000 * MS;
+    swarm->faults_gap_ns = 2000 * MS;
+    swarm->outage_ns = 4000 * MS;
+    swarm->peer_alive_ms = 1000;
+    swarm->net = (struct delay){100 * US, 500 * US, 40, 5};
+    swarm->client_net = (struct delay){20 * US, 100 * US, 1, 1000};
+}
+
 static const struct {
     const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
@@ -773,7 +797,7 @@ static const struct {
     [PROFILE_OVERLOAD] = {"overload", profile_overload},
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
     [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
-    [PROFILE_CACHES] = {"caches", profile_transactions},
+    [PROFILE_CACHES] = {"caches", profile_caches},
 };
 
 const char *profile_name(enum profile profile)
