@@ -13,7 +13,7 @@ enum {
     LOG_MESSAGE_SIZE = 512,
     REPLICATION_FLAGS = 3,
     /* The versions with one byte for each part. */
-    REDIS_VERSION_NUMBER = 0x070204,
+    REDIS_VERSION_NUMBER = 0x070400,
     VALKEY_VERSION_NUMBER = 0x090100,
 };
 
