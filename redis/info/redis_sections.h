@@ -13,9 +13,6 @@ void redis_sections_put_server(struct clients *clients, enum listener_mode liste
 void redis_sections_put_clients(struct clients *clients, struct buf *out);
 /* Append the memory use of the process. The "dataset" is the record cache. */
 void redis_sections_put_memory(struct clients *clients, struct buf *out);
-/* Return the Unix time in seconds up to which the acknowledged writes are known to be on disk: now
- * if `sync` is always, and otherwise 0. */
-int64_t redis_sections_last_save_s(const struct clients *clients);
 /* Append `loading`, which is 1 while the node cannot serve, and constants that describe a Redis
  * server with an append-only file. */
 void redis_sections_put_persistence(struct clients *clients, struct buf *out);

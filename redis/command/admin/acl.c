@@ -153,15 +153,10 @@ enum run run_acl_getuser(struct invocation *in)
 
 enum run run_acl_file(struct invocation *in)
 {
-    bool has_file = in->clients->options->users_file[0] != '\0';
-
-    if (has_file && in->command->variant == 1) {
-        reply_ok(&in->reply);
-        return RUN_REPLIED;
-    }
-    if (has_file) {
+    if (in->clients->options->users_file[0] != '\0') {
         reply_error(&in->reply,
-                    "ERR nothing was loaded: users-file is read only at startup. "
+                    "ERR nothing was loaded or saved: users-file is read only at startup, and "
+                    "never written. "
                     "ACL SETUSER and ACL DELUSER are durable and apply to the whole cluster");
         return RUN_REPLIED;
     }

@@ -14,9 +14,7 @@ enum run run_acl_whoami(struct invocation *in);
 enum run run_acl_users(struct invocation *in);
 /* ACL GETUSER name: reply with the user's flags, password hashes and permissions, or with null. */
 enum run run_acl_getuser(struct invocation *in);
-/* ACL LOAD (variant 0): reply with an error, because users-file is only read at startup.
- * ACL SAVE (1): reply with OK, because every change is durable, or with Redis's error if there is
- * no users-file. */
+/* ACL LOAD and ACL SAVE: always reply with an error, because users-file is only read at startup. */
 enum run run_acl_file(struct invocation *in);
 /* ACL CAT [category]: list the categories, or the commands of one. An unknown category is an
  * error. */

@@ -1,8 +1,6 @@
 #include "redis/command/admin/server.h"
 
 #include "redis/command/admin/sentinel.h"
-#include "redis/info/command_stats.h"
-#include "redis/info/redis_sections.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
 
@@ -36,37 +34,24 @@ enum run run_replicaof(struct invocation *in)
 
 enum run run_lastsave(struct invocation *in)
 {
-    reply_integer(&in->reply, redis_sections_last_save_s(in->clients));
+    reply_integer(&in->reply, 0); /* No snapshot was ever written. */
     return RUN_REPLIED;
 }
 
 enum run run_save(struct invocation *in)
 {
     enum { SAVE, BGSAVE, BGREWRITEAOF };
-    static const char *const REPLIES[] = {
-        [SAVE] = "OK",
-        [BGSAVE] = "Background saving started",
-        [BGREWRITEAOF] = "Background append only file rewriting scheduled",
-    };
-    struct clients *clients = in->clients;
-    bool saves = in->command->variant != BGREWRITEAOF;
 
-    if (in->argc > 2 || (in->argc == 2 && !bytes_match_option(in->argv[1], "schedule"))) {
+    if (in->command->variant == BGSAVE && in->argc > 1 &&
+        (in->argc > 2 || !bytes_match_option(in->argv[1], "schedule"))) {
         return invocation_syntax_error(in);
     }
-    if (saves && clients->options->sync != SYNC_ALWAYS) {
-        reply_error(&in->reply, "ERR nothing was saved: Ringfort writes no RDB file, and recent "
-                                "writes are on disk only with sync = always; for a copy, run "
-                                "`ringfort backup` or `ringfort export`");
-        return RUN_REPLIED;
-    }
-    if (saves &&
-        clients->command_stats[command_number(clients->commands, in->command)].calls == 0) {
-        clients_log(clients, LOG_WARNING,
-                    "SAVE and BGSAVE write no RDB file, because acknowledged writes are on disk "
-                    "already; for a copy, run `ringfort backup` or `ringfort export`");
-    }
-    reply_simple(&in->reply, REPLIES[in->command->variant]);
+    reply_error(&in->reply,
+                in->command->variant == BGREWRITEAOF
+                    ? "ERR Ringfort has no append-only file to rewrite; its store compacts itself"
+                    : "ERR Ringfort writes no RDB snapshot; nothing was saved. Acknowledged "
+                      "writes are already in the data directories of their replicas; "
+                      "for a copy, run `ringfort backup` or `ringfort export`");
     return RUN_REPLIED;
 }
 

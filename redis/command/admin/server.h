@@ -1,7 +1,7 @@
 /* redis/command/admin/server.h - commands for Redis features that Ringfort does not have.
  *
- * Ringfort has no primary-replica replication, RDB files or modules. Queries about them return
- * empty results, so that tools keep working. A request fails unless its purpose is already met. */
+ * Ringfort has no primary-replica replication, snapshots or modules. Queries about them
+ * return empty results, so that tools keep working, and requests to use them fail. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -10,11 +10,9 @@
 enum run run_role(struct invocation *in);
 /* REPLICAOF and SLAVEOF host port: reply with OK to NO ONE. Any other master is an error. */
 enum run run_replicaof(struct invocation *in);
-/* LASTSAVE: reply with redis_sections_last_save_s. */
+/* LASTSAVE: reply with 0. */
 enum run run_lastsave(struct invocation *in);
-/* SAVE (variant 0) and BGSAVE (1): succeed if `sync` is always, because all acknowledged writes are
- * then on disk, and reply with an error otherwise. BGREWRITEAOF (2): succeed, because the store
- * compacts its log by itself. None of them writes a file. */
+/* SAVE (variant 0), BGSAVE (1) and BGREWRITEAOF (2): always reply with an error. */
 enum run run_save(struct invocation *in);
 /* MODULE LIST: reply with an empty list. */
 enum run run_module_list(struct invocation *in);

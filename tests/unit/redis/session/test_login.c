@@ -119,26 +119,16 @@ TEST(guesses_over_many_connections_share_one_rate)
     fake_free(fake);
 }
 
-TEST(save_succeeds_only_if_acknowledged_writes_are_on_disk)
+TEST(save_and_reload_commands_report_no_success)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
-    unsigned logged = fake->logged;
 
-    expect(fake, "SAVE", "+OK\r\n");
-    expect(fake, "SAVE", "+OK\r\n");
-    ck_assert_uint_eq(fake->logged, logged + 1); /* The warning that there is no file. */
-    expect(fake, "BGSAVE SCHEDULE", "+Background saving started\r\n");
-    expect(fake, "LASTSAVE",
-           arena_printf(&fake->kept, ":%lld\r\n", (long long)fake->now.wall_ms / 1000));
-    fake->options.sync = SYNC_INTERVAL;
-    expect_prefix(fake, "SAVE", "-ERR nothing was saved");
-    expect_prefix(fake, "BGSAVE", "-ERR nothing was saved");
+    expect_prefix(fake, "SAVE", "-ERR Ringfort writes no RDB snapshot");
+    expect_prefix(fake, "BGSAVE SCHEDULE", "-ERR Ringfort writes no RDB snapshot");
+    expect_prefix(fake, "BGREWRITEAOF", "-ERR Ringfort has no append-only file");
     expect(fake, "LASTSAVE", ":0\r\n");
-    expect_prefix(fake, "BGREWRITEAOF", "+Background append only file rewriting");
-    expect_prefix(fake, "ACL SAVE", "-ERR This Redis instance is not configured");
     snprintf(fake->options.users_file, sizeof(fake->options.users_file), "users");
-    expect(fake, "ACL SAVE", "+OK\r\n");
-    expect_prefix(fake, "ACL LOAD", "-ERR nothing was loaded");
+    expect_prefix(fake, "ACL LOAD", "-ERR nothing was loaded or saved");
     fake_free(fake);
 }
 
@@ -159,5 +149,5 @@ TEST(the_slow_log_shows_no_password)
 UNIT_MAIN(unauthenticated_clients_displace_only_each_other,
           unauthenticated_clients_lose_their_buffers_first_and_log_nothing,
           pipelined_guesses_are_slowed_and_other_clients_are_served,
-          guesses_over_many_connections_share_one_rate,
-          save_succeeds_only_if_acknowledged_writes_are_on_disk, the_slow_log_shows_no_password)
+          guesses_over_many_connections_share_one_rate, save_and_reload_commands_report_no_success,
+          the_slow_log_shows_no_password)
