@@ -3,6 +3,7 @@
 
 #include "config/options.h"
 #include "redis/command/table.h"
+#include "redis/rdb/payload.h"
 
 void replication_stream_init(struct replication_stream *stream, uint64_t offset, uint64_t database)
 {
@@ -25,23 +26,61 @@ static uint32_t remove_arguments(struct bytes *argv, uint32_t argc, uint32_t at,
 
 /* Redis replicates an approximate trim as an exact one, but keeps its LIMIT, which only a replica
  * accepts. Remove it, and the options IDMP and IDMPAUTO of Redis 8.6, from XADD or XTRIM. Return
- * the new number of arguments. */
+ * the new number of arguments, or 0 if the command has added nothing: Redis also replicates the
+ * duplicate of an idempotent XADD, which alone keeps the ID `*`. */
 static uint32_t remove_trim_options(struct bytes *argv, uint32_t argc)
 {
+    bool is_idempotent = false;
+
     for (uint32_t i = 2; i < argc;) {
         if (i + 1 < argc && bytes_equal_nocase(argv[i], "LIMIT")) {
             argc = remove_arguments(argv, argc, i, 2);
         } else if (i + 2 < argc && command_has_word("idmp idmpauto", argv[i])) {
+            is_idempotent = true;
             argc = remove_arguments(argv, argc, i, bytes_equal_nocase(argv[i], "IDMP") ? 3 : 2);
         } else if (i + 1 < argc && command_has_word("maxlen minid", argv[i])) {
             i += command_has_word("= ~", argv[i + 1]) ? 3 : 2;
         } else if (command_has_word("nomkstream keepref delref acked", argv[i])) {
             i++;
         } else {
-            break;
+            return is_idempotent && bytes_equal(argv[i], BYTES_LITERAL("*")) ? 0 : argc;
         }
     }
     return argc;
+}
+
+/* Since Redis 8.4, the options of a command on hash fields may follow the fields, and they are
+ * replicated there. Move them in front of the word FIELDS. */
+static void move_field_options(struct bytes *argv, uint32_t argc)
+{
+    uint32_t at = 2, width = bytes_equal_nocase(argv[0], "HSETEX") ? 2 : 1;
+    int64_t count;
+
+    while (at + 1 < argc && !bytes_equal_nocase(argv[at], "FIELDS")) {
+        at++;
+    }
+    if (at + 1 >= argc || !bytes_to_i64(argv[at + 1], &count) || count < 0 || count > argc) {
+        return;
+    }
+    for (uint64_t end = at + 2 + (uint64_t)count * width; end < argc; end++, at++) {
+        const struct bytes option = argv[end];
+        memmove(argv + at + 1, argv + at, (end - at) * sizeof(*argv));
+        argv[at] = option;
+    }
+}
+
+/* Redis 8.10 replicates HIMPORT SET as a RESTORE whose checksum is 0. Return a valid payload. */
+static struct bytes with_checksum(struct bytes payload, struct arena *arena)
+{
+    enum { FOOTER_SIZE = 10, CHECKSUM_SIZE = 8 };
+
+    if (payload.size < FOOTER_SIZE || be64_at(payload.data + payload.size - CHECKSUM_SIZE) != 0) {
+        return payload;
+    }
+    struct buf out = arena_buf(arena, payload.size);
+    buf_put(&out, payload.data, payload.size - FOOTER_SIZE);
+    rdb_payload_seal(&out, 0);
+    return buf_bytes(&out);
 }
 
 /* A SET is replicated only if its comparison with the old value has succeeded. Remove that
@@ -82,6 +121,26 @@ static struct bytes *translate_xnack(const struct bytes *argv, uint32_t *argc, s
     return claim;
 }
 
+/* Return a copy of a command in a form that Ringfort accepts, and update `*argc`. That becomes 0 if
+ * the command has no effect. */
+static struct bytes *translate(const struct bytes *original, uint32_t *argc, struct arena *arena)
+{
+    if (*argc > 6 && bytes_equal_nocase(original[0], "XNACK")) {
+        return translate_xnack(original, argc, arena);
+    }
+    struct bytes *argv = arena_copy(arena, original, *argc * sizeof(*original));
+    if (command_has_word("xadd xtrim", argv[0])) {
+        *argc = remove_trim_options(argv, *argc);
+    } else if (bytes_equal_nocase(argv[0], "SET")) {
+        *argc = remove_comparison(argv, *argc);
+    } else if (command_has_word("hsetex hpexpireat", argv[0])) {
+        move_field_options(argv, *argc);
+    } else if (*argc > 3 && bytes_equal_nocase(argv[0], "RESTORE")) {
+        argv[3] = with_checksum(argv[3], arena);
+    }
+    return argv;
+}
+
 /* Return the database into which MOVE or COPY writes, or -1 if the command names none. */
 static int64_t destination_database(const struct replicated *write)
 {
@@ -97,11 +156,6 @@ static int64_t destination_database(const struct replicated *write)
 struct replicated replication_stream_classify(const struct replication_stream *stream,
                                               uint64_t database, struct bytes *argv, uint32_t argc)
 {
-    if (command_has_word("xadd xtrim", argv[0])) {
-        argc = remove_trim_options(argv, argc);
-    } else if (bytes_equal_nocase(argv[0], "SET")) {
-        argc = remove_comparison(argv, argc);
-    }
     const struct command *command = command_find_called(&stream->index, argv, argc);
     struct replicated out = {
         REPLICATED_UNSUPPORTED,        command, database, argv, argc, stream->offset,
@@ -155,11 +209,12 @@ static bool add_command(struct replication_stream *stream, struct unit *unit, st
         stream->error = is_multi == unit->is_in_multi ? "MULTI and EXEC do not match" : NULL;
         unit->is_in_multi = is_multi;
     } else if (!bytes_equal_nocase(argv[0], "SELECT")) {
-        struct bytes *copy = argc > 6 && bytes_equal_nocase(argv[0], "XNACK")
-                                 ? translate_xnack(argv, &argc, arena)
-                                 : arena_copy(arena, argv, argc * sizeof(*argv));
-        struct replicated command = replication_stream_classify(stream, unit->database, copy, argc);
-        buf_put(out, &command, sizeof(command));
+        struct bytes *copy = translate(argv, &argc, arena);
+        if (argc > 0) {
+            struct replicated command =
+                replication_stream_classify(stream, unit->database, copy, argc);
+            buf_put(out, &command, sizeof(command));
+        }
     } else if (argc == 2 && bytes_to_i64(argv[1], &database) && database >= 0) {
         unit->database = (uint64_t)database;
     } else {

@@ -44,7 +44,7 @@ void replication_stream_release(struct replication_stream *stream);
 MUST_CHECK enum resp_result replication_stream_next(struct replication_stream *stream,
                                                     struct bytes input, struct arena *arena,
                                                     struct buf *out);
-/* Classify a command. `argv` is borrowed and may be edited into a form that Ringfort accepts. */
+/* Classify a command. `argv` is borrowed. */
 struct replicated replication_stream_classify(const struct replication_stream *stream,
                                               uint64_t database, struct bytes *argv, uint32_t argc);
 

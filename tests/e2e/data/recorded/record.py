@@ -35,7 +35,7 @@ def writes(prefix, is_redis):
         XADD @stream 4-1 f 4
         XGROUP CREATE @stream g 0
         XREADGROUP GROUP g c STREAMS @stream >"""
-    text += """
+    text += f"""
         SET @one 4 IFDNE 0000000000000000
         DELEX @two IFEQ 2
         XACKDEL @stream g DELREF IDS 1 1-1
@@ -43,7 +43,11 @@ def writes(prefix, is_redis):
         XGROUP CREATECONSUMER @stream g ''
         XNACK @stream g FAIL IDS 1 3-1 RETRYCOUNT 4
         XADD @produced IDMP producer token * f 1
+        XADD @produced IDMP producer token * f 1
         XADD @produced IDMPAUTO producer * f 2
+        XADD @produced MAXLEN 1 IDMPAUTO producer * f 2
+        HSETEX @late FIELDS 2 a 1 fields 2 FNX PXAT {FAR_MS}
+        HPEXPIREAT @late {FAR_MS + 1} FIELDS 1 a GT
         XCFGSET @produced IDMP-MAXSIZE 50
         XADD @produced KEEPREF IDMP producer other MAXLEN ~ 5 * f 3""" if is_redis else """
         DELIFEQ @two 2"""
