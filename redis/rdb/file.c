@@ -2,8 +2,10 @@
 #include "redis/rdb/file.h"
 
 #include "redis/rdb/crc64.h"
+#include "redis/rdb/packed.h"
 
 enum opcode {
+    OPCODE_TEMPLATE = 0xf2,     /* In Redis. */
     OPCODE_SLOT_IMPORT = 0xf3,  /* In Valkey. */
     OPCODE_KEY_METADATA = 0xf3, /* In Redis: what modules have attached to the next key. */
     OPCODE_SLOT_INFO = 0xf4,
@@ -23,6 +25,8 @@ enum {
     TYPE_MODULE = 7,
     TYPE_COMMON_MAX = 21, /* Each server has its own meanings for the higher type bytes. */
     TYPE_ARRAY = 28,
+    TYPE_TEMPLATE_ID_LISTPACK = 30, /* listpack of (id | values...) */
+    TYPE_TEMPLATE_ID_STRINGS = 32,  /* id | values... */
 };
 
 /* An element of an array is a string, or with these tags a number of 8 bytes. */
@@ -48,6 +52,7 @@ void rdb_file_init(struct rdb_file *file, struct bytes bytes)
                   .size_max = RDB_FILE_STRING_MAX},
     };
     arena_init(&file->arena, 4096);
+    map_init(&file->templates);
     struct bytes header = reader_bytes(&file->input.reader, RDB_FILE_HEADER_SIZE);
     bool is_valid = header.size == RDB_FILE_HEADER_SIZE;
 
@@ -64,6 +69,7 @@ void rdb_file_init(struct rdb_file *file, struct bytes bytes)
 
 void rdb_file_release(struct rdb_file *file)
 {
+    map_release(&file->templates);
     arena_release(&file->arena);
 }
 
@@ -126,20 +132,74 @@ static void read_string_value(struct rdb_input *input, struct rdb_record *record
 }
 
 /* Return false if the value is an empty collection. */
-static bool read_value(struct rdb_file *file, struct rdb_record *record)
+static bool read_value(struct rdb_file *file, struct rdb_input *input, struct rdb_record *record)
 {
     static const struct rdb_sink SINK = {count_element,
                                          {.entry = count_entry, .summary = accept_summary}};
-    const uint8_t *start = file->input.reader.at;
+    const uint8_t *start = input->reader.at;
 
     if (record->type == VALUE_STRING) {
-        read_string_value(&file->input, record);
+        read_string_value(input, record);
         return true;
     }
     enum rdb_result result =
-        rdb_object_read(&file->input, record->type_byte, &SINK, &(struct census){file, record});
-    record->body = (struct bytes){start, (size_t)(file->input.reader.at - start)};
+        rdb_object_read(input, record->type_byte, &SINK, &(struct census){file, record});
+    record->body = (struct bytes){start, (size_t)(input->reader.at - start)};
     return result != RDB_EMPTY;
+}
+
+/* ---- Hash templates ---- */
+
+/* Step over the count and the names of a template, and return the count. */
+static uint64_t skip_names(struct rdb_input *input)
+{
+    uint64_t count = rdb_read_count(input, 1);
+
+    rdb_skip_strings(input, count, &(struct rdb_text){0});
+    return count;
+}
+
+static void read_template(struct rdb_file *file)
+{
+    uint64_t id = rdb_read_length(&file->input);
+
+    (void)rdb_require(&file->input,
+                      map_set(&file->templates, id, (void *)file->input.reader.at) == NULL);
+    (void)skip_names(&file->input);
+}
+
+/* Read a hash that refers to a template, and give the record a body that includes the template.
+ * Return false if the hash is empty or malformed. */
+static bool read_with_template(struct rdb_file *file, struct rdb_record *record)
+{
+    struct rdb_input *input = &file->input, names = *input, body = *input;
+    bool is_packed = record->type_byte == TYPE_TEMPLATE_ID_LISTPACK;
+    uint64_t id = is_packed ? 0 : rdb_read_length(input);
+    const uint8_t *values = input->reader.at;
+    struct rdb_text text = {0};
+
+    if (is_packed) {
+        struct rdb_packed packed = rdb_packed_open(RDB_LISTPACK, rdb_read_string(input, &text));
+        id = (uint64_t)rdb_packed_take_integer(&packed);
+    }
+    const uint8_t *template = map_get(&file->templates, id);
+    if (!rdb_require(input, template != NULL)) {
+        return false;
+    }
+    names.reader.at = template;
+    uint64_t count = skip_names(&names);
+    rdb_skip_strings(input, is_packed ? 0 : count, &text);
+    size_t names_size = (size_t)(names.reader.at - template);
+    size_t values_size = (size_t)(input->reader.at - values);
+    struct buf joined = arena_buf(&file->arena, 1 + names_size + values_size);
+    buf_put_u8(&joined, RDB_NAMES_STRINGS);
+    buf_put(&joined, template, names_size);
+    buf_put(&joined, values, values_size);
+    body.reader = reader_of(buf_bytes(&joined));
+    record->type = VALUE_HASH;
+    record->type_byte = is_packed ? RDB_TYPE_TEMPLATE_LISTPACK : RDB_TYPE_TEMPLATE_STRINGS;
+    bool has_fields = read_value(file, &body, record);
+    return rdb_require(input, !body.reader.failed) && has_fields;
 }
 
 /* ---- Unsupported values ---- */
@@ -268,6 +328,8 @@ static bool read_setting(struct rdb_file *file, uint8_t opcode, struct rdb_recor
         skip_lengths(input, 2 * rdb_read_count(input, 2));
     } else if (opcode == OPCODE_KEY_METADATA) {
         skip_key_metadata(file);
+    } else if (opcode == OPCODE_TEMPLATE && !file->is_valkey) {
+        read_template(file);
     } else {
         return false;
     }
@@ -293,11 +355,15 @@ static bool read_record(struct rdb_file *file, uint8_t opcode, struct rdb_record
     record->key = rdb_read_string(&file->input, &(struct rdb_text){0});
     bool is_foreign =
         opcode > TYPE_COMMON_MAX && (opcode == rdb_hash_type_byte(RDB_VALKEY)) != file->is_valkey;
+    if (!is_foreign &&
+        (opcode == TYPE_TEMPLATE_ID_LISTPACK || opcode == TYPE_TEMPLATE_ID_STRINGS)) {
+        return read_with_template(file, record);
+    }
     if (is_foreign || !rdb_object_type(opcode, &record->type)) {
         skip_value(file, record);
         return true;
     }
-    return read_value(file, record);
+    return read_value(file, &file->input, record);
 }
 
 static void read_end(struct rdb_file *file)

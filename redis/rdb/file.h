@@ -2,7 +2,8 @@
  *
  *     file     "REDIS" and 4 digits, or "VALKEY" and 3 digits | items | 0xff | CRC-64 u64
  *     item     0xfe database,  0xfc expiry in ms,  0xfd expiry in s,  0xfa name and value,
- *              0xf5 library of functions,  hints for the loading server,  or a key
+ *              0xf5 library of functions,  0xf2 template,  hints for the loading server,  or a key
+ *     template id | count | names of hash fields...
  *     key      type byte | name | body (object.h)
  *
  * The reader is an iterator over the file's bytes, which are usually mapped from disk. It validates
@@ -10,6 +11,7 @@
  * module values and arrays, and returns them as unsupported. Pure. */
 #pragma once
 
+#include "base/map.h"
 #include "redis/rdb/object.h"
 
 enum {
@@ -44,8 +46,9 @@ struct rdb_record {
 struct rdb_file {
     struct bytes bytes;
     struct rdb_input input;
-    struct arena arena; /* The memory of the current record. */
-    bool is_valkey;     /* Valkey and Redis give different meanings to the type bytes above 21. */
+    struct arena arena;   /* The memory of the current record. */
+    bool is_valkey;       /* Valkey and Redis give different meanings to the type bytes above 21. */
+    struct map templates; /* By id: the address of the count, in `bytes`. */
     unsigned version;
     uint64_t database;
     uint64_t stream_database; /* The database in which the replication stream continues. */

@@ -41,6 +41,7 @@ enum layout {
     LAYOUT_PACKED,    /* One compact sequence. */
     LAYOUT_QUICKLIST, /* A count and the nodes. */
     LAYOUT_STREAM,
+    LAYOUT_TEMPLATE, /* All names, and then all values. */
 };
 
 enum {
@@ -84,6 +85,8 @@ static const struct encoding {
     [TYPE_HASH_LISTPACK_TTLS] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_LISTPACK},
     [TYPE_STREAM_4] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 4},
     [TYPE_STREAM_5] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 5},
+    [RDB_TYPE_TEMPLATE_LISTPACK] = {.type = VALUE_HASH, .layout = LAYOUT_TEMPLATE},
+    [RDB_TYPE_TEMPLATE_STRINGS] = {.type = VALUE_HASH, .layout = LAYOUT_TEMPLATE},
 };
 
 struct decoder {
@@ -229,6 +232,67 @@ static void read_each(struct decoder *decoder, void (*read)(struct decoder *deco
     }
 }
 
+/* The names or the values of a hash with a template. */
+struct column {
+    bool is_packed;
+    struct rdb_packed packed;
+    struct rdb_item item;
+    struct rdb_input strings; /* Unless `is_packed`: at the next one of `left` strings. */
+    uint64_t left;
+    struct rdb_text *text;
+};
+
+/* Step over a listpack, or over `count` strings, and return an iterator over them. */
+static struct column read_column(struct rdb_input *input, bool is_packed, uint64_t count,
+                                 struct rdb_text *text)
+{
+    struct column column = {.is_packed = is_packed, .strings = *input, .left = count, .text = text};
+
+    if (is_packed) {
+        column.packed = rdb_packed_open(RDB_LISTPACK, rdb_read_string(input, text));
+    } else {
+        rdb_skip_strings(input, count, text);
+    }
+    return column;
+}
+
+static bool column_next(struct column *column, struct bytes *text)
+{
+    if (column->is_packed ? !rdb_packed_next(&column->packed, &column->item) : column->left == 0) {
+        return false;
+    }
+    column->left -= !column->is_packed;
+    *text = column->is_packed ? rdb_item_text(&column->item)
+                              : rdb_read_string(&column->strings, column->text);
+    return true;
+}
+
+static void read_template(struct decoder *decoder)
+{
+    struct rdb_input *input = decoder->input;
+    uint64_t form = rdb_read_length(input), count = 0;
+    struct rdb_element field = {0};
+
+    (void)rdb_require(input, form <= RDB_NAMES_STRINGS);
+    uint64_t strings_count = form == RDB_NAMES_STRINGS ? rdb_read_count(input, 1) : 0;
+    struct column names =
+        read_column(input, form == RDB_NAMES_LISTPACK, strings_count, &decoder->name);
+    for (struct column all = names; !input->reader.failed && column_next(&all, &field.name);) {
+        count++;
+    }
+    struct column values = read_column(input, decoder->type_byte == RDB_TYPE_TEMPLATE_LISTPACK,
+                                       count, &decoder->value);
+    if (values.is_packed) {
+        (void)rdb_packed_take_integer(&values.packed); /* The id of the template. */
+    }
+    while (!input->reader.failed && column_next(&names, &field.name)) {
+        (void)rdb_require(input, column_next(&values, &field.value));
+        emit(decoder, &field);
+    }
+    (void)rdb_require(input, !input->reader.failed && !column_next(&values, &field.value) &&
+                                 !names.packed.reader.failed && !values.packed.reader.failed);
+}
+
 enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
                                 const struct rdb_sink *sink, void *context)
 {
@@ -253,6 +317,9 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
         break;
     case LAYOUT_QUICKLIST:
         read_each(&decoder, read_quicklist_node);
+        break;
+    case LAYOUT_TEMPLATE:
+        read_template(&decoder);
         break;
     case LAYOUT_STREAM:
         rdb_stream_read(input, decoder.encoding->stream_format, &sink->stream, context);

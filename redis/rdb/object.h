@@ -3,8 +3,8 @@
  * An object is a type byte, which also selects the encoding, and a body. In a DUMP payload the body
  * follows at once, and in an RDB file the key lies between them.
  *
- * The decoder reads all encodings of the data types in Redis 2.6 to 8.8 and Valkey 7 to 9.1. It
- * passes one element at a time to a sink, and keeps at most one compact sequence (packed.h) in
+ * The decoder reads all encodings of the data types in Redis 2.6 to 8.10 and Valkey 7 to 9.1. It
+ * passes one element at a time to a sink, and keeps at most two compact sequences (packed.h) in
  * memory. The encoder writes the plain encodings, a count and the elements, which all those
  * versions read. The exception is a hash with field TTLs, for which the two servers have different
  * encodings:
@@ -13,11 +13,22 @@
  *     Redis 7.4   earliest time i64 | count | (1 + time since then, or 0 | field | value)...
  *                 or  earliest time i64 | listpack of (field | value | expiry time, or 0)...
  *
- * Neither knows how Ringfort stores values. Pure. */
+ * Redis 8.10 can share the names of fields between hashes, as a template. Outside a file (file.h),
+ * such a hash includes its template:
+ *
+ *     0 | listpack of names,  or  1 | count | names...
+ *     followed by  listpack of (id of the template | values...),  or  values...
+ *
+ * The decoder and the encoder do not know how Ringfort stores values. Pure. */
 #pragma once
 
 #include "quorum/record/value_type.h"
 #include "redis/rdb/stream.h"
+
+/* The type bytes of a hash with a template, by the form of its values, and the forms of its names.
+ */
+enum { RDB_TYPE_TEMPLATE_LISTPACK = 29, RDB_TYPE_TEMPLATE_STRINGS = 31 };
+enum { RDB_NAMES_LISTPACK, RDB_NAMES_STRINGS };
 
 /* A string, or an element of a list, set, sorted set or hash. */
 struct rdb_element {

@@ -205,6 +205,13 @@ struct bytes rdb_read_string(struct rdb_input *input, struct rdb_text *text)
     return reader_bytes(&input->reader, size);
 }
 
+void rdb_skip_strings(struct rdb_input *input, uint64_t count, struct rdb_text *text)
+{
+    for (; count > 0 && !input->reader.failed; count--) {
+        (void)rdb_read_string(input, text);
+    }
+}
+
 static void read_lzf_parts(struct rdb_input *input, struct rdb_part_sink sink)
 {
     enum { CAPACITY = LZF_WINDOW + RDB_PART_SIZE + LZF_COPY_MAX };

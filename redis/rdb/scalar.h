@@ -63,6 +63,8 @@ uint64_t rdb_read_count(struct rdb_input *input, size_t item_size_min);
 /* Read a string. The result points into the input or into `text`, which grows from the arena. A
  * size is checked against `size_max` and against the input before memory is allocated. */
 struct bytes rdb_read_string(struct rdb_input *input, struct rdb_text *text);
+/* Read and discard `count` strings, like rdb_read_string. */
+void rdb_skip_strings(struct rdb_input *input, uint64_t count, struct rdb_text *text);
 /* Return the size that the string at the start of `encoded` claims to have after decompression, or
  * 0 if it is an integer or malformed. */
 uint64_t rdb_peek_string_size(struct bytes encoded);

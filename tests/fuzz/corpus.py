@@ -622,12 +622,17 @@ def seeds_rdb():
     for body in (b"\x16\x01" + rdb.string(b"f", b"v") + b"\x05" + bytes(7), b"\x19" + bytes(8) + rdb.listpack([b"f", b"v", 5]),
                  b"\x18\x07" + bytes(7) + b"\x02\x03" + rdb.string(b"f", b"v") + b"\x00" + rdb.string(b"g", b"w")):
         seed("rdb", body)
+    seed("rdb", b"\x1d\x00" + rdb.listpack([b"f", 1]) + rdb.listpack([0, b"v", 2]))
+    seed("rdb", b"\x1f\x01\x02" + rdb.string(b"f", b"g", b"v", b"w"))
+    seed("rdb", rdb.file(b"\xf2\x03\x01" + rdb.string(b"f") + rdb.keyed(b"k", b"\x1e" + rdb.listpack([3, b"v"])) +
+                         rdb.keyed(b"l", b"\x20\x03" + rdb.string(b"v"))))
     seed("rdb", rdb.UNSUPPORTED_FILE)
     seed("rdb", rdb.UNSUPPORTED_FILE[:-12])
     seed("rdb", rdb.file(b"\xf5" + rdb.string(b"code") + b"\xf3\x01j\x01\x00\x05\xf4\x01\x02\x03\xf7\x01\x02\x02\x00" +
                          rdb.keyed(b"k", b"\x16\x01" + rdb.string(b"f", b"v") + bytes(8)), b"VALKEY080"))
     for text in ("SELECT 1;MULTI;SET k v PXAT 5;PERSIST k;EXEC;PING;FLUSHDB", "SETEX k 9 v;COPY k l DB 2;MOVE k 3;DEL l",
                  "XADD s NOMKSTREAM MAXLEN = 1 LIMIT 5 1-1 f v;RESTORE k 7 x ABSTTL;RENAME k l;GETEX l EX 1",
+                 "HSETEX h FIELDS 1 f v FNX PXAT 5;HPEXPIREAT h 9 FIELDS 1 f GT;XADD s IDMP p t * f v",
                  "SWAPDB 0 1;FUNCTION LOAD x;SELECT 99;EVAL x 1 k;FLUSHALL;MULTI;MULTI"):
         seed("rdb", *(b"*%d\r\n" % len(words) + b"".join(b"$%d\r\n%s\r\n" % (len(word), word) for word in words)
                       for words in (command.encode().split() for command in text.split(";"))))

@@ -331,6 +331,27 @@ def the_snapshots_and_streams_of_newer_servers_are_imported(world):
             check_equal(found[key], value, f"{key} from {server}")
 
 
+def hashes_with_templates_are_imported(world):
+    """The encodings of Redis 8.10, which also sends RESTORE without a checksum."""
+    many = [b"%d" % i for i in range(9000)]
+    names, values = [b"age", b"name"], [b"7", b"x"]
+    snapshot = rdb.file(b"\xf2" + rdb.length(5, 2) + rdb.string(*names) + b"\xf2" + rdb.length(0, len(many)) + rdb.string(*many) +
+                        rdb.keyed(b"packed", b"\x1e" + rdb.listpack([5, 7, b"x"])) +
+                        rdb.keyed(b"plain", b"\x20" + rdb.length(5) + rdb.string(*values)) +
+                        rdb.keyed(b"large", b"\x20" + rdb.length(0) + rdb.string(*many)), b"REDIS0015")
+    bodies = {b"sent packed": b"\x1d\x00" + rdb.listpack(names) + rdb.listpack([5, 7, b"x"]),
+              b"sent plain": b"\x1f\x00" + rdb.listpack(names) + rdb.string(*values)}
+    world.clear()
+    commands = [("RESTORE", key, 0, body + b"\x0f\x00" + bytes(8), "REPLACE") for key, body in bodies.items()]
+    check_equal(acknowledged_by_import(world, snapshot, commands), (0, True), f"the import: {read_text(world.log)}")
+    with world.cluster[1].connect(60) as client:
+        for key in b"packed", b"plain", *bodies:
+            check_equal(pairs(served(client, "HGETALL", key)), list(zip(names, values)), key)
+        check_equal((served(client, "HLEN", "large"), served(client, "HGET", "large", 8999)), (9000, b"8999"), "the large hash")
+    for damaged in rdb.listpack([6, 7, b"x"]), rdb.listpack([5, 7]), rdb.listpack([5, 7, b"x", b"y"]):
+        world.expect(1, ['key "packed"'], world.file(snapshot.replace(rdb.listpack([5, 7, b"x"]), damaged)))
+
+
 def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
     """The key would be copied again, but this source answers no DUMP."""
     snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000, b"new", 7, FAR_MS])))
@@ -403,7 +424,7 @@ def body():
                         keys_are_imported_while_too_few_replicas_are_up_for_a_batch,
                         a_batch_writes_only_the_keys_of_its_user, a_server_is_imported_with_a_password_from_disk,
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
-                        the_snapshots_and_streams_of_newer_servers_are_imported,
+                        the_snapshots_and_streams_of_newer_servers_are_imported, hashes_with_templates_are_imported,
                         a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
                         an_export_keeps_field_ttls_in_either_format,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
