@@ -59,14 +59,24 @@ DATA = [
 ]
 
 
+# Redis 7.0 has no TTLs on fields, so these are written after the export. The large hash needs several parts.
+FIELD_TTLS = [
+    (7, ["HSETEX", "session", "PXAT", EXPIRY_MS, "FIELDS", 2, "a", 1, "b", 2], ["HGETALL", "session"]),
+    (7, ["HPERSIST", "session", "FIELDS", 1, "b"], ["HPEXPIRETIME", "session", "FIELDS", 2, "a", "b"]),
+    (7, ["HSETEX", "session", "PX", 1, "FIELDS", 1, "expired", 1], ["HLEN", "session"]),
+    (7, ["HSETEX", "ended", "PX", 1, "FIELDS", 1, "expired", 1], ["KEYS", "*"]),
+    (2, ["HPEXPIREAT", "hash", EXPIRY_MS + 1, "FIELDS", 30, *range(30)], ["HPEXPIRETIME", "hash", "FIELDS", 40, *range(40)]),
+]
+
+
 def check_fails(command, text):
     status, output = exit_of(command, 120)
     check(status == 1 and text in output and "Sanitizer" not in output, f"{command[1]} must fail with '{text}': {output}")
 
 
-def read_data(port):
+def read_data(port, data=DATA):
     with Connection(port, 60) as connection:
-        return [served(connection, "SELECT", database) and served(connection, *read) for database, _, read in DATA]
+        return [served(connection, "SELECT", database) and served(connection, *read) for database, _, read in data]
 
 
 def siblings(connection):
@@ -137,12 +147,16 @@ def proxy(port, actions, command=b"SCAN"):
     return listener.getsockname()[1]
 
 
-def fill(cluster):
-    with cluster[0].connect(60) as connection:
-        for database, write, _ in DATA:
+def write_data(port, data):
+    with Connection(port, 60) as connection:
+        for database, write, _ in data:
             served(connection, "SELECT", database)
             served(connection, *write)
-        served(connection, "SELECT", 0)
+
+
+def fill(cluster):
+    write_data(cluster[0].port, DATA)
+    with cluster[0].connect(60) as connection:
         for value in "apples", "pears":
             served(connection, "RF.SET", "cart", value)
         served(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
@@ -278,12 +292,15 @@ def test(binary, sizes):
         user = fill(cluster)
         expected = read_data(cluster[0].port)
         export_loads_in_redis(binary, cluster, expected)
+        write_data(cluster[0].port, FIELD_TTLS)
         acknowledged = back_up_under_load(binary, cluster, directory)
         check("is intact" in run([binary, "backup", "--verify", directory]), "the backup verifies")
         check_fails([binary, "backup", "-p", str(cluster[0].port), directory], "not empty")
 
         def check_restored(port):
             check(read_data(port) == expected, "the restored data is that of the snapshot")
+            check_equal(read_data(port, FIELD_TTLS),
+                        [[b"a", b"1", b"b", b"2"], [EXPIRY_MS, -1], 2, [b"session"], [EXPIRY_MS + 1] * 30 + [-1] * 10], "field TTLs")
             check_bank(port, acknowledged)
             with Connection(port, 60) as connection:
                 check_equal(served(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
