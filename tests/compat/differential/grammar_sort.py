@@ -3,10 +3,12 @@
 import random
 
 from grammar import broken
+from reference import REDIS_7
 
 SIZES = [0, 1, 6, 40, 1500]
 STEPS = 30
-ODD = ["", "x", " 1", "1e3", "0x10", "inf", "1e400", "1\0"]
+ODD = ["x", "1e3", "inf", "1e400", "1\0"]
+ODD_IN_REDIS_7 = ["", " 1", "0x10"]  # Later servers refuse some of these weights.
 
 
 def fill(pair, size):
@@ -14,8 +16,9 @@ def fill(pair, size):
     order of equal ones open."""
     elements = random.sample(range(-size, 2 * size), size)
     weights = [number / 4 for number in random.sample(range(-10**6, 10**6), size)]
+    odd = ODD + ODD_IN_REDIS_7 * (pair.server == REDIS_7)
     pair.same("FLUSHALL")
-    pair.same("RPUSH", "list", *elements, *([random.choice(ODD)] if random.random() < 0.3 else []))
+    pair.same("RPUSH", "list", *elements, *([random.choice(odd)] if random.random() < 0.3 else []))
     pair.same("SADD", "set", *elements[:500])
     pair.same("ZADD", "zset", *[word for entry in zip(weights, elements) for word in entry])
     pair.same("MSET", "string", 1, *[word for element, weight in zip(elements, weights) for word in (f"w{element}.", weight)])
