@@ -84,6 +84,8 @@ void clock_skew_on_message(struct clock_skew *skew, const struct message *messag
     uint64_t wall_ms = message->type == MESSAGE_READ            ? message->read.wall_ms
                        : message->type == MESSAGE_READ_RESPONSE ? message->read_response.wall_ms
                        : message->type == MESSAGE_TXN_CALL      ? message->txn_call.wall_ms
+                       : message->type == MESSAGE_TXN_REPLY     ? message->txn_reply.wall_ms
+                       : message->type == MESSAGE_RESULT        ? message->result.wall_ms
                                                                 : 0;
 
     if (wall_ms != 0) {

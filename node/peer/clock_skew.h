@@ -42,7 +42,7 @@ struct clock_skew {
 /* Return the Unix time in milliseconds for the step that `event` begins. Call this function before
  * the environment's time is updated. */
 int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event);
-/* Advance the time of this step if a read request or response carries a later, plausible time. */
+/* Advance the time of this step if a request or response carries a later, plausible time. */
 void clock_skew_on_message(struct clock_skew *skew, const struct message *message);
 /* Return the time that this node sends in a handshake. */
 struct control_clock clock_skew_report(const struct clock_skew *skew);

@@ -40,8 +40,7 @@ static void on_resolved(void *context, const struct intent_waiter *waiter)
 static bool has_newly_expired(const struct request *request, const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        int64_t expiry_ms = object->versions[i].expiry_ms;
-        if (expiry_ms > request->intents.wall_ms && expiry_ms <= request->wall_ms) {
+        if (version_ends_within(&object->versions[i], request->intents.wall_ms, request->wall_ms)) {
             return true;
         }
     }

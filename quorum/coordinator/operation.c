@@ -88,6 +88,9 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->timestamp = winner->timestamp;
     result->dot = winner->dot;
     result->type = winner->type;
+    if (winner->type == VALUE_HASH && page_head_ttls(winner->type, winner->payload).count > 0) {
+        result->wall_ms = wall_clock_reported_ms(coordinator->env); /* The caller hides fields. */
+    }
     if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
         (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);

@@ -31,8 +31,7 @@ static bool expired_during_query(const struct coordinator *coordinator,
                                  uint32_t count)
 {
     for (uint32_t i = 0; i < count; i++) {
-        if (versions[i].expiry_ms > request->wall_ms &&
-            versions[i].expiry_ms <= coordinator->env->now.wall_ms) {
+        if (version_ends_within(&versions[i], request->wall_ms, coordinator->env->now.wall_ms)) {
             return true;
         }
     }

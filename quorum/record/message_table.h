@@ -206,7 +206,8 @@ FIELDS_OF(op_result, true,
     FIELD_LIST(21, version, siblings)
     FIELD_LIST(22, seen_dot, context)
     FIELD_LIST(23, replica_view, replicas)
-    FIELD_STRUCT(24, key_state, state))
+    FIELD_STRUCT(24, key_state, state)
+    FIELD_NUMBER(25, uint64_t, wall_ms) /* With field TTLs: the sender's time, in Unix ms. */)
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
@@ -244,7 +245,8 @@ FIELDS_OF(txn_reply, it->outcome != OUTCOME_UNCERTAIN,
     FIELD_NUMBER(6, uint64_t, dot.counter, .max = DOT_COUNTER_MAX)
     FIELD_NUMBER(7, uint64_t, watch)
     FIELD_NUMBER(8, uint32_t, disk_us)
-    FIELD_STRUCT(9, txn_record, record))
+    FIELD_STRUCT(9, txn_record, record)
+    FIELD_NUMBER(10, uint64_t, wall_ms) /* After a conflict: the sender's time, in Unix ms. */)
 
 /* One forwarded transaction. */
 STRUCT(message_program, true,
@@ -461,7 +463,8 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
     FIELD_LIST(8, version, versions, .max = 1) /* INTEND, WRITE: the value to write. */
     FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
     FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
-    FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */)
+    FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */
+    FIELD_NUMBER(13, uint64_t, stale_ms)     /* The read holds until this Unix ms, if not 0. */)
 
 /* The result of that step. */
 MESSAGE_OF(42, TXN_REPLY, txn_reply, txn_reply, NO_KEY, EPOCH_ANY,

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/record/page.h"
 #include "quorum/record/timestamp.h"
 
 #include <string.h>
@@ -65,6 +66,14 @@ bool version_has_valid_type(const struct version *version)
 bool version_is_gone(const struct version *version, int64_t wall_ms)
 {
     return version_deletes(version) || (version->expiry_ms != 0 && version->expiry_ms <= wall_ms);
+}
+
+bool version_ends_within(const struct version *version, int64_t after_ms, int64_t until_ms)
+{
+    return (version->expiry_ms > after_ms && version->expiry_ms <= until_ms) ||
+           (version->type == VALUE_HASH &&
+            page_head_has_ended(version->type, version->payload, until_ms) &&
+            !page_head_has_ended(version->type, version->payload, after_ms));
 }
 
 uint64_t counter_ttl_floor(const struct version *ttl)

@@ -96,6 +96,9 @@ uint8_t version_kind_byte(const struct version *version);
 bool version_has_valid_type(const struct version *version);
 /* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
+/* Return true if a value expires, or a hash loses its last field, after `after_ms` and by
+ * `until_ms`. Both are in Unix ms. */
+bool version_ends_within(const struct version *version, int64_t after_ms, int64_t until_ms);
 
 /* Return the timestamp below which an earlier counter TTL has ended all counters. Return 0 if there
  * was none or the payload is absent. */

@@ -90,6 +90,7 @@ struct op_result {
     struct waits waits; /* What the operation has waited for. */
     uint32_t removed;   /* CAUSAL_DEL: versions removed. EXPIRE: 1 if applied. */
     int64_t expiry_ms;  /* The expiry time of the value found; 0: none. */
+    uint64_t wall_ms;   /* For a hash with field TTLs: the coordinator's time, in Unix ms. */
     uint64_t timestamp; /* Of the value or tombstone found, or of the version written. */
     struct dot dot;     /* Of the value found, or of the version written. */
     struct bytes value; /* The value found; for INCREMENT, the new value. */

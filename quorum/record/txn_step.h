@@ -63,6 +63,7 @@ struct txn_reply {
     struct dot dot; /* INTEND, WRITE: the version that was issued, whatever the outcome, or zero. */
     uint64_t watch; /* CONFIRM. */
     uint32_t disk_us; /* How long that replica waited for its own disk. */
+    uint64_t wall_ms; /* If `stale`: that replica's time in Unix ms, for the next attempt. */
     /* READ: without its key. INQUIRE, DECIDE: `value` is the decision, and `live` is false if the
      * decision has been deleted. */
     struct txn_record record;

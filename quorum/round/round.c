@@ -8,6 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
+#include "quorum/record/page.h"
 #include "quorum/replica/actor_fence.h"
 #include "quorum/replica/digest_read.h"
 #include "quorum/replica/epoch_fence.h"
@@ -115,7 +116,15 @@ bool round_expires_soon(const struct round *round, const struct object *object)
     int64_t apart_ms = 2 * (int64_t)env->config->max_clock_drift_ms;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        int64_t expiry_ms = object->versions[i].expiry_ms;
+        const struct version *version = &object->versions[i];
+        int64_t expiry_ms = version->expiry_ms;
+        int64_t field_ms = version->type == VALUE_HASH
+                               ? page_head_ttls(version->type, version->payload).first_ms
+                               : 0;
+        /* The head does not show the later fields of a hash, which may be close to expiry too. */
+        if (field_ms != 0 && field_ms <= env->now.wall_ms + apart_ms) {
+            return true;
+        }
         if (expiry_ms != 0 && expiry_ms >= env->now.wall_ms - apart_ms &&
             expiry_ms <= env->now.wall_ms + apart_ms) {
             return true;

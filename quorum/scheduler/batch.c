@@ -471,7 +471,7 @@ static bool begin_attempt(struct txn_batch *batch)
         job_at(item)->sealed = true;
     }
     txn_executor_init(
-        &batch->attempt, env, batches->protocol, &batch->jobs,
+        &batch->attempt, env, batches->protocol, &batch->jobs, batch->conflicts > 0,
         (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
     batch->attempting = true;
     batch->attempt_began_ns = env->now.ns;

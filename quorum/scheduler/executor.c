@@ -435,6 +435,7 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
         .read = entry->base,
         .blind = !entry->read,
         .writes = entry->written,
+        .stale_ms = entry->read ? entry->stale_ms : 0,
         .replaced_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
         .write = {.key = entry->base.key,
                   .live = entry->live,
@@ -502,11 +503,12 @@ static void commit(struct txn_executor *executor)
 /* -- The attempt. */
 
 void txn_executor_init(struct txn_executor *executor, struct env *env,
-                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_protocol *protocol, struct list *jobs, bool is_retry,
                        struct txn_executor_hooks hooks)
 {
     const struct txn_view_options options = {
         .now_ms = env->now.wall_ms,
+        .is_retry = is_retry,
         .hash_seed = env->options.hash_seed,
         .prng = &env->prng,
         .keys_max = env->config->txn_keys_max,

@@ -77,9 +77,10 @@ struct txn_executor {
 };
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
- * except by eviction. The attempt must stay at its address. */
+ * except by eviction. The attempt must stay at its address. `is_retry` tells that an earlier
+ * attempt has ended with a conflict. */
 void txn_executor_init(struct txn_executor *executor, struct env *env,
-                       struct txn_protocol *protocol, struct list *jobs,
+                       struct txn_protocol *protocol, struct list *jobs, bool is_retry,
                        struct txn_executor_hooks hooks);
 /* Free an attempt that has ended, or whose protocol will call no more waiters. */
 void txn_executor_release(struct txn_executor *executor);

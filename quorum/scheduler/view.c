@@ -510,6 +510,19 @@ void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key)
     view->entries[index].has_new_id = true;
 }
 
+void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms, bool extends)
+{
+    uint32_t index = index_of(view, key);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    ASSERT(expiry_ms > 0);
+    /* An expiry time that this view has set moves with each attempt. */
+    if (((extends && !entry->written) || !view->options.is_retry) &&
+        (entry->stale_ms == 0 || expiry_ms < entry->stale_ms)) {
+        entry->stale_ms = expiry_ms;
+    }
+}
+
 const struct splices *txn_view_splices(const struct txn_view *view)
 {
     return view->splices;

@@ -87,6 +87,11 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
 void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size);
 /* Note that the program has just invented the collection id in the key of this descriptor. */
 void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key);
+/* Note that the program has found a part of the value of `key` that expires at `expiry_ms`, in Unix
+ * ms. If a replica has reached that time at the commit, another client may have seen the expiry, so
+ * the transaction is repeated. That happens only once, or a value whose parts keep expiring could
+ * never be read, unless the program `extends` the life of the part. */
+void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms, bool extends);
 /* Return the splices of the running program (txn_request.splices), or NULL. */
 const struct splices *txn_view_splices(const struct txn_view *view);
 /* Return the time of the transaction in Unix ms. It does not change during an execution. */
@@ -129,6 +134,7 @@ enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END };
 
 struct txn_view_options {
     int64_t now_ms;
+    bool is_retry; /* An earlier attempt has learned the time of the replicas. */
     uint64_t hash_seed;
     struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
     uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */
@@ -159,6 +165,7 @@ struct txn_view_entry {
     size_t buffer_size;
     uint32_t buffer_of;
     uint32_t expected_size; /* See txn_view_expect_size. */
+    int64_t stale_ms;       /* See txn_view_note_expiry; 0: never. */
     bool requested, loaded;
     bool wants_latest; /* The owner must load the record from a quorum. */
     bool read;         /* A program depends on `base`, which must therefore be validated. */

@@ -41,7 +41,8 @@ void txn_call_send(struct env *env, uint16_t member, uint64_t id, const struct t
                      .versions_count = txn_call_has_value(call->kind),
                      .decision = call->decision,
                      .dot = call->dot,
-                     .watch = call->watch},
+                     .watch = call->watch,
+                     .stale_ms = (uint64_t)access->stale_ms},
     };
 
     ASSERT(member != env->options.self);
@@ -61,6 +62,7 @@ bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_
         .kind = body->kind,
         .access = {.read = {.key = message->key, .live = body->live, .stamp = body->stamp},
                    .blind = body->blind,
+                   .stale_ms = (int64_t)MIN(body->stale_ms, (uint64_t)INT64_MAX),
                    .writes = txn_call_has_value(body->kind)},
         .sole = body->sole,
         .decision = body->decision,

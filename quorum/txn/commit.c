@@ -294,6 +294,7 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
     struct txn_call call = {
         .kind = call_kind(txn, item),
         .access.read = item->access.read,
+        .access.stale_ms = item->access.stale_ms,
         .sole = is_sole(txn),
         .dot = item->dot,
         .watch = item->watch,
@@ -515,6 +516,7 @@ static struct item item_of(const struct txn_access *access, struct arena *arena)
                                            .live = access->read.live,
                                            .stamp = access->read.stamp};
     item.access.blind = access->blind;
+    item.access.stale_ms = access->stale_ms;
     item.access.writes = access->writes;
     item.access.role = access->role;
     item.access.replaced_size = access->writes ? access->replaced_size : 0;

@@ -35,6 +35,7 @@ struct txn_access {
     bool blind;             /* The key was not read, so only `read.key` is used. Needs `writes`. */
     bool writes;
     enum txn_role role;
+    int64_t stale_ms; /* Unix ms; 0: never. From this time on, what was read no longer holds. */
     uint32_t replaced_size; /* For pacing: the size of the old value, as far as it is known. */
     /* The new state, if `writes`: `live` (false deletes), `type`, `value` and `expiry_ms`. */
     struct txn_record write;

@@ -57,6 +57,7 @@ static void conflict(struct txn_op *op)
     struct service *service = service_of(op);
 
     service->reply.stale = true;
+    service->reply.wall_ms = wall_clock_reported_ms(op->ops->env);
     finish(op, service->is_blocked_for_long ? OUTCOME_BLOCKED : OUTCOME_CONFLICT);
 }
 
@@ -97,6 +98,9 @@ static struct txn_record record_at(const struct txn_op *op, const struct object 
  * far ahead for this node to adopt it. Otherwise every attempt would conflict. */
 static bool shows_at(const struct service *service, const struct object *object, int64_t wall_ms)
 {
+    if (service->call.access.stale_ms != 0 && service->call.access.stale_ms <= wall_ms) {
+        return false;
+    }
     if (!service->call.access.read.live) {
         wall_ms = MAX(wall_ms, service->call.wall_ms);
     }

@@ -378,6 +378,31 @@ static struct bytes encoded_key(struct data_call *call, uint8_t database, struct
     return key_encode(data_arena(call), database, name);
 }
 
+bool data_has_expired(struct data_call *call, const struct data_key *key, int64_t expiry_ms)
+{
+    struct data_context *context = call->context;
+
+    if (expiry_ms == 0) {
+        return false;
+    }
+    if (expiry_ms <= context->now_ms) {
+        /* A plain read takes its time after the query, so the replicas may not know it yet. */
+        (void)data_view(context);
+        return true;
+    }
+    if (context->view != NULL) {
+        txn_view_note_expiry(context->view, encoded_key(call, key->database, key->name), expiry_ms,
+                             false /* extends */);
+    }
+    return false;
+}
+
+void data_extend(struct data_call *call, const struct data_key *key, int64_t expiry_ms)
+{
+    txn_view_note_expiry(data_view(call->context), encoded_key(call, key->database, key->name),
+                         expiry_ms, true /* extends */);
+}
+
 struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,
                             unsigned access)
 {
@@ -400,8 +425,8 @@ struct data_key data_get_in(struct data_call *call, uint8_t database, struct byt
         }
     }
     key.found = got == TXN_GET_FOUND;
-    if (page_head_has_ended(key.value.type, key.value.bytes, context->now_ms) &&
-        (access & DATA_ENDED) == 0) {
+    if (key.value.type == VALUE_HASH && (access & DATA_ENDED) == 0 &&
+        data_has_expired(call, &key, page_head_ttls(key.value.type, key.value.bytes).end_ms)) {
         key = (struct data_key){.name = name, .database = database, .has_ended = true};
     }
     if ((access & DATA_LOOKUP) != 0) {

@@ -132,14 +132,24 @@ static bool has_passed(const struct data_call *call, int64_t expiry_ms)
     return expiry_ms <= call->context->now_ms;
 }
 
+/* Give an existing field the expiry time `expiry_ms`, or none if that is 0. */
+static void change_field(struct data_call *call, struct collection *hash, struct bytes name,
+                         struct member field, int64_t expiry_ms)
+{
+    if (field.expiry_ms != 0 && (expiry_ms == 0 || expiry_ms > field.expiry_ms)) {
+        data_extend(call, collection_key(hash), field.expiry_ms);
+    }
+    (void)member_store(call, hash, name, (struct member){field.value, expiry_ms});
+}
+
 /* Give an existing field an expiry time, or delete it if that time has passed. */
 static void expire_field(struct data_call *call, struct collection *hash, struct bytes name,
-                         struct member field)
+                         struct member field, int64_t expiry_ms)
 {
-    if (has_passed(call, field.expiry_ms)) {
+    if (has_passed(call, expiry_ms)) {
         call->expired_count += member_remove(call, hash, name);
     } else {
-        (void)member_store(call, hash, name, field);
+        change_field(call, hash, name, field, expiry_ms);
     }
 }
 
@@ -172,7 +182,7 @@ void apply_hexpire(struct data_call *call)
         } else if (!expire_conditions_hold(conditions, field.expiry_ms, expiry_ms)) {
             reply_integer(call->reply, FIELD_UNCHANGED);
         } else {
-            expire_field(call, hash, call->argv[i], (struct member){field.value, expiry_ms});
+            expire_field(call, hash, call->argv[i], field, expiry_ms);
             reply_integer(call->reply, has_passed(call, expiry_ms) ? FIELD_DELETED : FIELD_CHANGED);
             has_changed = true;
         }
@@ -217,7 +227,7 @@ void apply_hpersist(struct data_call *call)
         } else if (field.expiry_ms == 0) {
             reply_integer(call->reply, FIELD_NO_TTL);
         } else {
-            (void)member_put(call, hash, call->argv[i], field.value);
+            change_field(call, hash, call->argv[i], field, 0);
             reply_integer(call->reply, FIELD_CHANGED);
             has_changed = true;
         }
@@ -275,10 +285,10 @@ void apply_hgetex(struct data_call *call)
             continue;
         }
         if (request.options == OPTION_TIME) {
-            expire_field(call, hash, call->argv[i], (struct member){field.value, expiry_ms});
+            expire_field(call, hash, call->argv[i], field, expiry_ms);
             has_changed = true;
         } else if (persists && field.expiry_ms != 0) {
-            (void)member_put(call, hash, call->argv[i], field.value);
+            change_field(call, hash, call->argv[i], field, 0);
             has_changed = true;
         }
     }
@@ -293,8 +303,12 @@ static bool field_conditions_hold(struct data_call *call, struct collection *has
     unsigned condition = request->options & (OPTION_FNX | OPTION_FXX);
 
     for (uint32_t i = request->first; condition != 0 && i < call->argc; i += 2) {
-        if (member_get(call, hash, call->argv[i], NULL) != (condition == OPTION_FXX)) {
+        struct member field = {0};
+        if (member_find(call, hash, call->argv[i], &field) != (condition == OPTION_FXX)) {
             return false;
+        }
+        if (field.expiry_ms != 0 && (request->options & OPTION_KEEPTTL) == 0) {
+            data_extend(call, collection_key(hash), field.expiry_ms);
         }
     }
     return true;

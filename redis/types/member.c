@@ -211,7 +211,17 @@ static uint64_t count_members(struct collection *collection, const struct member
 uint64_t member_count(struct data_call *call, struct collection *collection,
                       const struct member_type *type)
 {
-    return count_members(collection, type) - count_expired(call, collection, call->context->now_ms);
+    const struct field_ttls *ttls = collection_ttls(collection);
+
+    if (!data_has_expired(call, collection_key(collection), ttls->first_ms)) {
+        return count_members(collection, type);
+    }
+    uint64_t expired = count_expired(call, collection, call->context->now_ms);
+    if (expired < ttls->count) { /* The result holds until the next member expires. */
+        struct bytes next = collection_at(collection, ttl_index_rank(collection) + expired).key;
+        (void)data_has_expired(call, collection_key(collection), ttl_key_time(collection, next));
+    }
+    return count_members(collection, type) - expired;
 }
 
 /* Iterate in the order of the tree over those of `count` stored members that have not expired. */
@@ -401,7 +411,7 @@ void member_scan(struct data_call *call, const struct member_type *type)
     if (total > 0 && !parse_scan_options(call, type->type, &scan)) {
         return;
     }
-    if (total == 0 || type->list_small(call, collection, &list)) {
+    if (member_count(call, collection, type) == 0 || type->list_small(call, collection, &list)) {
         scan.cursor = 0;
     } else {
         list = scan_large(call, collection, total, &scan);
@@ -612,7 +622,7 @@ bool member_find(struct data_call *call, struct collection *collection, struct b
         return false;
     }
     const struct member found = member_decode(collection, stored);
-    if (has_expired(found, call->context->now_ms)) {
+    if (data_has_expired(call, collection_key(collection), found.expiry_ms)) {
         return false;
     }
     *member = found;
@@ -635,7 +645,7 @@ bool member_get(struct data_call *call, struct collection *collection, struct by
 static bool report_if_expired(struct data_call *call, struct collection *collection,
                               struct member member)
 {
-    if (!has_expired(member, call->context->now_ms)) {
+    if (!data_has_expired(call, collection_key(collection), member.expiry_ms)) {
         return false;
     }
     if (call->expired_count++ == 0) {
