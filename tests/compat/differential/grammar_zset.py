@@ -51,10 +51,11 @@ def bounds(kind, narrow=False):
     return [random.choice(["[" + end, "(" + end] + ([] if narrow else ["-", "+"])) for end in ends]
 
 
-def range_command():
+def range_command(server):
+    offsets = [-1] * (server == REDIS_7) + [0, 1, 100]  # Valkey may count a negative offset from the end.
     kind = random.choice(["RANK", "SCORE", "LEX"])
     key = LEX if kind == "LEX" else random.choice(KEYS)
-    limit = [] if kind == "RANK" else maybe("LIMIT", random.choice([-1, 0, 1, 100]), random.choice([-1, 0, 2, 200]))
+    limit = [] if kind == "RANK" else maybe("LIMIT", random.choice(offsets), random.choice([-1, 0, 2, 200]))
     scores = [] if kind == "LEX" else maybe("WITHSCORES")
     options = ([] if kind == "RANK" else ["BY" + kind]) + maybe("REV") + limit
     suffix = "" if kind == "RANK" else "BY" + kind
@@ -119,7 +120,8 @@ def scenario(pair):
             pair.same("ZADD", key, *pairs(min(BATCH, size - done), (lambda: 7) if key == LEX else score))
     pair.same("SADD", SET, *[member() for _ in range(random.choice([3, BATCH]))])
     for _ in range(STEPS):
-        pair.same(*random.choice([range_command, range_command, combine_command, member_command, member_command])())
+        command = random.choice([range_command, range_command, combine_command, member_command, member_command])
+        pair.same(*(command(pair.server) if command is range_command else command()))
     for key in KEYS:
         pair.same("ZRANGE", key, 0, -1, "WITHSCORES")
         for _ in range(0 if pair.server == REDIS_7 else 5):
