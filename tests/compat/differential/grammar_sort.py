@@ -7,8 +7,8 @@ from reference import REDIS_7
 
 SIZES = [0, 1, 6, 40, 1500]
 STEPS = 30
-ODD = ["x", "1e3", "inf", "1e400", "1\0"]
-ODD_IN_REDIS_7 = ["", " 1", "0x10"]  # Later servers refuse some of these weights.
+ODD = ["x", "1e3", "inf", "1e400"]
+ODD_IN_REDIS_7 = ["", " 1", "0x10", "1\0"]  # Later servers parse these weights differently.
 
 
 def fill(pair, size):
