@@ -16,10 +16,13 @@ enum {
     CLIENTS_DIVISOR_MAX = 3,
     OUTPUT_DIVISOR = 8, /* The output of one connection. */
     PEER_QUEUE_DIVISOR = 32,
+    VALUE_DIVISOR = 8, /* A value of up to this part can be written and read, */
+    VALUE_COPIES = 3,  /* because maxmemory-clients has room for so many copies. */
     WRITE_BUFFERS = 9, /* Seven for memtables, and two for compactions and open table files. */
     PEER_QUEUES = 2,   /* The other replicas of a key. */
-    FIXED_BYTES = 134 * MEGABYTE, /* The program, the partitions' state and HTTP bodies. */
-    REQUEST_BYTES = MEGABYTE,     /* Per admitted request. */
+    FIXED_BYTES = 134 * MEGABYTE,  /* The program, the partitions' state and HTTP bodies. */
+    REPLY_SLACK_BYTES = 64 * 1024, /* What a reply adds to its value. */
+    REQUEST_BYTES = MEGABYTE,      /* Per admitted request. */
 };
 
 const char *malloc_conf = "dirty_decay_ms:2000,background_thread:true,max_background_threads:1";
@@ -120,6 +123,12 @@ uint64_t memory_budget_cache_bytes(unsigned nodes_count)
     return cache_bytes_of(memory_budget_usable_bytes() / nodes_count);
 }
 
+/* Return the size of the largest value for which the defaults must have room. */
+static uint64_t value_bytes(const struct options *options)
+{
+    return MIN(options->max_value_bytes, options->memory_bytes / VALUE_DIVISOR);
+}
+
 /* Return what the other uses of memory leave for clients. The caches count one and a half times:
  * the record cache may exceed its limit by an eighth, and its hash table and the allocator's size
  * classes add up to a third for small records. */
@@ -130,8 +139,9 @@ static uint64_t clients_bytes(const struct options *options)
         FIXED_BYTES + options->cache_bytes * 3 / 2 + WRITE_BUFFERS * options->write_buffer_bytes +
         PEER_QUEUES * options->peer_queue_max_bytes + options->client_output_max_bytes;
     uint64_t left = memory - MIN(others, memory);
+    uint64_t least = MAX(memory / CLIENTS_DIVISOR_MAX, VALUE_COPIES * value_bytes(options));
 
-    return MIN(MAX(left, memory / CLIENTS_DIVISOR_MAX), memory / CLIENTS_DIVISOR_MIN);
+    return MIN(MAX(left, least), memory / CLIENTS_DIVISOR_MIN);
 }
 
 static uint64_t lowered(uint64_t value, uint64_t initial, uint64_t part)
@@ -179,7 +189,7 @@ void memory_budget_init(struct options *options)
                 MIN(memory / WRITE_BUFFER_DIVISOR, ballast_write_buffer_max(options)));
     options->client_output_max_bytes =
         lowered(options->client_output_max_bytes, initial->client_output_max_bytes,
-                memory / OUTPUT_DIVISOR);
+                MAX(memory / OUTPUT_DIVISOR, value_bytes(options) + REPLY_SLACK_BYTES));
     options->peer_queue_max_bytes = lowered(
         options->peer_queue_max_bytes, initial->peer_queue_max_bytes, memory / PEER_QUEUE_DIVISOR);
     options->clients_max_bytes =

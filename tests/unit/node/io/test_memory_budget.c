@@ -61,6 +61,18 @@ TEST(the_limits_that_were_not_set_follow_max_value_bytes)
     ck_assert_uint_eq(options.txn_bytes_max, 600 * MB);
 }
 
-UNIT_MAIN(the_limits_that_were_not_set_follow_max_value_bytes,
+TEST(half_a_gigabyte_has_room_to_read_the_largest_value)
+{
+    static struct options options;
+
+    options_init(&options);
+    options.memory_bytes = 512 * MB;
+    memory_budget_init(&options);
+    ck_assert_uint_gt(options.client_output_max_bytes, options.max_value_bytes + 1024);
+    ck_assert_uint_gt(options.clients_max_bytes * 3 / 4, 2 * options.max_value_bytes + 8 * MB);
+}
+
+UNIT_MAIN(half_a_gigabyte_has_room_to_read_the_largest_value,
+          the_limits_that_were_not_set_follow_max_value_bytes,
           the_defaults_follow_from_memory_bytes_and_their_sum_fits,
           the_default_cache_follows_rlimits_and_a_given_size_stays)
