@@ -100,7 +100,8 @@ struct clients {
     struct reply_errors errors;
     struct timers *timers;
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
-    struct timer idle_check; /* limits.c */
+    struct timer idle_check;     /* limits.c */
+    struct timer upload_timeout; /* pipeline.c */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;

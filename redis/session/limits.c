@@ -25,8 +25,10 @@ static struct session *largest_evictable(const struct clients *clients, uint64_t
 
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
-        if (!session->mode.no_evict &&
-            MAX(session_active_ns(session), session->backlog.reported_ns) <= silent_since_ns &&
+        uint64_t active_ns = session->queued_bytes > 0
+                                 ? clients->now.ns
+                                 : MAX(session_active_ns(session), session->backlog.reported_ns);
+        if (!session->mode.no_evict && active_ns <= silent_since_ns &&
             (largest == NULL || session->buffer_bytes > largest->buffer_bytes)) {
             largest = session;
         }
@@ -116,7 +118,7 @@ size_t limits_session_memory(const struct session *session)
 
 static bool waits_for_server(const struct session *session)
 {
-    return session->calls.count > 0 || session->block != BLOCK_NONE ||
+    return session->calls.count > 0 || session->block != BLOCK_NONE || session->queued_bytes > 0 ||
            session->backlog.unread_bytes > 0 || session->mode.monitor ||
            pubsub_is_subscriber(session);
 }

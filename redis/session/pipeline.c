@@ -21,6 +21,7 @@ enum {
     GIVE_UP_NS = 1000 * 1000 * 1000, /* See pipeline_on_end. */
     WITH_WORDS_MAX = 16,             /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
+    UPLOAD_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
 };
 
 /* ---- Arrival times ---- */
@@ -208,14 +209,48 @@ static bool is_watch(struct bytes request)
     return false;
 }
 
-/* Refuse a large, incomplete request if the memory budget has no room for it. */
+static void on_upload_timeout(void *context, struct timer *timer)
+{
+    struct session *session;
+
+    (void)timer;
+    while ((session = sessions_first(context, SESSIONS_UPLOADING)) != NULL) {
+        session->input.waited_at = 1 + session->input.consumed;
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+/* The waiting requests are refused only if their queue stands still. */
+static void restart_upload_timeout(struct clients *clients)
+{
+    uint64_t wait_ms = UPLOAD_WAIT_TIMES * (uint64_t)clients->options->txn_time_max_ms;
+
+    timer_cancel(clients->timers, &clients->upload_timeout);
+    clients->upload_timeout = (struct timer){.fire = on_upload_timeout, .context = clients};
+    timer_set(clients->timers, &clients->upload_timeout, clients->now.ns + wait_ms * 1000000);
+}
+
+/* If the memory budget has no room for a large, incomplete request, let it wait or refuse it. */
 static void check_input_memory(struct session *session)
 {
     struct session_input *input = &session->input;
 
     if (input->buf.size <= SESSION_BACKLOG_BYTES || input->parser.args_left == 0 ||
-        session->block != BLOCK_NONE || session->calls.count > 0 || session->closing ||
-        session_may_buffer(session)) {
+        session->block != BLOCK_NONE || session->calls.count > 0 || session->closing) {
+        return;
+    }
+    session_update_memory(session);
+    enum upload_turn turn = session_upload_turn(session);
+    bool may_wait = turn != UPLOAD_UNQUEUED && input->waited_at != 1 + input->consumed;
+    if (turn == UPLOAD_NOW ||
+        (session_may_buffer(session) && !(may_wait && turn == UPLOAD_LATER))) {
+        return;
+    }
+    if (may_wait) {
+        if (sessions_first(session->clients, SESSIONS_UPLOADING) == NULL) {
+            restart_upload_timeout(session->clients);
+        }
+        session_enqueue(session, SESSIONS_UPLOADING);
         return;
     }
     if (session->transaction != NULL) {
@@ -344,7 +379,7 @@ static void schedule(struct session *session)
     } else if (block == BLOCK_PEERS) {
         session_enqueue(session, SESSIONS_PUBLISHING);
     }
-    bool must_pause = block == BLOCK_FULL || is_backed_up;
+    bool must_pause = block == BLOCK_FULL || is_backed_up || session->queued_bytes > 0;
     /* The socket of a blocked client is always read, so that a disconnection is noticed. */
     session_pause_reading(session, must_pause && session->wait.call == NULL);
     session_update_memory(session);
@@ -436,6 +471,21 @@ static void drain_ready_queue(struct clients *clients)
     struct session *session;
 
     while ((session = sessions_first(clients, SESSIONS_READY)) != NULL) {
+        pipeline_run(session);
+    }
+}
+
+void pipeline_resume_uploads(struct clients *clients)
+{
+    struct session *session;
+
+    while ((session = sessions_first(clients, SESSIONS_UPLOADING)) != NULL) {
+        enum upload_turn turn = session_upload_turn(session);
+        if (turn == UPLOAD_LATER || turn == UPLOAD_IF_ROOM) {
+            return;
+        }
+        session->input.read_ns = clients->now.ns; /* The client has not been silent by choice. */
+        restart_upload_timeout(clients);
         pipeline_run(session);
     }
 }

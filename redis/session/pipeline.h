@@ -22,6 +22,8 @@ void pipeline_on_backlog(struct session *session, uint64_t unread_bytes);
 /* Run the ready sessions, and a bounded number of those that admission control admits. Must not be
  * called from inside a handler. */
 void pipeline_run_ready(struct clients *clients);
+/* Go on receiving the large requests that have waited for memory, as far as there is room now. */
+void pipeline_resume_uploads(struct clients *clients);
 
 /* Return a refcounted buffer that holds `*argument` of the current request. The argument is copied,
  * and `*argument` updated, unless the input buffer can be handed over. The caller drops the

@@ -13,6 +13,7 @@ struct sessions {
     struct list queues[SESSION_QUEUES_COUNT];
     uint32_t count, paused_count, monitors_count;
     uint64_t last_number;
+    uint64_t upload_bytes, queued_bytes; /* The sums of those of the sessions. */
 };
 
 /* ---- Client ids ---- */
@@ -188,13 +189,23 @@ void sessions_free_closed(struct clients *clients)
 
 void session_enqueue(struct session *session, enum session_queue queue)
 {
-    list_remove(&session->queue_link);
-    list_push_back(&session->clients->sessions->queues[queue], &session->queue_link);
+    struct sessions *sessions = session->clients->sessions;
+
+    session_dequeue(session);
+    list_push_back(&sessions->queues[queue], &session->queue_link);
+    if (queue == SESSIONS_UPLOADING) {
+        session->queued_bytes = session->buffer_bytes;
+        sessions->queued_bytes += session->queued_bytes;
+    }
 }
 
 void session_dequeue(struct session *session)
 {
     list_remove(&session->queue_link);
+    if (session->queued_bytes > 0) {
+        session->clients->sessions->queued_bytes -= session->queued_bytes;
+        session->queued_bytes = 0;
+    }
 }
 
 struct session *sessions_first(const struct clients *clients, enum session_queue queue)
@@ -246,6 +257,27 @@ bool session_may_buffer(struct session *session)
            budget_admits_input(session->clients->io.budget, session->buffer_bytes);
 }
 
+enum upload_turn session_upload_turn(const struct session *session)
+{
+    const struct budget *budget = session->clients->io.budget;
+    uint64_t part = *budget->limit / 16, used = budget_used(budget);
+    uint64_t others = used - session->buffer_bytes;
+    const struct sessions *sessions = session->clients->sessions;
+    uint64_t waiting = sessions->queued_bytes - session->queued_bytes;
+    const struct resp_parser *parser = &session->input.parser;
+    uint64_t announced = parser->at + (uint64_t)MAX(parser->bulk_size, (int64_t)0);
+
+    if (!budget_is_large(session->buffer_bytes) || used > 14 * part) {
+        return UPLOAD_UNQUEUED;
+    }
+    /* A request waits before it holds much, so that the one that proceeds has room to run. */
+    if (sessions->upload_bytes - session->upload_bytes > waiting + part &&
+        others + announced > 4 * part) {
+        return UPLOAD_LATER;
+    }
+    return others <= MAX(4 * part, waiting + part) ? UPLOAD_NOW : UPLOAD_IF_ROOM;
+}
+
 void session_update_memory(struct session *session)
 {
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
@@ -257,5 +289,9 @@ void session_update_memory(struct session *session)
     if (size != session->buffer_bytes) {
         budget_count_buffers(session->clients->io.budget, session->buffer_bytes, size);
         session->buffer_bytes = size;
+        uint64_t upload = MIN(size, session->input.buf.capacity + session->calls.request_bytes);
+        upload = budget_is_large(upload) ? upload : 0;
+        session->clients->sessions->upload_bytes += upload - session->upload_bytes;
+        session->upload_bytes = upload;
     }
 }

@@ -59,7 +59,8 @@ static struct fake *fake_crowded(void)
 {
     struct fake *fake = fake_new(1);
 
-    fake->options.clients_max_bytes = 16 * MB;
+    fake->options.clients_max_bytes = 24 * MB;
+    fake->options.txn_time_max_ms = 1000;
     fake_start(fake);
     fake_open(fake, 1, LISTENER_STANDALONE);
     fake_open(fake, 2, LISTENER_STANDALONE);
@@ -67,12 +68,52 @@ static struct fake *fake_crowded(void)
     return fake;
 }
 
+/* Like send_push for client 2, whose request waits for memory until its time is up. */
+static void send_refused_push(struct fake *fake, const char *head, unsigned sent)
+{
+    send_push(fake, 2, head, 1);
+    ck_assert(fake->of[2].paused);
+    fake->now.ns += 2001ULL * 1000 * 1000;
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert(!fake->of[2].paused);
+    send_push(fake, 2, "", sent - 1);
+}
+
+TEST(large_requests_that_do_not_fit_together_are_received_in_turn)
+{
+    static const char HEAD[] = "*7\r\n$4\r\nECHO\r\n";
+    struct fake *fake = fake_new(1);
+    unsigned sent[5] = {0}, waits_count = 0, done_count = 0;
+
+    fake->options.clients_max_bytes = 32 * MB;
+    fake_start(fake);
+    for (uint64_t client = 1; client <= 4; client++) {
+        fake_open(fake, client, LISTENER_STANDALONE);
+    }
+    for (unsigned step = 0; step < 4 * 24; step++) {
+        unsigned client = 1 + step % 4;
+        waits_count += fake->of[client].paused;
+        if (!fake->of[client].paused && sent[client] < 6) {
+            send_push(fake, client, sent[client] == 0 ? HEAD : "", 1);
+            const char *reply = fake_read(fake, client);
+            ck_assert_str_eq(reply, ++sent[client] < 6
+                                        ? ""
+                                        : "-ERR wrong number of arguments for 'echo' command\r\n");
+            done_count += sent[client] == 6;
+        }
+    }
+    ck_assert_uint_eq(done_count, 4);
+    ck_assert_uint_gt(waits_count, 0);
+    fake_free(fake);
+}
+END_TEST
+
 TEST(a_large_request_is_discarded_while_others_hold_the_memory)
 {
     struct fake *fake = fake_crowded();
     uint64_t before = fake->budget.buffers;
 
-    send_push(fake, 2, "*7\r\n$7\r\nRF.WITH\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 3);
+    send_refused_push(fake, "*7\r\n$7\r\nRF.WITH\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n", 3);
     ck_assert_uint_lt(fake->budget.buffers, before + MB);
     ck_assert_str_eq(fake_read(fake, 2), "");
     fake_send(fake, 2, "$1\r\nx\r\nEXISTS k\r\n");
@@ -105,7 +146,7 @@ TEST(a_discarded_request_aborts_its_transaction)
 
     for (size_t i = 0; i < ARRAY_COUNT(HEADS); i++) {
         struct fake *fake = fake_crowded();
-        send_push(fake, 2, HEADS[i], 3);
+        send_refused_push(fake, HEADS[i], 3);
         ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-" ERROR_NO_MEMORY));
         fake_send(fake, 2, "MULTI\r\nSET a 1\r\nEXEC\r\n");
         ck_assert_ptr_nonnull(strstr(fake_read(fake, 2), "-EXECABORT"));
@@ -119,7 +160,7 @@ TEST(a_stalled_client_is_closed_only_when_others_need_its_memory)
     static const char HEAD[] = "*5\r\n$5\r\nRPUSH\r\n$1\r\nk\r\n";
     struct fake *fake = fake_crowded();
 
-    send_push(fake, 2, HEAD, 3);
+    send_refused_push(fake, HEAD, 3);
     ck_assert_str_eq(fake_read(fake, 2), "-" ERROR_NO_MEMORY "\r\n");
     fake->now.ns += 11ULL * 1000 * 1000 * 1000;
     ck_assert_str_eq(fake_ask(fake, 2, "PING"), "+PONG\r\n");
@@ -168,7 +209,8 @@ TEST(the_cli_has_slots_beyond_max_clients)
 }
 END_TEST
 
-UNIT_MAIN(a_large_request_is_discarded_while_others_hold_the_memory,
+UNIT_MAIN(large_requests_that_do_not_fit_together_are_received_in_turn,
+          a_large_request_is_discarded_while_others_hold_the_memory,
           a_higher_max_request_bytes_applies_to_open_connections,
           a_discarded_request_aborts_its_transaction,
           a_stalled_client_is_closed_only_when_others_need_its_memory,
