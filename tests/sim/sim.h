@@ -87,7 +87,7 @@ struct sim {
     uint64_t next_id; /* The last connection id. */
     uint64_t stuck;   /* Events since virtual time last advanced. */
     struct heap queue;
-    struct trace trace;
+    struct sim_trace trace;
     struct marks marks;
     int64_t wall_low_ms, wall_high_ms;      /* Lowest and highest wall clock error seen so far. */
     bool faults_ended;                      /* The fault phase has ended. */

@@ -71,7 +71,7 @@ static struct bytes bytes_of_chained(const struct chained *chained)
     return (struct bytes){(const uint8_t *)chained, sizeof(*chained)};
 }
 
-void trace_init(struct trace *trace, bool on, bool all)
+void trace_init(struct sim_trace *trace, bool on, bool all)
 {
     memset(trace, 0, sizeof(*trace));
     trace->on = on || all;
@@ -81,19 +81,19 @@ void trace_init(struct trace *trace, bool on, bool all)
     }
 }
 
-void trace_release(struct trace *trace)
+void trace_release(struct sim_trace *trace)
 {
     mem_free(trace->lines);
     trace->lines = NULL;
 }
 
-void trace_mix(struct trace *trace, uint64_t a, uint64_t b)
+void trace_mix(struct sim_trace *trace, uint64_t a, uint64_t b)
 {
     uint64_t three[3] = {trace->hash, a, b};
     trace->hash = hash_xxh3((struct bytes){(const uint8_t *)three, sizeof(three)});
 }
 
-void trace_line(struct trace *trace, uint64_t at_ns, const char *format, ...)
+void trace_line(struct sim_trace *trace, uint64_t at_ns, const char *format, ...)
 {
     if (!trace->on) {
         return;
@@ -218,7 +218,7 @@ static struct summary effect_summary(const struct effect *e)
     }
 }
 
-static void event_line(struct trace *trace, uint64_t at_ns, unsigned node,
+static void event_line(struct sim_trace *trace, uint64_t at_ns, unsigned node,
                        const struct event *event)
 {
     struct summary summary = event_summary(event);
@@ -245,7 +245,7 @@ static void event_line(struct trace *trace, uint64_t at_ns, unsigned node,
     }
 }
 
-void trace_event(struct trace *trace, uint64_t at_ns, unsigned node, const struct event *event)
+void trace_event(struct sim_trace *trace, uint64_t at_ns, unsigned node, const struct event *event)
 {
     struct summary summary = event_summary(event);
     struct chained chained = {
@@ -273,8 +273,8 @@ void trace_event(struct trace *trace, uint64_t at_ns, unsigned node, const struc
     }
 }
 
-static void effect_line(struct trace *trace, uint64_t at_ns, unsigned node, enum effect_type type,
-                        const struct summary *summary)
+static void effect_line(struct sim_trace *trace, uint64_t at_ns, unsigned node,
+                        enum effect_type type, const struct summary *summary)
 {
     char text[100];
     switch (type) {
@@ -301,7 +301,7 @@ static void effect_line(struct trace *trace, uint64_t at_ns, unsigned node, enum
     }
 }
 
-void trace_effects(struct trace *trace, uint64_t at_ns, unsigned node,
+void trace_effects(struct sim_trace *trace, uint64_t at_ns, unsigned node,
                    const struct effects *effects)
 {
     for (size_t i = 0; i < effects->count; i++) {
@@ -329,7 +329,7 @@ void trace_effects(struct trace *trace, uint64_t at_ns, unsigned node,
     trace_mix(trace, effects->count, effects->deadline_ns);
 }
 
-void trace_print(const struct trace *trace, FILE *out, unsigned count)
+void trace_print(const struct sim_trace *trace, FILE *out, unsigned count)
 {
     if (!trace->on) {
         return;

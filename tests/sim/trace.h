@@ -10,7 +10,7 @@
 
 enum { TRACE_LINES = 400, TRACE_TAIL = 100, TRACE_LINE_SIZE = 240 };
 
-struct trace {
+struct sim_trace {
     uint64_t hash;
     uint64_t events;
     bool on;
@@ -20,19 +20,19 @@ struct trace {
 };
 
 /* Initialise a trace. `on` keeps the last lines, and `all` also prints every line to stderr. */
-void trace_init(struct trace *trace, bool on, bool all);
+void trace_init(struct sim_trace *trace, bool on, bool all);
 
 /* Free the stored lines. */
-void trace_release(struct trace *trace);
+void trace_release(struct sim_trace *trace);
 /* Add an event of node `node` to the hash, and to the lines if tracing is on. */
-void trace_event(struct trace *trace, uint64_t at_ns, unsigned node, const struct event *event);
+void trace_event(struct sim_trace *trace, uint64_t at_ns, unsigned node, const struct event *event);
 
 /* Add the effects of one step to the hash, and to the lines if tracing is on. */
-void trace_effects(struct trace *trace, uint64_t at_ns, unsigned node,
+void trace_effects(struct sim_trace *trace, uint64_t at_ns, unsigned node,
                    const struct effects *effects);
 /* Add two numbers to the hash, for events outside the nodes. */
-void trace_mix(struct trace *trace, uint64_t a, uint64_t b);
+void trace_mix(struct sim_trace *trace, uint64_t a, uint64_t b);
 /* Add a formatted line if tracing is on. The hash does not change. */
-void trace_line(struct trace *trace, uint64_t at_ns, const char *format, ...) PRINTF_LIKE(3, 4);
+void trace_line(struct sim_trace *trace, uint64_t at_ns, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Print the last `count` lines if tracing is on. */
-void trace_print(const struct trace *trace, FILE *out, unsigned count);
+void trace_print(const struct sim_trace *trace, FILE *out, unsigned count);
