@@ -152,6 +152,15 @@ OPTION("slowlog-log-slower-than", uint32_t, slowlog_slower_than_us,
 OPTION("slowlog-max-len", uint32_t, slowlog_max_len, RANGE(NUMBER, 0, 100000), "128",
     SET_FOR_CLUSTER,
     "Number of commands that SLOWLOG keeps.")
+OPTION("trace-one-in", uint32_t, trace_one_in, RANGE(NUMBER, 0, 1000000000), "0", SET_FOR_CLUSTER,
+    "Write the trace of one in this many requests to a file in trace-dir. A request with a "
+    "TRACEPARENT is written if its parent is sampled. 0 writes none.")
+OPTION("trace-dir", char[OPTIONS_TEXT_MAX], trace_dir, FORM(TEXT), "", SET_AT_RESTART,
+    "Existing directory for the trace file, whose name is traces-NODE.jsonl. The default is "
+    "data-dir.")
+OPTION("trace-file-max-bytes", uint64_t, trace_file_max_bytes, RANGE(SIZE, MB, 64 * GB), "32mb",
+    SET_AT_RESTART,
+    "Size at which the trace file is renamed to end in .1, which replaces the previous such file.")
 OPTION("latency-monitor-threshold", uint32_t, latency_threshold_ms, RANGE(NUMBER, 0, 3600000), "0",
     SET_FOR_CLUSTER,
     "LATENCY records commands that take at least this many milliseconds. 0 disables it.")

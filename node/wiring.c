@@ -401,6 +401,8 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         .place = &node->topology.place,
         .budget = &node->env.budget,
         .timers = node->env.timers,
+        .clock_ns = node->clock_ns,
+        .now = &node->env.now,
         .io = quorum_io_of(node),
     };
 
@@ -571,6 +573,11 @@ static void client_log(void *context, enum log_level level, const char *text)
     node_env_log(env_of(context), level, "%s", text);
 }
 
+static void client_export_trace(void *context, struct bytes line)
+{
+    node_env_effect(env_of(context), EFFECT_TRACE)->trace.line = client_keep(context, line);
+}
+
 static void client_stop(void *context)
 {
     shutdown_begin(node_of(context));
@@ -609,6 +616,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .shell_stats = client_shell_stats,
         .random = client_random,
         .log = client_log,
+        .export_trace = client_export_trace,
         .stop = client_stop,
         .clock_ns = node->clock_ns,
         .watch_script = node->watch_script,

@@ -48,6 +48,7 @@ struct cluster_query {
         const struct server_request *server;
     };
     struct callback waiter;
+    uint64_t span; /* Of the request's trace, or 0. */
 };
 
 /* One body per member index, which is empty if the member has not responded. */

@@ -79,8 +79,13 @@ void quorum_on_message(struct quorum *quorum, struct now now, uint16_t from,
     }
     env_enter(&quorum->env, now);
     hlc_observe(&quorum->env, message->hlc);
+    struct tracer *tracer = &quorum->env.tracer;
+    bool is_traced = quorum->env.members[from].announced.trace != 0;
+    uint64_t outer =
+        tracer_enter(tracer, is_traced ? tracer_on_arrival(tracer, from, message->type) : 0);
     if (store_epoch_is_current(&quorum->store_epochs, from, message)) {
         message_dispatch(quorum, from, message);
     }
+    tracer_leave(tracer, outer);
     env_leave(&quorum->env);
 }

@@ -180,6 +180,7 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
 {
     ASSERT(quorum->env.serving || query->kind == CLUSTER_QUERY_TRANSACTION);
     env_enter(&quorum->env, now);
+    uint64_t outer = tracer_enter(&quorum->env.tracer, query->span);
     switch (query->kind) {
     case CLUSTER_QUERY_OPERATION:
         txn_scheduler_start_op(&quorum->scheduler, query->op, query->waiter);
@@ -196,6 +197,7 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
     default:
         ASSERT(false);
     }
+    tracer_leave(&quorum->env.tracer, outer);
     env_leave(&quorum->env);
 }
 
@@ -216,6 +218,11 @@ struct tracker *quorum_tracker(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
     return &quorum->tracker;
+}
+
+struct tracer *quorum_tracer(struct quorum *quorum)
+{
+    return &quorum->env.tracer;
 }
 
 bool quorum_batch_is_open(const struct quorum *quorum)

@@ -47,6 +47,8 @@ MUST_CHECK bool quorum_subscribe(struct quorum *quorum, struct now now, struct b
 void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key);
 /* Return the tracker of client-side caching (notify/tracker.h), for use during this step. */
 struct tracker *quorum_tracker(struct quorum *quorum, struct now now);
+/* Return the tracer (env/tracer.h), which lives as long as the quorum. */
+struct tracer *quorum_tracer(struct quorum *quorum);
 /* Handle the result of io.read. The record is borrowed. */
 void quorum_on_read(struct quorum *quorum, struct now now, uint64_t id, enum err err,
                     struct bytes record);

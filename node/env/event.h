@@ -213,6 +213,7 @@ enum effect_type {
     EFFECT_FATAL,
     EFFECT_DISK_SNAPSHOT,
     EFFECT_DISK_COMPACT,
+    EFFECT_TRACE,
 };
 
 /* Append bytes to the output of a client. */
@@ -322,6 +323,11 @@ struct effect_log {
     const char *text;
 };
 
+/* Append a line to the trace file, or drop it. */
+struct effect_trace {
+    struct bytes line;
+};
+
 /* The node cannot continue: log the text and exit with status 1. */
 struct effect_fatal {
     const char *text;
@@ -349,6 +355,7 @@ struct effect {
         struct effect_disk_corrupt disk_corrupt;
         struct effect_rejoin rejoin;
         struct effect_log log;
+        struct effect_trace trace;
         struct effect_fatal fatal;
     };
 };

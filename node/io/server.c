@@ -15,6 +15,7 @@
 #include "node/io/socket.h"
 #include "node/io/systemd.h"
 #include "node/io/tls_reload.h"
+#include "node/io/trace_file.h"
 #include "node/io/udp.h"
 #include "node/node.h"
 
@@ -46,6 +47,7 @@ struct server {
     uint64_t cpu_us, cpu_measured_us; /* The CPU time at the last report, and when that was. */
     struct datadir datadir;
     struct disk disk;
+    struct trace_file traces;
     struct systemd systemd;
     struct systemd_keeper keeper; /* Runs whenever the event loop does not. */
     const char *corruption;       /* What the core could not read while loading, or NULL. */
@@ -179,6 +181,9 @@ static void execute(struct server *server, const struct effect *effect)
         } else {
             log_line(&server->log, effect->log.level, "%s", effect->log.text);
         }
+        break;
+    case EFFECT_TRACE:
+        trace_file_append(&server->traces, effect->trace.line);
         break;
     case EFFECT_STOPPED:
         server->is_stopped = true;
@@ -488,6 +493,8 @@ static void on_second(uv_timer_t *handle)
     disk_check(&server->disk, &stats.storage);
     stats.syncs = stats.storage.syncs;
     stats.fsyncs = disk_fsyncs(&server->disk);
+    stats.traces_written = server->traces.written_count;
+    stats.traces_dropped = server->traces.dropped_count;
     struct event event = {.type = EVENT_STATS, .stats = &stats};
     server->unchecked_bytes = 0;
     step_all(server, &event);
@@ -542,6 +549,7 @@ static void server_finish(struct server *server)
     uv_close((uv_handle_t *)&server->share, NULL);
     uv_close((uv_handle_t *)&server->stop_timeout, NULL);
     loop_release(&server->loop);
+    trace_file_release(&server->traces);
     client_set_release(&server->clients);
     peer_set_release(&server->peers);
     log_tick(&server->log, true /* all */);
@@ -576,6 +584,7 @@ static void server_start(struct server *server)
     static const int numbers[] = {SIGTERM, SIGINT, SIGHUP};
     uv_loop_t *uv = &server->loop.uv;
     log_start(server);
+    trace_file_init(&server->traces, uv, &server->log, server->options);
     join_if_needed(server); /* A signal during the join simply ends the process. */
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         uv_signal_init(uv, &server->signals[i]);

@@ -59,6 +59,8 @@
         "Operations that met a corrupt record.") \
     STORED(outcome_disk_full, COUNTER, RINGFORT, "cause=disk_full", \
         "Writes refused for lack of disk space.") \
+    STORED(trace_spans_dropped, COUNTER, RINGFORT, "ringfort_trace_spans_dropped_total", \
+        "Spans that were not recorded, because a trace or all traces together had too many.") \
     STORED(suspect_replica_waits, COUNTER, RINGFORT, NULL, \
         "Times that a request waited for unresponsive replicas because it had no quorum without " \
         "them.") \

@@ -59,10 +59,12 @@ void env_init(struct env *env, const struct options *config, const struct quorum
     hedge_init(&env->hedges);
     throttle_init(env);
     range_scans_init(env);
+    tracer_init(&env->tracer, env);
 }
 
 void env_release(struct env *env)
 {
+    tracer_release(&env->tracer);
     range_scans_release(env);
     throttle_release(env);
     pending_release(env);

@@ -14,6 +14,7 @@
 #include "quorum/env/options.h"
 #include "quorum/env/pending.h"
 #include "quorum/env/throttle.h"
+#include "quorum/env/tracer.h"
 #include "quorum/record/replicas.h"
 
 struct message;
@@ -75,6 +76,7 @@ struct env {
     struct map scans;          /* Disk scans in flight, by id: range_scan.h. */
     uint64_t scan_last;
     struct dispatcher dispatcher;
+    struct tracer tracer;
 };
 
 /* Initialize `env` with `config`, which is borrowed, and a copy of `options`. The initial placement

@@ -5,6 +5,7 @@
 #include "quorum/env/conditions.h"
 #include "quorum/env/hedge.h"
 #include "quorum/env/latency.h"
+#include "quorum/record/message.h"
 
 struct env;
 
@@ -28,6 +29,7 @@ struct member {
     uint64_t ping_us;          /* The round trip of the last heartbeat; 0: none yet. */
     uint64_t working_until_ns; /* Until then it counts as doing background work: throttle.h. */
     enum disk_space disk_space;
+    struct message_trace announced; /* The trace of its next message, or zero: tracer.h. */
 };
 
 /* Record the disk space of a member, which may be this node. The default is DISK_SPACE_OK. */

@@ -31,18 +31,26 @@ static void arm(struct env *env, struct pending_request *request)
     timer_set(env->timers, &request->timer, MIN(request->wake_ns, request->deadline_ns));
 }
 
+static uint64_t enter_trace(struct env *env, const struct pending_request *request)
+{
+    return tracer_enter(&env->tracer, trace_scope_span(&request->trace));
+}
+
 static void on_timer(void *context, struct timer *timer)
 {
     struct env *env = context;
     struct pending_request *request = CONTAINER_OF(timer, struct pending_request, timer);
+    uint64_t outer = enter_trace(env, request);
 
     if (request->deadline_ns <= env->now.ns) {
+        trace_scope_fail(&request->trace, "timeout");
         request->kind->on_timeout(request);
-        return;
+    } else {
+        ASSERT(request->wake_ns <= env->now.ns);
+        pending_wake_at(env, request, UINT64_MAX);
+        request->kind->on_wake(request);
     }
-    ASSERT(request->wake_ns <= env->now.ns);
-    pending_wake_at(env, request, UINT64_MAX);
-    request->kind->on_wake(request);
+    tracer_leave(&env->tracer, outer);
 }
 
 static void insert(struct env *env, struct pending_request *request)
@@ -72,13 +80,30 @@ void pending_add(struct env *env, struct pending_request *request, const struct 
     request->timer = (struct timer){.fire = on_timer, .context = env};
     insert(env, request);
     pending_set_deadline(env, request, deadline_ns);
+    request->trace = (struct trace_scope){.span = 0};
+    pending_join_trace(env, request);
+}
+
+void pending_join_trace(struct env *env, struct pending_request *request)
+{
+    if (env->tracer.current != 0 && request->trace.span == 0 && request->id != 0) {
+        request->trace = (struct trace_scope){.tracer = &env->tracer, .span = env->tracer.current};
+        if (request->kind->holds_trace) {
+            tracer_hold(&env->tracer, request->trace.span);
+        }
+    }
 }
 
 void pending_remove(struct env *env, struct pending_request *request)
 {
-    if (request->id != 0) {
-        timer_cancel(env->timers, &request->timer);
-        erase(env, request);
+    if (request->id == 0) {
+        return;
+    }
+    timer_cancel(env->timers, &request->timer);
+    erase(env, request);
+    trace_scope_stage(&request->trace, NULL);
+    if (request->trace.span != 0 && request->kind->holds_trace) {
+        tracer_unhold(&env->tracer, request->trace.span);
     }
 }
 
@@ -197,7 +222,9 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
     if (request == NULL || (request->kind->responses & PENDING_RESPONSE(message->type)) == 0) {
         return false;
     }
+    uint64_t outer = enter_trace(env, request);
     request->kind->on_response(request, from, message);
+    tracer_leave(&env->tracer, outer);
     return true;
 }
 
@@ -207,7 +234,9 @@ void pending_on_member(struct env *env, struct member_change change)
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_member != NULL) {
+            uint64_t outer = enter_trace(env, request);
             request->kind->on_member(request, change);
+            tracer_leave(&env->tracer, outer);
         }
     }
 }
@@ -218,7 +247,9 @@ void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_epoch != NULL) {
+            uint64_t outer = enter_trace(env, request);
             request->kind->on_epoch(request, partition, before);
+            tracer_leave(&env->tracer, outer);
         }
     }
 }

@@ -5,12 +5,16 @@
  * the deadline after a pause of the process and at a graceful shutdown.
  *
  * The owner provides the memory. Any callback may add and remove any request. Events that concern
- * all requests reach them in the order of their ids. */
+ * all requests reach them in the order of their ids.
+ *
+ * A request belongs to the trace that is current when it is added, and its callbacks run in that
+ * trace (tracer.h). */
 #pragma once
 
 #include "base/list.h"
 #include "base/map.h"
 #include "base/timers.h"
+#include "quorum/env/tracer.h"
 
 struct env;
 struct message;
@@ -31,6 +35,7 @@ struct member_change {
 struct pending_kind {
     uint64_t responses; /* The types of message that on_response accepts. No other reaches it. */
     bool is_background; /* A refusal says nothing about how the member serves clients. */
+    bool holds_trace;   /* The trace of a request is incomplete until the request is removed. */
     /* Any member may send any id, so the callback must check `from`. Each id of a MESSAGE_ACKS
      * arrives separately, in `message->request`. */
     void (*on_response)(struct pending_request *request, uint16_t from,
@@ -57,7 +62,8 @@ struct pending_request {
     uint64_t deadline_ns; /* Never after the deadline of a graceful shutdown. */
     uint64_t wake_ns;
     const struct pending_kind *kind;
-    void *context; /* The owning module. */
+    void *context;            /* The owning module. */
+    struct trace_scope trace; /* The owner may set stages. The last one ends at the removal. */
     struct timer timer;
     struct list link;
 };
@@ -86,6 +92,8 @@ void pending_add(struct env *env, struct pending_request *request, const struct 
                  void *context, uint64_t deadline_ns);
 /* Remove `request`, and set its id to 0. Nothing happens if it is not in the table. */
 void pending_remove(struct env *env, struct pending_request *request);
+/* Let `request` belong to the current trace, if it is in the table and belongs to none. */
+void pending_join_trace(struct env *env, struct pending_request *request);
 /* Give `request` a new id, so that responses to its earlier messages are ignored. */
 void pending_renumber(struct env *env, struct pending_request *request);
 /* Move the deadline of `request` in either direction. */

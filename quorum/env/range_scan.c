@@ -4,6 +4,11 @@
 
 #include "quorum/env/env.h"
 
+struct scan {
+    struct scan_waiter waiter;
+    uint64_t span;
+};
+
 void range_scans_init(struct env *env)
 {
     map_init(&env->scans);
@@ -20,10 +25,10 @@ void range_scans_release(struct env *env)
 /* Keep a copy of `waiter`. Return the id under which the disk will answer. */
 static uint64_t add_waiter(struct env *env, struct scan_waiter waiter)
 {
-    struct scan_waiter *copy = mem_alloc(sizeof(*copy));
+    struct scan *scan = mem_alloc(sizeof(*scan));
 
-    *copy = waiter;
-    void *replaced = map_set(&env->scans, ++env->scan_last, copy);
+    *scan = (struct scan){waiter, tracer_suspend(&env->tracer, "disk scan")};
+    void *replaced = map_set(&env->scans, ++env->scan_last, scan);
     ASSERT(replaced == NULL);
     return env->scan_last;
 }
@@ -48,11 +53,13 @@ void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
 void range_scan_on_result(struct env *env, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t count, bool more)
 {
-    struct scan_waiter *waiter = map_remove(&env->scans, id);
+    struct scan *scan = map_remove(&env->scans, id);
 
     env->stats.records_scanned += err == OK ? count : 0;
-    if (waiter != NULL) {
-        waiter->on_scan(waiter->context, waiter->id, err, entries, count, more);
-        mem_free(waiter);
+    if (scan != NULL) {
+        uint64_t outer = tracer_resume(&env->tracer, scan->span);
+        scan->waiter.on_scan(scan->waiter.context, scan->waiter.id, err, entries, count, more);
+        tracer_leave(&env->tracer, outer);
+        mem_free(scan);
     }
 }

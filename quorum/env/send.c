@@ -3,9 +3,21 @@
 
 #include "quorum/env/env.h"
 
+static void announce_trace(struct env *env, uint16_t member, enum message_type type)
+{
+    struct message message = {.type = MESSAGE_TRACE, .hlc = env->hlc};
+
+    if (tracer_on_send(&env->tracer, member, type, &message.trace)) {
+        env->options.io.send(env->options.io.context, member, &message);
+    }
+}
+
 void send_message(struct env *env, uint16_t member, struct message *message)
 {
     ASSERT(member < env->options.members_count);
+    if (env->tracer.current != 0) {
+        announce_trace(env, member, message->type);
+    }
     message->hlc = env->hlc;
     if (message->partition < env->options.partitions_count) {
         message->epoch = env->replicas[message->partition].epoch;

@@ -120,6 +120,10 @@ static bool is_repeatable(const struct forward *forward)
 
 static void end(struct forward *forward, enum forward_end reason)
 {
+    static const char *const ERRORS[] = {
+        [FORWARD_UNSERVED] = "not served", [FORWARD_MOVED] = "moved", [FORWARD_LOST] = "lost"};
+
+    trace_scope_fail(&forward->pending.trace, ERRORS[reason]);
     forward_cancel(forward);
     forward->kind->on_end(forward, reason);
 }
@@ -159,7 +163,9 @@ static void send_to(struct forward *forward, uint16_t member)
     if (forward->plan.order == FORWARD_SPREAD && check_ns != UINT64_MAX) {
         snitch_on_hedgeable(env);
     }
+    uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&forward->pending.trace));
     forward->kind->send(forward, member);
+    tracer_leave(&env->tracer, outer);
 }
 
 /* Send the request to the next replica. Return false if there is none. */
@@ -209,6 +215,7 @@ static void on_wake(struct pending_request *request)
     }
     if (hedges) {
         forward->hedged = true;
+        trace_scope_mark(&request->trace, "hedge");
         send_to(forward, next);
     } else {
         pending_wake_at(env, request, at_ns);
@@ -360,6 +367,7 @@ static void add(struct forward *forward, uint64_t deadline_ns)
     forward->tried = 0;
     forward->hedged = forward->awaits_epoch = forward->is_suspect = false;
     pending_add(forward->vnodes->env, &forward->pending, &FORWARD, NULL, deadline_ns);
+    trace_scope_stage(&forward->pending.trace, forward->name != NULL ? forward->name : "forward");
 }
 
 void forward_start(struct forward *forward, uint16_t member, uint64_t deadline_ns)

@@ -73,13 +73,14 @@ struct forward_kind {
     void (*on_end)(struct forward *forward, enum forward_end end);
 };
 
-/* The owner embeds this struct, and sets the first four fields before forward_start. It may read
+/* The owner embeds this struct, and sets the first five fields before forward_start. It may read
  * `pending`, whose id is 0 before the start and after the end. */
 struct forward {
     const struct forward_kind *kind;
     void *owner;
     struct vnodes *vnodes;
     struct forward_plan plan;
+    const char *name; /* Of its span in a trace; NULL: "forward". */
 
     struct pending_request pending;
     uint16_t targets[FORWARD_TARGETS_MAX]; /* The members whose answers are awaited. */

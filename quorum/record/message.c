@@ -104,6 +104,11 @@ static bool txn_call_has_arguments(const struct message_txn_call *call)
     }
 }
 
+bool span_text_is_valid(struct bytes text)
+{
+    return text.size == 0 || (text.size <= SPAN_TEXT_MAX && bytes_is_alphanumeric(text, " _.|-"));
+}
+
 /* -- Dot sets travel in their stored form, which is compact. */
 
 static void encode_dotset(const void *value, struct buf *out)

@@ -76,6 +76,13 @@ enum feed_kind {
 
 enum { TXN_RESERVE_KEYS_MAX = 65536 }; /* They fill about half of the smallest frame. */
 
+/* The limits of a trace (env/tracer.h). */
+enum { TRACE_SPANS_MAX = 2000, TRACE_HOPS_MAX = 8, SPAN_TEXT_MAX = 23 };
+#define SPAN_TIME_MAX ((uint64_t)1 << 60)
+
+/* A message is timed at both ends. Its arrival is a child of the sender's span. */
+enum span_kind { SPAN_WORK, SPAN_MESSAGE, SPAN_ARRIVAL };
+
 #define SCHEMA_FIELD(member, ...) member
 #define STRUCT SCHEMA_DECLARE
 #include "quorum/record/message_table.h"
@@ -116,6 +123,10 @@ void message_encode(const struct message *message, struct buf *out);
 MUST_CHECK bool message_decode(struct bytes encoded, struct arena *arena, struct message *message);
 /* Copy a message and all that it borrows into `arena`. */
 struct message *message_copy(const struct message *message, struct arena *arena);
+
+/* Return true if `text` may be the name, the detail or the error of a span. Such a text needs no
+ * escaping in a reply or on a terminal. */
+bool span_text_is_valid(struct bytes text);
 
 /* Return the versions of `key` that the message carries, and set `count`, which may become 0. */
 const struct version *message_versions(const struct message *message, uint32_t *count);

@@ -261,6 +261,21 @@ FIELDS_OF(txn_result, true,
     FIELD_NUMBER(4, uint16_t, partition)
     FIELD_NUMBER(5, bool, is_alone))
 
+/* One span of a trace. */
+STRUCT(message_span, true,
+    FIELD_NUMBER(1, uint64_t, id)
+    FIELD_NUMBER(2, uint64_t, parent)
+    FIELD_NUMBER(3, uint64_t, start_ns, .max = SPAN_TIME_MAX) /* The sender's monotonic clock. */
+    FIELD_NUMBER(4, uint64_t, end_ns, .max = SPAN_TIME_MAX)
+    FIELD_NUMBER(5, bool, is_open)                            /* The span has not ended. */
+    /* 0 work or a wait, 1 a message that was sent, 2 the arrival of the parent's message. */
+    FIELD_NUMBER(6, enum span_kind, kind, .max = SPAN_ARRIVAL)
+    FIELD_NUMBER(7, uint16_t, peer)                           /* The receiver of a message. */
+    /* The texts consist of letters, digits, spaces, vertical bars and `_.-`. */
+    FIELD_BYTES(8, name, .max = SPAN_TEXT_MAX, .is_valid = span_text_is_valid)
+    FIELD_BYTES(9, detail, .max = SPAN_TEXT_MAX, .is_valid = span_text_is_valid)
+    FIELD_BYTES(10, error, .max = SPAN_TEXT_MAX, .is_valid = span_text_is_valid))
+
 /* -- Messages. */
 
 /* The query phase: asks a replica what it holds of the key. */
@@ -569,6 +584,24 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
     FIELD_STRUCT(5, key_state, state)
     FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */
     FIELD_BYTES(7, key, .is_valid = is_client_key) /* Only if its name has one of the prefixes. */)
+
+/* The sender's next data message belongs to a trace. A member that does not know this message still
+ * handles that one. */
+MESSAGE(54, TRACE, trace, NO_KEY, EPOCH_NONE,
+        tracer_on_message, &quorum->env.tracer, true,
+    /* Identifies the trace at its origin. The top bit is set if a client waits for the trace. */
+    FIELD_NUMBER(1, uint64_t, trace, .min = 1)
+    FIELD_NUMBER(2, uint16_t, origin) /* The member that collects the spans. */
+    FIELD_NUMBER(3, uint64_t, parent) /* The sender's span of the message. */
+    FIELD_NUMBER(4, uint8_t, hops, .min = 1, .max = TRACE_HOPS_MAX) /* Since the origin. */)
+
+/* The spans that one traced message has caused at the sender, for the origin of the trace. */
+MESSAGE(55, TRACE_REPORT, trace_report, NO_KEY, EPOCH_NONE,
+        tracer_on_message, &quorum->env.tracer, true,
+    FIELD_NUMBER(1, uint64_t, trace)
+    FIELD_LIST(2, message_span, spans, .min = 1, .max = TRACE_SPANS_MAX)
+    FIELD_NUMBER(3, uint32_t, dropped_count) /* The spans that exceeded a limit. */
+    FIELD_NUMBER(4, uint64_t, sent_ns, .max = SPAN_TIME_MAX) /* By the clock of the spans. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -34,6 +34,25 @@ static struct round *round_of(struct pending_request *pending)
     return CONTAINER_OF(pending, struct round, pending);
 }
 
+/* Begin the span of the round that `round->kind` names. */
+static void trace_round(struct round *round)
+{
+    static const char *const NAMES[] = {[ROUND_QUERY] = "query round",
+                                        [ROUND_WRITE] = "write round",
+                                        [ROUND_WRITE_AND_QUERY] = "write and query round"};
+
+    if (round->pending.trace.span != 0) {
+        struct bytes key = round->options.key;
+        const char *record = key_is_decision(key) ? "decision" : key_is_page(key) ? "page" : "";
+        tracer_set_stage(&round->pending.trace, NAMES[round->kind], record, NULL);
+    }
+}
+
+static uint64_t enter_trace(const struct round *round)
+{
+    return tracer_enter(&round->rounds->env->tracer, trace_scope_span(&round->pending.trace));
+}
+
 /* -- The replicas. */
 
 /* Set R and W for replica set `index`. The set's own values are the minimum for a linearizable
@@ -182,6 +201,7 @@ static void arm(struct round *round)
 void round_stop(struct round *round)
 {
     round->kind = ROUND_NONE;
+    trace_scope_stage(&round->pending.trace, NULL);
     stop_hints(round);
 }
 
@@ -208,6 +228,7 @@ void round_wake_at(struct round *round, uint64_t at_ns)
 {
     ASSERT(round->kind == ROUND_NONE);
     round->wakes_owner = true;
+    trace_scope_stage(&round->pending.trace, "wait to retry");
     pending_wake_at(round->rounds->env, &round->pending, at_ns);
 }
 
@@ -469,8 +490,12 @@ static bool complete_if_met(struct round *round)
     if (!is_running(round) || !has_quorum(round)) {
         return false;
     }
+    struct tracer *tracer = &round->rounds->env->tracer;
     round->complete = true;
+    trace_scope_stage(&round->pending.trace, NULL);
+    uint64_t outer = enter_trace(round);
     round->options.owner->on_complete(round);
+    tracer_leave(tracer, outer);
     return true;
 }
 
@@ -496,6 +521,7 @@ static void proceed(struct round *round, enum outcome outcome)
     if (can_reach(round, round->need)) {
         send_missing(round);
     } else {
+        trace_scope_fail(&round->pending.trace, "no quorum");
         round->options.owner->on_failed(round, outcome);
     }
 }
@@ -562,6 +588,7 @@ static void hedge(struct round *round)
     bool late = round->rounds->env->now.ns >= half_time_ns(round);
 
     if (snitch_may_hedge(round->rounds->env, half_time_ns(round), &round->hedge_ns)) {
+        trace_scope_mark(&round->pending.trace, "hedge");
         round->timed_ns = 0;
         round->hedge_ns = late ? UINT64_MAX : half_time_ns(round);
         (void)ask_more(round, late ? QUORUM_REPLICAS_MAX : 1);
@@ -583,6 +610,7 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
     round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * MS : UINT64_MAX;
     round->timed_ns = 0;
+    trace_round(round);
 }
 
 /* The read requests carry the dots of `local`, and those of `written` that it has dropped. */
@@ -607,11 +635,11 @@ static void prepare_reads(struct round *round, const struct object *local,
     round->responses = arena_alloc_zero(arena, round->responses_count * sizeof(struct response));
 }
 
-bool round_query(struct round *round, const struct object *local, const struct round_query *query)
+static bool start_query(struct round *round, const struct object *local,
+                        const struct round_query *query)
 {
     uint64_t now_ns = round->rounds->env->now.ns;
 
-    begin(round, ROUND_QUERY, query->need);
     prepare_reads(round, local, NULL, 0);
     if (query->may_use_digest) {
         round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
@@ -630,6 +658,7 @@ bool round_query(struct round *round, const struct object *local, const struct r
     }
     if (has_quorum(round)) {
         round->complete = true;
+        trace_scope_stage(&round->pending.trace, NULL);
         return true;
     }
     round->timed_ns = now_ns;
@@ -640,6 +669,17 @@ bool round_query(struct round *round, const struct object *local, const struct r
         proceed(round, OUTCOME_NO_QUORUM);
     }
     return false;
+}
+
+bool round_query(struct round *round, const struct object *local, const struct round_query *query)
+{
+    struct tracer *tracer = &round->rounds->env->tracer;
+
+    begin(round, ROUND_QUERY, query->need);
+    uint64_t outer = enter_trace(round);
+    bool is_complete = start_query(round, local, query);
+    tracer_leave(tracer, outer);
+    return is_complete;
 }
 
 static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
@@ -683,6 +723,7 @@ static void start_write(struct round *round, const struct round_write *write)
     struct group_commit *commit = &round->rounds->layer->commit;
     const struct durable_waiter waiter = {
         .on_durable = on_durable, .context = round->rounds->env, .id = round->pending.id};
+    uint64_t outer = enter_trace(round);
 
     round->write = *write;
     write->message->request = round->kind == ROUND_WRITE ? round->pending.id : 0;
@@ -697,6 +738,7 @@ static void start_write(struct round *round, const struct round_write *write)
     if (write->sequence <= commit->durable) {
         count_own_write(round);
     }
+    tracer_leave(&commit->env->tracer, outer);
 }
 
 void round_write(struct round *round, const struct round_write *write)
@@ -816,6 +858,7 @@ static void on_read_response(struct round *round, unsigned replica,
 
 static void restart(struct round *round)
 {
+    trace_scope_fail(&round->pending.trace, "restarted");
     round_reset(round);
     round->options.owner->on_restart(round);
 }
@@ -985,6 +1028,7 @@ static void reopen(struct round *round)
     ASSERT(round->complete);
     round->complete = false;
     round->timed_ns = 0;
+    trace_round(round);
     arm(round);
     if (round->options.owner->on_reopen != NULL) {
         round->options.owner->on_reopen(round);
@@ -1073,6 +1117,7 @@ static void retry(struct round *round)
 {
     uint32_t again = round_ready(round) & ~round->excluded;
 
+    trace_scope_mark(&round->pending.trace, "retry");
     round->retry_ns = round->rounds->env->now.ns + RETRY_MS * MS;
     round->sent &=
         ~(again & (++round->retries_count % RETRIES_PER_RESEND == 0 ? UINT32_MAX : round->failed));
@@ -1091,6 +1136,7 @@ static void on_wake(struct pending_request *pending)
     bool retries = round->retry_ns <= now_ns;
 
     if (round->wakes_owner) {
+        trace_scope_stage(&pending->trace, NULL);
         round->options.owner->on_wake(round);
         return;
     }
@@ -1255,6 +1301,7 @@ void rounds_on_discard(struct rounds *rounds, uint16_t partition)
 static const struct pending_kind ROUND = {
     .responses = PENDING_RESPONSE(MESSAGE_READ_RESPONSE) | PENDING_RESPONSE(MESSAGE_ACKS) |
                  PENDING_RESPONSE(MESSAGE_REFUSE),
+    .holds_trace = true,
     .on_response = on_response,
     .on_timeout = on_timeout,
     .on_wake = on_wake,

@@ -213,6 +213,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
 }
 
 static const struct pending_kind COUNT = {
+    .holds_trace = true,
     .responses = PENDING_RESPONSE(MESSAGE_COUNT_RESPONSE),
     .on_response = on_response,
     .on_timeout = on_timeout,

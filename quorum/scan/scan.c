@@ -678,6 +678,7 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
 }
 
 static const struct pending_kind SCAN = {
+    .holds_trace = true,
     .responses = PENDING_RESPONSE(MESSAGE_SCAN_PAGE),
     .on_response = on_page,
     .on_timeout = on_timeout,

@@ -39,6 +39,7 @@ struct txn_batch {
     struct txn_executor attempt; /* Has a view only if `attempting`. */
     bool attempting;
     uint64_t attempt_began_ns;
+    uint64_t span;      /* The attempt of one traced job, which gets the spans of all; or 0. */
     int64_t started_ms; /* Of the oldest job. */
     uint32_t conflicts;
     uint32_t slow_conflicts; /* Those that made a slow attempt useless. */
@@ -303,6 +304,7 @@ static void on_conflict(struct txn_batch *batch)
     env->stats.txn_retries++;
     batch->conflicts++;
     LIST_FOR (item, &batch->jobs) {
+        trace_scope_fail(&job_at(item)->pending.trace, "conflict");
         txn_routes_learn_job(batches->routes, job_at(item), attempt->blocker);
     }
     for (uint32_t i = 0; i < attempt->stale_count; i++) {
@@ -466,8 +468,10 @@ static bool begin_attempt(struct txn_batch *batch)
         list_push_back(&batches->blocked, &batch->link);
         return false;
     }
+    batch->span = 0;
     LIST_FOR (item, &batch->jobs) {
         txn_job_move(job_at(item), TXN_JOB_RUNNING, env->now.ns);
+        batch->span = tracer_prefer(batch->span, job_at(item)->pending.trace.stage);
         job_at(item)->sealed = true;
     }
     txn_executor_init(
@@ -489,7 +493,10 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
     if (batch->entry.blockers > 0 || (!batch->attempting && !begin_attempt(batch))) {
         return true;
     }
-    switch (txn_executor_run(&batch->attempt)) {
+    uint64_t outer = tracer_enter(&batches->env->tracer, batch->span);
+    enum txn_executor_progress progress = txn_executor_run(&batch->attempt);
+    tracer_leave(&batches->env->tracer, outer);
+    switch (progress) {
     case TXN_EXECUTOR_WAITING:
         break;
     case TXN_EXECUTOR_YIELDED:

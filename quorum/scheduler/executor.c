@@ -377,7 +377,13 @@ static bool execute(struct txn_executor *executor)
         program->replayed = false;
         program->partition = 0;
     }
+    struct tracer *tracer = &executor->env->tracer;
+    uint64_t attempt = job->pending.trace.stage;
+    uint64_t start_ns = attempt != 0 ? tracer_clock_ns(tracer) : 0;
     enum txn_execution execution = call_program(executor, job, program);
+    if (attempt != 0) {
+        tracer_add(tracer, attempt, job->has_script ? "run script" : "run commands", start_ns);
+    }
     bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
     if (executor->resuming && job->hops > 0 &&

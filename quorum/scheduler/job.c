@@ -2,6 +2,7 @@
 #include "quorum/scheduler/job.h"
 
 #include "base/hash.h"
+#include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/record/replicas.h"
 
@@ -24,6 +25,7 @@ void txn_job_free(struct txn_job *job)
     ASSERT(list_empty(&job->link));
     ASSERT(list_empty(&job->all));
     budget_shrink(&job->claim, 0);
+    trace_scope_stage(&job->pending.trace, NULL); /* The job may have left the table earlier. */
     for (uint32_t i = 0; i < job->programs_count; i++) {
         splices_release(&job->programs[i].splices);
     }
@@ -146,7 +148,10 @@ void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadlin
     if (pending->id != 0) {
         pending_set_deadline(env, pending, deadline_ns);
     } else {
+        uint64_t outer = tracer_enter(&env->tracer, pending->trace.span);
+        trace_scope_stage(&pending->trace, NULL);
         pending_add(env, pending, pending->kind, pending->context, deadline_ns);
+        tracer_leave(&env->tracer, outer);
     }
 }
 
@@ -186,6 +191,17 @@ enum outcome txn_job_claim(struct txn_job *job, uint64_t more)
 
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns)
 {
+    static const char *const STAGES[] = {
+        [TXN_JOB_HELD] = "transaction queue",
+        [TXN_JOB_INCOMING] = "transaction queue",
+        [TXN_JOB_QUEUED] = "transaction queue",
+        [TXN_JOB_RUNNING] = "attempt",
+        [TXN_JOB_FORWARDED] = NULL, /* The forwarder has a span of its own. */
+        [TXN_JOB_SUSPENDED] = "wait for replicas",
+        [TXN_JOB_AWAITING_MEMORY] = "wait for memory",
+    };
+
+    trace_scope_stage(&job->pending.trace, STAGES[state]);
     txn_job_charge(job, now_ns);
     if (job->state == TXN_JOB_RUNNING) {
         buf_release(&job->output);

@@ -30,6 +30,7 @@ struct delayed_write {
     uint64_t hash;
     uint64_t serial; /* Of the newest reservation when the write arrived. */
     uint64_t arrived_ns;
+    uint64_t span;
 };
 
 static int compare_hashes(const void *a, const void *b)
@@ -94,10 +95,13 @@ static void wake_at(struct txn_reservations *reservations, uint64_t at_ns)
 /* Start a write that has waited, or fail it if it has met a long pause. */
 static void end_delay(struct txn_reservations *reservations, const struct delayed_write *write)
 {
-    const struct env *env = reservations->env;
+    struct env *env = reservations->env;
+    uint64_t span = tracer_close(&env->tracer, write->span, NULL);
 
     if (!env_is_overdue(env, write->arrived_ns)) {
+        uint64_t outer = tracer_enter(&env->tracer, span);
         reservations->hooks.start_write(reservations->hooks.context, &write->op, write->waiter);
+        tracer_leave(&env->tracer, outer);
         return;
     }
     const struct op_result overdue = {
@@ -278,6 +282,7 @@ bool txn_reservations_delay_write(struct txn_reservations *reservations, const s
         .hash = hash,
         .serial = reservations->serial,
         .arrived_ns = env->now.ns,
+        .span = tracer_suspend(&env->tracer, "wait for reservation"),
     };
     arena_init(&write->arena, 256);
     write->op.key = arena_copy_bytes(&write->arena, op->key);

@@ -137,6 +137,7 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
     unlink_job(scheduler, job);
+    uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     if (job->origin.member != QUORUM_MEMBER_NONE) {
         send_reply(scheduler->env, job->origin, job, reply);
     }
@@ -148,6 +149,7 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
         result.share = share;
         deliver(scheduler->env, &job->programs[i].waiter, &result);
     }
+    tracer_leave(&scheduler->env->tracer, outer);
     job->output = output;
     refbuf_release(share);
     txn_job_free(job);
@@ -387,7 +389,9 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
                                     .owner = scheduler,
                                     .vnodes = scheduler->routes.vnodes,
                                     .plan = txn_route_plan(scheduler->env, job, can_commit)};
+    uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
     forward_start(&job->forward, target, answer_deadline_ns(job));
+    tracer_leave(&scheduler->env->tracer, outer);
 }
 
 /* -- Routing. */
@@ -606,6 +610,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
     if (last != NULL && can_append(last, request) &&
         txn_job_claim(last, txn_request_size(request)) == OUTCOME_DONE) {
         txn_job_append(last, request, waiter);
+        pending_join_trace(env, &last->pending);
         scheduler->programs_count++;
         return;
     }

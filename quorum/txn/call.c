@@ -103,6 +103,15 @@ static void on_end(struct forward *forward, enum forward_end end)
 
 static const struct forward_kind CALL = {MESSAGE_TXN_REPLY, send_call, on_answer, on_end};
 
+/* The names of the calls in a trace. */
+static const char *const NAMES[TXN_CALL_KINDS] = {
+    [TXN_CALL_READ] = "read key",           [TXN_CALL_INTEND] = "write intent",
+    [TXN_CALL_CONFIRM] = "confirm read",    [TXN_CALL_VALIDATE] = "validate read",
+    [TXN_CALL_UNWATCH] = "end watch",       [TXN_CALL_COMMIT] = "commit intent",
+    [TXN_CALL_ABORT] = "abort intent",      [TXN_CALL_INQUIRE] = "ask for decision",
+    [TXN_CALL_DECIDE] = "recover decision", [TXN_CALL_REFRESH] = "refresh key",
+};
+
 static struct forward_plan plan_of(const struct env *env, const struct txn_call *call)
 {
     enum txn_call_kind kind = call->kind;
@@ -141,7 +150,8 @@ void txn_call_start(struct txn_calls *calls, const struct txn_call *call, uint16
     open->forward = (struct forward){.kind = &CALL,
                                      .owner = calls,
                                      .vnodes = calls->vnodes,
-                                     .plan = plan_of(calls->env, &open->call)};
+                                     .plan = plan_of(calls->env, &open->call),
+                                     .name = NAMES[call->kind]};
     forward_start(&open->forward, member, call->deadline_ns);
 }
 

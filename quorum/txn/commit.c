@@ -325,8 +325,14 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
 
 static void enter(struct transaction *txn, enum phase phase)
 {
+    static const char *const NAMES[] = {
+        [VALIDATING] = "validate", [DECIDING] = "decide", [RESOLVING] = "resolve"};
+
     ASSERT(phase > txn->phase);
     ASSERT(txn->in_flight == 0);
+    trace_scope_stage(&txn->attempt.pending.trace, NAMES[phase]);
+    /* The calls of the new phase follow. Each caller restores its own span. */
+    (void)tracer_enter(&txn->protocol->env->tracer, trace_scope_span(&txn->attempt.pending.trace));
     txn->result.disk_us += txn->disk_us;
     txn->disk_us = 0;
     txn->phase = phase;
@@ -341,8 +347,11 @@ static void on_decided(struct txn_decision_waiter *waiter, enum outcome outcome)
     txn->result.outcome = outcome;
     txn->result.partition = txn->first_partition;
     txn->disk_us = outcome == OUTCOME_CONFLICT ? 0 : txn->decision->disk_us;
+    struct tracer *tracer = &txn->protocol->env->tracer;
+    uint64_t outer = tracer->current;
     enter(txn, RESOLVING);
     advance(txn);
+    tracer_leave(tracer, outer);
 }
 
 static void on_abandoned(struct txn_decision_waiter *waiter)
@@ -468,11 +477,8 @@ static bool run_phase(struct transaction *txn)
     return txn->next == txn->count && txn->in_flight == 0;
 }
 
-static void advance(struct transaction *txn)
+static void run_phases(struct transaction *txn)
 {
-    if (txn->advancing) {
-        return;
-    }
     txn->advancing = true;
     while (txn->phase != DECIDING && run_phase(txn)) {
         if (txn->attempt.is_overdue && txn->phase != RESOLVING && txn->decision != NULL &&
@@ -503,6 +509,17 @@ static void advance(struct transaction *txn)
         }
     }
     txn->advancing = false;
+}
+
+static void advance(struct transaction *txn)
+{
+    struct tracer *tracer = &txn->protocol->env->tracer;
+
+    if (!txn->advancing) {
+        uint64_t outer = tracer_enter(tracer, trace_scope_span(&txn->attempt.pending.trace));
+        run_phases(txn);
+        tracer_leave(tracer, outer);
+    }
 }
 
 static struct item item_of(const struct txn_access *access, struct arena *arena)
@@ -596,6 +613,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     if (txn->is_bulk || txn->guards_count > 0) {
         order_items(txn);
     }
+    trace_scope_stage(&txn->attempt.pending.trace, "prepare");
     join_decision(txn);
     advance(txn);
 }

@@ -173,6 +173,7 @@ static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t part
     decision->sequence = decisions->ops->layer->commit.sequence;
     decision->size = decision->give_up_ns = 0;
     decision->abandoned = false;
+    decision->pending.trace.span = 0; /* Each use belongs to the trace of one of its waiters. */
     decision->watch = txn_watch_begin(decisions->watches, decision_key(&decision->name, &env->step),
                                       RANK_BOTTOM, UINT64_MAX);
     return decision;
@@ -411,7 +412,9 @@ static void propose(struct txn_decision *decision)
         decided(decision, OUTCOME_CONFLICT);
     } else {
         decision->written = decision->agreeing = true;
+        uint64_t outer = tracer_enter(&decisions->env->tracer, decision->pending.trace.span);
         txn_paxos_propose(decisions->ops, decisions->watches, &proposal);
+        tracer_leave(&decisions->env->tracer, outer);
     }
 }
 
@@ -483,6 +486,7 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
         pending_wake_at(env, &decision->pending, MIN(env->now.ns + wait_ns, decision->deadline_ns));
     }
     list_push_back(&decision->waiters, &waiter->link);
+    pending_join_trace(env, &decision->pending);
     if (--decision->preparing == 0) {
         propose(decision);
     }

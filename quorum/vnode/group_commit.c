@@ -74,6 +74,7 @@ void group_commit_wait(struct group_commit *commit, uint64_t sequence, struct du
         batch->capacity = MAX((size_t)16, batch->capacity * 2);
         batch->waiters = mem_resize(batch->waiters, batch->capacity * sizeof(waiter));
     }
+    waiter.span = tracer_suspend(&commit->env->tracer, "fsync");
     batch->waiters[batch->count++] = waiter;
     commit->waiters_count++;
 }
@@ -119,12 +120,19 @@ static void batch_fire(struct group_commit *commit, struct durable_batch *batch,
         struct durable_waiter *waiter = &batch->waiters[i];
         ASSERT(commit->waiters_count > 0);
         commit->waiters_count--;
-        if (waiter->on_durable == NULL) {
+        if (waiter->on_durable == NULL && waiter->span == 0) {
             buf_put(&acks[waiter->member].ids, &waiter->id, sizeof(waiter->id));
+            continue;
+        }
+        uint64_t outer = tracer_resume(&commit->env->tracer, waiter->span);
+        if (waiter->on_durable == NULL) { /* A message belongs to at most one trace. */
+            send_message(commit->env, waiter->member,
+                         &(struct message){.type = MESSAGE_ACKS, .acks = {&waiter->id, 1}});
         } else {
             waiter->on_durable(waiter->context, waiter);
             durable_waiter_release(waiter);
         }
+        tracer_leave(&commit->env->tracer, outer);
     }
 }
 

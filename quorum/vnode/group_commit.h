@@ -26,6 +26,7 @@ struct durable_waiter {
     uint16_t member;
     struct message *message; /* Set by group_commit_wait_with_message; allocated from `arena`. */
     struct arena arena;
+    uint64_t span; /* Set by group_commit_wait. */
 };
 
 /* The open batch, and the batches that wait for their sync. */

@@ -28,6 +28,7 @@ struct wait {
     struct list link;
     struct intent_waiter waiter;
     struct filter filter;
+    uint64_t span;
     uint8_t key[];
 };
 
@@ -86,7 +87,9 @@ static void on_timer(void *context, struct timer *timer)
             continue;
         }
         index->waits_count--;
+        uint64_t outer = tracer_resume(&index->env->tracer, wait->span);
         wait->waiter.on_resolved(wait->waiter.context, &wait->waiter);
+        tracer_leave(&index->env->tracer, outer);
         mem_free(wait);
     }
 }
@@ -258,6 +261,7 @@ static bool wait_for(struct intent_index *index, const struct filter *filter,
     if (entry != NULL && index->waits_count < 4 * (size_t)index->env->config->requests_max) {
         struct wait *wait = mem_alloc(sizeof(*wait) + filter->key.size);
         wait->waiter = waiter;
+        wait->span = tracer_suspend(&index->env->tracer, "wait for intent");
         wait->filter = *filter;
         wait->filter.key.data = memcpy(wait->key, filter->key.data, filter->key.size);
         list_push_back(&entry->waits, &wait->link);

@@ -92,12 +92,13 @@ bool store_is_loading(struct store *store, struct bytes key)
 }
 
 /* Append a copy of `template`. */
-static void load_add_waiter(struct load *load, const struct load_waiter *template)
+static void load_add_waiter(struct env *env, struct load *load, const struct load_waiter *template)
 {
     struct load_waiter *waiter = mem_alloc(sizeof(*waiter));
 
     *waiter = *template;
     waiter->next = NULL;
+    waiter->span = tracer_suspend(&env->tracer, "disk read");
     if (waiter->message != NULL) {
         /* The message is borrowed from a frame that does not outlive this step. */
         arena_init(&waiter->arena, 1024);
@@ -140,7 +141,7 @@ static void load_start(struct store *store, struct bytes key, const struct load_
     struct load *load = load_find(store, key, hash);
 
     if (load != NULL) {
-        load_add_waiter(load, waiter);
+        load_add_waiter(env, load, waiter);
         return;
     }
     load = mem_alloc(sizeof(*load) + key.size);
@@ -154,7 +155,7 @@ static void load_start(struct store *store, struct bytes key, const struct load_
     (void)map_set(&store->loads_by_id, load->id, load);
     store->loads_count++;
     env->stats.records_read++;
-    load_add_waiter(load, waiter);
+    load_add_waiter(env, load, waiter);
     uint64_t sequence = uncached_sequence(store, key);
     if (sequence <= store->commit->durable) {
         load_read(store, load);
@@ -392,7 +393,9 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     }
     for (struct load_waiter *waiter = load->first; waiter != NULL;) {
         struct load_waiter *next = waiter->next;
+        uint64_t outer = tracer_resume(&env->tracer, waiter->span);
         waiter->on_load(waiter->context, waiter, key, err);
+        tracer_leave(&env->tracer, outer);
         if (waiter->message != NULL) {
             arena_release(&waiter->arena);
         }

@@ -45,6 +45,7 @@ struct load_waiter {
     const struct message *message; /* May be NULL. The store copies it if the waiter must wait. */
     /* Used by the store. */
     struct load_waiter *next;
+    uint64_t span;
     struct arena arena;
 };
 

@@ -209,6 +209,7 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
         return;
     }
     timer_set(clients->timers, &blocked->timeout, until_ns);
+    trace_scope_stage(&call->trace.scope, "blocked");
     blocked->waiting_since_ns = clients_read_clock(clients);
     session->wait = (struct session_wait){.call = blocked, .has_timeout = request->timeout_ms > 0};
     session_pause_reading(session, false); /* Only a read reveals that the client has gone. */
@@ -217,6 +218,7 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
 /* End an attempt that has left the client waiting. */
 static void continue_wait(struct blocked_call *blocked, enum attempt_result result)
 {
+    trace_scope_stage(&blocked->call->trace.scope, "blocked");
     wait_queues_end_attempt(blocked->call->clients, &blocked->waiter, result);
     if (blocked->ending != ENDING_NONE) {
         end_wait(blocked, blocked->ending);
@@ -305,6 +307,7 @@ static void start_attempt(struct waiter *waiter, const struct wait_attempt *atte
     struct blocked_call *blocked = CONTAINER_OF(waiter, struct blocked_call, waiter);
     struct call *call = blocked->call;
 
+    trace_scope_stage(&call->trace.scope, NULL);
     if (blocked->ending != ENDING_NONE) {
         continue_wait(blocked, ATTEMPT_SERVED);
     } else if (hold_is_paused(call->clients, call->command) ||

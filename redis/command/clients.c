@@ -16,6 +16,7 @@
 #include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/table.h"
+#include "redis/command/trace_output.h"
 #include "redis/command/transact.h"
 #include "redis/command/wait_queue.h"
 #include "redis/info/alerts.h"
@@ -65,6 +66,7 @@ static void log_for_script(void *context, enum script_log_level level, const cha
 }
 
 static void on_result(void *context, uint64_t token, const void *result);
+static void on_trace(void *context, uint64_t token, const void *result);
 
 static void enter(void *context, struct now now);
 static void leave(void *context);
@@ -86,11 +88,13 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
                                             .resume = dispatch_resume,
                                             .on_done = dispatch_on_done,
                                             .on_blocked_close = blocked_on_close,
-                                            .on_result = on_result};
+                                            .on_result = on_result,
+                                            .on_trace = on_trace};
     clients->commands = &COMMAND_TABLE;
     clients->now = now;
     clients->started_ns = now.ns;
     clients->seed = seed;
+    prng_init(&clients->sampler, hash_seeded(BYTES_LITERAL("sampler"), seed));
     command_index_init(&clients->index, clients->commands);
     arena_init(&clients->arena, ARENA_BLOCK_SIZE);
     resp_args_init(&clients->args);
@@ -298,6 +302,15 @@ static void on_result(void *context, uint64_t token, const void *result)
         operation_on_result(clients, entry, token, result);
         leave(clients);
     }
+}
+
+static void on_trace(void *context, uint64_t token, const void *result)
+{
+    struct clients *clients = context;
+
+    enter(clients, *clients->io.now);
+    trace_output_deliver(clients, token, result);
+    leave(clients);
 }
 
 void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key)

@@ -119,7 +119,8 @@ static bool check_keys(struct invocation *in)
                              in->argv[command_key_index(&keys, 0)]);
     }
     in->exclusive = has_trait(in, COMMAND_EXCLUSIVE | COMMAND_SCRIPT | COMMAND_OTHER_DATABASE) ||
-                    count > 1 || in->consistency.token.size > 0;
+                    count > 1 || in->consistency.token.size > 0 ||
+                    in->consistency.trace.reply != TRACE_REPLY_NONE;
     return true;
 }
 
@@ -441,6 +442,10 @@ static void run_handler(struct invocation *in)
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
     announce(in);
+    if (in->clients->options->trace_one_in != 0 || in->has_options ||
+        in->session->transaction != NULL) {
+        tracing_attach(call, tracing_begin(in, call->timing.queued_us));
+    }
     in->reply = call_reply(call);
     if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
         call_finish(call);
@@ -820,6 +825,8 @@ static enum session_block continue_exec(struct invocation *in)
     in->call = call_new(session, in->command);
     in->call->timing = transaction->timing;
     in->call->failed = transaction->failed;
+    tracing_attach(in->call, transaction->trace);
+    transaction->trace = (struct call_trace){.is_root = false};
     announce(in);
     struct reply reply = call_reply(in->call);
     if (!transaction->aborted) {
@@ -854,6 +861,7 @@ static void commit(struct invocation *in, const struct consistency_options *cons
 
     in->call = call_new(in->session, in->command);
     in->call->consistency = *consistency;
+    tracing_attach(in->call, tracing_begin(in, 0 /* queued_us */));
     struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
     while (cursor_next(&cursor)) {
         if (is_in_program(cursor.in.command)) {
@@ -893,6 +901,8 @@ static enum session_block begin_exec(struct invocation *in)
     if (block != BLOCK_NONE) {
         return block;
     }
+    transaction->trace =
+        tracing_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
     transaction->running = true;
     transaction->exec = in->command;
     transaction->timing = call_timing_start(session, session->input.arrived_ns);

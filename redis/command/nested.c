@@ -199,7 +199,9 @@ void nested_start(struct data_context *context)
     nested->session.database = context->database;
     nested->session.resp = nested->call->reply->resp;
     /* A program runs outside the events of the clients, and a handler needs one. */
-    call_sleep(call_new(&nested->session, nested->call->command), 0, run_handler);
+    struct call *call = call_new(&nested->session, nested->call->command);
+    tracing_attach(call, tracing_join(call));
+    call_sleep(call, 0, run_handler);
 }
 
 void nested_on_done(struct call *call)

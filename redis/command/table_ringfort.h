@@ -168,10 +168,11 @@
      "Reports whether all replicas of a slot range hold the same data.",
      "[first-slot:integer] [last-slot:integer]", PATH_HANDLER, run_rf_verify, 0},
     {"rf.with", -2, COMMAND_WITH, "movablekeys", "slow", 0, 0, 0, NULL, "", "0.1.0", "module",
-     "Runs one command with its own R, W, consistency level, timeout or idempotency token.",
+     "Runs one command with its own R, W, consistency level, timeout or idempotency token, or "
+     "traces it.",
      "[R=r:integer] [W=w:integer] [CONSISTENCY=consistency<=linearizable:LINEARIZABLE|"
      "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] [TIMEOUT=milliseconds:integer] "
-     "[TOKEN=id:string] "
+     "[TOKEN=id:string] [trace(=trace:TRACE [=json:JSON])] [TRACEPARENT=traceparent:string] "
      "command:string arg:string...", PATH_HANDLER, NULL, 0},
     {"rf.xrestore", -6, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",
      "", "0.1.0", "module",

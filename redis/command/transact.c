@@ -269,7 +269,10 @@ static void on_result(struct call *call, const void *answer)
         result->replayed ? output.body : result_publish(call, output.body, &transact->results);
     if (is_retry || !wait_queues_on_write(call, results, on_waiters_served)) {
         transact->on_end(call, &results);
-    } else if (transact->results.size == 0) {
+        return;
+    }
+    trace_scope_stage(&call->trace.scope, "serve blocked clients");
+    if (transact->results.size == 0) {
         buf_put_bytes(&transact->results, results);
     }
 }

@@ -234,6 +234,8 @@ struct clients_io {
     /* Write cryptographically secure random bytes. */
     void (*random)(void *context, uint8_t *out, size_t size);
     void (*log)(void *context, enum log_level level, const char *text);
+    /* Append a copy of `line`, which has no newline, to the trace file. */
+    void (*export_trace)(void *context, struct bytes line);
     /* Begin a graceful shutdown. */
     void (*stop)(void *context);
     uint64_t (*clock_ns)(void);          /* See node_set_clock. May be NULL. */

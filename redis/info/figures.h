@@ -123,6 +123,11 @@
         "Commands that ran and replied with an error.") \
     VARYING(rejected, SOURCE_COMMAND_REJECTED, COUNTER, "ringfort_command_rejected_total", \
         "command", "Commands that were refused before they ran.") \
+    SAMPLED(traces_written, shell->traces_written, COUNTER, RINGFORT, \
+        "ringfort_traces_written_total", "Traces that were written to the trace file.") \
+    SAMPLED(traces_dropped, shell->traces_dropped, COUNTER, RINGFORT, \
+        "ringfort_traces_dropped_total", \
+        "Traces that were not written, because the disk was too slow or has failed.") \
     FAMILY(COUNTER, "ringfort_key_lookups_total", "Lookups of keys by commands.") \
     MEMBER(hits, clients.hits, COUNTER, NONE, "result=hit", NULL) \
     MEMBER(misses, clients.misses, COUNTER, NONE, "result=miss", NULL) \

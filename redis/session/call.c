@@ -197,7 +197,7 @@ struct reply call_reply(struct call *call)
         buf = output_discard_buffer(call->clients);
     } else if (transaction_is_running(session->transaction)) {
         buf = &session->transaction->replies;
-    } else if (call_is_oldest(call) || MUTANT(reply_out_of_order)) {
+    } else if ((call_is_oldest(call) && !call->trace.wraps_reply) || MUTANT(reply_out_of_order)) {
         buf = output_buffer(session);
     }
     /* The buffer of a transaction may be gone when the call finishes. */
@@ -233,7 +233,11 @@ void call_reply_spliced(struct call *call, struct bytes encoded, const struct sp
         if (splices->items[i].offset > at) {
             buf_put(call_reply(call).buf, encoded.data + at, splices->items[i].offset - at);
         }
-        output_pass(call->session, splices->items[i].share, splices->items[i].bytes);
+        if (call->trace.wraps_reply) {
+            buf_put_bytes(call_reply(call).buf, splices->items[i].bytes);
+        } else {
+            output_pass(call->session, splices->items[i].share, splices->items[i].bytes);
+        }
     }
     if (encoded.size > at) {
         buf_put(call_reply(call).buf, encoded.data + at, encoded.size - at);
@@ -300,7 +304,8 @@ static void send_finished(struct session *session)
             call->started_ns = session->clients->now.ns; /* A slow client is no sign of overload. */
             call_sleep(call, call->started_ns, call->on_wake);
         }
-        if (!call->done || (call->shared_reply.size > 0 && holds_large_reply(session))) {
+        if (!call->done || call->trace.is_awaited ||
+            (call->shared_reply.size > 0 && holds_large_reply(session))) {
             return;
         }
         if (call->reply.size > 0) {
@@ -311,12 +316,38 @@ static void send_finished(struct session *session)
             session->calls.held_bytes -= call->shared_reply.size;
             output_pass(session, call->output, call->shared_reply);
         }
+        if (call->trace.wraps_reply) {
+            buf_put_bytes(output_buffer(session), buf_bytes(&call->args));
+        }
         list_remove(&call->link);
         session->calls.count--;
         if (session->tracking.client != NULL) {
             tracking_on_reply(call);
         }
         return_to_pool(call);
+    }
+}
+
+/* Close or continue a session that may have waited for the replies that were just sent. */
+static void resume_session(struct session *session)
+{
+    if (session->closing && session->calls.count == 0) {
+        lifecycle_close_after_replies(session);
+    } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
+               (session->block == BLOCK_IDLE && session->calls.count == 0)) {
+        session_enqueue(session, SESSIONS_READY);
+    }
+}
+
+/* The arguments of a finished call are not needed, so their buffer takes the end of its reply. */
+static void end_trace(struct call *call)
+{
+    tracing_end(&call->trace, call->failed ? "error reply" : NULL);
+    buf_clear(&call->args);
+    if (call->trace.wraps_reply && !call->trace.is_awaited) {
+        reply_error(&(struct reply){.buf = &call->args, .resp = call->resp},
+                    "ERR the command was not traced: the node has too many traces in progress, or "
+                    "is not serving");
     }
 }
 
@@ -329,6 +360,9 @@ void call_finish(struct call *call)
     call->done = true;
     if (call->command != NULL) {
         call->clients->hooks.on_done(call);
+    }
+    if (call->trace.scope.span != 0 || call->trace.wraps_reply) {
+        end_trace(call);
     }
     if (session == NULL) {
         return_to_pool(call);
@@ -347,12 +381,28 @@ void call_finish(struct call *call)
     if (changes_memory) {
         session_update_memory(session);
     }
-    if (session->closing && calls->count == 0) {
-        lifecycle_close_after_replies(session);
-    } else if (session->block == BLOCK_FULL || key_order_first_runnable(session) != NULL ||
-               (session->block == BLOCK_IDLE && calls->count == 0)) {
-        session_enqueue(session, SESSIONS_READY);
-    }
+    resume_session(session);
+}
+
+/* A call that replies with its trace is exclusive, so it is the oldest one. */
+struct call *calls_awaiting_trace(const struct session *session)
+{
+    struct call *oldest =
+        session->calls.count > 0 ? CONTAINER_OF(session->calls.list.next, struct call, link) : NULL;
+
+    return oldest != NULL && oldest->trace.is_awaited ? oldest : NULL;
+}
+
+void call_reply_trace(struct call *call, struct bytes trace)
+{
+    struct session *session = call->session;
+
+    ASSERT(call->trace.is_awaited);
+    call->trace.is_awaited = false;
+    buf_put_bytes(&call->args, trace);
+    send_finished(session);
+    session_update_memory(session);
+    resume_session(session);
 }
 
 void calls_send_held(struct session *session)
@@ -376,6 +426,7 @@ void calls_detach(struct session *session)
         call->session = NULL;
         session->clients->io.budget->abandoned += call->request_bytes;
         if (!is_running) {
+            tracing_end(&call->trace, "client left");
             return_to_pool(call);
         }
     }

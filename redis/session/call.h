@@ -48,6 +48,7 @@ struct call {
     struct consistency_options consistency;
     struct call_key key;
     struct call_tracking tracking; /* tracking.c */
+    struct call_trace trace;       /* tracing.c. A handler may set its stages. */
 
     uint64_t request_start;      /* Offset of the request in the session's stream. */
     uint64_t request_size;       /* In bytes. */
@@ -107,6 +108,10 @@ struct reply call_reply_always(struct call *call);
  * in flight, and is invalid afterwards. This closes a session that was waiting for its last reply.
  */
 void call_finish(struct call *call);
+/* Return the session's finished call whose reply waits for its trace, or NULL. */
+struct call *calls_awaiting_trace(const struct session *session);
+/* Send the reply of that call, with the encoded trace after it. The call is invalid afterwards. */
+void call_reply_trace(struct call *call, struct bytes trace);
 /* Return false if the call may fetch a reply of `size` bytes now. Otherwise call `on_wake` when the
  * client has read the earlier replies, so that a pipeline holds one large value at a time. */
 bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct call *));

@@ -124,10 +124,31 @@ static bool parse_mode(struct bytes text, bool for_session, struct consistency_r
         request->mode = REQUESTED_QUORUM;
         request->sloppy = SLOPPY_YES;
     } else if (bytes_equal_nocase(text, "default")) {
-        *request = (struct consistency_request){.token = request->token};
+        *request = (struct consistency_request){.token = request->token, .trace = request->trace};
     } else {
         return false;
     }
+    return true;
+}
+
+/* Parse the option at `*at`, which is TRACE or TRACEPARENT, and advance `*at`. */
+static bool parse_trace(struct invocation *in, uint32_t *at, struct trace_options *options)
+{
+    struct bytes value = invocation_arg(in, *at + 1);
+
+    if (bytes_equal_nocase(in->argv[*at], "TRACE")) {
+        bool is_json = bytes_equal_nocase(value, "JSON");
+        options->reply = is_json ? TRACE_REPLY_JSON : TRACE_REPLY_TEXT;
+        *at += is_json ? 2 : 1;
+        return true;
+    }
+    if (!tracing_parent_is_valid(value)) {
+        reply_error(&in->reply, "ERR TRACEPARENT must be a W3C traceparent, such as "
+                                "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
+        return false;
+    }
+    options->parent = value.data;
+    *at += 2;
     return true;
 }
 
@@ -157,6 +178,13 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
             }
             request->token = value;
             *at += 2;
+            continue;
+        }
+        if (!for_session &&
+            (bytes_equal_nocase(name, "TRACE") || bytes_equal_nocase(name, "TRACEPARENT"))) {
+            if (!parse_trace(in, at, &request->trace)) {
+                return false;
+            }
             continue;
         }
         if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy) {

@@ -8,6 +8,7 @@
 
 #include "config/options.h"
 #include "redis/resp/reply.h"
+#include "redis/session/tracing.h"
 
 struct invocation;
 struct session;
@@ -21,6 +22,7 @@ struct consistency_request {
     enum sloppy_option sloppy;
     uint32_t timeout_ms;
     struct bytes token; /* RF.WITH TOKEN, borrowed from the request; empty without it. */
+    struct trace_options trace;
 };
 
 /* The options in effect for the operations of a call. */
@@ -40,10 +42,10 @@ bool consistency_resolve(const struct session *session, const struct consistency
                          struct consistency_options *options, struct reply *reply);
 /* Return true if RF.CONSISTENCY SET has changed nothing for the session. */
 bool consistency_is_default(const struct session *session);
-/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] into `request`, from
- * argument
- * `*at` up to the first other argument, and advance `*at`. With `for_session`, TIMEOUT and TOKEN
- * are not options, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes.
- * Return false, with an error in in->reply, if a value is missing or invalid. */
+/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] [TRACE [JSON]]
+ * [TRACEPARENT value] into `request`, from argument `*at` up to the first other argument, and
+ * advance `*at`. With `for_session`, TIMEOUT and the options after it are not options, a mode needs
+ * no keyword, and the mode "sloppy" means quorum with SLOPPY yes. Return false, with an error in
+ * in->reply, if a value is missing or invalid. */
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request);

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/budget.h"
 #include "base/duration_histogram.h"
+#include "base/prng.h"
 #include "base/stopwatch.h"
 #include "redis/host/cluster_view.h"
 #include "redis/resp/causal_token.h"
@@ -48,6 +49,8 @@ struct session_hooks {
     void (*on_blocked_close)(struct session *session);
     /* The waiter of every query to the cluster. It runs operation_on_result within an event. */
     void (*on_result)(void *clients, uint64_t token, const void *result);
+    /* The waiter of every trace. The token is the id of the connection. */
+    void (*on_trace)(void *clients, uint64_t token, const void *result);
 };
 
 /* The groups of commands whose latency is recorded separately. */
@@ -102,6 +105,7 @@ struct clients {
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
     struct timer idle_check;     /* limits.c */
     struct timer upload_timeout; /* pipeline.c */
+    struct prng sampler;         /* tracing.c */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;

@@ -90,7 +90,7 @@ bool invocation_require_cluster_mode(struct invocation *in)
     return true;
 }
 
-const char *invocation_container_name(struct invocation *in, const struct command *command)
+const char *invocation_container_name(const struct invocation *in, const struct command *command)
 {
     const char *name = command->name;
     size_t size = strcspn(name, "|");

@@ -52,7 +52,7 @@ enum run invocation_subcommand_error(struct invocation *in);
 /* Return true in cluster mode. In standalone mode, reply with Redis's error and return false. */
 bool invocation_require_cluster_mode(struct invocation *in);
 /* Return the name of a command without its subcommand, in upper case, in clients->arena. */
-const char *invocation_container_name(struct invocation *in, const struct command *command);
+const char *invocation_container_name(const struct invocation *in, const struct command *command);
 /* Return how many bytes of `argument` an error message quotes: at most `size_max`, and none from
  * the first zero byte on. The result is a precision for "%.*s". */
 int invocation_quoted_size(struct bytes argument, size_t size_max);

@@ -15,16 +15,19 @@
 #include <stdio.h>
 #include <string.h>
 
-static void send_query(struct clients *clients, struct cluster_query *query, uint64_t token)
+static void send_query(const struct call *call, struct cluster_query *query, uint64_t token)
 {
+    struct clients *clients = call->clients;
+
+    query->span = trace_scope_span(&call->trace.scope);
     query->waiter = (struct callback){clients->hooks.on_result, clients, token};
     clients->io.query(clients->io.context, query);
 }
 
 /* Pass an operation to the cluster on behalf of `token`, which must be in flight. */
-static void operation_send(struct clients *clients, const struct op *op, uint64_t token)
+static void operation_send(const struct call *call, const struct op *op, uint64_t token)
 {
-    send_query(clients, &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = op}, token);
+    send_query(call, &(struct cluster_query){CLUSTER_QUERY_OPERATION, .op = op}, token);
 }
 
 static void operation_complete(struct clients *clients, uint64_t token,
@@ -337,7 +340,7 @@ static void advance(struct clients *clients, struct coalesce_group *group)
         group->in_flight = group->starting = true;
         entry->op.group = group;
         inflight_set_weight(clients, entry, MAX(entry->weight, 1U));
-        operation_send(clients, &op, token);
+        operation_send(entry->call, &op, token);
         group->starting = false;
         if (group->in_flight) {
             return;
@@ -511,7 +514,7 @@ void operation_start(struct call *call, uint32_t part, const struct op *op)
     if (clients->open_group != NULL) {
         coalesce_add(clients, token, &sent);
     } else {
-        operation_send(clients, &sent, token);
+        operation_send(call, &sent, token);
     }
 }
 
@@ -582,7 +585,7 @@ void operation_query(struct call *call, struct cluster_query query,
         return;
     }
     entry->on_result = on_result;
-    send_query(call->clients, &query, token);
+    send_query(call, &query, token);
 }
 
 void operation_transact(struct call *call, const struct txn_request *request,

@@ -19,7 +19,7 @@ enum {
     ARENA_RESET_BYTES = 64 * 1024,
     SLICE_NS = 10 * 1000 * 1000,     /* A pipeline yields to the event loop after this time. */
     GIVE_UP_NS = 1000 * 1000 * 1000, /* See pipeline_on_end. */
-    WITH_WORDS_MAX = 16,             /* RF.WITH, its options and the name of the command. */
+    WITH_WORDS_MAX = 20,             /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
     UPLOAD_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
 };

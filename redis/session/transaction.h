@@ -7,6 +7,7 @@
 #include "base/bytes.h"
 #include "base/splices.h"
 #include "redis/session/timing.h"
+#include "redis/session/tracing.h"
 
 struct command;
 struct session;
@@ -31,6 +32,7 @@ struct transaction {
     bool aborted;   /* No command runs, and `replies` is the whole reply of EXEC. */
     const struct command *exec;
     struct call_timing timing; /* Of EXEC, and of each command in its transaction. */
+    struct call_trace trace;   /* Of EXEC, until the call that replies takes it. */
     size_t next;               /* Offset in `commands` of the first command without a reply. */
     struct refbuf *output;     /* Holds the results of the committed transaction. */
     struct reader results;     /* Those that have not been used. */

@@ -44,6 +44,7 @@ static const char *const EFFECT_NAMES[] = {
     [EFFECT_DISK_DELETE] = "disk delete",
     [EFFECT_DISK_COMMIT] = "disk commit",
     [EFFECT_LOG] = "log",
+    [EFFECT_TRACE] = "trace",
     [EFFECT_STOPPED] = "stopped",
     [EFFECT_FATAL] = "fatal",
     [EFFECT_DISK_COMPACT] = "disk compact",

@@ -430,6 +430,7 @@ static void execute(struct cluster *cluster, unsigned index, const struct effect
     case EFFECT_CLIENT_PAUSE:
     case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN:
+    case EFFECT_TRACE:
     case EFFECT_DISK_COMPACT:
     case EFFECT_DISK_SNAPSHOT:
         return;

@@ -416,6 +416,9 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_FEED:
         format_tracking(out, message);
         return;
+    case MESSAGE_TRACE: /* The reply shows the trace. */
+    case MESSAGE_TRACE_REPORT:
+        return;
     case MESSAGE_THROTTLE: /* The announcements of work are not printed. */
         buf_printf(out, "%s", message->throttle.is_slow ? "my clients are slow" : "");
         return;

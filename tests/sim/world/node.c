@@ -200,6 +200,7 @@ static enum ending execute_effect(struct sim *sim, struct sim_node *node,
     case EFFECT_DISK_COMPACT:
     case EFFECT_DISK_SNAPSHOT: /* No simulated client takes a snapshot. */
     case EFFECT_LOG:
+    case EFFECT_TRACE:
     case EFFECT_HTTP_RESPONSE:
     case EFFECT_PEER_LISTEN: /* A simulated node is always listening. */
         break;
