@@ -6,6 +6,8 @@
 #include <stdio.h>
 
 enum {
+    TRACED_ARGUMENTS_MAX = 256,
+    TRACED_SIZE_MAX = 1024 * 1024,
     PREVIEW_SIZE = 1024,        /* Bytes of a value that the response contains. */
     READ_SIZE_MAX = 1024 * 1024 /* The values of a key with a larger version are not read. */
 };
@@ -268,5 +270,82 @@ void console_key(struct exchange *exchange)
         run(exchange, "SELECT", database, on_selected);
     } else {
         explain(exchange);
+    }
+}
+
+/* ---- A trace ---- */
+
+/* Return the beginning of a reply, or the length of an array. */
+static struct bytes summary_of(struct arena *arena, const redisReply *reply)
+{
+    struct bytes text = BYTES_LITERAL("(nil)");
+
+    if (reply->type == REDIS_REPLY_ARRAY) {
+        text = bytes_of(arena_printf(arena, "(array of %zu)", reply->elements));
+    } else if (reply->type == REDIS_REPLY_INTEGER) {
+        text = bytes_of(arena_printf(arena, "%lld", reply->integer));
+    } else if (reply->type != REDIS_REPLY_NIL) {
+        text = exchange_reply_bytes(reply);
+    }
+    return (struct bytes){text.data, MIN(text.size, (size_t)PREVIEW_SIZE)};
+}
+
+static void on_trace(struct exchange *exchange, redisReply *const *replies)
+{
+    if (!exchange_check(exchange, replies[0]) ||
+        !exchange_check(exchange, replies[0]->element[1])) {
+        return;
+    }
+    if (replies[0]->element[1]->type != REDIS_REPLY_STRING) {
+        exchange_fail(exchange, 400, "ERR", "the command must not have the option TRACE");
+        return;
+    }
+    struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
+    json_begin_object(out, NULL);
+    json_put_binary(out, "reply", summary_of(&exchange->arena, replies[0]->element[0]));
+    json_put_raw(out, "trace", exchange_reply_bytes(replies[0]->element[1]));
+    json_end_object(out);
+    buf_put_u8(out, '\n');
+}
+
+static void run_traced(struct exchange *exchange)
+{
+    struct bytes argv[TRACED_ARGUMENTS_MAX] = {BYTES_LITERAL("RF.WITH"), BYTES_LITERAL("TRACE"),
+                                               BYTES_LITERAL("JSON")};
+    unsigned argc = 3;
+
+    if (exchange->body.size == 0 || exchange->body.size > TRACED_SIZE_MAX) {
+        exchange_fail(exchange, 400, "ERR", "the body must have from 1 byte to 1 MB");
+        return;
+    }
+    char *rest =
+        arena_printf(&exchange->arena, "%.*s", (int)exchange->body.size, exchange->body.data);
+    for (; rest != NULL; argc++) {
+        const char *hex = strsep(&rest, ",");
+        if (argc == TRACED_ARGUMENTS_MAX || !parse_hex(&exchange->arena, hex, &argv[argc])) {
+            exchange_fail(exchange, 400, "ERR",
+                          "the body must be up to 253 arguments in hexadecimal, between commas");
+            return;
+        }
+    }
+    exchange_command(exchange, argc, argv);
+    exchange_await(exchange, on_trace);
+}
+
+static void on_trace_selected(struct exchange *exchange, redisReply *const *replies)
+{
+    if (exchange_check(exchange, replies[0])) {
+        run_traced(exchange);
+    }
+}
+
+void console_trace(struct exchange *exchange)
+{
+    const char *database = exchange_parameter(exchange, "db");
+
+    if (database != NULL && strcmp(database, "0") != 0) {
+        run(exchange, "SELECT", database, on_trace_selected);
+    } else {
+        run_traced(exchange);
     }
 }

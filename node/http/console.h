@@ -22,3 +22,7 @@ void console_pause(struct exchange *exchange);
 void console_resume(struct exchange *exchange);
 /* Respond with the newest entries of this node's SLOWLOG, as a JSON array. */
 void console_slowlog(struct exchange *exchange);
+/* Run the command in the body with RF.WITH TRACE JSON, in the database of the parameter `db`. The
+ * body has the arguments in hexadecimal, separated by commas. Respond with the beginning of the
+ * reply and with the trace. */
+void console_trace(struct exchange *exchange);

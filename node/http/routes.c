@@ -41,6 +41,7 @@ static const struct route ROUTES[] = {
     {ASSETS_PATH "api/ring", "GET, HEAD", true, console_ring},
     {ASSETS_PATH "api/key", "GET, HEAD", true, console_key},
     {ASSETS_PATH "api/slowlog", "GET, HEAD", true, console_slowlog},
+    {ASSETS_PATH "api/trace", "POST", true, console_trace},
     {ASSETS_PATH "api/pause", "POST", true, console_pause},
     {ASSETS_PATH "api/resume", "POST", true, console_resume},
     {ASSETS_PATH "*", "GET, HEAD", false, assets_serve},

@@ -79,6 +79,32 @@ def slow_requests_are_listed_as_text(cluster, browser):
     check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
 
 
+def a_trace_is_a_timeline(cluster, browser):
+    def bars():
+        return browser.evaluate("[...document.querySelectorAll('#timeline .track div')].map(bar => "
+                                "[parseFloat(bar.style.left), parseFloat(bar.style.width)])")
+    browser.submit("#trace-form", command='SET traced "<img src=x> y" GET')
+    browser.wait_for("#timeline h3", "SET took")
+    browser.submit("#trace-form", command="GET traced")
+    browser.wait_for("#timeline code", "<img src=x> y")
+    check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
+    browser.submit("#trace-form", command="NOSUCH")
+    browser.wait_for("#timeline .error", "unknown command")
+    browser.submit("#trace-form", command='{"resourceSpans":')
+    browser.wait_for("#timeline .error", "not a complete line")
+    with cluster[1].connect(60) as client:
+        _, line = client.call("RF.WITH", "TRACE", "JSON", "INCR", "traced:count")
+    browser.submit("#trace-form", command=line.decode())
+    browser.wait_for("#timeline h3", "INCR took")
+    check_equal(len(bars()), line.count(b'"spanId"'), "the bars of a pasted trace")
+    browser.screenshot(SHOTS / "trace-transaction.png", theme="dark")
+    browser.submit("#trace-form", command="SET user:1 Ada")
+    browser.wait_for("#timeline h3", "SET took")
+    check(all(text in browser.text("#timeline table") for text in ("write round", "fsync", "WRITE")), browser.text("#timeline"))
+    check(all(left >= 0 and left + width <= 100.01 for left, width in bars()), f"the bars are within the axis: {bars()}")
+    browser.screenshot(SHOTS / "trace.png")
+
+
 def load_appears_with_its_history(cluster, browser):
     run(bench(cluster, "--preload", "--requests", "1", "--pipeline", "16"), 300)
     cluster.load = spawn(bench(cluster, "--rate", "1500", "--reads", "75", "--distribution", "zipf", "--duration", "900"),
@@ -168,8 +194,8 @@ def body():
     SHOTS.mkdir(parents=True, exist_ok=True)
     test(Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
          [an_idle_cluster_is_healthy, a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
-          the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, load_appears_with_its_history,
-          a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
+          the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, a_trace_is_a_timeline,
+          load_appears_with_its_history, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
     print(f"The screenshots are in {SHOTS}.")
 

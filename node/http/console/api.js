@@ -20,12 +20,12 @@ export const clearCredentials = () => sessionStorage.removeItem(STORAGE_KEY);
 export const hasCredentials = () => sessionStorage.getItem(STORAGE_KEY) !== null;
 
 // Return the response to a request, or throw an ApiError.
-export async function request(method, path) {
+export async function request(method, path, body) {
   const headers = { "X-Requested-With": "fetch" }; // This suppresses the browser's login dialog.
   if (hasCredentials()) {
     headers.Authorization = sessionStorage.getItem(STORAGE_KEY);
   }
-  const response = await fetch(path, { method, headers, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => {
+  const response = await fetch(path, { method, headers, body, signal: AbortSignal.timeout(TIMEOUT_MS) }).catch(() => {
     throw new ApiError(0, "The node does not respond.");
   });
   if (!response.ok) {

@@ -7,6 +7,7 @@ import * as format from "./format.js";
 import "./inspector.js";
 import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
 import { drawRing } from "./ring.js";
+import "./trace.js";
 
 const POLL_MS = 2000;
 const HISTORY_S = 900;
@@ -75,6 +76,7 @@ function showFailure(error) {
     api.clearCredentials();
     latest = null;
     byId("inspection").replaceChildren();
+    byId("timeline").replaceChildren();
     document.title = "Log in · Ringfort";
     show("login");
     byId("login").password.focus();

@@ -17,11 +17,11 @@ KEY = b"private\xff\0\""
 OPTIONS = {"partitions": 16, "requirepass": "hunter2", "request-timeout-ms": 20000}
 
 
-def request(node, path, user=ADMIN, method="GET", headers=None):
+def request(node, path, user=ADMIN, method="GET", headers=None, body=None):
     """Return the response, with its body in `data`."""
     credentials = {"Authorization": "Basic " + base64.b64encode(user.encode()).decode()} if user else {}
     connection = http.client.HTTPConnection("127.0.0.1", node.port + 2000, timeout=60)
-    connection.request(method, path if path[0] == "/" else "/console/api/" + path, headers=credentials | (headers or {}))
+    connection.request(method, path if path[0] == "/" else "/console/api/" + path, body, credentials | (headers or {}))
     response = connection.getresponse()
     response.data = response.read()
     connection.close()
@@ -55,7 +55,7 @@ def data_needs_a_login_and_permission(cluster):
     rules = "on >secret ~public* +rf.status +rf.activity +rf.ring +rf.explain".split()
     wait_until(lambda: call(node, ("ACL", "SETUSER", "viewer", *rules)) == ["OK"], "the user is created")
     for method, path in (("GET", "/status.json"), ("GET", "activity"), ("GET", "ring"), ("GET", "key?hex=00"),
-                         ("GET", "slowlog"), ("POST", "pause"), ("POST", "resume")):
+                         ("GET", "slowlog"), ("POST", "pause"), ("POST", "resume"), ("POST", "trace")):
         check_equal(request(node, path, None, method).status, 401, f"{path} without a login")
     check_equal(request(node, "activity", "viewer:wrong").status, 401, "a wrong password")
     check_equal(request(node, "slowlog", VIEWER).status, 403, "the slow log without permission")
@@ -99,6 +99,34 @@ def the_activity_of_one_node_is_visible_on_another(cluster):
     wait_until(is_complete, "n1 reports all nodes, and the writes and the start of n2")
 
 
+def spans_of(otlp):
+    return [span for resource in otlp["resourceSpans"] for scope in resource["scopeSpans"] for span in scope["spans"]]
+
+
+def a_command_is_traced_with_the_permissions_of_the_user(cluster):
+    def trace(words, user=ADMIN, headers=None):
+        return request(cluster[0], "trace?db=1", user, "POST", headers, ",".join(word.encode().hex() for word in words))
+    result = json.loads(trace(["INCRBY", "traced", "7"]).data)
+    check_equal((result["reply"], spans_of(result["trace"])[0]["name"]), ("7", "INCRBY"), "the reply and the root")
+    check_equal(trace(["GET", "public"], VIEWER).status, 403, "a trace without permission")
+    check_equal(trace(["GET", "k"], ADMIN, {"Sec-Fetch-Site": "cross-site"}).status, 403, "a trace from another site")
+    for words in [], ["SHUTDOWN"], ["TRACE", "GET", "k"], ["GET"], ["MGET"] + ["k"] * 300:
+        check_equal(trace(words).status, 400, words[:3])
+
+
+def a_sampled_trace_reaches_the_file(cluster):
+    path = os.path.join(cluster[0].directory, "traces-n1.jsonl")
+    check(not os.path.exists(path), "there is no file before the first sample")
+    wait_until(lambda: call(cluster[0], ("CONFIG", "SET", "trace-one-in", 1)) == ["OK"], "sampling is on")
+    call(cluster[0], ("SET", "sampled", "value"))
+    wait_until(lambda: b"traces_written:0" not in call(cluster[0], ("INFO", "ringfort"))[0], "a trace is written")
+    with open(path) as file:
+        root, *others = spans_of(json.loads(file.readline()))
+    check_equal(root["name"], "SET", "the root")
+    check({span["parentSpanId"] for span in others} <= {span["spanId"] for span in [root, *others]}, "all parents are there")
+    check(abs(int(root["startTimeUnixNano"]) / 1e9 - time.time()) < 600, "the times are Unix times")
+
+
 def a_dead_node_makes_every_partition_under_replicated(cluster):
     def is_degraded():
         status = get(cluster[0], "/status.json", VIEWER)
@@ -114,7 +142,8 @@ def a_dead_node_makes_every_partition_under_replicated(cluster):
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
         run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
-                    only_the_time_of_a_transaction_is_approximate,
+                    only_the_time_of_a_transaction_is_approximate, a_command_is_traced_with_the_permissions_of_the_user,
+                    a_sampled_trace_reaches_the_file,
                     the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
 
 
