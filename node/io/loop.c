@@ -128,6 +128,7 @@ void loop_event(struct loop *loop, struct event *event)
         loop_defer_event(loop, event->type, 1)->event = *event;
         return;
     }
+    loop->overdue_count = 0;
     loop->callbacks.on_event(loop->callbacks.context, event);
     if (uv_hrtime() - loop->now_ns >= MAX(SLICE_NS, loop->on_slice_ns)) {
         loop_slice(loop);
@@ -179,6 +180,7 @@ struct event *loop_next_deferred(struct loop *loop)
         return NULL;
     }
     struct deferred_event *deferred = &loop->deferred[loop->deferred_next++];
+    loop->overdue_count = 0;
     if (deferred->value.size > 0) {
         ASSERT(deferred->event.type == EVENT_DISK_READ);
         deferred->event.disk_read.value = buf_bytes(&deferred->value);
@@ -193,6 +195,13 @@ void loop_deadline(struct loop *loop, uint64_t deadline_ns)
             uv_timer_stop(&loop->deadline);
             loop->deadline_ms = UINT64_MAX;
         }
+        return;
+    }
+    /* libuv's timer would take a millisecond or two. A transaction would wait for that long after
+     * each record that it reads from the store. */
+    if (loop->overdue_count < LOOP_OVERDUE_MAX && deadline_ns <= uv_hrtime()) {
+        loop->overdue_count++;
+        loop_again(loop);
         return;
     }
     uint64_t now_ms = uv_now(&loop->uv);

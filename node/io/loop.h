@@ -39,8 +39,9 @@ struct loop {
     uv_prepare_t prepare;
     uv_idle_t again; /* While this is active, the poll does not block. */
     uv_timer_t deadline;
-    uint64_t deadline_ms; /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
-    uint64_t resumed_ms;  /* End of the last pause of this process, or 0. */
+    uint64_t deadline_ms;   /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
+    uint64_t resumed_ms;    /* End of the last pause of this process, or 0. */
+    unsigned overdue_count; /* Deadlines that had already passed, since the last event. */
     uv_timer_t closing_timer;
     struct list closing;   /* Streams after tcp_stream_end(), earliest deadline first. */
     struct list unflushed; /* Streams with output since the last flush. */
@@ -63,6 +64,7 @@ enum {
     LOOP_READ_NOW_SIZE = 16 * 1024,
     LOOP_SMALL_WRITE = 16 * 1024, /* Output up to this size is flushed first. */
     LOOP_SLICE_MS = 10,
+    LOOP_OVERDUE_MAX = 8,
     STREAM_END_MS = 1000
 };
 
@@ -92,7 +94,9 @@ void loop_cancel_deferred(struct loop *loop);
 /* Take the oldest deferred event, or return NULL. It is valid until the next loop_defer_event(). */
 struct event *loop_next_deferred(struct loop *loop);
 /* Run an iteration at the monotonic time `deadline_ns`, rounded up to a millisecond and at least
- * one millisecond from now. UINT64_MAX cancels the deadline. */
+ * one millisecond from now. UINT64_MAX cancels the deadline. A deadline that has passed starts the
+ * next iteration at once, but only LOOP_OVERDUE_MAX times between two events, so that a timer which
+ * is always due does not occupy a core. */
 void loop_deadline(struct loop *loop, uint64_t deadline_ns);
 /* Return whether the process was paused until recently, so that input may be stale. */
 bool loop_was_paused(struct loop *loop);

@@ -523,7 +523,27 @@ TEST(input_after_a_pause_gets_a_fresh_timestamp)
     run(send_to_two, 2);
 }
 
-UNIT_MAIN(the_output_of_one_iteration_leaves_in_one_write,
+static void set_overdue_deadline(unsigned iteration)
+{
+    const unsigned event_at = LOOP_OVERDUE_MAX + 2;
+
+    if (iteration == event_at) {
+        (void)loop_defer_event(&loop, EVENT_DISK_READ, 1);
+        ck_assert_ptr_nonnull(loop_next_deferred(&loop));
+    }
+    loop_deadline(&loop, 0);
+    ck_assert_int_eq(uv_is_active((const uv_handle_t *)&loop.again) != 0,
+                     iteration <= LOOP_OVERDUE_MAX || iteration == event_at);
+}
+
+TEST(an_overdue_deadline_does_not_wait_unless_it_recurs_without_events)
+{
+    run(set_overdue_deadline, LOOP_OVERDUE_MAX + 2);
+    ck_assert_uint_eq(iterations, LOOP_OVERDUE_MAX + 2);
+}
+
+UNIT_MAIN(an_overdue_deadline_does_not_wait_unless_it_recurs_without_events,
+          the_output_of_one_iteration_leaves_in_one_write,
           an_event_of_a_flush_waits_until_the_flush_is_over,
           after_a_slow_step_a_slice_ends_before_the_next_callback,
           output_above_the_limit_is_refused, output_that_does_not_fit_the_socket_follows_in_order,
