@@ -11,7 +11,7 @@ The rules, with the mutant that removes each:
   4. A value is cached only if the feeds include a replica of every read quorum (uncovered_cached).
   5. When the partition gets other replicas, the clients drop everything (move_ignored).
   6. BCAST announces a write when every read quorum sees it. A write with fewer reports is announced after a time, and
-     a further report of it counts anew (announces_early).
+     a later report counts as a new write (announces_early).
   7. An invalidation follows the reply of a read that is in flight (overtakes_reply).
 
 There is one key on three replicas, and a read asks two of them. Versions are numbers, and a write reaches each replica at

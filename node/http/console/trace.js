@@ -63,7 +63,7 @@ function timeline(otlp) {
     element("div.scroll", element("table",
       element("tr", element("th", "Span"), element("th", "Node"), element("th.number", "ms"), element("th", element("div.ticks", ...ticks))),
       ...spans.map((span) => row(span, memberColor(nodes.indexOf(span.node)), length, root.end)))),
-    element("p.muted", "A thin bar is a message on its way. The shaded area is the time after the reply."),
+    element("p.muted", "A thin bar is a message in flight. The shaded area is the time after the reply."),
   ];
 }
 
