@@ -230,6 +230,7 @@
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
     X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \
+    X(unsynced_copy_read, 1, "only the commit of a durable intent is read before its sync")        \
     X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
     X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \

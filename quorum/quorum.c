@@ -245,11 +245,19 @@ bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence)
     return quorum->vnode.commit.must_sync == sequence;
 }
 
+bool quorum_is_deferred(const struct quorum *quorum, uint64_t sequence)
+{
+    return group_commit_is_deferred(&quorum->vnode.commit, sequence);
+}
+
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
+    /* These records only describe the batch, so they do not make it more urgent. */
+    bool defers = group_commit_defer(&quorum->vnode.commit, true);
     disk_scan_on_batch_end(&quorum->disk_scan);
     checkpoint_on_batch_end(&quorum->vnode.checkpoint);
+    (void)group_commit_defer(&quorum->vnode.commit, defers);
     uint64_t sequence = group_commit_close(&quorum->vnode.commit);
     if (sequence != 0) {
         transfer_on_batch_closed(&quorum->transfers);

@@ -63,6 +63,9 @@ void quorum_require_sync(struct quorum *quorum);
 void quorum_erase_journal(struct quorum *quorum);
 /* Return true if batch `sequence`, which has just been closed, must be synced in every mode. */
 bool quorum_must_sync(const struct quorum *quorum, uint64_t sequence);
+/* Return true if batch `sequence`, which has just been closed, is left to the sync of a later one.
+ */
+bool quorum_is_deferred(const struct quorum *quorum, uint64_t sequence);
 /* Close the open batch, and add its dot log segment to it. Return the batch's sequence number, or 0
  * if there was nothing to write. */
 uint64_t quorum_close_batch(struct quorum *quorum, struct now now);

@@ -291,7 +291,8 @@ struct effect_disk_delete {
 struct effect_disk_commit {
     uint64_t sequence;
     const struct commit_marker *commit_marker;
-    bool must_sync; /* If false, `sync = interval` and `sync = os` report it without a sync. */
+    bool must_sync;   /* If false, `sync = interval` and `sync = os` report it without a sync. */
+    bool is_deferred; /* It starts no sync, and is reported after that of a later commit. */
 };
 
 /* Take or release a snapshot of all earlier commits. */

@@ -140,6 +140,7 @@ void durability_commit(struct durability *durability, uint64_t sequence)
     struct effect *effect = node_env_effect(env, EFFECT_DISK_COMMIT);
     effect->disk_commit.sequence = sequence;
     effect->disk_commit.must_sync = quorum_must_sync(env->quorum, sequence);
+    effect->disk_commit.is_deferred = quorum_is_deferred(env->quorum, sequence);
     effect->disk_commit.commit_marker =
         arena_copy(&env->step, &durability->marker, sizeof(durability->marker));
 }

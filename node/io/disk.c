@@ -157,6 +157,10 @@ void disk_commit(struct disk *disk, const struct effect_disk_commit *effect)
         list_remove(&task->link);
         scan_start(task);
     }
+    if (effect->is_deferred) {
+        return;
+    }
+    disk->awaited = sequence;
     if (must_sync && (was_written || !all_reported) && !MUTANT(disk_ack_unsynced)) {
         disk->required = sequence;
         request_sync(disk);
@@ -180,7 +184,7 @@ static void on_synced(void *context)
     uv_mutex_lock(&disk->mutex);
     uint64_t synced = disk->synced;
     uv_mutex_unlock(&disk->mutex);
-    uint64_t durable = synced >= disk->required ? disk->committed : synced;
+    uint64_t durable = synced >= disk->required ? MAX(disk->awaited, synced) : synced;
     if (durable > disk->reported) {
         disk->reported = durable;
         struct event event = {.type = EVENT_DURABLE, .durable = {.sequence = durable}};
@@ -498,6 +502,7 @@ void disk_attach(struct disk *disk, struct storage *storage,
     disk->is_batch_open = disk->is_stopping = false;
     disk->compactions_failed = 0;
     disk->committed = disk->reported = disk->required = disk->wanted = disk->synced = 0;
+    disk->awaited = 0;
     uv_mutex_init(&disk->mutex);
     uv_cond_init(&disk->wake_thread);
     int result = uv_thread_create(&disk->thread, sync_main, disk);

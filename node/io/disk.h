@@ -10,7 +10,8 @@
  * marker within commit-marker-sync-ms.
  *
  * With `sync = interval` or `sync = os`, a commit without `must_sync` needs no sync of its own. It
- * is reported as soon as all earlier commits are.
+ * is reported as soon as all earlier commits are. In every mode, a deferred commit starts no sync,
+ * and is reported only after one. The next other commit must have `must_sync`.
  *
  * The loop never waits for the disk to read. Scans and the reads that miss the store's caches go to
  * libuv's thread pool. The reads of one loop iteration share a task, because a task costs more than
@@ -45,6 +46,7 @@ struct disk {
     uint64_t committed;                            /* Sequence of the last commit. */
     uint64_t reported;                             /* Sequence of the last EVENT_DURABLE. */
     uint64_t required;                             /* The last commit that must be synced. */
+    uint64_t awaited;                              /* The last commit that is not deferred. */
     unsigned tasks_count;                          /* Tasks in flight. */
     unsigned running_count;                        /* Tasks in libuv's thread pool. */
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */

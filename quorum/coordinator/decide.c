@@ -12,6 +12,7 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/settling.h"
+#include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 
 /* -- Waiting for the intents of transactions.
@@ -248,7 +249,9 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
         request->result.held = enough;
     }
     if (agreed || MUTANT(no_write_back)) {
-        replicate_reply_when_durable(coordinator, request, found->local.sequence);
+        replicate_reply_when_durable(
+            coordinator, request,
+            store_read_sequence(coordinator->store, request->op.key, found->local.sequence));
     } else if (may_repair(coordinator, request, found) &&
                !read_repair_start(coordinator, request, found)) {
         coordinator_read_again(coordinator, request);

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "quorum/record/key.h"
+#include "quorum/record/rank.h"
 #include "ring/slot.h"
 
 enum { INTENT_SOLE = 1, INTENT_LIVE = 2, INTENT_TYPE_SHIFT = 4, DOT_SIZE = 16 };
@@ -102,6 +103,15 @@ const struct version *intent_find_other(const struct object *object, struct dot 
 bool intent_is_present(const struct object *object)
 {
     return intent_find_other(object, (struct dot){0}) != NULL;
+}
+
+bool intent_has_become_version(const struct object *before, const struct object *after)
+{
+    const struct version *intent = intent_find_other(before, (struct dot){0});
+
+    return intent != NULL && intent_find_other(before, intent->dot) == NULL &&
+           after->versions_count == 1 && after->versions[0].kind != VERSION_INTENT &&
+           rank_compare(rank_of(after->versions), rank_of(intent)) == 0;
 }
 
 bool decision_name_equal(const struct decision_name *a, const struct decision_name *b)

@@ -47,6 +47,9 @@ MUST_CHECK bool intent_decode(const struct version *version, struct intent *out)
 const struct version *intent_find_other(const struct object *object, struct dot except);
 /* Return true if `object` holds an intent. */
 bool intent_is_present(const struct object *object);
+/* Return true if `after` has only one version, which has replaced an intent of `before` with the
+ * same rank, and `before` has no other intent. */
+bool intent_has_become_version(const struct object *before, const struct object *after);
 
 /* Return true if both names are equal. */
 bool decision_name_equal(const struct decision_name *a, const struct decision_name *b);

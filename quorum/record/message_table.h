@@ -310,7 +310,8 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
     FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */
     FIELD_LIST(4, dot, beside)            /* The siblings that remain beside a causal write. */
-    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */)
+    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */
+    FIELD_NUMBER(6, bool, deferred) /* Nobody is waiting: the write may share a later sync. */)
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
@@ -479,6 +480,7 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
     FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
     FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
     FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */
+    FIELD_NUMBER(12, bool, deferred)         /* COMMIT, ABORT: the write may share a later sync. */
     FIELD_NUMBER(13, uint64_t, stale_ms)     /* The read holds until this Unix ms, if not 0. */)
 
 /* The result of that step. */

@@ -355,9 +355,12 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         return;
     }
     if (message->type == MESSAGE_READ) {
-        on_read(replica, from, message, &object, sequence);
+        on_read(replica, from, message, &object,
+                store_read_sequence(replica->store, message->key, sequence));
     } else if (message->type == MESSAGE_WRITE) {
+        bool defers = group_commit_defer(replica->commit, message->write.deferred);
         on_write(replica, from, message, &object);
+        (void)group_commit_defer(replica->commit, defers);
     } else {
         ASSERT(message->type == MESSAGE_REPAIR);
         on_repair(replica, from, message, &object, sequence);

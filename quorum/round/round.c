@@ -398,6 +398,11 @@ static void send_hints(struct round *round)
     sloppy_send(round->sloppy, missing);
 }
 
+static bool is_deferred(const struct message *message)
+{
+    return message->type == MESSAGE_WRITE && message->write.deferred;
+}
+
 /* Send the write to the live replicas that still need it. A replica that is catching up gets the
  * write too, but cannot count. A full one may already hold it, so it still gets a read request. */
 static void send_write(struct round *round)
@@ -414,7 +419,7 @@ static void send_write(struct round *round)
         }
         if (disk_space_at(env, member, write->small)) {
             round->sent |= 1U << i;
-            if (round->kind == ROUND_WRITE) {
+            if (round->kind == ROUND_WRITE && !is_deferred(write->message)) {
                 latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
                              env->now.ns);
             }
@@ -731,7 +736,9 @@ static void start_write(struct round *round, const struct round_write *write)
         write->short_form->request = write->message->request;
     }
     if (write->sequence > commit->durable) {
+        bool defers = group_commit_defer(commit, is_deferred(write->message));
         group_commit_wait(commit, write->sequence, waiter);
+        (void)group_commit_defer(commit, defers);
     }
     arm(round);
     send_write(round);
@@ -1168,12 +1175,21 @@ static void on_timeout(struct pending_request *pending)
 /* -- Changes of members and of the placement. */
 
 /* A write normally waits until its deadline for unreachable replicas to return. That wait would
- * delay the shutdown of a whole cluster. */
+ * delay the shutdown of a whole cluster. So would a deferred write, which is therefore sent again as
+ * an ordinary one. */
 static void on_drain(struct pending_request *pending)
 {
-    if (round_of(pending)->kind == ROUND_WRITE) {
-        proceed(round_of(pending), OUTCOME_NO_QUORUM);
+    struct round *round = round_of(pending);
+
+    if (round->kind != ROUND_WRITE) {
+        return;
     }
+    if (is_deferred(round->write.message)) {
+        round->write.message->write.deferred = false;
+        round->sent = 0;
+        group_commit_open(&round->rounds->layer->commit);
+    }
+    proceed(round, OUTCOME_NO_QUORUM);
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)

@@ -14,6 +14,7 @@ struct txn_call {
     bool sole;                     /* INTEND, CONFIRM: the transaction has no other key. */
     struct decision_name decision; /* INTEND, INQUIRE, DECIDE. */
     struct dot dot;                /* COMMIT, ABORT: the intent. */
+    bool deferred;                 /* COMMIT, ABORT: the resolution may share a later sync. */
     uint64_t watch;                /* VALIDATE, UNWATCH. */
     uint64_t deadline_ns;
     int64_t wall_ms; /* Set by the receiver: the time of a remote caller, in Unix ms. */

@@ -42,7 +42,8 @@ void txn_call_send(struct env *env, uint16_t member, uint64_t id, const struct t
                      .decision = call->decision,
                      .dot = call->dot,
                      .watch = call->watch,
-                     .stale_ms = (uint64_t)access->stale_ms},
+                     .stale_ms = (uint64_t)access->stale_ms,
+                     .deferred = call->deferred},
     };
 
     ASSERT(member != env->options.self);
@@ -67,6 +68,7 @@ bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_
         .sole = body->sole,
         .decision = body->decision,
         .dot = body->dot,
+        .deferred = body->deferred,
         .watch = body->watch,
         .deadline_ns = now_ns + body->left_ms * 1000000ULL,
         .wall_ms = (int64_t)MIN(body->wall_ms, (uint64_t)INT64_MAX),

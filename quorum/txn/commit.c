@@ -297,6 +297,8 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
         .access.stale_ms = item->access.stale_ms,
         .sole = is_sole(txn),
         .dot = item->dot,
+        /* The acknowledgements pace the resolution of a large transaction. */
+        .deferred = txn->phase == RESOLVING && !txn->is_bulk && txn->count <= CALLS_MAX,
         .watch = item->watch,
         .deadline_ns = txn->phase == RESOLVING
                            ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS

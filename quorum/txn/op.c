@@ -154,8 +154,11 @@ struct message *txn_op_issue(struct txn_op *op, const struct object *before, str
     version.payload_size = version.payload.size;
     hlc_observe(env, version.timestamp);
     struct message *write = round_issue(&op->round, &object, &version, replaced, count);
+    write->write.deferred = op->defers && env->drain_ns == UINT64_MAX;
+    bool defers = group_commit_defer(&layer->commit, write->write.deferred);
     store_save(&layer->store, op->key, &object, before);
     vnode_log(&layer->vnodes, op->partition, version.dot, op->key);
+    (void)group_commit_defer(&layer->commit, defers);
     return write;
 }
 
@@ -252,7 +255,10 @@ static void end_round(struct txn_op *op, const struct object *object)
 bool txn_op_is_stable(const struct txn_op *op, const struct object *object)
 {
     const struct round *round = &op->round;
-    uint32_t holders = op->sequence <= op->ops->layer->commit.durable ? round_self_bit(round) : 0;
+    struct vnode_layer *layer = op->ops->layer;
+    bool is_durable =
+        store_read_sequence(&layer->store, op->key, op->sequence) <= layer->commit.durable;
+    uint32_t holders = is_durable ? round_self_bit(round) : 0;
 
     for (unsigned i = 0; i < round->responses_count; i++) {
         const struct response *response = &round->responses[i];

@@ -39,6 +39,7 @@ struct txn_op {
     struct bytes key;
     uint16_t partition;
     void (*fail)(struct txn_op *op, enum outcome outcome); /* Must free the operation. */
+    bool defers; /* Nobody waits for the writes of the operation, so they start no sync. */
 
     txn_step *next;
     uint64_t sequence; /* The batch that holds our record as it was last loaded. */

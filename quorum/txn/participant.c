@@ -474,6 +474,7 @@ void txn_participant_serve(void *context, struct forward_origin caller, const st
     struct service *service = txn_op_new(participant->ops, sizeof(*service), call->access.read.key,
                                          call->deadline_ns, finish);
     struct txn_op *op = &service->op;
+    op->defers = call->deferred && (call->kind == TXN_CALL_COMMIT || call->kind == TXN_CALL_ABORT);
     service->participant = participant;
     service->caller = caller;
     service->call = *call;

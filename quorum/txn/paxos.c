@@ -371,6 +371,7 @@ void txn_paxos_delete(struct txn_ops *ops, const struct decision_name *name)
     struct deleter *deleter = txn_op_new(ops, sizeof(*deleter), decision_key(name, &ops->env->step),
                                          deadline_ns, delete_failed);
 
+    deleter->op.defers = true;
     deleter->ballot = decision_ballot(name, DECISION_ROUND_DELETED);
     txn_op_load(&deleter->op, delete_loaded);
 }

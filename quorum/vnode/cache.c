@@ -223,6 +223,7 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
     }
     entry->record_size = record.size;
     entry->sequence = MAX(entry->sequence, sequence);
+    entry->is_decided = false;
     entry->referenced = true;
     cache_evict(cache, entry, durable);
     return entry;

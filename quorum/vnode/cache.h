@@ -13,6 +13,7 @@ struct cache_entry {
     uint32_t capacity;  /* The size of `data`. */
     size_t record_size; /* 0: the key is known to be absent. */
     bool referenced;    /* Used since the hand last passed. */
+    bool is_decided;    /* See store_read_sequence. cache_put clears it. */
     uint8_t data[];     /* Key, then record. */
 };
 

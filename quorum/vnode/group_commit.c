@@ -11,9 +11,16 @@ struct ack_list {
     struct buf ids; /* An array of uint64_t. */
 };
 
+/* The sync of the next batch covers the deferred ones. */
+static void end_deferral(void *context, struct timer *timer)
+{
+    (void)timer;
+    group_commit_open(context);
+}
+
 void group_commit_init(struct group_commit *commit, struct env *env)
 {
-    *commit = (struct group_commit){.env = env};
+    *commit = (struct group_commit){.env = env, .timer = {.fire = end_deferral, .context = commit}};
     commit->sequence = 1;
     buf_init(&commit->segment, SIZE_MAX);
 }
@@ -77,6 +84,15 @@ void group_commit_wait(struct group_commit *commit, uint64_t sequence, struct du
     waiter.span = tracer_suspend(&commit->env->tracer, "fsync");
     batch->waiters[batch->count++] = waiter;
     commit->waiters_count++;
+    if (commit->defers || sequence <= commit->wanted) {
+        return;
+    }
+    if (commit->batch_open) {
+        group_commit_open(commit);
+    } else if (commit->follows_deferred) { /* Some callers rely on the batch staying closed during
+                                              the step. */
+        timer_set_by(commit->env->timers, &commit->timer, commit->env->now.ns);
+    }
 }
 
 static void send_waiting_message(void *context, const struct durable_waiter *waiter)
@@ -170,6 +186,7 @@ bool group_commit_is_open(const struct group_commit *commit)
 
 uint64_t group_commit_close(struct group_commit *commit)
 {
+    const struct quorum_io *io = &commit->env->options.io;
     uint8_t key[8];
 
     ASSERT(commit->batch_open || commit->segment.size == 0);
@@ -177,10 +194,18 @@ uint64_t group_commit_close(struct group_commit *commit)
     if (!commit->batch_open) {
         return 0;
     }
+    if (group_commit_is_deferred(commit, commit->sequence)) {
+        timer_set_by(commit->env->timers, &commit->timer,
+                     commit->env->now.ns + GROUP_COMMIT_DEFER_MS * (uint64_t)1000000);
+    } else if (commit->follows_deferred) {
+        timer_cancel(commit->env->timers, &commit->timer);
+        group_commit_require_sync(commit); /* Whatever `sync` says: a deferred batch may need it. */
+    }
+    commit->follows_deferred = group_commit_is_deferred(commit, commit->sequence);
     if (commit->segment.size > 0) {
         struct bytes value = buf_bytes(&commit->segment);
         be64_set(key, commit->sequence);
-        group_commit_put(commit, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, &value);
+        io->put(io->context, QUORUM_FAMILY_LOG, (struct bytes){key, sizeof(key)}, &value);
         buf_clear_shrink(&commit->segment, 1024 * 1024);
     }
     commit->batch_open = false;
@@ -207,12 +232,28 @@ void group_commit_recover_sequence(struct group_commit *commit, uint64_t last)
 {
     ASSERT(commit->waiters_count == 0);
     commit->sequence = MAX(commit->sequence, last + 1);
-    commit->durable = commit->sequence - 1;
+    commit->wanted = commit->durable = commit->sequence - 1;
 }
 
 void group_commit_open(struct group_commit *commit)
 {
     commit->batch_open = true;
+    if (!commit->defers) {
+        commit->wanted = commit->sequence;
+    }
+}
+
+bool group_commit_defer(struct group_commit *commit, bool defers)
+{
+    bool before = commit->defers;
+
+    commit->defers = defers;
+    return before;
+}
+
+bool group_commit_is_deferred(const struct group_commit *commit, uint64_t sequence)
+{
+    return commit->wanted < sequence;
 }
 
 void group_commit_require_sync(struct group_commit *commit)
@@ -227,7 +268,7 @@ void group_commit_put(struct group_commit *commit, int family, struct bytes key,
 
     ASSERT(family >= QUORUM_FAMILY_DATA);
     ASSERT(family <= QUORUM_FAMILY_DUE);
-    commit->batch_open = true;
+    group_commit_open(commit);
     io->put(io->context, family, key, value);
 }
 
@@ -243,7 +284,7 @@ void group_commit_log(struct group_commit *commit, uint16_t partition, struct do
     buf_put_varint(segment, dot.counter);
     buf_put_varint(segment, key.size);
     buf_put_bytes(segment, key);
-    commit->batch_open = true;
+    group_commit_open(commit);
 }
 
 void group_commit_discard_log(struct group_commit *commit)

@@ -2,15 +2,21 @@
  * batch and one sync.
  *
  * Batches are numbered by sequence. Whatever reveals a write to a client or a peer must wait until
- * the sequence of that write is durable. */
+ * the sequence of that write is durable.
+ *
+ * A batch that nobody needs soon is *deferred*: it is written, but shares the sync of a later
+ * batch. A waiter ends the deferral at once, and a timer ends it after GROUP_COMMIT_DEFER_MS. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/timers.h"
 #include "quorum/record/dotset.h"
 
 struct env;
 struct message;
+
+enum { GROUP_COMMIT_DEFER_MS = 100 };
 
 /* The waiters of one batch. */
 struct durable_batch {
@@ -33,11 +39,15 @@ struct durable_waiter {
 struct group_commit {
     struct env *env;
 
-    uint64_t sequence;  /* The number of the open batch. */
-    uint64_t durable;   /* The highest sequence that is known to be durable. */
-    bool batch_open;    /* Something was written since the last group_commit_close. */
-    uint64_t must_sync; /* The last batch for which group_commit_require_sync was called. */
-    struct buf segment; /* The dot log entries of the open batch. */
+    uint64_t sequence;     /* The number of the open batch. */
+    uint64_t durable;      /* The highest sequence that is known to be durable. */
+    bool batch_open;       /* Something was written since the last group_commit_close. */
+    uint64_t must_sync;    /* The last batch for which group_commit_require_sync was called. */
+    uint64_t wanted;       /* The last batch that is not deferred. */
+    bool defers;           /* See group_commit_defer. */
+    bool follows_deferred; /* The last closed batch is deferred. */
+    struct timer timer;    /* Ends the deferral. */
+    struct buf segment;    /* The dot log entries of the open batch. */
     struct durable_batch *batches; /* A ring, at sequence % capacity, for durable+1..sequence. */
     size_t batches_capacity;
     size_t waiters_count;
@@ -72,6 +82,11 @@ void group_commit_set_meta(struct group_commit *commit, struct bytes key, struct
 void group_commit_open(struct group_commit *commit);
 /* Have the open batch synced before it is reported durable, whatever the option `sync` says. */
 void group_commit_require_sync(struct group_commit *commit);
+/* Choose whether the writes and waiters that follow leave the open batch deferred. Return the
+ * previous choice, which the caller must restore within the same step. */
+bool group_commit_defer(struct group_commit *commit, bool defers);
+/* Return true if batch `sequence`, which has just been closed, needs no sync of its own. */
+bool group_commit_is_deferred(const struct group_commit *commit, uint64_t sequence);
 /* Write `value` under `key` into the open batch; NULL deletes the key. Both are borrowed. */
 void group_commit_put(struct group_commit *commit, int family, struct bytes key,
                       const struct bytes *value);

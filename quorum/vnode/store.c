@@ -5,6 +5,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/intent.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -216,6 +217,15 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
     return true;
 }
 
+uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence)
+{
+    const struct cache_entry *entry =
+        sequence > store->commit->durable ? cache_find(&store->cache, key) : NULL;
+
+    return entry != NULL && entry->is_decided ? range_tombstone_sequence(store->vnodes, key)
+                                              : sequence;
+}
+
 bool store_is_stale(struct store *store, struct bytes key)
 {
     const struct cache_entry *entry = cache_find(&store->cache, key);
@@ -339,12 +349,24 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
     return record;
 }
 
+static bool commits_durable_intent(struct store *store, struct bytes key,
+                                   const struct object *object, const struct object *before)
+{
+    const struct cache_entry *entry = cache_find(&store->cache, key);
+
+    return entry != NULL && entry->sequence <= store->commit->durable &&
+           (intent_has_become_version(before, object) || MUTANT(unsynced_copy_read));
+}
+
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before)
 {
+    struct group_commit *commit = store->commit;
+    bool is_decided = commit->defers && commits_durable_intent(store, key, object, before);
     struct bytes record = write_record(store, key, object, before);
 
-    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
+    cache_put(&store->cache, key, record, commit->sequence, commit->durable)->is_decided =
+        is_decided;
 }
 
 bool store_may_bypass_cache(struct store *store, struct bytes key)

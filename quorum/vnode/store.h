@@ -85,6 +85,10 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
 bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter);
 /* Load a cached record like store_load. Return false on a miss, without reading the disk. */
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
+/* Return the batch that a read of `key` must wait for, given the `sequence` of its load. That is an
+ * earlier one if the only change that is not durable is the commit of an intent: recovery would
+ * repeat that change (rule 22 of model/txn_model.py). */
+uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence);
 /* Return true if a range tombstone has changed the cached record, so that it should be
  * rewritten. */
 bool store_is_stale(struct store *store, struct bytes key);

@@ -237,6 +237,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_expiry_small_quorum] = true,
     [MUTANT_not_found_unconfirmed] = true,
     [MUTANT_digest_unsynced] = true,
+    [MUTANT_unsynced_copy_read] = true,
     [MUTANT_digest_ignores_flush] = true,
     [MUTANT_digest_for_any_record] = true,
     [MUTANT_digest_repeated] = true,

@@ -319,12 +319,12 @@ static void complete_read(struct cluster *cluster, struct pending *pending)
     arena_release(&arena);
 }
 
-/* Begin a sync of all commits, unless one is running or nothing is unsynced. */
+/* Begin a sync of all commits, unless one is running or only deferred ones are unsynced. */
 static void begin_sync(struct cluster *cluster, unsigned index)
 {
     struct host *host = &cluster->hosts[index];
 
-    if (host->syncing == 0 && host->committed > host->durable) {
+    if (host->syncing == 0 && host->wanted > host->durable) {
         host->syncing = host->committed;
         host->syncing_marker = host->committed_marker;
         post(cluster, index, host->sync_ns, EVENT_DURABLE, 0)->event.durable.sequence =
@@ -355,7 +355,10 @@ static void commit(struct cluster *cluster, unsigned index, const struct effect_
     ASSERT(effect->sequence > host->committed);
     host->committed = effect->sequence;
     host->committed_marker = *effect->commit_marker;
-    begin_sync(cluster, index);
+    if (!effect->is_deferred) {
+        host->wanted = effect->sequence;
+        begin_sync(cluster, index);
+    }
 }
 
 /* -- Processes. */
@@ -512,7 +515,7 @@ void cluster_start(struct cluster *cluster, unsigned index)
     options->members_count = members_count;
 
     host->process++;
-    host->committed = host->durable = host->syncing = 0;
+    host->committed = host->wanted = host->durable = host->syncing = 0;
     host->turn_open = false;
     host->last_commit = (struct last_commit){0};
     host->fatal[0] = '\0';

@@ -48,6 +48,7 @@ struct host {
     char fatal[512];   /* Why the last process failed, or "". */
     uint64_t process;  /* Increases at each start and exit, which cancels the pending events. */
     uint64_t committed, durable, syncing; /* Batch sequences. `syncing` is 0 between syncs. */
+    uint64_t wanted;                      /* The last commit that is not deferred. */
     struct commit_marker committed_marker, syncing_marker;
     bool turn_open; /* An iteration of the event loop has begun, and its end is scheduled. */
     struct heap_item timer;

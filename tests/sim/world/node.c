@@ -818,8 +818,10 @@ bool disk_commit(struct sim *sim, unsigned index, const struct effect_disk_commi
     if (MUTANT(commit_marker_before_sync)) {
         marker_write(sim, node->disk, MARKER_COMMITTED);
     }
-    node->wanted = effect->sequence;
-    sync_begin(sim, node);
+    if (!effect->is_deferred) {
+        node->wanted = effect->sequence;
+        sync_begin(sim, node);
+    }
     return true;
 }
 

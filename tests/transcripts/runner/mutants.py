@@ -79,6 +79,7 @@ KILLED_BY = {
     "flush_skips_corrupt": "a_flush_reaches_a_corrupt_record",
     "rebuild_deadlock": "two_corrupt_replicas_rebuild_each_other",
     "digest_not_compared": "a_replica_with_another_digest_reads_its_record",
+    "unsynced_copy_read": "a_resolution_with_another_value_is_synced_for_a_read",
     "digest_unsynced": "a_digest_confirms_only_what_is_durable",
     "digest_ignores_flush": "a_digest_confirms_nothing_that_was_flushed",
     "digest_for_any_record": "a_digest_confirms_no_lost_record",

@@ -223,7 +223,8 @@ static void commit(uint64_t sequence)
 {
     const struct commit_marker commit_marker = {.name = "n1", .commit = sequence};
 
-    disk_commit(&disk, &(struct effect_disk_commit){sequence, &commit_marker, false});
+    disk_commit(
+        &disk, &(struct effect_disk_commit){.sequence = sequence, .commit_marker = &commit_marker});
 }
 
 static void put(void)
@@ -319,10 +320,39 @@ static void a_plain_commit_behind_one_that_must_be_synced(void)
 
     disk.committed = disk.reported = 1;
     put();
-    disk_commit(&disk, &(struct effect_disk_commit){2, &commit_marker, true /* must_sync */});
+    disk_commit(&disk, &(struct effect_disk_commit){
+                           .sequence = 2, .commit_marker = &commit_marker, .must_sync = true});
     put();
     commit(3);
     ck_assert_ptr_null(loop_next_deferred(&loop));
+}
+
+static void a_deferred_commit_before_one_that_must_be_synced(void)
+{
+    const struct commit_marker commit_marker = {.name = "n1", .commit = 3};
+    struct effect_disk_commit effect = {
+        .sequence = 2, .commit_marker = &commit_marker, .is_deferred = true};
+
+    disk.committed = disk.reported = 1;
+    put();
+    disk_commit(&disk, &effect);
+    ck_assert_uint_eq(disk.wanted, 0);
+    ck_assert_ptr_null(loop_next_deferred(&loop));
+    effect = (struct effect_disk_commit){
+        .sequence = 3, .commit_marker = &commit_marker, .must_sync = true};
+    disk_commit(&disk, &effect);
+}
+
+TEST(a_deferred_commit_shares_the_next_sync_in_every_mode)
+{
+    for (int mode = 0; mode < 2; mode++) {
+        options_init(&options);
+        store.syncs = 0;
+        options.sync = mode == 0 ? SYNC_ALWAYS : SYNC_OS;
+        run(a_deferred_commit_before_one_that_must_be_synced, 1);
+        ck_assert_uint_eq(events[0].durable.sequence, 3);
+        ck_assert_uint_eq(store.syncs, 2); /* Closing the disk syncs too. */
+    }
 }
 
 TEST(no_commit_overtakes_one_that_must_be_synced)
@@ -512,6 +542,7 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           the_first_commit_is_synced_in_every_mode,
           a_commit_is_reported_without_a_sync_when_sync_is_os,
           no_commit_overtakes_one_that_must_be_synced,
+          a_deferred_commit_shares_the_next_sync_in_every_mode,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
