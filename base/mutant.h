@@ -307,6 +307,9 @@
     X(txn_gap_ignores_intent, 3, "an intent above a late write makes the replica refuse it")       \
     X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")               \
     X(txn_holder_has_intent, 3, "a record with an intent does not count as holding a plain write") \
+    X(txn_predecessor_ignored, 3, "a transaction fails if its predecessor does")                   \
+    X(txn_failure_forgotten, 3, "a transaction fails if its predecessor has failed before")        \
+    X(txn_outranked_followed, 3, "a follower does not read past an intent that is outranked")      \
     X(txn_delete_early, 3, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py

@@ -149,7 +149,7 @@ static void delete_pages(struct page_reclaim *reclaim)
                                 .role = TXN_ROLE_DIRECT};
     }
     txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
-               (struct txn_commit_waiter){on_pages_deleted, reclaim, 0});
+               (struct txn_commit_waiter){.on_done = on_pages_deleted, .context = reclaim});
 }
 
 /* Return true if a stored record has a value, or is corrupt and may have one. */
@@ -257,7 +257,7 @@ static void commit_end(struct page_reclaim *reclaim, uint32_t count)
     ASSERT(reclaim->descriptor.live);
     ASSERT(count <= ARRAY_COUNT(accesses));
     txn_commit(reclaim->all->protocol, accesses, count, deadline_ns(reclaim),
-               (struct txn_commit_waiter){on_descriptor_deleted, reclaim, 0});
+               (struct txn_commit_waiter){.on_done = on_descriptor_deleted, .context = reclaim});
 }
 
 static void delete_descriptor(struct page_reclaim *reclaim)
@@ -338,7 +338,7 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
 static void read_head(struct page_reclaim *reclaim)
 {
     txn_read_latest(reclaim->all->protocol, reclaim->head_key, deadline_ns(reclaim),
-                    (struct txn_read_waiter){on_head_read, reclaim, 0});
+                    (struct txn_read_waiter){.on_read = on_head_read, .context = reclaim});
 }
 
 static void on_descriptor_read(void *context, uint64_t token, const struct txn_read_result *result)
@@ -372,7 +372,7 @@ static void read_descriptor(struct page_reclaim *reclaim)
     arena_reset(&reclaim->arena);
     txn_read_latest(reclaim->all->protocol,
                     page_key(&reclaim->arena, &reclaim->id, PAGE_DESCRIPTOR), deadline_ns(reclaim),
-                    (struct txn_read_waiter){on_descriptor_read, reclaim, 0});
+                    (struct txn_read_waiter){.on_read = on_descriptor_read, .context = reclaim});
 }
 
 static void on_local_descriptor_read(void *context, uint64_t token,
@@ -391,7 +391,8 @@ static void on_local_descriptor_read(void *context, uint64_t token,
 static void read_local_descriptor(struct page_reclaim *reclaim)
 {
     txn_read(reclaim->all->protocol, page_key(&reclaim->arena, &reclaim->id, PAGE_DESCRIPTOR),
-             deadline_ns(reclaim), (struct txn_read_waiter){on_local_descriptor_read, reclaim, 0});
+             deadline_ns(reclaim),
+             (struct txn_read_waiter){.on_read = on_local_descriptor_read, .context = reclaim});
 }
 
 /* -- The set of reclaims. */

@@ -481,7 +481,8 @@ MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
     FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
     FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */
     FIELD_NUMBER(12, bool, deferred)         /* COMMIT, ABORT: the write may share a later sync. */
-    FIELD_NUMBER(13, uint64_t, stale_ms)     /* The read holds until this Unix ms, if not 0. */)
+    FIELD_NUMBER(13, uint64_t, stale_ms)     /* The read holds until this Unix ms, if not 0. */
+    FIELD_STRUCT(14, dot, after)             /* An intent that counts as committed. */)
 
 /* The result of that step. */
 MESSAGE_OF(42, TXN_REPLY, txn_reply, txn_reply, NO_KEY, EPOCH_ANY,

@@ -38,6 +38,7 @@ struct txn_batch {
     struct timer backoff;
     struct txn_executor attempt; /* Has a view only if `attempting`. */
     bool attempting;
+    bool has_followed; /* An attempt has begun before all older batches had finished. */
     uint64_t attempt_began_ns;
     uint64_t span;      /* The attempt of one traced job, which gets the spans of all; or 0. */
     int64_t started_ms; /* Of the oldest job. */
@@ -67,7 +68,7 @@ static void make_ready(struct txn_batch *batch)
 
 static void on_unblocked(struct txn_queue_entry *entry)
 {
-    ASSERT(entry->blockers == 0);
+    ASSERT(txn_queue_may_start(entry));
     make_ready(CONTAINER_OF(entry, struct txn_batch, entry));
 }
 
@@ -96,6 +97,7 @@ static void end_attempt(struct txn_batch *batch)
     if (batch->attempting) {
         txn_executor_release(&batch->attempt);
         batch->attempting = false;
+        txn_queue_set_prepared(&batch->entry, 0, on_unblocked);
     }
 }
 
@@ -146,7 +148,7 @@ void txn_batches_add(struct txn_batches *batches, struct txn_job *job)
     txn_queue_add_keys(&batches->queue, &batch->entry, job->keys, job->keys_count);
     batch->started_ms = MIN(batch->started_ms, job->started_ms);
     batch->weight += weight;
-    if (batch->entry.blockers == 0) {
+    if (txn_queue_may_start(&batch->entry)) {
         make_ready(batch);
     }
 }
@@ -164,6 +166,13 @@ static void charge_attempt(const struct txn_batch *batch, struct txn_job *job)
 static void on_attempt_wake(void *context)
 {
     make_ready(context);
+}
+
+static void on_attempt_prepared(void *context, uint64_t id)
+{
+    struct txn_batch *batch = context;
+
+    txn_queue_set_prepared(&batch->entry, id, on_unblocked);
 }
 
 static void on_attempt_evict(void *context, struct txn_job *job)
@@ -450,7 +459,11 @@ static bool begin_attempt(struct txn_batch *batch)
     struct env *env = batches->env;
 
     ASSERT(!batch->attempting);
-    ASSERT(batch->entry.blockers == 0);
+    /* A job that joined after the batch became ready may have added a blocker. */
+    bool follows = batch->entry.blockers > 0;
+    if (!txn_queue_may_start(&batch->entry) || (follows && batch->has_followed)) {
+        return false;
+    }
     txn_queue_close(&batch->entry);
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
@@ -461,7 +474,9 @@ static bool begin_attempt(struct txn_batch *batch)
         }
     }
     if (list_empty(&batch->jobs)) {
-        batch_finish(batch);
+        if (!follows) {
+            batch_finish(batch);
+        }
         return false;
     }
     if (is_blocked(batch)) {
@@ -474,12 +489,37 @@ static bool begin_attempt(struct txn_batch *batch)
         batch->span = tracer_prefer(batch->span, job_at(item)->pending.trace.stage);
         job_at(item)->sealed = true;
     }
-    txn_executor_init(
-        &batch->attempt, env, batches->protocol, &batch->jobs, batch->conflicts > 0,
-        (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict, batch});
+    txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs, batch->conflicts > 0,
+                      (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict,
+                                                  on_attempt_prepared, batch});
+    batch->attempt.predecessor = follows ? batch->entry.predecessor->prepared : 0;
+    batch->has_followed |= follows;
     batch->attempting = true;
     batch->attempt_began_ns = env->now.ns;
     return true;
+}
+
+/* A batch that is ahead of its predecessor runs again once that has finished. It then ends if it
+ * may have committed, and otherwise makes a new attempt. */
+static void on_attempt_end(struct txn_batch *batch)
+{
+    enum outcome outcome = batch->attempt.outcome;
+    bool is_ahead = batch->entry.blockers > 0;
+
+    if (is_ahead && (outcome == OUTCOME_DONE || outcome == OUTCOME_UNCERTAIN)) {
+        return;
+    }
+    LIST_FOR (item, &batch->jobs) {
+        charge_attempt(batch, job_at(item));
+    }
+    if (is_ahead) {
+        batch->batches->env->stats.txn_retries++;
+        prepare_retry(batch);
+    } else if (outcome == OUTCOME_CONFLICT) {
+        on_conflict(batch);
+    } else {
+        on_decision(batch);
+    }
 }
 
 bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
@@ -489,8 +529,7 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
     }
     struct txn_batch *batch = CONTAINER_OF(batches->ready.next, struct txn_batch, link);
     list_remove(&batch->link);
-    /* A job that joined after the batch became ready may have added a blocker. */
-    if (batch->entry.blockers > 0 || (!batch->attempting && !begin_attempt(batch))) {
+    if (!batch->attempting && !begin_attempt(batch)) {
         return true;
     }
     uint64_t outer = tracer_enter(&batches->env->tracer, batch->span);
@@ -504,14 +543,7 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
         ++*yields;
         break;
     case TXN_EXECUTOR_ENDED:
-        LIST_FOR (item, &batch->jobs) {
-            charge_attempt(batch, job_at(item));
-        }
-        if (batch->attempt.outcome == OUTCOME_CONFLICT) {
-            on_conflict(batch);
-        } else {
-            on_decision(batch);
-        }
+        on_attempt_end(batch);
         break;
     }
     return true;

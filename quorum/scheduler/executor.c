@@ -108,9 +108,12 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     ASSERT(may_start_load(executor));
     executor->loads_budget--;
     begin_load(executor);
-    (entry->wants_latest ? txn_read_latest
-                         : txn_read)(executor->protocol, entry->base.key, deadline_ns(executor, 0),
-                                     (struct txn_read_waiter){on_read, executor, index});
+    (entry->wants_latest ? txn_read_latest : txn_read)(
+        executor->protocol, entry->base.key, deadline_ns(executor, 0),
+        (struct txn_read_waiter){.on_read = on_read,
+                                 .context = executor,
+                                 .token = index,
+                                 .predecessor = executor->predecessor});
 }
 
 static void on_record_needed(void *context, uint32_t index, struct bytes key)
@@ -433,6 +436,13 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     }
 }
 
+static void on_prepared(void *context, uint64_t id)
+{
+    struct txn_executor *executor = context;
+
+    executor->hooks.on_prepared(executor->hooks.context, id);
+}
+
 static struct txn_access access_of(const struct txn_view_entry *entry)
 {
     ASSERT(entry->read || entry->written);
@@ -492,7 +502,7 @@ static void commit(struct txn_executor *executor)
         accesses[i].role = role_of(executor, &accesses[i]);
     }
     executor->accessed_count = count;
-    if (count == 0) {
+    if (count == 0 && executor->predecessor == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
         executor->outcome = OUTCOME_DONE;
         return;
@@ -503,7 +513,10 @@ static void commit(struct txn_executor *executor)
     uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
     txn_commit(executor->protocol, accesses, count,
                deadline_ns(executor, txn_allowance_ns(count) + transfer_ns),
-               (struct txn_commit_waiter){on_commit, executor, 0});
+               (struct txn_commit_waiter){.on_done = on_commit,
+                                          .context = executor,
+                                          .predecessor = executor->predecessor,
+                                          .on_prepared = on_prepared});
 }
 
 /* -- The attempt. */

@@ -25,6 +25,8 @@ struct txn_executor_hooks {
     bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
     /* `job` has no effect on this attempt and is in no list. It must be routed again. */
     void (*on_evict)(void *context, struct txn_job *job);
+    /* The attempt is being decided, and others may follow it under this id (txn/commit.h). */
+    void (*on_prepared)(void *context, uint64_t id);
     void *context;
 };
 
@@ -45,6 +47,7 @@ struct txn_executor {
     struct txn_protocol *protocol;
     struct txn_executor_hooks hooks;
     struct list *jobs;
+    uint64_t predecessor; /* The commit that the attempt follows, or 0. Set before the first run. */
     struct stopwatch stopwatch; /* Since the attempt began. */
     struct txn_view *view;
     enum txn_executor_phase phase;

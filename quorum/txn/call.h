@@ -14,6 +14,7 @@ struct txn_call {
     bool sole;                     /* INTEND, CONFIRM: the transaction has no other key. */
     struct decision_name decision; /* INTEND, INQUIRE, DECIDE. */
     struct dot dot;                /* COMMIT, ABORT: the intent. */
+    struct dot after;              /* An intent that counts as committed (rule 23), or zero. */
     bool deferred;                 /* COMMIT, ABORT: the resolution may share a later sync. */
     uint64_t watch;                /* VALIDATE, UNWATCH. */
     uint64_t deadline_ns;

@@ -1,13 +1,15 @@
 /* quorum/txn/commit.c - the coordinator of one attempt at a transaction.
  *
- *     PREPARING ---> VALIDATING ---> DECIDING ---> RESOLVING
- *     rules 7 to 9   rule 10         rules 11-13   rules 14 and 16, after the reply
- *         |              |                            ^
- *         +--------------+------- any failure --------+
+ *     PREPARING ---> VALIDATING ---> FOLLOWING ---> DECIDING ---> RESOLVING
+ *     rules 7 to 9   rule 10         rule 23        rules 11-13   rules 14 and 16, after the reply
+ *         |              |               |                            ^
+ *         +--------------+---------------+------- any failure --------+
  *
- * Each phase but DECIDING makes at most one call per key. Direct writes are part of PREPARING. */
+ * FOLLOWING and DECIDING make no calls, and the other phases at most one per key. Direct writes are
+ * part of PREPARING. */
 #include "quorum/txn/commit.h"
 
+#include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -27,18 +29,20 @@ enum {
     WINDOW_QUEUE_DIVISOR = 64,
     WINDOW_YIELD_DIVISOR = 8,
     SMALL_ITEM_DIVISOR = 32,
-    EARLY_SIZE = 16 * 1024,    /* See order_items. */
-    ITEMS_PER_RUN = 1024,      /* Calls that end at once must not hold up the event loop. */
-    RESOLVE_TIMEOUT_MS = 2000, /* Of each call after the decision, and at least of a bulk call. */
+    EARLY_SIZE = 16 * 1024,     /* See order_items. */
+    ITEMS_PER_RUN = 1024,       /* Calls that end at once must not hold up the event loop. */
+    RESOLVE_TIMEOUT_MS = 2000,  /* Of each call after the decision, and at least of a bulk call. */
+    PREDECESSOR_KEYS_MAX = 256, /* A follower searches them linearly. */
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
-enum phase { PREPARING, VALIDATING, DECIDING, RESOLVING };
+enum phase { PREPARING, VALIDATING, FOLLOWING, DECIDING, RESOLVING };
 
 struct item {
     struct txn_access access;
-    uint16_t member; /* The replica that has issued the intent or holds the watch. */
-    struct dot dot;  /* The intent; zero if none was issued. */
+    uint16_t member;  /* The replica that has issued the intent or holds the watch. */
+    struct dot dot;   /* The intent; zero if none was issued. */
+    struct dot after; /* The predecessor's intent on the key; zero if it has none. */
     uint64_t watch;
     bool called; /* A call was made for the key. */
 };
@@ -62,6 +66,8 @@ struct transaction {
     struct txn_decision *decision; /* NULL if the transaction writes nothing. */
     struct txn_decision_waiter prepared;
     uint16_t first_partition; /* Of the first written key. */
+    struct list followers;    /* Those that wait for the outcome of this transaction. */
+    struct list following;    /* In the predecessor's `followers`, or in no list. */
 
     enum phase phase;
     uint32_t next;           /* The first item that the phase has not reached. */
@@ -70,6 +76,7 @@ struct transaction {
     bool is_bulk;            /* The items have more than TXN_BULK_SIZE bytes. */
     uint32_t disk_us;        /* The longest disk wait in this phase, whose calls run in parallel. */
     bool advancing;          /* A reply arrived while a call was being started. */
+    bool is_predecessor;     /* Others may follow this transaction. */
     bool replied;
     bool unresolved; /* W replicas may not know that some committed intent is gone. */
     uint32_t *stale;
@@ -127,6 +134,91 @@ void txn_commit_release(struct txn_protocol *protocol)
     }
 }
 
+/* -- Predecessors (rule 23). */
+
+/* Return the predecessor `id`, or NULL if there is none or it has been freed. */
+static struct transaction *predecessor_of(const struct txn_protocol *protocol, uint64_t id)
+{
+    struct pending_request *pending = id != 0 ? pending_find(protocol->env, &ATTEMPT, id) : NULL;
+
+    return pending != NULL ? CONTAINER_OF(pending, struct transaction, attempt.pending) : NULL;
+}
+
+/* Return the item with the intent that `predecessor`, which may be NULL, has on `key`. Without one,
+ * return an item that has no intent and no replica. */
+static const struct item *intent_of(const struct transaction *predecessor, struct bytes key)
+{
+    static const struct item NONE = {.member = QUORUM_MEMBER_NONE};
+
+    for (uint32_t i = 0; predecessor != NULL && i < predecessor->count; i++) {
+        const struct item *item = &predecessor->items[i];
+        if (item->dot.counter != 0 && bytes_equal(item->access.read.key, key)) {
+            return item;
+        }
+    }
+    return &NONE;
+}
+
+static void fail_follower(struct transaction *txn)
+{
+    if (txn->result.outcome == OUTCOME_DONE && !MUTANT(txn_predecessor_ignored)) {
+        txn->result.outcome = OUTCOME_CONFLICT;
+    }
+}
+
+/* The outcome of a predecessor that has replied is not kept. Failures are rare, so it is enough to
+ * know that no later commit has failed either. */
+static void follow(struct transaction *txn, uint64_t id)
+{
+    struct transaction *predecessor = predecessor_of(txn->protocol, id);
+
+    for (uint32_t i = 0; predecessor != NULL && i < txn->count; i++) {
+        const struct item *intent = intent_of(predecessor, txn->items[i].access.read.key);
+        txn->items[i].after = intent->dot;
+        txn->items[i].member = intent->member;
+    }
+    if (predecessor != NULL && !predecessor->replied) {
+        list_push_back(&predecessor->followers, &txn->following);
+    } else if (id != 0 && id <= txn->protocol->failed_id && !MUTANT(txn_failure_forgotten)) {
+        fail_follower(txn);
+    }
+}
+
+/* A follower proposes and replies only after its predecessor. A direct write cannot be undone and a
+ * bulk commit is expensive, so these do not even begin earlier. */
+static bool awaits_predecessor(const struct transaction *txn)
+{
+    if (list_empty(&txn->following) || txn->result.outcome != OUTCOME_DONE) {
+        return false;
+    }
+    return txn->is_bulk || txn->direct_count > 0 || txn->phase == FOLLOWING;
+}
+
+/* Pass the result to the caller, and then to the followers. */
+static void report(struct transaction *txn, const struct txn_commit_result *result)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    bool committed = result->outcome == OUTCOME_DONE;
+
+    ASSERT(!txn->replied);
+    txn->replied = true;
+    list_remove(&txn->following);
+    if (txn->is_predecessor && !committed) {
+        protocol->failed_id = MAX(protocol->failed_id, txn->attempt.pending.id);
+    }
+    txn->waiter.on_done(txn->waiter.context, txn->waiter.token, result);
+    while (!list_empty(&txn->followers)) {
+        struct transaction *next = CONTAINER_OF(txn->followers.next, struct transaction, following);
+        list_remove(&next->following);
+        COVERAGE_MARK(predecessor_failed, !committed);
+        /* A late proposal would have too little time left to learn its outcome. */
+        if (!committed || protocol->env->now.ns >= next->attempt.deadline_ns) {
+            fail_follower(next);
+        }
+        advance(next);
+    }
+}
+
 /* -- Reads. */
 
 struct read {
@@ -157,12 +249,14 @@ static void start_read(struct txn_protocol *protocol, enum txn_call_kind kind, s
                        uint64_t deadline_ns, struct txn_read_waiter waiter)
 {
     struct read *read = attempt_new(protocol, sizeof(*read));
-    const struct txn_call call = {.kind = kind, .access.read.key = key, .deadline_ns = deadline_ns};
+    const struct item *intent = intent_of(predecessor_of(protocol, waiter.predecessor), key);
+    const struct txn_call call = {
+        .kind = kind, .access.read.key = key, .after = intent->dot, .deadline_ns = deadline_ns};
 
     ASSERT(waiter.on_read != NULL);
     read->key = arena_copy_bytes(&read->attempt.arena, key);
     read->waiter = waiter;
-    txn_call_start(&protocol->calls, &call, QUORUM_MEMBER_NONE,
+    txn_call_start(&protocol->calls, &call, intent->member,
                    (struct txn_call_waiter){on_read, read, 0});
 }
 
@@ -297,6 +391,7 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
         .access.stale_ms = item->access.stale_ms,
         .sole = is_sole(txn),
         .dot = item->dot,
+        .after = item->after,
         /* The acknowledgements pace the resolution of a large transaction. */
         .deferred = txn->phase == RESOLVING && !txn->is_bulk && txn->count <= CALLS_MAX,
         .watch = item->watch,
@@ -338,7 +433,7 @@ static void enter(struct transaction *txn, enum phase phase)
     txn->result.disk_us += txn->disk_us;
     txn->disk_us = 0;
     txn->phase = phase;
-    txn->next = 0;
+    txn->next = phase == FOLLOWING ? txn->count : 0;
 }
 
 static void on_decided(struct txn_decision_waiter *waiter, enum outcome outcome)
@@ -363,9 +458,7 @@ static void on_abandoned(struct txn_decision_waiter *waiter)
                                              .blocker = QUORUM_MEMBER_NONE,
                                              .partition = txn->first_partition};
 
-    ASSERT(!txn->replied);
-    txn->replied = true;
-    txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &result);
+    report(txn, &result);
 }
 
 static void propose(struct transaction *txn)
@@ -379,6 +472,11 @@ static void propose(struct transaction *txn)
     txn->prepared =
         (struct txn_decision_waiter){.on_decided = on_decided, .on_abandoned = on_abandoned};
     txn_decision_wait(txn->decision, &txn->prepared);
+    if (txn->phase == DECIDING && txn->waiter.on_prepared != NULL && !txn->is_bulk &&
+        txn->count <= PREDECESSOR_KEYS_MAX) {
+        txn->is_predecessor = true;
+        txn->waiter.on_prepared(txn->waiter.context, txn->attempt.pending.id);
+    }
 }
 
 /* -- The phases. */
@@ -473,8 +571,7 @@ static bool run_phase(struct transaction *txn)
     }
     /* The reply follows the last resolution, so that the caller's next read finds no intent. */
     if (txn->phase == RESOLVING && txn->next == txn->count && !txn->replied) {
-        txn->replied = true;
-        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &txn->result);
+        report(txn, &txn->result);
     }
     return txn->next == txn->count && txn->in_flight == 0;
 }
@@ -482,7 +579,7 @@ static bool run_phase(struct transaction *txn)
 static void run_phases(struct transaction *txn)
 {
     txn->advancing = true;
-    while (txn->phase != DECIDING && run_phase(txn)) {
+    while (txn->phase != DECIDING && !awaits_predecessor(txn) && run_phase(txn)) {
         if (txn->attempt.is_overdue && txn->phase != RESOLVING && txn->decision != NULL &&
             txn->result.outcome == OUTCOME_DONE) {
             txn->result.outcome = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
@@ -500,6 +597,8 @@ static void run_phases(struct transaction *txn)
         }
         if (good && txn->phase == PREPARING) {
             enter(txn, VALIDATING);
+        } else if (good && txn->phase == VALIDATING) {
+            enter(txn, FOLLOWING);
         } else if (good && txn->decision != NULL) {
             enter(txn, DECIDING);
             propose(txn);
@@ -594,6 +693,8 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->waiter = waiter;
     txn->attempt.deadline_ns = deadline_ns;
     txn->count = count;
+    list_init(&txn->followers);
+    list_init(&txn->following);
     protocol->large_count += count > CALLS_MAX;
     txn->items = ARENA_ARRAY(arena, struct item, count);
     txn->stale = ARENA_ARRAY(arena, uint32_t, count);
@@ -616,6 +717,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
         order_items(txn);
     }
     trace_scope_stage(&txn->attempt.pending.trace, "prepare");
+    follow(txn, waiter.predecessor);
     join_decision(txn);
     advance(txn);
 }

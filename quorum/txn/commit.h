@@ -2,9 +2,14 @@
  *
  * This is the interface of the commit protocol. It works on any node, for keys of any partitions.
  * A caller reads records with txn_read, computes, and passes what it read and what it wants to
- * write to txn_commit. The protocol never waits for another transaction and never retries: both
+ * write to txn_commit. The protocol never waits for a rival transaction and never retries: both
  * are left to the caller. docs/internals/transactions.md describes the protocol, and the rule
  * numbers in this folder are those of model/txn_model.py.
+ *
+ * Rule 23: a transaction may follow a *predecessor*, which is a commit of this node that is
+ * prepared. It then reads the predecessor's writes and prepares its own while the predecessor is
+ * being decided. It commits only if the predecessor does. All its reads and its commit must name
+ * that predecessor.
  *
  * Sources: Peng and Dabek, Percolator (OSDI 2010), for write intents; Burke, Cheng and Lloyd, Gryff
  * (NSDI 2020), for ranks; Gray and Lamport, Consensus on Transaction Commit (TODS 2006). */
@@ -67,6 +72,7 @@ struct txn_read_waiter {
     void (*on_read)(void *context, uint64_t token, const struct txn_read_result *result);
     void *context;
     uint64_t token;
+    uint64_t predecessor; /* 0: none. */
 };
 
 /* `on_done` is called exactly once, possibly before txn_commit returns. */
@@ -74,6 +80,10 @@ struct txn_commit_waiter {
     void (*on_done)(void *context, uint64_t token, const struct txn_commit_result *result);
     void *context;
     uint64_t token;
+    uint64_t predecessor; /* 0: none. If it does not commit, the outcome is OUTCOME_CONFLICT. */
+    /* Optional: the commit is prepared, and others may name `id` as their predecessor. Large
+     * commits do not call it. It must not call the protocol. */
+    void (*on_prepared)(void *context, uint64_t id);
 };
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the

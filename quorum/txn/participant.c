@@ -61,6 +61,26 @@ static void conflict(struct txn_op *op)
     finish(op, service->is_blocked_for_long ? OUTCOME_BLOCKED : OUTCOME_CONFLICT);
 }
 
+/* Rule 23. Return the record with the intent of the caller's predecessor committed, for use during
+ * this step. A higher version may need a write-back, and a value that expires soon a larger quorum.
+ * The intent then remains, and causes a conflict. */
+static const struct object *as_seen(const struct service *service, const struct object *object)
+{
+    struct env *env = service->participant->env;
+    const struct version *held = object_find(object, service->call.after);
+    struct intent intent;
+
+    if (held == NULL || !intent_decode(held, &intent) ||
+        (rank_compare(rank_of(held), rank_highest(object->versions, object->versions_count)) <= 0 &&
+         !MUTANT(txn_outranked_followed))) {
+        return object;
+    }
+    struct object *seen = ARENA_ARRAY(&env->step, struct object, 1);
+    *seen = object_clone(object, &env->step);
+    txn_resolve_in_place(seen, held->dot, true /* commit */, &env->step);
+    return round_expires_soon(&service->op.round, seen) ? object : seen;
+}
+
 /* Return true if `object` holds an intent other than ours, and note its coordinator. */
 static bool is_blocked(struct service *service, const struct object *object)
 {
@@ -133,9 +153,10 @@ static bool is_current(const struct service *service, const struct object *objec
            (service->op.wall_ms == now_ms || shows_at(service, object, service->op.wall_ms));
 }
 
-static void serve_read(struct txn_op *op, const struct object *object)
+static void serve_read(struct txn_op *op, const struct object *stored)
 {
     struct service *service = service_of(op);
+    const struct object *object = as_seen(service, stored);
     struct txn_record *record = &service->reply.record;
 
     *record = record_at(op, object, op->ops->env->now.wall_ms, &op->arena);
@@ -166,9 +187,10 @@ static struct rank highest_seen(const struct txn_op *op, const struct object *ob
 
 /* Rule 8: the key is prepared if the record, with the acknowledgements of a quorum merged, shows no
  * other intent, the value that was read, and no rank above the intent. */
-static void on_intent_acked(struct txn_op *op, const struct object *object)
+static void on_intent_acked(struct txn_op *op, const struct object *stored)
 {
     struct service *service = service_of(op);
+    const struct object *object = as_seen(service, stored);
     struct rank highest = highest_seen(op, object);
     bool rivals = is_blocked(service, object) && !MUTANT(txn_rivals_ignored);
     bool same = rank_compare(highest, service->rank) < 0 &&
@@ -227,9 +249,10 @@ static struct bytes causal_dots(const struct object *object, struct arena *arena
 
 /* Rule 7: issue an intent if this replica holds exactly what the transaction read, and no intent.
  */
-static void serve_intend(struct txn_op *op, const struct object *object)
+static void serve_intend(struct txn_op *op, const struct object *stored)
 {
     struct service *service = service_of(op);
+    const struct object *object = as_seen(service, stored);
     struct env *env = op->ops->env;
     struct txn_access *access = &service->call.access;
     const struct txn_record *write = &access->write;
@@ -258,7 +281,7 @@ static void serve_intend(struct txn_op *op, const struct object *object)
                               .payload = intent_encode(&intent, &op->arena)};
     service->rank = intent_rank(op, object);
     rank_assign(&version, service->rank);
-    struct message *message = txn_op_issue(op, object, version, NULL, 0);
+    struct message *message = txn_op_issue(op, stored, version, NULL, 0);
     service->reply.dot = message->write.versions[0].dot;
     txn_op_round(op, TXN_ROUND_INTENT, message, on_intent_acked);
 }
@@ -310,9 +333,10 @@ static void on_written_back(struct txn_op *op, const struct object *object)
 }
 
 /* Rules 6 and 9: confirm a key that is only read, like a GET. The key is watched from then on. */
-static void on_confirm_read(struct txn_op *op, const struct object *object)
+static void on_confirm_read(struct txn_op *op, const struct object *stored)
 {
     struct service *service = service_of(op);
+    const struct object *object = as_seen(service, stored);
 
     if (is_blocked(service, object) || !is_current(service, object)) {
         conflict(op);
@@ -324,7 +348,8 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
         service->reply.watch = txn_watch_begin(service->participant->watches, op->key,
                                                service->rank, op->round.pending.deadline_ns);
     }
-    if (txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
+    /* If the predecessor commits, a quorum has its intent. */
+    if (object != stored || txn_op_is_stable(op, object) || MUTANT(txn_no_write_back)) {
         finish(op, OUTCOME_DONE);
     } else {
         txn_op_round(op, TXN_ROUND_WRITE_BACK,
@@ -335,9 +360,10 @@ static void on_confirm_read(struct txn_op *op, const struct object *object)
 
 /* Rule 10: a read is valid if a second quorum shows no intent and the watch saw no newer version.
  */
-static void on_validate_read(struct txn_op *op, const struct object *object)
+static void on_validate_read(struct txn_op *op, const struct object *stored)
 {
     struct service *service = service_of(op);
+    const struct object *object = as_seen(service, stored);
     bool unchanged =
         txn_watch_is_unchanged(service->participant->watches, service->call.watch, op->key);
 

@@ -29,6 +29,7 @@ struct txn_protocol {
     size_t attempts_count; /* The calls of txn_commit and txn_read that have not ended. */
     uint32_t large_count;  /* The commits that share a limit on their calls. */
     uint32_t bulk_count;   /* The commits that share a limit on their bytes in flight. */
+    uint64_t failed_id;    /* The highest id of a commit that was prepared and may have failed. */
 };
 
 /* Initialize all modules. The arguments must outlive the protocol. */

@@ -26,6 +26,7 @@ if(TARGET ringfort-sim)
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)
   sim_regression(silent_stop_after_faults --aim restart --with stop,disk-slow --ops 40)
+  sim_regression(predecessor_failed --aim recovery)
   sim_regression(CONTEXT_FULL --aim siblings)
   # Negative test: without the clone fault the mark is unreachable, and the exit status must say so.
   add_test(NAME sim_regression_unreached_mark_fails COMMAND sh -c

@@ -153,6 +153,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_txn_rivals_ignored] = PROFILE_RECOVERY,
     [MUTANT_txn_intent_min_quorum] = PROFILE_RECOVERY,
     [MUTANT_txn_accepted_ignored] = PROFILE_RECOVERY,
+    [MUTANT_txn_predecessor_ignored] = PROFILE_RECOVERY,
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */

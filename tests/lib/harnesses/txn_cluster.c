@@ -383,8 +383,8 @@ static void on_txn_read(void *context, uint64_t token, const struct txn_read_res
     struct txn_cluster *cluster = context;
     struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
-    *outcome = (struct outcome_of){true, result->outcome == OUTCOME_DONE, result->outcome,
-                                   result->record, result->blocker};
+    *outcome = (struct outcome_of){
+        true, result->outcome == OUTCOME_DONE, result->outcome, result->record, result->blocker, 0};
     outcome->record.key = arena_copy_bytes(&cluster->arena, result->record.key);
     outcome->record.value = arena_copy_bytes(&cluster->arena, result->record.value);
 }
@@ -397,7 +397,10 @@ const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t 
 
     env_enter(&quorum->env, txn_cluster_now(cluster));
     txn_read(&quorum->txn, key, cluster->now_ns + TIMEOUT_MS * MS,
-             (struct txn_read_waiter){on_txn_read, cluster, (uintptr_t)outcome});
+             (struct txn_read_waiter){.on_read = on_txn_read,
+                                      .context = cluster,
+                                      .token = (uintptr_t)outcome,
+                                      .predecessor = cluster->predecessor});
     env_leave(&quorum->env);
     txn_cluster_run(cluster, 0);
     return outcome;
@@ -415,6 +418,13 @@ static void on_txn_done(void *context, uint64_t token, const struct txn_commit_r
                                    .blocker = result->blocker};
 }
 
+static void on_txn_prepared(void *context, uint64_t id)
+{
+    struct outcome_of *outcome = context;
+
+    outcome->prepared = id;
+}
+
 const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
                                                   const struct txn_access *accesses, uint32_t count)
 {
@@ -427,7 +437,10 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
     }
     env_enter(&quorum->env, txn_cluster_now(cluster));
     txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * MS,
-               (struct txn_commit_waiter){on_txn_done, outcome, 0});
+               (struct txn_commit_waiter){.on_done = on_txn_done,
+                                          .context = outcome,
+                                          .predecessor = cluster->predecessor,
+                                          .on_prepared = on_txn_prepared});
     env_leave(&quorum->env);
     return outcome;
 }

@@ -421,6 +421,71 @@ static bool a_set_above_an_intent_is_not_read(struct txn_cluster *cluster)
     return waited && shows(read, "3");
 }
 
+/* -- Rule 23: followers. */
+
+FILTER(park_decisions_and_drop_x,
+       is_about_decision(e) || (is_about(e, "x") && e->message->type == MESSAGE_WRITE),
+       is_about_decision(e) ? FATE_PARK : FATE_DROP)
+
+/* Prepare a write of x on A, whose decision does not leave A, and follow it from now on. */
+static const struct outcome_of *begin_predecessor(struct txn_cluster *cluster, const char *value)
+{
+    txn_cluster_filter(cluster, park_decisions);
+    const struct outcome_of *first = update(cluster, A, "x", value);
+    ck_assert_uint_ne(first->prepared, 0);
+    cluster->predecessor = first->prepared;
+    return first;
+}
+
+static void abort_predecessor(struct txn_cluster *cluster, const struct outcome_of *first)
+{
+    txn_cluster_filter(cluster, isolate_a);
+    txn_cluster_set_reach(cluster, A, REACH_SUSPECT);
+    txn_cluster_run(cluster, 1000);
+    txn_cluster_set_reach(cluster, A, REACH_LIVE);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 2000);
+    ck_assert_int_eq(first->outcome, OUTCOME_CONFLICT);
+}
+
+static bool a_follower_fails_with_its_predecessor(struct txn_cluster *cluster)
+{
+    const struct outcome_of *first = begin_predecessor(cluster, "1");
+    const struct txn_access access = reads(cluster, A, "x");
+    const struct outcome_of *second = txn_cluster_commit(cluster, A, &access, 1);
+
+    ck_assert(access.read.live && !second->done);
+    abort_predecessor(cluster, first);
+    return second->outcome == OUTCOME_CONFLICT;
+}
+
+/* The read of x is not validated, like that of a page. */
+static bool a_follower_fails_after_its_predecessor(struct txn_cluster *cluster)
+{
+    const struct outcome_of *first = begin_predecessor(cluster, "1");
+
+    ck_assert(shows(peek(cluster, A, "x"), "1"));
+    abort_predecessor(cluster, first);
+    return update(cluster, A, "y", "1")->outcome == OUTCOME_CONFLICT;
+}
+
+static bool a_follower_does_not_confirm_a_lone_set(struct txn_cluster *cluster)
+{
+    (void)begin_predecessor(cluster, "1");
+    txn_cluster_filter(cluster, park_decisions_and_drop_x);
+    (void)set(cluster, A, "x", "2");
+    const struct txn_access access = reads(cluster, A, "x");
+    const struct outcome_of *second = txn_cluster_commit(cluster, A, &access, 1);
+
+    ck_assert(bytes_equal(access.read.value, bytes_of("2")));
+    txn_cluster_deliver_parked(cluster);
+    txn_cluster_run(cluster, 0);
+    txn_cluster_deliver_parked(cluster);
+    txn_cluster_run(cluster, 0);
+    ck_assert(second->done);
+    return !second->ok;
+}
+
 static const struct {
     enum mutant mutant;
     bool (*run)(struct txn_cluster *cluster);
@@ -458,6 +523,9 @@ static const struct {
     ROW(txn_repair_in_gap, a_skipped_value_is_not_read),
     ROW(txn_write_back_in_gap, a_skipped_value_is_not_confirmed),
     ROW(txn_holder_has_intent, a_set_above_an_intent_is_not_read),
+    ROW(txn_predecessor_ignored, a_follower_fails_with_its_predecessor),
+    ROW(txn_failure_forgotten, a_follower_fails_after_its_predecessor),
+    ROW(txn_outranked_followed, a_follower_does_not_confirm_a_lone_set),
 #undef ROW
 };
 
@@ -871,6 +939,41 @@ TEST(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances)
     txn_cluster_free(cluster);
 }
 
+/* The predecessor writes x, or deletes it. */
+TEST(a_follower_is_prepared_early_and_proposed_after_its_predecessor)
+{
+    for (int deletes = 0; deletes < 2; deletes++) {
+        struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+        ck_assert(set(cluster, A, "x", "0")->ok);
+        const struct outcome_of *first = begin_predecessor(cluster, deletes ? NULL : "1");
+        size_t parked_count = cluster->parked_count;
+
+        ck_assert(shows(peek(cluster, A, "x"), deletes ? NULL : "1"));
+        const struct outcome_of *second = update(cluster, A, "x", "2");
+        ck_assert_uint_eq(protocol_of(cluster, B)->recovery.index->intents_count, 2);
+        ck_assert_uint_eq(cluster->parked_count, parked_count);
+        txn_cluster_filter(cluster, NULL);
+        ck_assert(first->ok && second->ok && shows(get(cluster, C, "x"), "2"));
+        txn_cluster_free(cluster);
+    }
+}
+
+TEST(a_follower_makes_no_direct_write_before_its_predecessor_commits)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    const struct outcome_of *first = begin_predecessor(cluster, "1");
+    struct txn_access guard = reads(cluster, A, "x"), direct = writes(cluster, A, "y", "1");
+
+    guard.role = TXN_ROLE_GUARD;
+    direct.role = TXN_ROLE_DIRECT;
+    direct.blind = true;
+    const struct outcome_of *second = commit_two(cluster, A, guard, direct);
+    abort_predecessor(cluster, first);
+    ck_assert_int_eq(second->outcome, OUTCOME_CONFLICT);
+    ck_assert(shows(get(cluster, B, "y"), NULL));
+    txn_cluster_free(cluster);
+}
+
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -882,6 +985,8 @@ TEST(every_mutant_fails_its_scenario)
 }
 
 UNIT_MAIN(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances,
+          a_follower_is_prepared_early_and_proposed_after_its_predecessor,
+          a_follower_makes_no_direct_write_before_its_predecessor_commits,
           the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
