@@ -1,12 +1,15 @@
-# The regression gate on instruction counts; see gate.py.
+# The regression gate on the cost of requests; see gate.py.
 find_path(CALLGRIND_INCLUDE valgrind/callgrind.h)
 if(NOT CALLGRIND_INCLUDE OR RINGFORT_FUZZ)
   return()
 endif()
 add_executable(instructions main.c ../../lib/harnesses/cluster.c ../../lib/harnesses/resp_client.c)
+add_executable(work work.c ../../lib/harnesses/cluster.c ../../lib/harnesses/resp_client.c)
+target_link_options(work PRIVATE -Wl,--wrap=memcpy,--wrap=memmove)
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize=address")
-  # Other presets build the program for profiling only, because their counts differ from the recorded ones.
+  # Other presets build the programs for profiling only, because their counts differ from the recorded ones.
   target_link_libraries(instructions PRIVATE rf_node)
+  target_link_libraries(work PRIVATE rf_node)
   return()
 endif()
 
@@ -21,6 +24,8 @@ target_compile_options(unsanitized_core PUBLIC -O2 -g0 -fno-sanitize=all -w)
 target_link_options(unsanitized_core PUBLIC -fno-sanitize=all)
 target_link_libraries(unsanitized_core PUBLIC ${OUTSIDE_base} ${OUTSIDE_redis_script})
 target_link_libraries(instructions PRIVATE unsanitized_core)
+target_link_libraries(work PRIVATE unsanitized_core)
+add_dependencies(instructions work)
 
 string(REGEX MATCH "^[0-9]+" compiler_major ${CMAKE_C_COMPILER_VERSION})
 file(WRITE ${CMAKE_CURRENT_BINARY_DIR}/toolchain.txt "${CMAKE_SYSTEM_PROCESSOR} ${CMAKE_C_COMPILER_ID} ${compiler_major}\n")

@@ -1,9 +1,10 @@
 #!/usr/bin/python3 -B
-"""Fails if SET, GET or HSET needs over 5 % more instructions than recorded.json says.
+"""Fails if a request costs over 5 % more than recorded.json says.
 
 Callgrind counts the instructions of three node cores per request (main.c). The counts include
-the C library, but not RocksDB, the event loop or the kernel. They depend on the architecture and
-the compiler, so recorded.json has one entry per toolchain.
+the C library, but not RocksDB, the event loop or the kernel. A second program counts messages,
+records, fsyncs and copies (work.c). Instructions and copies depend on the architecture and the
+compiler, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
 """
 
 import argparse
@@ -18,6 +19,8 @@ COMMANDS = ["SET", "GET", "HSET"]
 WORKLOAD = (500, 100)  # The requests per command, and the value size.
 NEGATIVE_WORKLOAD = (50, 4000)
 TOLERANCE = 0.05
+ANY_TOOLCHAIN = "any"
+FIGURES_OF_TOOLCHAIN = ["instructions", "bytes_copied", "value_copies"]
 
 # glibc and OpenSSL choose their routines by CPU model. These settings select the baseline ones.
 CPU_FEATURES = "AVX AVX2 AVX512F AVX512VL BMI2 ERMS FSRM SSSE3 SSE4_1 SSE4_2 AVX_Fast_Unaligned_Load".split()
@@ -44,13 +47,28 @@ def count_instructions(program, requests, value_size):
     return counts
 
 
-def compare(counts, recorded):
-    """Print each count beside its recorded figure. Return the commands that have grown too much."""
-    for command, count in counts.items():
-        change = count / recorded[command] - 1
-        advice = "; record the improvement" if change < -TOLERANCE else ""
-        print(f"{command:5} {count:8,} instructions per request, recorded {recorded[command]:8,} ({change:+.1%}){advice}")
-    return [command for command, count in counts.items() if count > recorded[command] * (1 + TOLERANCE)]
+def count_work(program, value_size):
+    """Return {figure: {workload: count per request}}, from the table that `program` prints."""
+    table = subprocess.run([program, str(value_size)], check=True, stdout=subprocess.PIPE, text=True).stdout
+    print(table)
+    header, *rows = [line.split() for line in table.splitlines()]
+    return {figure: {row[0]: json.loads(row[column]) for row in rows} for column, figure in enumerate(header) if column > 0}
+
+
+def compare(figures, recorded):
+    """Print the counts that differ from their record. Return each (figure, workload) that has grown too much."""
+    grown = []
+    for figure, counts in figures.items():
+        for workload, count in counts.items():
+            before = recorded.get(figure, {}).get(workload)
+            if before is None:
+                print(f"{workload}: {count:,} {figure}. Nothing is recorded for this toolchain; use --record.")
+            elif count != before or figure == "instructions":
+                advice = "; record the improvement" if count < before * (1 - TOLERANCE) else ""
+                print(f"{workload}: {count:,} {figure} per request, recorded {before:,}{advice}")
+                if count > before * (1 + TOLERANCE):
+                    grown.append((figure, workload))
+    return grown
 
 
 def main():
@@ -58,22 +76,26 @@ def main():
     parser.add_argument("program", type=lambda text: pathlib.Path(text).resolve(), help=argparse.SUPPRESS)
     parser.add_argument("--record", action="store_true", help="write the counts to recorded.json")
     parser.add_argument("--negative", action="store_true",
-                        help="use larger values, and succeed only if the gate rejects every command")
+                        help="use larger values, and succeed only if the gate rejects them")
     given = parser.parse_args()
     toolchain = given.program.with_name("toolchain.txt").read_text().strip()
     recorded = json.loads(RECORDED.read_text())
-    counts = count_instructions(given.program, *(NEGATIVE_WORKLOAD if given.negative else WORKLOAD))
+    requests, value_size = NEGATIVE_WORKLOAD if given.negative else WORKLOAD
+    figures = count_work(given.program.with_name("work"), value_size)
+    figures["instructions"] = count_instructions(given.program, requests, value_size)
     if given.record and not given.negative:
-        recorded[toolchain] = counts
+        recorded[toolchain] = {figure: figures[figure] for figure in FIGURES_OF_TOOLCHAIN}
+        recorded[ANY_TOOLCHAIN] = {figure: figures[figure] for figure in figures if figure not in FIGURES_OF_TOOLCHAIN}
         RECORDED.write_text(json.dumps(recorded, indent=2) + "\n")
-    if toolchain not in recorded:
-        print(f"{counts}\nNothing is recorded for {toolchain}, so nothing was compared. Use --record.")
-        return 0
-    grown = compare(counts, recorded[toolchain])
+    grown = compare(figures, recorded[ANY_TOOLCHAIN] | recorded.get(toolchain, {}))
     if given.negative:
-        return 0 if grown == COMMANDS else 1
+        expected = [("message_bytes", "SET"), ("records", "LPUSH")]
+        if toolchain in recorded:
+            expected += [("bytes_copied", "SET")] + [("instructions", command) for command in COMMANDS]
+        return 0 if set(expected) <= set(grown) else 1
     if grown:
-        print(f"FAILED: {', '.join(grown)} grew by more than {TOLERANCE:.0%}. If that is intended, run "
+        names = ", ".join(f"{figure} of {workload}" for figure, workload in grown)
+        print(f"FAILED: {names} grew by more than {TOLERANCE:.0%}. If that is intended, run "
               "./dev bench --instructions --record and commit recorded.json with the change.")
     return 1 if grown else 0
 

@@ -1,0 +1,271 @@
+/* tests/bench/instructions/work.c - counts the messages, records, fsyncs and copies of a request.
+ *
+ *     work [VALUE_SIZE]
+ *
+ * One client sends one request after another to three nodes with default options. The program
+ * prints one line per workload, with the sums over all nodes divided by the number of requests.
+ *
+ * An fsync takes a thousand times as long as anything else, so the virtual time that the client
+ * waits is the number of sequential fsyncs. The linker redirects the calls of memcpy and memmove to
+ * this file, which counts those inside node_step. */
+#include "node/peer/wire.h"
+#include "tests/lib/harnesses/cluster.h"
+
+#include <stdio.h>
+#include <stdlib.h>
+
+enum {
+    NODES = 3,
+    REQUESTS = 50,
+    HASH_FIELDS = 20000,
+    TICK_NS = 1000, /* The duration of a message, a disk read and a loop iteration. */
+    SYNC_NS = 1000 * TICK_NS,
+    BOOTSTRAP_MS = 3000,
+    SETTLE_MS = 10, /* Long enough for a client to block, and for all work after a reply. */
+    REPLY_MAX_MS = 10000,
+    TAG_SIZE = 12, /* Each value begins with a tag that no other value has. */
+};
+
+/* The connections. The first two are to the same node. */
+enum client { CLIENT_MAIN = 1, CLIENT_BESIDE, CLIENT_ELSEWHERE, CLIENTS_END };
+
+struct workload {
+    const char *name;
+    const char *request; /* An inline command. A final space stands for the value. */
+    enum client waiter;  /* The client that is blocked in BLPOP before each request, or 0. */
+};
+
+static const struct workload WORKLOADS[] = {
+    {"SET", "SET string ", 0},
+    {"INCR", "INCR counter", 0},
+    {"LPUSH", "LPUSH list ", 0},
+    {"HSET-large", "HSET hash field:10000 ", 0},
+    {"EVAL-two-keys",
+     "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('SET', KEYS[2], ARGV[1])\" 2 a b ", 0},
+    {"BLPOP-same-node", "RPUSH near ", CLIENT_BESIDE},
+    {"BLPOP-other-node", "RPUSH far ", CLIENT_ELSEWHERE},
+};
+
+static struct counts {
+    uint64_t messages, message_bytes, records, fsyncs, bytes_copied, value_copies;
+    uint64_t reply_ns; /* The wait for the reply to the request. */
+    uint64_t done_ns;  /* The wait for the replies of all clients. */
+} counts;
+
+static bool is_in_step;
+static char *value;
+static uint64_t replied_ns[CLIENTS_END]; /* 0 while a client waits. */
+
+/* -- Counting. */
+
+void *__real_memcpy(void *to, const void *from, size_t size);
+void *__real_memmove(void *to, const void *from, size_t size);
+void *__wrap_memcpy(void *to, const void *from, size_t size);
+void *__wrap_memmove(void *to, const void *from, size_t size);
+
+static void count_copy(const char *from, size_t size)
+{
+    if (!is_in_step || size == 0) {
+        return;
+    }
+    const char *end = from + size;
+    counts.bytes_copied += size;
+    while ((from = memmem(from, (size_t)(end - from), value, TAG_SIZE)) != NULL) {
+        counts.value_copies++;
+        from += TAG_SIZE;
+    }
+}
+
+void *__wrap_memcpy(void *to, const void *from, size_t size)
+{
+    count_copy(from, size);
+    return __real_memcpy(to, from, size);
+}
+
+void *__wrap_memmove(void *to, const void *from, size_t size)
+{
+    count_copy(from, size);
+    return __real_memmove(to, from, size);
+}
+
+static void step(struct cluster *cluster, unsigned index, const struct event *event,
+                 struct effects *effects)
+{
+    counts.fsyncs += event->type == EVENT_DURABLE;
+    is_in_step = true;
+    node_step(cluster->hosts[index].core, event, effects);
+    is_in_step = false;
+}
+
+/* Control messages, such as pings, depend on time and not on requests, and are left out. */
+static void count_messages(struct bytes bytes)
+{
+    struct frame frame;
+    size_t size;
+
+    while (wire_next(bytes, SIZE_MAX, &frame, &size) == OK) {
+        if (message_row(frame.type) != NULL) {
+            counts.messages++;
+            counts.message_bytes += size;
+        }
+        bytes = (struct bytes){bytes.data + size, bytes.size - size};
+    }
+}
+
+static void note_reply(const struct cluster *cluster, const struct effect_client_send *send)
+{
+    if (replied_ns[send->id] == 0 && send->bytes.data[0] == '-') {
+        fprintf(stderr, "work: unexpected reply %.*s", (int)send->bytes.size,
+                (const char *)send->bytes.data);
+        exit(EXIT_FAILURE);
+    }
+    replied_ns[send->id] = cluster->now_ns;
+}
+
+static bool count_effect(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    (void)index;
+    if (effect->type == EFFECT_PEER_SEND) {
+        count_messages(effect->peer_send.bytes);
+    } else if (effect->type == EFFECT_DISK_PUT) {
+        counts.records += effect->disk_put.family == STORAGE_DATA;
+    } else if (effect->type == EFFECT_DISK_DELETE) {
+        counts.records += effect->disk_delete.family == STORAGE_DATA;
+    } else if (effect->type == EFFECT_CLIENT_SEND) {
+        note_reply(cluster, &effect->client_send);
+    }
+    return true;
+}
+
+/* -- The workloads. */
+
+static unsigned host_of(enum client client)
+{
+    return client == CLIENT_ELSEWHERE ? 1 : 0;
+}
+
+/* Send the text of `line` as an inline command, and empty `line`. */
+static void send_line(struct cluster *cluster, enum client client, struct buf *line)
+{
+    buf_printf(line, "\r\n");
+    replied_ns[client] = 0;
+    cluster_send(cluster, host_of(client), client, buf_bytes(line));
+    buf_release(line);
+}
+
+/* Run until the client has a reply, and return the time of the reply. */
+static uint64_t await_reply(struct cluster *cluster, enum client client)
+{
+    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * MS;
+
+    while (replied_ns[client] == 0) {
+        if (!cluster_step(cluster, deadline_ns)) {
+            fprintf(stderr, "work: no reply %s\n", cluster->hosts[host_of(client)].fatal);
+            exit(EXIT_FAILURE);
+        }
+    }
+    return replied_ns[client];
+}
+
+static void start(struct cluster *cluster)
+{
+    cluster_init(cluster, NODES);
+    cluster_set_members(cluster, NODES);
+    cluster->hooks = (struct cluster_hooks){.step = step, .effect = count_effect};
+    cluster->network_ns = TICK_NS;
+    cluster->options->cache_bytes = 1 << 30; /* The shell would derive it from the machine. */
+    cluster->options->gossip.probe_ms = 0;
+    for (unsigned i = 0; i < NODES; i++) {
+        struct host *host = &cluster->hosts[i];
+        host->turn_ns = host->read_ns = host->scan_ns = TICK_NS;
+        host->sync_ns = SYNC_NS;
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, BOOTSTRAP_MS * MS);
+    for (enum client client = CLIENT_MAIN; client < CLIENTS_END; client++) {
+        (void)cluster_connect(cluster, host_of(client), LISTENER_STANDALONE);
+    }
+}
+
+static void fill_hash(struct cluster *cluster)
+{
+    struct buf line;
+
+    buf_init(&line, SIZE_MAX);
+    for (unsigned field = 0; field < HASH_FIELDS; field++) {
+        buf_printf(&line, "%s field:%u some-value", line.size == 0 ? "HSET hash" : "", field);
+        if (field % 1000 == 999) {
+            send_line(cluster, CLIENT_MAIN, &line);
+            (void)await_reply(cluster, CLIENT_MAIN);
+        }
+    }
+}
+
+static void run_request(struct cluster *cluster, const struct workload *workload)
+{
+    static unsigned serial;
+    const char *request = workload->request;
+    char tag[TAG_SIZE + 1];
+    struct buf line;
+
+    (void)snprintf(tag, sizeof(tag), "value-%06u", serial++);
+    memcpy(value, tag, TAG_SIZE);
+    buf_init(&line, SIZE_MAX);
+    if (workload->waiter != 0) {
+        buf_printf(&line, "BLPOP%s0", strchr(request, ' '));
+        send_line(cluster, workload->waiter, &line);
+        cluster_run(cluster, SETTLE_MS * MS);
+    }
+    uint64_t sent_ns = cluster->now_ns;
+    buf_printf(&line, "%s%s", request, request[strlen(request) - 1] == ' ' ? value : "");
+    send_line(cluster, CLIENT_MAIN, &line);
+    counts.reply_ns += await_reply(cluster, CLIENT_MAIN) - sent_ns;
+    if (workload->waiter != 0) {
+        (void)await_reply(cluster, workload->waiter);
+    }
+    counts.done_ns += cluster->now_ns - sent_ns;
+}
+
+static void measure(struct cluster *cluster, const struct workload *workload)
+{
+    const double each = REQUESTS;
+
+    run_request(cluster, workload); /* Creates the keys, and compiles the script. */
+    cluster_run(cluster, SETTLE_MS * MS);
+    counts = (struct counts){0};
+    for (unsigned i = 0; i < REQUESTS; i++) {
+        run_request(cluster, workload);
+    }
+    cluster_run(cluster, SETTLE_MS * MS);
+    printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f\n", workload->name,
+           (double)counts.messages / each, (double)counts.message_bytes / each,
+           (double)counts.records / each, (double)counts.fsyncs / each,
+           (double)counts.done_ns / SYNC_NS / each, (double)counts.reply_ns / SYNC_NS / each,
+           (double)counts.bytes_copied / each, (double)counts.value_copies / each);
+}
+
+int main(int arguments_count, char **arguments)
+{
+    int64_t size = 100;
+
+    if (arguments_count > 2 ||
+        (arguments_count == 2 && !bytes_to_i64(bytes_of(arguments[1]), &size)) || size < TAG_SIZE ||
+        size > 60000) {
+        fprintf(stderr, "usage: work [VALUE_SIZE]; VALUE_SIZE is from %d to 60000\n", TAG_SIZE);
+        return 2;
+    }
+    value = memset(mem_alloc_zero((size_t)size + 1, 1), '#', (size_t)size);
+    printf("workload         messages message_bytes records fsyncs sequential_fsyncs "
+           "fsyncs_to_reply bytes_copied value_copies\n");
+    for (size_t i = 0; i < ARRAY_COUNT(WORKLOADS); i++) {
+        struct cluster cluster;
+        start(&cluster);
+        if (strncmp(WORKLOADS[i].request, "HSET", 4) == 0) {
+            fill_hash(&cluster);
+        }
+        measure(&cluster, &WORKLOADS[i]);
+        cluster_release(&cluster);
+    }
+    mem_free(value);
+    return 0;
+}
