@@ -27,23 +27,31 @@ enum {
 };
 
 /* The connections. The first two are to the same node. */
-enum client { CLIENT_MAIN = 1, CLIENT_BESIDE, CLIENT_ELSEWHERE, CLIENTS_END };
+enum client {
+    CLIENT_MAIN = 1,
+    CLIENT_BESIDE,
+    CLIENT_ELSEWHERE,
+    CLIENT_WORKER, /* The first of two workers per node, which pop jobs from two lists. */
+    CLIENTS_END = CLIENT_WORKER + 2 * NODES
+};
 
 struct workload {
     const char *name;
     const char *request; /* An inline command. A final space stands for the value. */
     enum client waiter;  /* The client that is blocked in BLPOP before each request, or 0. */
+    bool has_workers;    /* The next request does not wait for them. */
 };
 
 static const struct workload WORKLOADS[] = {
-    {"SET", "SET string ", 0},
-    {"INCR", "INCR counter", 0},
-    {"LPUSH", "LPUSH list ", 0},
-    {"HSET-large", "HSET hash field:10000 ", 0},
-    {"EVAL-two-keys",
-     "EVAL \"redis.call('INCR', KEYS[1]) return redis.call('SET', KEYS[2], ARGV[1])\" 2 a b ", 0},
-    {"BLPOP-same-node", "RPUSH near ", CLIENT_BESIDE},
-    {"BLPOP-other-node", "RPUSH far ", CLIENT_ELSEWHERE},
+    {"SET", .request = "SET string "},
+    {"INCR", .request = "INCR counter"},
+    {"LPUSH", .request = "LPUSH list "},
+    {"HSET-large", .request = "HSET hash field:10000 "},
+    {"EVAL-two-keys", .request = "EVAL \"redis.call('INCR', KEYS[1]) "
+                                 "return redis.call('SET', KEYS[2], ARGV[1])\" 2 a b "},
+    {"BLPOP-same-node", "RPUSH near ", .waiter = CLIENT_BESIDE},
+    {"BLPOP-other-node", "RPUSH far ", .waiter = CLIENT_ELSEWHERE},
+    {"BRPOP-workers", "LPUSH jobs ", .has_workers = true},
 };
 
 static struct counts {
@@ -54,6 +62,7 @@ static struct counts {
 
 static bool is_in_step;
 static char *value;
+static unsigned jobs_count;              /* Pushed, and not yet received by a worker. */
 static uint64_t replied_ns[CLIENTS_END]; /* 0 while a client waits. */
 
 /* -- Counting. */
@@ -112,14 +121,30 @@ static void count_messages(struct bytes bytes)
     }
 }
 
-static void note_reply(const struct cluster *cluster, const struct effect_client_send *send)
+static unsigned host_of(enum client client)
 {
-    if (replied_ns[send->id] == 0 && send->bytes.data[0] == '-') {
+    return client >= CLIENT_WORKER ? (unsigned)client % NODES : client == CLIENT_ELSEWHERE;
+}
+
+static void ask_for_job(struct cluster *cluster, enum client worker)
+{
+    cluster_post(cluster, host_of(worker), TICK_NS,
+                 (struct event){.type = EVENT_CLIENT_BYTES,
+                                .client_bytes = {worker, bytes_of("BRPOP urgent jobs 0\r\n")}});
+}
+
+static void note_reply(struct cluster *cluster, const struct effect_client_send *send)
+{
+    if (send->bytes.data[0] == '-') {
         fprintf(stderr, "work: unexpected reply %.*s", (int)send->bytes.size,
                 (const char *)send->bytes.data);
         exit(EXIT_FAILURE);
     }
     replied_ns[send->id] = cluster->now_ns;
+    if (send->id >= CLIENT_WORKER) {
+        jobs_count--;
+        ask_for_job(cluster, (enum client)send->id);
+    }
 }
 
 static bool count_effect(struct cluster *cluster, unsigned index, struct effect *effect)
@@ -139,9 +164,12 @@ static bool count_effect(struct cluster *cluster, unsigned index, struct effect 
 
 /* -- The workloads. */
 
-static unsigned host_of(enum client client)
+static void step_until(struct cluster *cluster, uint64_t deadline_ns)
 {
-    return client == CLIENT_ELSEWHERE ? 1 : 0;
+    if (!cluster_step(cluster, deadline_ns)) {
+        fprintf(stderr, "work: no reply %s\n", cluster->hosts[0].fatal);
+        exit(EXIT_FAILURE);
+    }
 }
 
 /* Send the text of `line` as an inline command, and empty `line`. */
@@ -159,10 +187,7 @@ static uint64_t await_reply(struct cluster *cluster, enum client client)
     uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * MS;
 
     while (replied_ns[client] == 0) {
-        if (!cluster_step(cluster, deadline_ns)) {
-            fprintf(stderr, "work: no reply %s\n", cluster->hosts[host_of(client)].fatal);
-            exit(EXIT_FAILURE);
-        }
+        step_until(cluster, deadline_ns);
     }
     return replied_ns[client];
 }
@@ -217,6 +242,7 @@ static void run_request(struct cluster *cluster, const struct workload *workload
         cluster_run(cluster, SETTLE_MS * MS);
     }
     uint64_t sent_ns = cluster->now_ns;
+    jobs_count += workload->has_workers;
     buf_printf(&line, "%s%s", request, request[strlen(request) - 1] == ' ' ? value : "");
     send_line(cluster, CLIENT_MAIN, &line);
     counts.reply_ns += await_reply(cluster, CLIENT_MAIN) - sent_ns;
@@ -230,12 +256,21 @@ static void measure(struct cluster *cluster, const struct workload *workload)
 {
     const double each = REQUESTS;
 
+    for (enum client worker = CLIENT_WORKER; workload->has_workers && worker < CLIENTS_END;
+         worker++) {
+        ask_for_job(cluster, worker);
+    }
     run_request(cluster, workload); /* Creates the keys, and compiles the script. */
     cluster_run(cluster, SETTLE_MS * MS);
     counts = (struct counts){0};
     for (unsigned i = 0; i < REQUESTS; i++) {
         run_request(cluster, workload);
     }
+    uint64_t pushed_ns = cluster->now_ns;
+    while (jobs_count > 0) {
+        step_until(cluster, pushed_ns + REPLY_MAX_MS * MS);
+    }
+    counts.done_ns += cluster->now_ns - pushed_ns;
     cluster_run(cluster, SETTLE_MS * MS);
     printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f\n", workload->name,
            (double)counts.messages / each, (double)counts.message_bytes / each,
