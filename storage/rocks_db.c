@@ -42,7 +42,8 @@ enum {
 /* Per-family tuning. Data uses small memtables that are flushed eight at a time: keys are hashed,
  * so inserts touch the whole skip list, and a small one stays in the CPU cache (4 MB instead of 32
  * MB saves 3 to 4 us of CPU per SET on three nodes). Log keys ascend, so their inserts use a
- * position hint, which the C API can set only through an option string.
+ * position hint, which the C API can set only through an option string. So do the two meta records
+ * of every commit, each of which lands beside that of the commit before.
  *
  * Writes stall when 2.5 times the flushed number of memtables are full. That bounds memory, and
  * keeps the table files created by WAL replay below the slowdown trigger. */
@@ -57,7 +58,7 @@ static const struct rocks_family {
     [STORAGE_DATA] = {"default", "", 8, 8, 0.02},
     [STORAGE_LOG] = {"log", "memtable_insert_with_hint_prefix_extractor=fixed:4", 2, 1, 0},
     [STORAGE_HINT] = {"hint", "", 4, 1, 0},
-    [STORAGE_META] = {"meta", "", 8, 1, 0},
+    [STORAGE_META] = {"meta", "memtable_insert_with_hint_prefix_extractor=fixed:1", 8, 1, 0},
     [STORAGE_DUE] = {"due", "", 8, 1, 0},
 };
 
