@@ -1,5 +1,6 @@
 #include "node/peer/link.h"
 
+#include "base/refbuf.h"
 #include "node/peer/wire.h"
 #include "quorum/membership.h"
 
@@ -158,13 +159,27 @@ void link_send_message(struct links *links, uint16_t member, const struct messag
     links->stats.messages_sent++;
 }
 
-static void emit_send(struct links *links, const struct connection *connection)
+/* Emit and empty the output of a connection, without a copy. The connection keeps a buffer of up to
+ * `kept_max` bytes, and must then write nothing more in this step. */
+static void emit_send(struct links *links, struct connection *connection, size_t kept_max)
 {
-    struct effect *effect = node_env_effect(links->env, EFFECT_PEER_SEND);
-
     ASSERT(connection->out.size >= WIRE_HEADER_SIZE);
-    effect->peer_send.id = connection->id;
-    effect->peer_send.bytes = arena_copy_bytes(&links->env->step, buf_bytes(&connection->out));
+    node_env_effect(links->env, EFFECT_PEER_SEND)->peer_send =
+        (struct connection_bytes){connection->id, buf_bytes(&connection->out)};
+    if (connection->out.capacity > kept_max) {
+        struct refbuf *sent = refbuf_from_buf(&connection->out);
+        node_env_retain(links->env, sent);
+        refbuf_release(sent);
+    }
+    buf_clear(&connection->out);
+}
+
+/* Emit the output of a connection that is about to be freed. */
+static void emit_last_send(struct links *links, struct connection *connection)
+{
+    if (connection->out.size > 0) {
+        emit_send(links, connection, 0 /* kept_max */);
+    }
 }
 
 static void emit_close(struct links *links, uint64_t id, bool discard_unsent)
@@ -178,10 +193,9 @@ void link_flush(struct links *links)
     for (size_t i = 0; i < links->connections_count; i++) {
         struct connection *connection = links->connections[i];
         if (connection->out.size > 0) {
-            emit_send(links, connection);
             links->stats.bytes_sent += connection->out.size;
-            buf_clear_shrink(&connection->out,
-                             MIN((size_t)KEPT_MAX, KEPT_ALL_MAX / links->connections_count));
+            emit_send(links, connection,
+                      MIN((size_t)KEPT_MAX, KEPT_ALL_MAX / links->connections_count));
         }
     }
     links->last_write.connection = NULL;
@@ -345,9 +359,7 @@ static void discard(struct links *links, struct connection *connection)
 
 void link_close(struct links *links, struct connection *connection)
 {
-    if (connection->out.size > 0) {
-        emit_send(links, connection);
-    }
+    emit_last_send(links, connection);
     emit_close(links, connection->id, false /* discard_unsent */);
     discard(links, connection);
 }
@@ -409,7 +421,9 @@ void link_release(struct links *links)
 void link_shut_down(struct links *links)
 {
     ASSERT(links->env->state == NODE_STOPPING);
-    link_flush(links);
+    for (size_t i = 0; i < links->connections_count; i++) {
+        emit_last_send(links, links->connections[i]);
+    }
     for (size_t i = links->connections_count; i > 0; i--) {
         emit_close(links, links->connections[i - 1]->id, false /* discard_unsent */);
     }

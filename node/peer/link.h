@@ -140,7 +140,8 @@ void link_close_all(struct links *links);
 void link_send_message(struct links *links, uint16_t member, const struct message *message);
 /* Send a control message, with this node's status in its flags. */
 void link_send_control(struct links *links, struct connection *connection, struct control control);
-/* Emit one send effect for each connection that has buffered output. */
+/* Emit one send effect for each connection that has buffered output. The effects borrow the
+ * buffers, so this must be the last call of a step. */
 void link_flush(struct links *links);
 
 /* -- Reachability. */
