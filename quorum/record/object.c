@@ -477,24 +477,12 @@ void version_decode(struct reader *in, struct version *version)
     version->payload = reader_bytes(in, (size_t)version->payload_size);
 }
 
-enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
-                       struct object *out)
+enum err object_decode_verified(struct bytes record, struct arena *arena, struct object *out)
 {
     struct reader in = reader_of(record);
     struct object object = {0};
 
-    uint8_t format = reader_u8(&in);
-    uint64_t checksum = reader_be64(&in);
-    if (in.failed) {
-        return ERR_MALFORMED;
-    }
-    if (format != OBJECT_FORMAT) {
-        return ERR_UNSUPPORTED;
-    }
-    if (checksum != hash_xxh3_2(key, (struct bytes){in.at, reader_left(&in)}) &&
-        !MUTANT(checksum_ignored)) {
-        return ERR_CORRUPT;
-    }
+    (void)reader_bytes(&in, 1 + 8); /* The format and the checksum. */
     uint64_t versions = reader_varint(&in);
     if (in.failed || versions > reader_left(&in) / VERSION_SIZE_MIN) {
         return ERR_MALFORMED;
@@ -518,4 +506,24 @@ enum err object_decode(struct bytes record, struct bytes key, struct arena *aren
     }
     *out = object;
     return OK;
+}
+
+enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
+                       struct object *out)
+{
+    struct reader in = reader_of(record);
+
+    uint8_t format = reader_u8(&in);
+    uint64_t checksum = reader_be64(&in);
+    if (in.failed) {
+        return ERR_MALFORMED;
+    }
+    if (format != OBJECT_FORMAT) {
+        return ERR_UNSUPPORTED;
+    }
+    if (checksum != hash_xxh3_2(key, (struct bytes){in.at, reader_left(&in)}) &&
+        !MUTANT(checksum_ignored)) {
+        return ERR_CORRUPT;
+    }
+    return object_decode_verified(record, arena, out);
 }

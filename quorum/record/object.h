@@ -153,3 +153,6 @@ void object_encode(const struct object *object, struct bytes key, struct buf *ou
  * ERR_CORRUPT for a wrong checksum, ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
                                   struct object *out);
+/* Like object_decode, for a record in memory whose format and checksum are known to be right. */
+MUST_CHECK enum err object_decode_verified(struct bytes record, struct arena *arena,
+                                           struct object *out);

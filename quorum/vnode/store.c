@@ -198,7 +198,7 @@ static void decode_entry(struct store *store, const struct cache_entry *entry, s
     ASSERT(entry->key_size == key.size);
     object_init(object);
     if (entry->record_size > 0) {
-        enum err err = object_decode(cache_record(entry), key, &store->env->step, object);
+        enum err err = object_decode_verified(cache_record(entry), &store->env->step, object);
         ASSERT(err == OK);
     }
 }
