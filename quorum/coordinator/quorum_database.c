@@ -544,13 +544,7 @@ static void ttl_update_amend(struct coordinator *coordinator, struct request *re
             VERSION_TTL_UPDATE) {
         return;
     }
-    /* A replica that lacks the value replies REFUSE_VALUE, and then gets the full message. */
-    struct version *version =
-        arena_copy(&request->arena, message->write.versions, sizeof(*version));
-    version->payload = (struct bytes){NULL, 0};
-    version->payload_absent = true;
-    request->write.short_form = arena_copy(&request->arena, message, sizeof(*message));
-    request->write.short_form->write.versions = version;
+    request->write.short_form = round_short_form(&request->round, message);
 }
 
 const struct operation OPERATION_INCREMENT = {

@@ -89,6 +89,25 @@ bool intent_decode(const struct version *version, struct intent *out)
     return true;
 }
 
+bool intent_fill_payload(const struct object *object, const struct dot *replaced, uint32_t count,
+                         struct version *version)
+{
+    struct intent intent;
+
+    ASSERT(version->payload_absent);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct version *held = object_find(object, replaced[i]);
+        if (held != NULL && intent_decode(held, &intent) && intent.live &&
+            version->kind == VERSION_VALUE && intent.value.size == version->payload_size &&
+            rank_compare(rank_of(held), rank_of(version)) == 0) {
+            version->payload = intent.value;
+            version->payload_absent = false;
+            return true;
+        }
+    }
+    return false;
+}
+
 const struct version *intent_find_other(const struct object *object, struct dot except)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {

@@ -43,6 +43,11 @@ struct intent {
 struct bytes intent_encode(const struct intent *intent, struct arena *arena);
 /* Return false unless `version` is a valid intent with its payload. `out` borrows the payload. */
 MUST_CHECK bool intent_decode(const struct version *version, struct intent *out);
+/* Give the commit of an intent, which has arrived without its payload, the value of that intent.
+ * The intent is the one of the `count` dots in `replaced` that has the rank of `version`. Return
+ * false if `object` does not hold it. */
+MUST_CHECK bool intent_fill_payload(const struct object *object, const struct dot *replaced,
+                                    uint32_t count, struct version *version);
 /* Return an intent of `object` whose dot is not `except`, or NULL. */
 const struct version *intent_find_other(const struct object *object, struct dot except);
 /* Return true if `object` holds an intent. */

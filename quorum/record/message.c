@@ -74,8 +74,8 @@ static bool have_payloads(const struct version *versions, uint32_t count)
     return true;
 }
 
-/* The new version may omit its payload if it is a TTL update, because the receiver may hold the
- * value. The versions that accompany it always have theirs. */
+/* The new version may omit its payload if it is a TTL update or the commit of an intent, which has
+ * the same flag, because the receiver may hold the value. The other versions always have theirs. */
 static bool write_has_payloads(const struct message_write *write)
 {
     bool is_ttl_update = (write->versions[0].flags & VERSION_TTL_UPDATE) != 0;

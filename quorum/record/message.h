@@ -42,7 +42,7 @@ enum refuse_reason {
     REFUSE_BUSY,
     REFUSE_CATCHING_UP, /* The vnode is catching up: transfer/transfer.c. */
     REFUSE_DISK_FULL,   /* The disk is too full for a write, repair or hint. */
-    REFUSE_VALUE,       /* The replica lacks the value that a TTL update refers to. */
+    REFUSE_VALUE,       /* The replica lacks the value that a write has omitted. */
     REFUSE_EPOCH,       /* The sender's epoch is stale: replica/epoch_fence.c. */
     /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
      * a linearizable operation does not count this as an acknowledgement. */

@@ -304,8 +304,8 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
         replica_on_message, &quorum->replica, write_has_payloads(it),
     /* The first version is the new one. Any others are what an increment or a TTL update has read,
-     * and are applied as read repair. A TTL update that travels alone omits its payload; a replica
-     * that lacks the value replies REFUSE_VALUE. */
+     * and are applied as read repair. A TTL update that travels alone, and the commit of an intent,
+     * can omit the payload; a replica that lacks the value replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions, .min = 1)
     FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */

@@ -63,7 +63,7 @@ struct version {
     int64_t expiry_ms;  /* Unix ms; 0: never. */
     uint8_t kind, flags;
     uint8_t type; /* enum value_type. Only a VERSION_VALUE has another than VALUE_STRING. */
-    /* The payload was omitted, in a read response or in a replicated TTL update. */
+    /* The payload was omitted, in a read response or in a write whose value replicas hold. */
     bool payload_absent;
     uint64_t revision;     /* The number of TTL updates since the origin. */
     struct dot origin;     /* The write that set the value. */

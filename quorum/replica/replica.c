@@ -10,6 +10,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/intent.h"
 #include "quorum/replica/ack.h"
 #include "quorum/replica/digest_read.h"
 #include "quorum/replica/lost_record.h"
@@ -224,6 +225,18 @@ static bool apply_repair(struct replica *replica, const struct message *message,
                         repair->obsolete, repair->obsolete_count, &env->step);
 }
 
+/* Find the value that a write has omitted. Return false if the record lacks it. */
+static bool fill_payload(const struct replica *replica, const struct message *write,
+                         const struct object *object, struct version *version)
+{
+    if ((version->flags & VERSION_TRANSACTIONAL) != 0) {
+        return intent_fill_payload(object, write->write.replaced, write->write.replaced_count,
+                                   version);
+    }
+    return object_fill_payload(object, &replica->vnodes->partitions[write->partition].vector,
+                               version);
+}
+
 static void on_write(struct replica *replica, uint16_t from, const struct message *write,
                      const struct object *before)
 {
@@ -238,9 +251,7 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
     struct object object = object_clone(before, &env->step);
 
     ASSERT(write->write.versions_count > 0);
-    if (local.payload_absent &&
-        !object_fill_payload(before, &replica->vnodes->partitions[write->partition].vector,
-                             &local)) {
+    if (local.payload_absent && !fill_payload(replica, write, before, &local)) {
         send_refusal(env, from, write, REFUSE_VALUE);
         return;
     }

@@ -234,6 +234,19 @@ void round_wake_at(struct round *round, uint64_t at_ns)
 
 /* -- What a round sends. */
 
+struct message *round_short_form(const struct round *round, const struct message *write)
+{
+    struct arena *arena = round->options.arena;
+    struct message *copy = arena_copy(arena, write, sizeof(*write));
+    struct version *version = arena_copy(arena, write->write.versions, sizeof(*version));
+
+    ASSERT(write->write.versions_count == 1);
+    version->payload = (struct bytes){NULL, 0};
+    version->payload_absent = true;
+    copy->write.versions = version;
+    return copy;
+}
+
 struct message *round_issue(const struct round *round, struct object *object,
                             const struct version *version, const struct dot *replaced,
                             uint32_t count)

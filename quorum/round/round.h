@@ -193,6 +193,9 @@ void round_wake_at(struct round *round, uint64_t at_ns);
 struct message *round_issue(const struct round *round, struct object *object,
                             const struct version *version, const struct dot *replaced,
                             uint32_t count);
+/* Return a copy of a replicated write of one version without its payload, for the `short_form` of
+ * struct round_write. */
+struct message *round_short_form(const struct round *round, const struct message *write);
 /* Return a read repair with copies of the versions of `object`, with or without its intents. */
 struct message *round_repair_message(const struct round *round, const struct object *object,
                                      bool with_intents);

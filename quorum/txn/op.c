@@ -180,10 +180,11 @@ static void begin_round(struct txn_op *op, const struct object *object)
     static const struct object EMPTY;
     struct round *round = &op->round;
     /* The issuer has admitted the transaction, which must then finish. */
-    const struct round_write write = {.message = op->write,
-                                      .sequence = op->sequence,
-                                      .small =
-                                          op->write == NULL || !disk_space_is_new_page(op->write)};
+    const struct round_write write = {
+        .message = op->write,
+        .short_form = op->kind == TXN_ROUND_ACKS ? op->short_form : NULL,
+        .sequence = op->sequence,
+        .small = op->write == NULL || !disk_space_is_new_page(op->write)};
 
     if (op->has_sent) {
         round_renumber(round);

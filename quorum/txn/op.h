@@ -50,7 +50,8 @@ struct txn_op {
     bool in_round; /* The round below has been requested, and `next` has not been called. */
     enum txn_round kind;
     struct message *write;
-    int64_t wall_ms; /* The time at which the round began. */
+    struct message *short_form; /* See struct round_write. Only TXN_ROUND_ACKS uses it. */
+    int64_t wall_ms;            /* The time at which the round began. */
 };
 
 /* Initialize an empty set of operations. `rounds` must outlive it. */

@@ -6,6 +6,10 @@
 #include "quorum/record/rank.h"
 #include "quorum/txn/op.h"
 
+/* The replicas have received a value with its intent. A smaller one than this is sent again anyway,
+ * which saves a replica without the intent a round trip. */
+enum { SHORTENED_SIZE_MIN = 32 };
+
 /* Return the higher of the intent and our highest version. The intent's value alone could bring the
  * key back on replicas that have collected a later tombstone. No value at all would make replicas
  * that lack the higher version serve the value from before the transaction. */
@@ -58,14 +62,19 @@ struct message *txn_resolve(struct txn_op *op, const struct object *object, stru
     for (uint32_t i = 1; i < count; i++) {
         replaced[i] = replaced_dot(&intent, i - 1);
     }
+    bool is_shortened = false;
     if (commit) {
         version = committed_version(object, held, &intent);
+        is_shortened =
+            version.payload.size >= SHORTENED_SIZE_MIN && version.payload.data == intent.value.data;
         version.payload = arena_copy_bytes(&op->arena, version.payload);
     } else {
         /* Every write needs a version. A tombstone at the lowest rank hides nothing. */
         rank_assign(&version, RANK_BOTTOM);
     }
-    return txn_op_issue(op, object, version, replaced, count);
+    struct message *write = txn_op_issue(op, object, version, replaced, count);
+    op->short_form = is_shortened ? round_short_form(&op->round, write) : NULL;
+    return write;
 }
 
 void txn_resolve_in_place(struct object *object, struct dot dot, bool commit, struct arena *arena)
