@@ -9,6 +9,9 @@
 #include "quorum/record/rank.h"
 #include "quorum/vnode/vnodes.h"
 
+/* A replica's first NOTIFY waits so long for those of the others, so that they cause one report. */
+enum { FIRST_REPORT_WAIT_NS = 5 * 1000 * 1000 };
+
 /* The subscription at one replica. */
 struct target {
     uint16_t member;
@@ -20,6 +23,7 @@ struct subscription {
     struct list link;
     struct subscription *next; /* The next subscription with the same key hash. */
     struct timer timer;        /* Sends SUBSCRIBE to the replicas that have not responded. */
+    struct timer report;       /* Set while a report waits. */
     struct bytes key;
     uint64_t hash;
     uint16_t partition;
@@ -109,6 +113,16 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
+/* The subscription may be freed. */
+static void report(void *context, struct timer *timer)
+{
+    struct env *env = ((struct subscriber *)context)->env;
+    struct bytes key = CONTAINER_OF(timer, struct subscription, report)->key;
+
+    timer_cancel(env->timers, timer);
+    env->options.io.key_changed(env->options.io.context, arena_copy_bytes(&env->step, key));
+}
+
 static void subscribe_soon(struct subscriber *subscriber, struct subscription *subscription)
 {
     timer_set(subscriber->env->timers, &subscription->timer, subscriber->env->now.ns);
@@ -123,6 +137,7 @@ bool subscriber_add(struct subscriber *subscriber, struct bytes key)
     struct subscription *subscription = mem_alloc(sizeof(*subscription) + key.size);
     *subscription = (struct subscription){
         .timer = {.fire = on_timer, .context = subscriber},
+        .report = {.fire = report, .context = subscriber},
         .key = {memcpy(subscription + 1, key.data, key.size), key.size},
         .hash = hash_of(subscriber, key),
         .partition = partition_of_key(subscriber->env, key),
@@ -148,6 +163,7 @@ static void free_subscription(struct subscriber *subscriber, struct subscription
     }
     subscriber->bytes -= subscription->key.size + NOTIFY_KEY_OVERHEAD;
     timer_cancel(subscriber->env->timers, &subscription->timer);
+    timer_cancel(subscriber->env->timers, &subscription->report);
     list_remove(&subscription->link);
     mem_free(subscription);
 }
@@ -176,6 +192,17 @@ static bool is_reported(struct subscription *subscription, struct rank rank)
     return is_same;
 }
 
+static bool awaits_a_replica(const struct env *env, const struct subscription *subscription)
+{
+    for (unsigned i = 0; i < subscription->targets_count; i++) {
+        const struct target *target = &subscription->targets[i];
+        if (target->seen == 0 && member_is_live(env, target->member)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
                            const struct message *message)
 {
@@ -191,11 +218,16 @@ void subscriber_on_message(struct subscriber *subscriber, uint16_t from,
     if (target->id != message->request && !MUTANT(notify_old_id_counts)) { /* An earlier id. */
         return;
     }
-    bool is_new = target->seen != message->notify.changes;
+    bool is_first = target->seen == 0, is_new = target->seen != message->notify.changes;
     target->seen = message->notify.changes;
     send_subscribe(env, message->key, target);
-    if (is_new && !is_reported(subscription, message->notify.rank)) {
-        env->options.io.key_changed(env->options.io.context, message->key);
+    if (!is_new || is_reported(subscription, message->notify.rank)) {
+        return;
+    }
+    if (is_first && awaits_a_replica(env, subscription)) {
+        timer_set_by(env->timers, &subscription->report, env->now.ns + FIRST_REPORT_WAIT_NS);
+    } else {
+        report(subscriber, &subscription->report);
     }
 }
 

@@ -8,8 +8,8 @@
  *
  * The guarantee: if a transaction that starts after the last quorum_io.key_changed misses a write
  * of the key, another call follows, provided that one replica becomes reachable. A call does not
- * prove a change: each replica's first NOTIFY causes one. The rule numbers are those of
- * model/notify_model.py. */
+ * prove a change: the replicas' first NOTIFY messages cause at least one. The rule numbers are
+ * those of model/notify_model.py. */
 #pragma once
 
 #include "base/list.h"

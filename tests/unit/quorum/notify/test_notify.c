@@ -204,7 +204,7 @@ TEST(a_commit_is_reported_once_and_an_idle_subscription_sends_nothing)
 {
     struct world world = world_new();
 
-    ck_assert_uint_eq(subscribe(&world), 3);
+    ck_assert_uint_eq(subscribe(&world), 1);
     ck_assert_uint_eq(push(&world), 1);
     txn_cluster_filter(world.cluster, count_messages);
     messages_count = 0;
@@ -212,6 +212,16 @@ TEST(a_commit_is_reported_once_and_an_idle_subscription_sends_nothing)
     ck_assert_uint_eq(messages_count, 0);
     unsubscribe(&world);
     ck_assert_uint_eq(entries_count(&world), 0);
+    txn_cluster_free(world.cluster);
+}
+
+TEST(a_silent_replica_delays_the_first_report_only_briefly)
+{
+    struct world world = world_new();
+
+    txn_cluster_kill(world.cluster, world.replicas[2], false /* noticed */);
+    ck_assert_uint_eq(subscribe(&world), 0);
+    ck_assert_uint_eq(reports(&world, 5), 1);
     txn_cluster_free(world.cluster);
 }
 
@@ -231,7 +241,7 @@ TEST(a_drained_queue_gets_only_the_subscriptions_that_waited_for_it)
     set_reach_of_replicas(&world, REACH_SUSPECT);
     ck_assert_uint_eq(subscribe(&world), 0);
     set_reach_of_replicas(&world, REACH_LIVE);
-    ck_assert_uint_eq(reports(&world, 1), 3);
+    ck_assert_uint_eq(reports(&world, 1), 1);
 
     txn_cluster_filter(world.cluster, count_messages);
     messages_count = 0;
@@ -292,7 +302,8 @@ TEST(a_lost_unsubscription_is_repeated_at_the_next_change)
     txn_cluster_free(world.cluster);
 }
 
-UNIT_MAIN(each_scenario_succeeds_and_kills_its_mutant,
+UNIT_MAIN(a_silent_replica_delays_the_first_report_only_briefly,
+          each_scenario_succeeds_and_kills_its_mutant,
           a_commit_is_reported_once_and_an_idle_subscription_sends_nothing,
           a_drained_queue_gets_only_the_subscriptions_that_waited_for_it,
           a_commit_is_reported_although_its_coordinator_dies, a_delete_and_a_flush_are_reported,
