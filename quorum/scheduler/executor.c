@@ -220,6 +220,18 @@ static void next_job(struct txn_executor *executor)
     executor->job_start = txn_view_begin(executor->view);
 }
 
+/* Have the next attempt of `job` load an entry in advance, if the job has to ask for it. */
+static void note_likely_key(const struct txn_executor *executor, struct txn_job *job,
+                            uint32_t index)
+{
+    const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
+
+    if (index >= executor->declared && entry->read) {
+        buf_put_varint(&job->likely_keys, entry->base.key.size);
+        buf_put_bytes(&job->likely_keys, entry->base.key);
+    }
+}
+
 static void evict_job(struct txn_executor *executor)
 {
     struct txn_job *job = current_job(executor);
@@ -355,6 +367,9 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
             stays = false;
         }
     }
+    for (uint32_t i = 0; !stays && i < count; i++) {
+        note_likely_key(executor, job, used[i]);
+    }
     return stays;
 }
 
@@ -422,6 +437,13 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
         ASSERT(result->stale[i] < executor->accessed_count);
         uint32_t index = executor->accessed[result->stale[i]];
         stale[i] = hash_xxh3(txn_view_entry(executor->view, index)->base.key);
+    }
+    if (result->outcome == OUTCOME_CONFLICT && !list_empty(executor->jobs)) {
+        /* The jobs are tried again together, so the first one can keep the keys of all. */
+        struct txn_job *first = CONTAINER_OF(executor->jobs->next, struct txn_job, link);
+        for (uint32_t i = 0; i < executor->accessed_count; i++) {
+            note_likely_key(executor, first, executor->accessed[i]);
+        }
     }
     charge_protocol(executor, result->disk_us);
     executor->phase = TXN_EXECUTOR_DECIDED;
@@ -521,6 +543,14 @@ static void commit(struct txn_executor *executor)
 
 /* -- The attempt. */
 
+static void prefetch_likely_keys(struct txn_executor *executor, struct txn_job *job)
+{
+    for (struct reader in = reader_of(buf_bytes(&job->likely_keys)); reader_left(&in) > 0;) {
+        txn_view_prefetch(executor->view, reader_bytes(&in, reader_varint(&in)));
+    }
+    buf_release(&job->likely_keys);
+}
+
 void txn_executor_init(struct txn_executor *executor, struct env *env,
                        struct txn_protocol *protocol, struct list *jobs, bool is_retry,
                        struct txn_executor_hooks hooks)
@@ -556,6 +586,9 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         }
     }
     executor->declared = txn_view_count(executor->view);
+    LIST_FOR (item, jobs) {
+        prefetch_likely_keys(executor, CONTAINER_OF(item, struct txn_job, link));
+    }
     ASSERT(executor->loads_in_flight == 0); /* The budget is 0, so the reads are only queued. */
 }
 

@@ -5,6 +5,8 @@
  *                                  |                    ^
  *                                  +-> load other keys -+
  *
+ * A retry also loads the other keys that the failed attempt has read, before it executes anything.
+ *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's record.
  * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and

@@ -14,6 +14,7 @@ struct txn_job *txn_job_new(void)
 
     arena_init(&job->arena, ARENA_BLOCK_SIZE);
     buf_init(&job->output, SIZE_MAX);
+    buf_init(&job->likely_keys, SIZE_MAX);
     list_init(&job->link);
     list_init(&job->all);
     job->origin.member = QUORUM_MEMBER_NONE;
@@ -31,6 +32,7 @@ void txn_job_free(struct txn_job *job)
     }
     arena_release(&job->arena);
     buf_release(&job->output);
+    buf_release(&job->likely_keys);
     mem_free(job);
 }
 
@@ -173,7 +175,7 @@ void txn_job_charge(struct txn_job *job, uint64_t now_ns)
 
 static uint64_t own_size(const struct txn_job *job)
 {
-    return sizeof(*job) + job->arena.used;
+    return sizeof(*job) + job->arena.used + job->likely_keys.size;
 }
 
 enum outcome txn_job_claim(struct txn_job *job, uint64_t more)

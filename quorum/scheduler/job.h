@@ -45,6 +45,9 @@ struct txn_job {
     uint32_t programs_count, programs_capacity, keys_count, keys_capacity;
     size_t size; /* Bytes of the programs, tokens and declared keys. */
     struct buf output;
+    /* Undeclared keys that a failed attempt has read, each after its size as a varint. The next
+     * attempt loads them together with `keys`. */
+    struct buf likely_keys;
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */

@@ -148,6 +148,27 @@ TEST(a_hot_key_that_nobody_declares_is_batched_too)
     world_release();
 }
 
+TEST(a_retry_loads_the_undeclared_keys_in_parallel)
+{
+    for (unsigned is_evicted = 0; is_evicted < 2; is_evicted++) {
+        world_init(3);
+        world.slow_reads = true;
+        world.commit_ms = 20;
+        if (is_evicted) {
+            start(0, "ih"); /* Its batch still has the key when the other job ends. */
+        }
+        start_request(0, (struct txn_request){.program = bytes_of("iabcdefgh")});
+        run_ms(1);
+        cell_of(letter_key('a'))->version += !is_evicted;
+        ck_assert_uint_eq(world.reads_in_flight, 1);
+        assert_all_done();
+        ck_assert_uint_eq(retries(), !is_evicted);
+        ck_assert_uint_eq(world.reads_in_flight_max, 8);
+        ck_assert_uint_eq(stored('h'), 1 + is_evicted);
+        world_release();
+    }
+}
+
 TEST(a_stream_keeps_its_order_while_its_route_changes)
 {
     const struct outcome_of_request *results[200];
@@ -576,6 +597,7 @@ UNIT_MAIN(large_jobs_wait_for_memory_for_as_long_as_others_finish,
           an_abort_or_a_limit_affects_only_its_own_program,
           a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
           transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
+          a_retry_loads_the_undeclared_keys_in_parallel,
           a_stream_keeps_its_order_while_its_route_changes,
           a_transaction_commits_beside_a_stream_of_plain_writes,
           a_write_is_not_repeated_after_a_long_pause,
