@@ -46,8 +46,11 @@ struct txn_result {
     struct refbuf *share; /* Contains `output`, and may be retained. NULL for a small output. */
     bool replayed;        /* DONE: the token was known. The side effects must not be repeated. */
     bool is_alone;        /* DONE: the commit has no writes of other programs. */
-    uint16_t partition;   /* After a failure: a partition that was involved. */
-    struct waits waits;   /* What the transaction has waited for. */
+    /* DONE: results with the same number come from one commit, in the order of their execution. The
+     * number is 0 if another node has run the program. */
+    uint64_t batch;
+    uint16_t partition; /* After a failure: a partition that was involved. */
+    struct waits waits; /* What the transaction has waited for. */
 };
 
 /* How one call of quorum_io.txn_execute ended. After the view has reported TXN_GET_FAILED, or has

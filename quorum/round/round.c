@@ -1199,6 +1199,9 @@ static void on_drain(struct pending_request *pending)
     }
     if (is_deferred(round->write.message)) {
         round->write.message->write.deferred = false;
+        if (round->write.short_form != NULL) {
+            round->write.short_form->write.deferred = false;
+        }
         round->sent = 0;
         group_commit_open(&round->rounds->layer->commit);
     }

@@ -433,6 +433,7 @@ static void on_decision(struct txn_batch *batch)
         if (attempt->outcome != OUTCOME_DONE) {
             fail_job(job, attempt);
         }
+        job->batch = batch->entry.sequence;
         programs_count += job->programs_count;
         list_remove(item);
         batches->hooks.on_finish(batches->hooks.context, job, contended);

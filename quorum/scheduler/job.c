@@ -224,6 +224,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
         ASSERT(program->output_start + program->output_size <= job->output.size);
         result.replayed = program->replayed;
         result.is_alone = program->is_alone;
+        result.batch = job->batch;
         if (program->output_size > 0) {
             result.output =
                 (struct bytes){job->output.data + program->output_start, program->output_size};
@@ -303,6 +304,7 @@ bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *
         return false;
     }
     buf_clear(&job->output);
+    job->batch = 0;
     for (uint32_t i = 0; i < body->results_count; i++) {
         struct txn_program *program = &job->programs[i];
         const struct txn_result *result = &body->results[i];

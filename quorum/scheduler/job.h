@@ -57,6 +57,7 @@ struct txn_job {
     bool read_only, local, has_script;
     bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
 
+    uint64_t batch; /* txn_result.batch. */
     struct forward_origin origin;
     uint8_t hops; /* How often the job has been forwarded. */
 

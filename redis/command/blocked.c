@@ -219,7 +219,8 @@ static void begin_wait(struct blocked_call *blocked, const struct blocking_reque
 static void continue_wait(struct blocked_call *blocked, enum attempt_result result)
 {
     trace_scope_stage(&blocked->call->trace.scope, "blocked");
-    wait_queues_end_attempt(blocked->call->clients, &blocked->waiter, result);
+    wait_queues_end_attempt(blocked->call->clients, &blocked->waiter, result,
+                            transact_batch(blocked->call));
     if (blocked->ending != ENDING_NONE) {
         end_wait(blocked, blocked->ending);
     }
@@ -264,10 +265,11 @@ static void on_attempt_end(struct call *call, const struct bytes *results)
         return;
     }
     if (is_waiting(blocked) && has_result) {
-        wait_queues_on_attempt_write(call->clients, &blocked->waiter, *results);
+        wait_queues_on_attempt_write(call->clients, &blocked->waiter, *results,
+                                     transact_batch(call));
     }
     if (is_waiting(blocked)) {
-        wait_queues_end_attempt(call->clients, &blocked->waiter, ATTEMPT_SERVED);
+        wait_queues_end_attempt(call->clients, &blocked->waiter, ATTEMPT_SERVED, 0 /* batch */);
     }
     if (has_result) {
         deliver(release(blocked), &result);
@@ -314,12 +316,12 @@ static void start_attempt(struct waiter *waiter, const struct wait_attempt *atte
                !clients_view(call->clients)->serving) {
         continue_wait(blocked, ATTEMPT_REFUSED);
     } else if (attempt->indexes == NULL) {
-        transact_retry(call, buf_bytes(&call->args), attempt->keys, 1, on_refused);
+        transact_retry(call, buf_bytes(&call->args), attempt->keys, 0, on_refused);
     } else {
         struct buf part;
         buf_init(&part, SIZE_MAX);
         pack_part(blocked, attempt, &part);
-        transact_retry(call, buf_bytes(&part), attempt->keys, 1 + attempt->count, on_refused);
+        transact_retry(call, buf_bytes(&part), attempt->keys, attempt->count, on_refused);
         buf_release(&part);
     }
 }
@@ -429,7 +431,7 @@ static bool is_about_to_block(const struct session *session)
     enum session_block block = session->block;
 
     return (block == BLOCK_IDLE || block == BLOCK_ORDER || block == BLOCK_ADMISSION ||
-            block == BLOCK_START) &&
+            block == BLOCK_START || block == BLOCK_WAITERS) &&
            !session->calls.exclusive && session->transaction == NULL &&
            session->last_command != NULL && session->last_command->path == PATH_BLOCKING;
 }
@@ -493,13 +495,13 @@ struct blocked *blocked_new(struct clients *clients)
     return blocked;
 }
 
-/* A call that has an attempt in flight or a delayed reply is freed with that. */
+/* A call that has an attempt in flight is freed with that. */
 void blocked_free(struct clients *clients)
 {
     LIST_FOR_SAFE (item, after, &clients->blocked->calls) {
         struct blocked_call *blocked = CONTAINER_OF(item, struct blocked_call, link);
         if (is_waiting(blocked)) {
-            wait_queues_end_attempt(clients, &blocked->waiter, ATTEMPT_SERVED);
+            wait_queues_end_attempt(clients, &blocked->waiter, ATTEMPT_SERVED, 0 /* batch */);
         }
         bool is_deferred = !list_empty(&blocked->deferred);
         struct call *call = release(blocked);

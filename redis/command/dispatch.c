@@ -300,6 +300,9 @@ static enum session_block wait_reason(struct invocation *in)
     if (hold_is_paused(in->clients, in->command)) {
         return BLOCK_PAUSE;
     }
+    if (session->delays_count > 0) {
+        return BLOCK_WAITERS;
+    }
     /* A large request waits in the input buffer, from where it need not be copied. */
     if ((in->exclusive || session->input.request_size >= REFBUF_SHARED_MIN) &&
         session->calls.count > 0) {

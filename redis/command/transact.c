@@ -28,8 +28,10 @@ struct transact {
     struct bytes token;
     uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
     uint64_t stream;
+    uint64_t batch; /* Of the last result. */
     uint32_t commands_count;
-    uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
+    uint32_t elements_count; /* A guess of the most elements that a command adds to a key. */
+    uint32_t checked_count;  /* The keys that have been checked for weak writes of the session. */
     bool writes, has_script;
     bool has_scan;      /* A command needs a nested call, and therefore this node. */
     bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
@@ -141,6 +143,10 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
     }
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
+    if ((traits & COMMAND_WRITE) != 0 && (traits & COMMAND_DELETE) == 0) {
+        uint32_t added = (traits & COMMAND_SCRIPT) != 0 ? 1 : MAX(in->argc - 1 - count, 1U);
+        transact->elements_count = MAX(transact->elements_count, added);
+    }
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
     transact->has_scan =
         transact->has_scan ||
@@ -219,14 +225,6 @@ static bool is_temporary(enum outcome outcome)
            outcome == OUTCOME_BLOCKED;
 }
 
-static void on_waiters_served(struct call *call)
-{
-    struct transact *transact = call->state;
-    struct bytes results = buf_bytes(&transact->results);
-
-    transact->on_end(call, &results);
-}
-
 static void on_result(struct call *call, const void *answer)
 {
     const struct txn_result *result = answer;
@@ -267,14 +265,11 @@ static void on_result(struct call *call, const void *answer)
     }
     struct bytes results =
         result->replayed ? output.body : result_publish(call, output.body, &transact->results);
-    if (is_retry || !wait_queues_on_write(call, results, on_waiters_served)) {
-        transact->on_end(call, &results);
-        return;
+    transact->batch = result->batch;
+    if (!is_retry) {
+        wait_queues_on_write(call, results, result->batch);
     }
-    trace_scope_stage(&call->trace.scope, "serve blocked clients");
-    if (transact->results.size == 0) {
-        buf_put_bytes(&transact->results, results);
-    }
+    transact->on_end(call, &results);
 }
 
 /* ---- Starting ---- */
@@ -299,6 +294,11 @@ static void submit(struct transact *transact)
 {
     struct call *call = transact->call;
 
+    if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE) {
+        for (uint32_t i = 0; transact->elements_count > 0 && i < keys_count(transact); i++) {
+            wait_queues_expect_write(call->clients, keys_of(transact)[i], transact->elements_count);
+        }
+    }
     program_set_fingerprint(&transact->program, transact->fingerprint);
     struct txn_request request = request_of(transact);
     operation_transact(call, &request, on_result);
@@ -470,16 +470,19 @@ static struct txn_request rebuild(struct call *call, struct bytes command, enum 
 }
 
 void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
-                    uint32_t keys_count, void (*on_refused)(struct call *))
+                    uint32_t more_count, void (*on_refused)(struct call *))
 {
     struct txn_request request = rebuild(call, command, ATTEMPT_RETRY);
 
     ((struct transact *)call->state)->on_refused = on_refused;
-    request.keys = keys;
-    request.keys_count = keys_count;
+    if (more_count > 0) {
+        request.keys = keys;
+        request.keys_count = 1 + more_count;
+    }
     request.stream =
         hash_seeded(keys[0], call->clients->seed) | 1ULL << 63; /* No session's number. */
-    request.local = true; /* The death of another coordinator would make it uncertain. */
+    /* The death of another coordinator would make a pop uncertain. */
+    request.local = !request.read_only;
     operation_transact(call, &request, on_result);
 }
 
@@ -495,6 +498,11 @@ void transact_follow_up(struct call *call, struct bytes command,
 void *transact_owner(const struct call *call)
 {
     return ((const struct transact *)call->state)->owner;
+}
+
+uint64_t transact_batch(const struct call *call)
+{
+    return ((const struct transact *)call->state)->batch;
 }
 
 bool transact_has_token(const struct call *call)

@@ -35,17 +35,20 @@ void transact_start(struct transact *transact,
 /* Make call->state the transaction of a lone command that may ask to block, for transact_start.
  * Return false after an error of run_transaction. */
 MUST_CHECK bool transact_new_attempt(struct invocation *in, void *owner);
-/* Make another attempt with `command`, which is in the format of command_args_pack. The encoded
- * `keys` are loaded in parallel. Attempts with the same first key run in order, on this node. If
- * one fails without effect and may succeed later, `on_refused` is called instead of `on_end`, and
- * no reply is written. */
+/* Make another attempt with `command`, which is in the format of command_args_pack. Attempts with
+ * the same encoded key keys[0] run in order, on this node if they write. The attempt declares that
+ * key and the `more_count` that follow it, or else the keys of the first attempt. If it fails
+ * without effect and may succeed later, `on_refused` is called instead of `on_end`, and no reply is
+ * written. */
 void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
-                    uint32_t keys_count, void (*on_refused)(struct call *));
+                    uint32_t more_count, void (*on_refused)(struct call *));
 /* Run another packed `command` on the keys of a call whose last attempt has ended. */
 void transact_follow_up(struct call *call, struct bytes command,
                         void (*on_end)(struct call *, const struct bytes *results));
 /* Return the `owner` of transact_new_attempt. */
 void *transact_owner(const struct call *call);
+/* Return the txn_result.batch of the call's last result. */
+uint64_t transact_batch(const struct call *call);
 /* Return true if the call's transaction has an idempotency token. */
 bool transact_has_token(const struct call *call);
 

@@ -4,6 +4,7 @@
 #include "quorum/notify/notifier.h"
 #include "quorum/record/key.h"
 #include "redis/session/call.h"
+#include "redis/session/session.h"
 #include "redis/types/effects.h"
 #include "redis/types/program.h"
 
@@ -23,7 +24,6 @@ struct wait_queues {
     struct map by_key;    /* Chains of queues, by the hash of the key. */
     struct list ready;    /* Queues that wait_queues_run must look at. */
     struct list paused;   /* Queues whose `pause_end` is set. */
-    struct list delays;   /* Oldest first. */
     struct list starting; /* Waiters that a round has chosen, in order. */
     uint32_t entries_count;
     size_t keys_size; /* Of the distinct keys, as NOTIFY_MEMBER_BYTES_MAX counts them. */
@@ -51,8 +51,10 @@ struct wait_queue {
     enum value_type type;
     bool is_independent;
     uint64_t changes;
-    uint64_t empty_at; /* The latest change after which the key had nothing for anyone. */
-    bool is_paused;    /* An attempt was refused. */
+    uint64_t empty_at;          /* The latest change after which the key had nothing for anyone. */
+    uint64_t batch, batch_from; /* All changes from number `batch_from` on are of this batch. */
+    bool was_refused;           /* The last attempt was refused. */
+    bool is_paused;             /* That was a short time ago. */
     struct timer pause_end;
     uint32_t window, attempts_count;
 };
@@ -66,11 +68,11 @@ struct wait_entry {
     uint64_t empty_at;   /* The latest change after which the key had nothing for this waiter. */
 };
 
-/* The delay of the reply to a write. */
+/* The delay of the requests that a session sends after a write. */
 struct delay {
-    struct list link;
-    struct call *call; /* NULL once the call has been resumed. */
-    void (*resume)(struct call *);
+    struct clients *clients;
+    uint64_t session_id;
+    bool has_ended;
     uint64_t since_ns;
     struct timer timeout;
     uint32_t holds_count;
@@ -95,7 +97,6 @@ void wait_queues_init(struct clients *clients,
     map_init(&queues->by_key);
     list_init(&queues->ready);
     list_init(&queues->paused);
-    list_init(&queues->delays);
     list_init(&queues->starting);
     list_init(&queues->unsubscribed);
     queues->attempt = attempt;
@@ -323,24 +324,24 @@ static bool has_seen(const struct wait_entry *entry, uint64_t change)
     return MAX(entry->empty_at, entry->queue->empty_at) >= change;
 }
 
-/* ---- Delayed replies ---- */
+/* ---- Changes, and the delays of their writers ---- */
 
-static void resume_delayed(struct delay *delay)
+static void end_delay(struct delay *delay)
 {
-    struct call *call = delay->call;
+    struct session *session = sessions_find(delay->clients, delay->session_id);
 
-    if (call != NULL) {
-        delay->call = NULL;
-        list_remove(&delay->link);
-        timer_cancel(call->clients->timers, &delay->timeout);
-        delay->resume(call);
+    if (session != NULL && !delay->has_ended && --session->delays_count == 0 &&
+        session->block == BLOCK_WAITERS) {
+        session_enqueue(session, SESSIONS_READY);
     }
+    delay->has_ended = true;
+    timer_cancel(delay->clients->timers, &delay->timeout);
 }
 
 static void on_delay_timeout(void *context, struct timer *timer)
 {
     (void)timer;
-    resume_delayed(context);
+    end_delay(context);
 }
 
 static void release_hold(struct delay_hold *hold)
@@ -350,7 +351,7 @@ static void release_hold(struct delay_hold *hold)
     list_remove(&hold->link);
     mem_free(hold);
     if (--delay->holds_count == 0) {
-        resume_delayed(delay);
+        end_delay(delay);
         mem_free(delay);
     }
 }
@@ -374,13 +375,23 @@ static bool is_satisfied(const struct wait_queue *queue, const struct delay_hold
     return true;
 }
 
+static void count_change(struct wait_queues *queues, struct wait_queue *queue, uint64_t batch)
+{
+    queue->changes++;
+    if (batch != queue->batch) {
+        queue->batch = batch;
+        queue->batch_from = queue->changes;
+    }
+    make_ready(queues, queue);
+}
+
 /* Count a change in each queue of `key`. If `delay` is not NULL, make it wait for those queues. */
-static void count_change(struct clients *clients, struct bytes key, struct delay *delay)
+static void count_write(struct clients *clients, struct bytes key, uint64_t batch,
+                        struct delay *delay)
 {
     for (struct wait_queue *queue = first_of(clients, key); queue != NULL;
          queue = match(queue->next, key)) {
-        queue->changes++;
-        make_ready(clients->wait_queues, queue);
+        count_change(clients->wait_queues, queue, batch);
         if (delay != NULL && !queue->is_paused) {
             struct delay_hold *hold = mem_alloc(sizeof(*hold));
             *hold = (struct delay_hold){.delay = delay, .change = queue->changes};
@@ -390,7 +401,8 @@ static void count_change(struct clients *clients, struct bytes key, struct delay
     }
 }
 
-static void count_writes(struct clients *clients, struct bytes results, struct delay *delay)
+static void count_writes(struct clients *clients, struct bytes results, uint64_t batch,
+                         struct delay *delay)
 {
     struct reader in = reader_of(results);
     struct program_result result;
@@ -399,7 +411,7 @@ static void count_writes(struct clients *clients, struct bytes results, struct d
     while (program_next_result(&in, &result)) {
         for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
             if (effect.kind == EFFECT_WRITTEN) {
-                count_change(clients, effect.first, delay);
+                count_write(clients, effect.first, batch, delay);
             }
         }
     }
@@ -407,40 +419,57 @@ static void count_writes(struct clients *clients, struct bytes results, struct d
 
 void wait_queues_on_change(struct clients *clients, struct bytes key)
 {
-    count_change(clients, key, NULL);
+    count_write(clients, key, 0 /* batch */, NULL);
 }
 
-bool wait_queues_on_write(struct call *call, struct bytes results, void (*resume)(struct call *))
+/* Readers that take nothing would gain no fsync, and all of them would have to be tried. An attempt
+ * that is likely to be refused would hold up the write. */
+void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count)
+{
+    for (struct wait_queue *queue = first_of(clients, key); queue != NULL;
+         queue = match(queue->next, key)) {
+        if (queue->attempts_count == 0 && !queue->is_independent && !queue->was_refused) {
+            /* The last attempt shows that nothing is left. */
+            queue->window = MAX(queue->window, MIN(elements_count, WINDOW_MAX - 1U) + 1);
+            count_change(clients->wait_queues, queue, 0 /* batch */);
+        }
+    }
+}
+
+void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch)
 {
     struct clients *clients = call->clients;
 
     if (wait_queues_are_empty(clients)) {
-        return false;
+        return;
+    }
+    if (call->session == NULL) {
+        count_writes(clients, results, batch, NULL);
+        return;
     }
     struct delay *delay = mem_alloc(sizeof(*delay));
     *delay = (struct delay){
-        .call = call,
-        .resume = resume,
+        .clients = clients,
+        .session_id = call->session->id,
         .since_ns = clients->now.ns,
         .timeout = {.fire = on_delay_timeout, .context = delay},
     };
-    count_writes(clients, results, delay);
+    count_writes(clients, results, batch, delay);
     if (delay->holds_count == 0) {
         mem_free(delay);
-        return false;
+        return;
     }
-    list_push_back(&clients->wait_queues->delays, &delay->link);
+    call->session->delays_count++;
     timer_set(clients->timers, &delay->timeout,
               clients->now.ns + (uint64_t)clients->options->request_timeout_ms * 1000000 / 4);
-    return true;
 }
 
 void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *waiter,
-                                  struct bytes results)
+                                  struct bytes results, uint64_t batch)
 {
     const struct delay_hold *cause = oldest_hold(waiter->attempting);
 
-    count_writes(clients, results, cause != NULL ? cause->delay : NULL);
+    count_writes(clients, results, batch, cause != NULL ? cause->delay : NULL);
 }
 
 /* ---- Rounds of attempts ---- */
@@ -451,14 +480,26 @@ static struct wait_entry *tried_entry(const struct waiter *waiter, uint32_t i)
     return &waiter->entries[waiter->tried != NULL ? waiter->tried[i] : i];
 }
 
+/* Return the latest change that an attempt in `batch` has seen. The results of a batch arrive in
+ * order, so its changes that have been counted precede the attempt. */
+static uint64_t seen_change(const struct wait_entry *entry, uint64_t batch)
+{
+    const struct wait_queue *queue = entry->queue;
+    bool saw_all =
+        batch != 0 && batch == queue->batch && queue->batch_from <= entry->attempt_at + 1;
+
+    return saw_all ? queue->changes : entry->attempt_at;
+}
+
 void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
-                             enum attempt_result result)
+                             enum attempt_result result, uint64_t batch)
 {
     struct wait_queues *queues = clients->wait_queues;
     struct wait_queue *origin = waiter->attempting;
 
     ASSERT(origin->attempts_count > 0);
     origin->attempts_count--;
+    origin->was_refused = result == ATTEMPT_REFUSED;
     waiter->attempting = NULL;
     if (result != ATTEMPT_SERVED) {
         origin->window = 1;
@@ -467,7 +508,7 @@ void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
         struct wait_entry *entry = tried_entry(waiter, i);
         struct wait_queue *queue = entry->queue;
         if (result == ATTEMPT_EMPTY) {
-            entry->empty_at = entry->attempt_at;
+            entry->empty_at = seen_change(entry, batch);
             queue->empty_at = queue->is_independent ? 0 : MAX(queue->empty_at, entry->empty_at);
         }
         /* The attempt would fail in the same way for each other key of a part. */
@@ -628,14 +669,11 @@ void wait_queues_release(struct clients *clients)
     struct wait_queues *queues = clients->wait_queues;
 
     ASSERT(queues->entries_count == 0);
-    LIST_FOR (item, &queues->delays) {
-        CONTAINER_OF(item, struct delay, link)->resume = call_free;
-    }
     LIST_FOR_SAFE (item, after, &queues->paused) {
         on_pause_end(queues, &CONTAINER_OF(item, struct wait_queue, link)->pause_end);
     }
     (void)wait_queues_run(clients);
-    ASSERT(queues->by_key.count == 0 && list_empty(&queues->delays));
+    ASSERT(queues->by_key.count == 0);
     map_release(&queues->by_key);
     mem_free(queues);
 }

@@ -9,8 +9,11 @@
  * A waiter with more than BLOCKING_WHOLE_KEYS_MAX keys tries only those that have changed, and the
  * node subscribes to the keys of such waiters a part at a time.
  *
- * Redis serves blocked clients before it runs another command. To come close to that, the reply to
- * a write waits until this node's waiters of the written keys have had their attempts. Pure. */
+ * Redis serves blocked clients before it runs another command. To come close to that, a round
+ * starts right behind a write of this node, and usually commits with it. The write is answered at
+ * once, but its session's next request waits until this node's waiters have had their attempts.
+ *
+ * A `batch` argument is the txn_result.batch of the transaction, or 0. Pure. */
 #pragma once
 
 #include "base/list.h"
@@ -47,7 +50,7 @@ enum attempt_result {
  * It must lead to one call of wait_queues_end_attempt, possibly before it returns. */
 void wait_queues_init(struct clients *clients,
                       void (*attempt)(struct waiter *, const struct wait_attempt *));
-/* Free clients->wait_queues, and the calls whose replies wait. No waiter may be left. */
+/* Free clients->wait_queues. No waiter may be left. */
 void wait_queues_release(struct clients *clients);
 /* Return true if no client of this node waits for a key. */
 bool wait_queues_are_empty(const struct clients *clients);
@@ -60,20 +63,22 @@ MUST_CHECK bool wait_queues_add(struct waiter *waiter, const struct call *call,
 void wait_queues_remove(struct clients *clients, struct waiter *waiter);
 /* Record the end of a waiter's attempt. The waiter stays in its queues. */
 void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
-                             enum attempt_result result);
+                             enum attempt_result result, uint64_t batch);
 
 /* Record that the encoded key `key` may have changed. */
 void wait_queues_on_change(struct clients *clients, struct bytes key);
-/* Record the changes that the validated `results` of `call` report. Return false if they concern no
- * waiter. Otherwise return true, and call `resume` later: when the waiters have had their attempts,
- * or after a quarter of request-timeout-ms. */
-MUST_CHECK bool wait_queues_on_write(struct call *call, struct bytes results,
-                                     void (*resume)(struct call *));
-/* Record the changes that a waiter's attempt in flight has made, as BLMOVE does. The write that has
- * caused the attempt then waits for the waiters of those keys too. */
+/* Record that this node is about to start a transaction that may add up to `elements_count`
+ * elements to the encoded key `key`. A wrong guess costs only time. */
+void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count);
+/* Record the changes that the validated `results` of `call` report. If they concern waiters, raise
+ * the session's delays_count until those have had their attempts, or for a quarter of
+ * request-timeout-ms. */
+void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch);
+/* Record the changes that a waiter's attempt in flight has made, as BLMOVE does. The session that
+ * has caused the attempt then waits for the waiters of those keys too. */
 void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *waiter,
-                                  struct bytes results);
+                                  struct bytes results, uint64_t batch);
 
-/* Start the attempts and resume the calls that are due. Return true if there was any work. Must not
+/* Start the attempts and end the delays that are due. Return true if there was any work. Must not
  * be called from inside a handler. */
 bool wait_queues_run(struct clients *clients);

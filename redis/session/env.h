@@ -35,6 +35,7 @@ enum session_block {
     BLOCK_ADMISSION, /* The session is queued by admission control. */
     BLOCK_LOGIN,     /* The password check is delayed. */
     BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
+    BLOCK_WAITERS,   /* Blocked clients have yet to see a write of the session. */
 };
 
 /* The only way from redis/session/ to the command layer above it. */

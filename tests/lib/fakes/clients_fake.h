@@ -90,6 +90,7 @@ struct fake {
     unsigned transactions;          /* The number of transactions among `started`. */
     struct txn_request last_txn;    /* The last transaction. Its borrowed fields are invalid. */
     enum outcome txn_outcome;       /* If set: the outcome of every transaction. */
+    uint64_t batch;                 /* txn_result.batch of the following results. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
     unsigned subscriptions;
     uint32_t keys_used;  /* By the last transaction. */
@@ -485,6 +486,7 @@ static inline void fake_transact(struct fake *fake, struct bytes program, struct
         buf_put_bytes(&fake->token_output, buf_bytes(&output));
     }
     result.output = buf_bytes(&output);
+    result.batch = fake->batch;
     callback_run(&waiter, &result);
     buf_release(&output);
 }

@@ -142,7 +142,68 @@ TEST(a_change_during_an_attempt_causes_another_attempt)
     fake_free(fake);
 }
 
-TEST(a_push_is_answered_after_a_chain_of_waiters_is_served)
+TEST(the_attempts_that_a_push_can_serve_start_right_behind_it)
+{
+    static const struct {
+        const char *request;
+        unsigned attempts_count;
+    } CASES[] = {{"RPUSH k a\r\n", 2},
+                 {"RPUSH k a b c\r\n", 4},
+                 {"MULTI\r\nINCR n\r\nLPUSH k a\r\nEXEC\r\n", 2},
+                 {"RPUSH j a\r\n", 0},
+                 {"LPOP k\r\n", 0}};
+
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        for (uint64_t client = 2; client < 10; client++) {
+            block(fake, client, "BLPOP k 0");
+        }
+        fake->later = true;
+        fake_send(fake, 1, CASES[i].request);
+        ck_assert_uint_eq(fake->pending_count, 1 + CASES[i].attempts_count);
+        fake_answer(fake, 0);
+        fake_answer_all(fake);
+        ck_assert_str_eq(fake_read(fake, 2), CASES[i].attempts_count > 0 ? POPPED("a") : "");
+        fake_free(fake);
+    }
+}
+
+TEST(an_empty_attempt_covers_only_the_changes_of_its_own_batch)
+{
+    enum { SAME_BATCH, OTHER_BATCH, NOTIFIED, CASES_COUNT };
+
+    for (unsigned i = 0; i < CASES_COUNT; i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        block(fake, 2, "BLPOP k 0");
+        block(fake, 3, "BLPOP k 0");
+        fake->later = true;
+        fake->batch = 7;
+        fake_send(fake, 1, "RPUSH k a\r\n");
+        if (i == NOTIFIED) {
+            report_change(fake, "k");
+        }
+        fake_answer(fake, 0);
+        fake->batch += i == OTHER_BATCH;
+        fake_answer(fake, 0);
+        fake_answer(fake, 0);
+        ck_assert_str_eq(fake_read(fake, 2), POPPED("a"));
+        ck_assert_uint_eq(fake->pending_count, i != SAME_BATCH);
+        fake_free(fake);
+    }
+}
+
+TEST(a_push_does_not_share_its_batch_with_an_attempt_that_was_refused)
+{
+    struct fake *fake = during_attempt("BLPOP k 0", "PING");
+
+    fake->txn_outcome = OUTCOME_NO_QUORUM;
+    fake_answer_all(fake);
+    fake_send(fake, 1, "RPUSH k a\r\n");
+    ck_assert_uint_eq(fake->pending_count, 1);
+    fake_free(fake);
+}
+
+TEST(a_push_is_answered_at_once_and_the_next_request_follows_a_chain_of_waiters)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
@@ -151,23 +212,33 @@ TEST(a_push_is_answered_after_a_chain_of_waiters_is_served)
     block(fake, 4, "BRPOPLPUSH k i 0");
     fake->later = true;
     fake_send(fake, 1, "RPUSH i a\r\n");
-    for (unsigned i = 0; i < 4; i++) {
+    fake_answer(fake, 0);
+    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    fake_send(fake, 1, "PING\r\n");
+    for (unsigned i = 0; i < 3; i++) {
         ck_assert_str_eq(fake_read(fake, 1), "");
         fake_answer(fake, 0);
     }
-    ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+    ck_assert_str_eq(fake_read(fake, 1), "+PONG\r\n");
     ck_assert_str_eq(fake_read(fake, 4), "$1\r\na\r\n");
     fake_free(fake);
 }
 
-TEST(a_stalled_attempt_delays_a_push_for_a_limited_time)
+TEST(a_stalled_attempt_delays_the_request_after_a_push_for_a_limited_time)
 {
-    for (unsigned waits = 0; waits < 2; waits++) {
+    enum { STALLS, TIMES_OUT, DISCONNECTS, CASES_COUNT };
+
+    for (unsigned i = 0; i < CASES_COUNT; i++) {
         struct fake *fake = during_attempt("BLPOP k 0", "PING");
         fake_send(fake, 1, "RPUSH k a\r\n");
         fake_answer(fake, 1);
-        pass_ms(fake, waits * fake->options.request_timeout_ms / 4);
-        ck_assert_str_eq(fake_read(fake, 1), waits ? ":1\r\n" : "");
+        ck_assert_str_eq(fake_read(fake, 1), ":1\r\n");
+        fake_send(fake, 1, "PING\r\n");
+        if (i == DISCONNECTS) {
+            clients_on_closed(fake->clients, fake->now, 1);
+        }
+        pass_ms(fake, i == STALLS ? 0 : fake->options.request_timeout_ms / 4);
+        ck_assert_str_eq(fake_read(fake, 1), i == TIMES_OUT ? "+PONG\r\n" : "");
         fake_free(fake);
     }
 }
@@ -480,8 +551,11 @@ UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
           a_change_during_an_attempt_causes_another_attempt,
-          a_push_is_answered_after_a_chain_of_waiters_is_served,
-          a_stalled_attempt_delays_a_push_for_a_limited_time,
+          the_attempts_that_a_push_can_serve_start_right_behind_it,
+          an_empty_attempt_covers_only_the_changes_of_its_own_batch,
+          a_push_does_not_share_its_batch_with_an_attempt_that_was_refused,
+          a_push_is_answered_at_once_and_the_next_request_follows_a_chain_of_waiters,
+          a_stalled_attempt_delays_the_request_after_a_push_for_a_limited_time,
           a_timeout_or_an_unblock_waits_for_the_attempt_in_flight,
           elements_taken_for_a_disconnected_client_are_put_back,
           a_client_that_leaves_during_its_first_attempt_does_not_wait,
