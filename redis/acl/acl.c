@@ -1,9 +1,9 @@
 #include "redis/acl/acl.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
 #include "redis/acl/describe.h"
 #include "redis/acl/selector.h"
-#include "redis/resp/glob.h"
 #include "redis/resp/spec.h"
 
 #include <ctype.h>

@@ -96,7 +96,7 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
 bool acl_may_read_all_keys(const struct acl_user *user, const struct command *command,
                            const struct bytes *argv, uint32_t argc);
 /* Return whether the user may subscribe to a channel, or to a pattern, which must equal one in
- * the rules. Matching consumes `*budget` (redis/resp/glob.h); the result is false if the budget
+ * the rules. Matching consumes `*budget` (base/glob.h); the result is false if the budget
  * runs out. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);

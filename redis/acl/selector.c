@@ -1,8 +1,8 @@
 #include "redis/acl/selector.h"
 
+#include "base/glob.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/categories.h"
-#include "redis/resp/glob.h"
 #include "redis/resp/redis_names.h"
 #include "redis/resp/spec.h"
 

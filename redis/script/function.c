@@ -1,7 +1,7 @@
 #include "redis/script/function.h"
 
+#include "base/glob.h"
 #include "redis/rdb/payload.h"
-#include "redis/resp/glob.h"
 #include "redis/script/catalog.h"
 #include "redis/script/sandbox.h"
 #include "redis/script/vm.h"

@@ -1,7 +1,7 @@
 #include "redis/session/pubsub.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
-#include "redis/resp/glob.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
 

@@ -1,7 +1,7 @@
 #include "redis/types/member.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
-#include "redis/resp/glob.h"
 
 #include <stdlib.h>
 

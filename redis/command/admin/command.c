@@ -1,6 +1,6 @@
 #include "redis/command/admin/command.h"
 
-#include "redis/resp/glob.h"
+#include "base/glob.h"
 #include "redis/session/consistency.h"
 #include "redis/session/invocation.h"
 

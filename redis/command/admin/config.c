@@ -1,5 +1,6 @@
 #include "redis/command/admin/config.h"
 
+#include "base/glob.h"
 #include "config/address.h"
 #include "config/cluster_settings.h"
 #include "config/redis_settings.h"
@@ -8,7 +9,6 @@
 #include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
-#include "redis/resp/glob.h"
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"

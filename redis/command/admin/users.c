@@ -1,11 +1,11 @@
 #include "redis/command/admin/users.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
 #include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
 #include "redis/info/audit.h"
-#include "redis/resp/glob.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"

@@ -1,7 +1,7 @@
 #include "redis/command/data/channel_list.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
-#include "redis/resp/glob.h"
 #include "redis/session/invocation.h"
 #include "redis/session/member_pages.h"
 #include "redis/types/effects.h"

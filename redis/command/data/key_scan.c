@@ -1,7 +1,7 @@
 #include "redis/command/data/key_scan.h"
 
+#include "base/glob.h"
 #include "base/hash.h"
-#include "redis/resp/glob.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"

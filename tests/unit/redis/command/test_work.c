@@ -1,6 +1,6 @@
 /* tests/unit/redis/command/test_work.c - every command does bounded work on the loop, or yields. */
+#include "base/glob.h"
 #include "redis/command/data/fanout.h"
-#include "redis/resp/glob.h"
 #include "redis/session/pubsub.h"
 #include "tests/lib/fakes/clients_fake.h"
 

@@ -1,6 +1,6 @@
-/* tests/unit/redis/resp/test_glob.c - glob syntax against recorded replies of Redis, and the step
+/* tests/unit/base/test_glob.c - glob syntax against recorded replies of Redis, and the step
  * budget. */
-#include "redis/resp/glob.h"
+#include "base/glob.h"
 
 #include "tests/lib/unit.h"
 

@@ -1,4 +1,4 @@
-#include "redis/resp/glob.h"
+#include "base/glob.h"
 
 static uint8_t fold(uint8_t byte, bool nocase)
 {

@@ -1,4 +1,4 @@
-/* redis/resp/glob.h - glob patterns of KEYS, SCAN, PSUBSCRIBE, CONFIG GET and ACL rules.
+/* base/glob.h - glob patterns of KEYS, SCAN, PSUBSCRIBE, CONFIG GET and ACL rules.
  *
  * The syntax is that of Redis: * ? [abc] [^a-z] \x. A class without its ] ends with the pattern,
  * and only the empty pattern matches the empty string.
