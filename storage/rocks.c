@@ -337,6 +337,20 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     return OK;
 }
 
+/* RocksDB offers this property only as text. */
+static uint64_t level0_files(struct rocks *rocks)
+{
+    char *text = rocksdb_property_value_cf(rocks->db.handle, rocks->db.families[STORAGE_DATA],
+                                           "rocksdb.num-files-at-level0");
+    int64_t files = 0;
+
+    if (text != NULL) {
+        (void)bytes_to_i64(bytes_of(text), &files);
+        rocksdb_free(text);
+    }
+    return (uint64_t)files;
+}
+
 static void stats(struct storage *storage, struct storage_stats *out)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -355,6 +369,7 @@ static void stats(struct storage *storage, struct storage_stats *out)
         .write_stopped = property(rocks, STORAGE_DATA, "rocksdb.is-write-stopped") != 0,
         .write_delayed_rate = property(rocks, STORAGE_DATA, "rocksdb.actual-delayed-write-rate"),
         .compactions_running = property(rocks, STORAGE_DATA, "rocksdb.num-running-compactions"),
+        .level0_files = level0_files(rocks),
         .cache_bytes = rocksdb_cache_get_usage(rocks->db.cache),
         .unflushed_bytes = property(rocks, STORAGE_DATA, "rocksdb.cur-size-all-mem-tables"),
     };

@@ -76,7 +76,9 @@ struct storage_stats {
     uint64_t cache_bytes;           /* The part of memory_bytes that is in the block cache. */
     uint64_t compaction_debt_bytes; /* What compaction must rewrite to restore the level sizes. */
     uint64_t compactions_running;
-    bool write_stopped;          /* RocksDB has stopped writes. */
+    uint64_t
+        level0_files;   /* Of the data family. A flush adds one, and a compaction removes them. */
+    bool write_stopped; /* RocksDB has stopped writes. */
     uint64_t write_delayed_rate; /* Write rate limit in bytes per second; 0 if not throttled. */
 };
 

@@ -206,6 +206,8 @@
         "RocksDB's estimate of the data that compaction has yet to rewrite.") \
     SAMPLED(compactions_running, shell->storage.compactions_running, GAUGE, NONE, \
         "ringfort_compactions_running", "Compactions in progress.") \
+    SAMPLED(storage_level0_files, shell->storage.level0_files, GAUGE, RINGFORT, NULL, \
+        "Flushed files of records that await compaction. Writes slow down at 32.") \
     \
     TITLE("Partitions") \
     SAMPLED(n, view->n, GAUGE, RINGFORT, "ringfort_replication_factor", "The effective N.") \
