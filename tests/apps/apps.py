@@ -9,47 +9,51 @@ names it.
 import argparse
 import contextlib
 import os
-import statistics
+import re
 import subprocess
 import sys
 import tempfile
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
-from cluster import Cluster, Connection, Failed, check_equal, count, main, read_text, start_redis, stop, tail
+from cluster import Cluster, Connection, Failed, check, check_equal, count, main, read_text, tail, wait_until
 from kill import kill_each_node
 from programs import HERE, Installation, Unavailable, process_group
 
 CASE_S = 180  # The deadline only detects a hang.
-BENCHMARKS = ["bullmq_jobs", "sidekiq_jobs"]
-BENCHMARK_ROUNDS = 3
 
 
-def run_case(command, log, ports, jobs):
-    """Delete all keys, run one case, and return its summary."""
+@contextlib.contextmanager
+def started_case(command, log, ports, jobs):
+    """Delete all keys, and start one case. On exit, kill its processes."""
     with Connection(ports[0], 60) as connection:
         check_equal(connection.pipeline([["FLUSHALL"], ["SCRIPT", "FLUSH"]]), ["OK", "OK"], "deleting all data")
     addresses = [f"127.0.0.1:{port}" for port in ports]
     with tempfile.TemporaryDirectory() as scratch:
         with process_group(command + addresses, log, {"TMPDIR": scratch, "JOBS": str(jobs)}, cwd=scratch) as case:
-            try:
-                check_equal(case.wait(CASE_S), 0, "the exit status")
-            except subprocess.TimeoutExpired:
-                raise Failed(f"not finished after {CASE_S} s") from None
+            yield case
+
+
+def run_case(command, log, ports, jobs):
+    """Run one case to its end, and return its summary."""
+    with started_case(command, log, ports, jobs) as case:
+        try:
+            check_equal(case.wait(CASE_S), 0, "the exit status")
+        except subprocess.TimeoutExpired:
+            raise Failed(f"not finished after {CASE_S} s") from None
     return read_text(log).splitlines()[-1]
 
 
-def compare_with_redis(command, log, ports, jobs):
-    """Run a case alternately on the nodes and on one durable redis-server, and return the median rates."""
-    with tempfile.TemporaryDirectory() as directory:
-        server, port = start_redis(directory, "--appendonly", "yes", "--appendfsync", "always")
-        try:
-            rounds = [[float(run_case(command, log, target, jobs).split()[0]) for target in (ports, [port])]
-                      for _ in range(BENCHMARK_ROUNDS)]
-        finally:
-            stop(server)
-    ringfort, redis = map(statistics.median, zip(*rounds))
-    return f"Ringfort {ringfort:.0f} jobs/s, redis-server {redis:.0f} jobs/s, ratio {ringfort / redis:.2f}"
+def measure_rate(command, log, ports, jobs):
+    """Run the case of a job queue until it prints its jobs per second, and return those. `./dev bench` uses this."""
+    def rate():
+        has_ended = case.poll() is not None
+        found = re.search(r"^(\d+) jobs/s$", read_text(log), re.MULTILINE)
+        check(found or not has_ended, f"{log} ends with:\n{tail(log)}")
+        return found
+
+    with started_case(command, log, ports, jobs) as case:
+        return int(wait_until(rate, f"{log} has the rate", CASE_S)[1])
 
 
 def parse_arguments():
@@ -61,16 +65,13 @@ def parse_arguments():
                         help="use a running cluster on 127.0.0.1, and DELETE ALL ITS KEYS")
     parser.add_argument("--only", nargs="+", metavar="NAME", help="run only these cases")
     parser.add_argument("--jobs", type=int, default=500, help="the number of jobs for BullMQ and Sidekiq (default 500)")
-    mode = parser.add_mutually_exclusive_group()
-    mode.add_argument("--kill", action="store_true", help="kill and restart each node under the job queues")
-    mode.add_argument("--beside-redis", action="store_true",
-                      help="compare jobs per second with one redis-server that has `appendfsync always`")
+    parser.add_argument("--kill", action="store_true", help="kill and restart each node under the job queues")
     given = parser.parse_args()
     if given.kill and given.ports:
         parser.error("--kill starts its own nodes, so it cannot be combined with --ports")
 
     scripts = {path.stem: path for path in sorted((HERE / ("queues" if given.kill else "cases")).glob("*.*"))}
-    known = BENCHMARKS if given.beside_redis else list(scripts)
+    known = list(scripts)
     for name in given.only or []:
         if name not in known:
             parser.error(f"unknown case '{name}'; the cases are: {' '.join(known)}")
@@ -99,7 +100,7 @@ def body():
         def test(command, log):
             if given.kill:
                 return kill_each_node(command, log, cluster)
-            return (compare_with_redis if given.beside_redis else run_case)(command, log, ports, given.jobs)
+            return run_case(command, log, ports, given.jobs)
         outcomes = [run_script(script, installation, test, not given.only) for script in scripts]
     count("applications", outcomes.count("ok"))
     print(f"{outcomes.count('ok')} passed, {outcomes.count('FAILED')} failed, {outcomes.count('skipped')} skipped")

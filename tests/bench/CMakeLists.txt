@@ -2,8 +2,8 @@
 if(TARGET ringfort)
   find_program(E2E_PYTHON python3 HINTS /usr/bin REQUIRED)
   add_test(NAME bench_smoke
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default cache latency --no-peers --keys 1000
-            --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --only default scans cache latency --no-peers --keys 1000
+            --write-buffer 0 --rounds 1 --seconds 0.05 --ringfort $<TARGET_FILE:ringfort> --out ${CMAKE_CURRENT_BINARY_DIR}/smoke)
   add_test(NAME bench_published COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/run.py --verify)
   add_test(NAME bench_large_smoke
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/large.py --seconds 1 --rounds 1 --rate 50

@@ -11,23 +11,30 @@ import pathlib
 import shutil
 import sys
 
-sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
+TESTS = pathlib.Path(__file__).resolve().parents[1]
+sys.path[1:1] = [str(TESTS / "e2e/lib"), str(TESTS / "apps")]
 
 from cluster import check, main, run  # noqa: E402
 from suite import plots, publish, results, tables  # noqa: E402
 from suite.runner import Runner  # noqa: E402
-from suite.sections import SECTIONS  # noqa: E402
+from suite.sections import SECTIONS, TARGET_SECTIONS  # noqa: E402
 
 
 def parse_arguments():
-    sections = "\n".join(f"  {name:9} {section.__doc__}" for name, section in SECTIONS.items())
+    sections = "\n".join(f"  {name:10} {section.__doc__}" for name, section in SECTIONS.items())
     parser = argparse.ArgumentParser(prog="./dev bench", description=__doc__.split("\n", 1)[0],
                                      epilog=f"sections:\n{sections}", formatter_class=argparse.RawTextHelpFormatter)
-    parser.add_argument("--only", nargs="+", choices=SECTIONS, default=SECTIONS, metavar="SECTION",
-                        help="run only these sections")
-    parser.add_argument("--seconds", type=float, default=5, help="length of a round (5)")
+    which = parser.add_mutually_exclusive_group()
+    which.add_argument("--only", nargs="+", choices=SECTIONS, default=SECTIONS, metavar="SECTION",
+                       help="run, draw or publish only these sections")
+    which.add_argument("--targets", dest="only", action="store_const", const=TARGET_SECTIONS,
+                       help=f"the same as --only {' '.join(TARGET_SECTIONS)}")
+    parser.add_argument("--seconds", type=float, default=2, help="length of a round that is not measured by work (2)")
+    parser.add_argument("--write-buffer", type=float, default=2, metavar="MB",
+                        help="write-buffer-bytes, which sets the length of a round by work (2; the server has 32);\n"
+                        "0 leaves the default, and gives those rounds a fixed time")
     parser.add_argument("--rounds", type=int, default=3, help="rounds, of which the median counts (3)")
-    parser.add_argument("--keys", type=int, default=1000000, help="keys of the main data set (1000000)")
+    parser.add_argument("--keys", type=int, default=1000000, help="keys of the main data set; most sections use a tenth (1000000)")
     parser.add_argument("--max-keys", type=int, help="largest size in the section keys (ten times --keys)")
     parser.add_argument("--nodes", nargs="+", type=int, default=[3, 5, 9], choices=range(3, 11), metavar="N",
                         help="cluster sizes in the section nodes (3 5 9)")
@@ -37,6 +44,9 @@ def parse_arguments():
                         help="directory of the results and plots (build/bench)")
     parser.add_argument("--ringfort", type=os.path.abspath, default=str(results.ROOT / "build/release/ringfort"),
                         help="the program (build/release/ringfort)")
+    parser.add_argument("--apps", type=pathlib.Path, default=results.ROOT / "build/apps",
+                        help="directory of the applications' libraries and logs (build/apps)")
+    parser.add_argument("--update", action="store_true", help="publish each section as soon as it is measured")
     instead = parser.add_argument_group("instead of measuring").add_mutually_exclusive_group()
     instead.add_argument("--redraw", action="store_true", help="print and plot OUT/results.json again")
     instead.add_argument("--publish", action="store_true",
@@ -47,6 +57,11 @@ def parse_arguments():
     given.nodes = sorted(set(given.nodes))
     if given.seconds < 0.001 or given.rounds < 1 or not 1 <= given.keys <= given.max_keys:
         parser.error("--seconds, --rounds and --keys must be positive, and --keys must not exceed --max-keys")
+    if given.write_buffer != 0 and not 0.125 <= given.write_buffer <= 1024:
+        parser.error("--write-buffer must be 0, or between 0.125 and 1024")
+    if given.update and (given.rounds < publish.ROUNDS_MIN or given.write_buffer == 0):
+        parser.error(f"--update needs at least {publish.ROUNDS_MIN} rounds, and a --write-buffer other than 0")
+    given.write_buffer = round(given.write_buffer * 2**20)
     return given
 
 
@@ -65,6 +80,9 @@ def measure(given, path):
     check(os.access(given.ringfort, os.X_OK), f"{given.ringfort} is missing: run ./dev build")
     given.out.mkdir(parents=True, exist_ok=True)
     plan = {name: section(given) for name, section in SECTIONS.items() if name in given.only}
+    for name in [name for name, batches in plan.items() if not any(batches)]:
+        print(f"Skipping the section {name}, whose programs are not installed")
+        del plan[name]
     runs = {}
     with Runner([batch for batches in plan.values() for batch in batches], given) as runner:
         for name, batches in plan.items():
@@ -72,6 +90,8 @@ def measure(given, path):
                                       "rows": [row for batch in batches for row in runner.run_batch(batch)]})
             results.write(path, {**results.read(path), name: runs[name]})
             show({name: runs[name]}, given.out)
+            if given.update:
+                publish.publish({name: runs[name]})
     print(f"Results: {path}")
     return runs
 
@@ -79,16 +99,17 @@ def measure(given, path):
 def body():
     given = parse_arguments()
     path = given.out / "results.json"
+    saved = {name: section for name, section in results.read(path).items() if name in given.only}
     if given.verify:
         publish.verify()
     elif given.publish:
-        publish.publish(results.read(path))
+        publish.publish(saved)
     elif given.redraw:
         check(path.exists(), f"{path} does not exist")
-        show(results.read(path), given.out)
+        show(saved, given.out)
     else:
         missed = [text for name, section in measure(given, path).items()
-                  for text, ratio, limit in tables.verdicts(name, section) if ratio > limit]
+                  for text, _, _, is_met in tables.verdicts(name, section) if not is_met]
         check(not (given.check and missed), f"missed targets: {'; '.join(missed)}")
 
 

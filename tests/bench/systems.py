@@ -97,9 +97,9 @@ class Ringfort:
         for node in self.cluster:
             run([self.cluster.binary, "status", "-p", str(node.port), "--wait", "120", *self.flags], seconds=150)
 
-    def records_read(self):
-        """Return the number of records that all nodes have looked up in RocksDB."""
-        return sum(int(re.search(rb"records_read:(\d+)", ask(port, "INFO", "ringfort"))[1]) for port in self.ports)
+    def figure(self, name):
+        """Return a number of `INFO ringfort` for each node."""
+        return [int(re.search(rb"\n%s:(\d+)" % name.encode(), ask(port, "INFO", "ringfort"))[1]) for port in self.ports]
 
     def cache_bytes(self):
         return ask(self.ports[0], "CONFIG", "GET", "cache-bytes")[1].decode()

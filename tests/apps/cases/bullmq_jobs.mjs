@@ -19,7 +19,8 @@ await Promise.all([queue, events, ...workers].map(x => x.waitUntilReady()));
 const names = Array.from({ length: jobs }, (_, i) => `job${i}`), start = Date.now();
 for (const name of names) await queue.add(name, {});
 while (seen.length < jobs) await sleep(5);
-const rate = 1000 * jobs / (Date.now() - start), sent = Date.now();
+const sent = Date.now();
+console.log(`${(1000 * jobs / (sent - start)).toFixed(0)} jobs/s`);
 
 const late = await queue.add('late', {}, { delay: 1000, jobId: 'only-one' });
 await queue.add('late', {}, { delay: 1000, jobId: 'only-one' });
@@ -34,5 +35,4 @@ await Promise.all(workers.map(w => w.close()));
 const rest = 'late flaky flaky flaky urgent urgent urgent parent a b'.split(' ');
 assert.deepEqual(seen.sort(), [...names, ...rest].sort(), 'a job was lost or repeated');
 assert.deepEqual(await queue.getJobCounts('completed', 'failed', 'active', 'delayed'), { completed: jobs + 8, failed: 0, active: 0, delayed: 0 });
-console.log(`${rate.toFixed(0)} jobs/s`);
 process.exit(0);

@@ -29,7 +29,7 @@ unless Sidekiq.server?
           "sidekiq", "-r", File.expand_path(__FILE__), "-c2", "-t2", "-qcritical", "-qdefault")
   end
   begin
-    rate = Timeout.timeout(150) do
+    finished = Timeout.timeout(150) do
       sleep 0.1 until Sidekiq::ProcessSet.new.size == 4
       Fail.perform_async
       Note.perform_in(1, "late", Time.now.to_f + 0.99)
@@ -37,16 +37,17 @@ unless Sidekiq.server?
       jobs.times { |i| Note.set(queue: i.even? ? "default" : "critical").perform_async(i) }
       sleep 0.01 until seen.().grep(/\d/).size >= jobs
       took = Time.now - start
+      puts "#{(jobs / took).round} jobs/s"
+      $stdout.flush
       sleep 0.2 until seen.().size >= jobs + 3 && Sidekiq::DeadSet.new.size == 1
-      jobs / took
+      true
     end
   ensure
-    workers.each { |pid| Process.kill(rate ? "TERM" : "KILL", pid) }
+    workers.each { |pid| Process.kill(finished ? "TERM" : "KILL", pid) }
     Process.waitall
   end
   abort "a job was lost or repeated" unless seen.().sort == [*(0...jobs).map(&:to_s), "late", "try", "try"].sort
   stats = Sidekiq::Stats.new
   got = [stats.processed, stats.failed, stats.enqueued, stats.retry_size, stats.scheduled_size]
   abort "statistics: #{got}" unless got == [jobs + 3, 2, 0, 0, 0]
-  puts "#{rate.round} jobs/s"
 end

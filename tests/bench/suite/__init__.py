@@ -1,7 +1,7 @@
 """The benchmark behind `./dev bench`.
 
     sections.py   what is measured: each section is a list of batches of cases
-    runner.py     starts and loads the systems, and measures the cases with `ringfort bench`
+    runner.py     starts and loads the systems, and measures the cases
     results.py    the result file, and the medians of its rounds
     tables.py     Markdown tables and the verdicts on the targets
     plots.py      the plots, which svg.py draws

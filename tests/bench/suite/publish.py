@@ -34,7 +34,7 @@ def generated_files(runs):
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
                               tables.section(name, run) for name, run in runs.items()})
     if "default" in runs and "latency" in runs:
-        files[readme] = fill(readme, {"summary": f"{tables.summary(runs['default'])}\n\n{image('latency', 'docs/images')}"})
+        files[readme] = fill(readme, {"summary": f"{tables.summary(runs)}\n\n{image('latency', 'docs/images')}"})
     return files
 
 
@@ -42,6 +42,7 @@ def publish(runs):
     """Merge `runs` into the published results, and regenerate the documents."""
     for name, run in runs.items():
         check(run.conditions["rounds"] >= ROUNDS_MIN, f"the section {name} has fewer than {ROUNDS_MIN} rounds")
+        check(name != "default" or tables.write_buffers(run), "the section default must be measured by work")
     merged = {**results.read(PUBLISHED), **runs}
     check(merged, "there are no results: run ./dev bench first")
     files = generated_files(merged)

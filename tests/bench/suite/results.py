@@ -1,8 +1,9 @@
 """Reads and writes the result file, which maps the name of each section to its latest run.
 
 A run has the conditions (date, commit, machine, rounds, seconds) and one row per case. A row has
-the figures of every round: rate, failed, p50, p99 and p99.9 in milliseconds, and per request cpu_us,
+the figures of every round: requests, rate, failed, p50, p99 and p99.9 in milliseconds, and per request cpu_us,
 lookups (in Ringfort's RocksDB), file_bytes (returned by read calls) and disk_bytes (read from the disk).
+A round of writes on Ringfort also has the flushes and compactions of the node that had the fewest.
 Its `load` has the keys_per_s of loading the data, and the bytes written per key and replica.
 """
 
@@ -34,8 +35,13 @@ class Run:
         return next(row for row in self.rows if row["system"] == system and
                     (workload is None or (row["workload"], row["x"]) == (workload, x)))
 
+    def values(self, system, workload, x=None, figure="cpu_us"):
+        """Return a figure of every round. The figure time_us is the inverse of the rate."""
+        return [1e6 / max(figures["rate"], 1e-3) if figure == "time_us" else figures[figure]
+                for figures in self.row(system, workload, x)["rounds"]]
+
     def median(self, system, workload, x=None, figure="cpu_us"):
-        return statistics.median(figures[figure] for figures in self.row(system, workload, x)["rounds"])
+        return statistics.median(self.values(system, workload, x, figure))
 
 
 def conditions(given):

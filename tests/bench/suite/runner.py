@@ -1,4 +1,4 @@
-"""Starts and loads the systems, measures cases with `ringfort bench`, and reports the progress.
+"""Starts and loads the systems, measures the cases, and reports the progress.
 
 A system starts when the first case needs it and stops after the last one. Each data set is loaded
 once. The CPU time of a round is that of all server processes until they are idle again, so it
@@ -10,19 +10,25 @@ import collections
 import contextlib
 import json
 import os
+import signal
 import statistics
 import subprocess
 import sys
 import time
 
-from cluster import END_WITH_PARENT, Connection, check, check_equal
+from apps import measure_rate
+from cluster import END_WITH_PARENT, Connection, check, check_equal, encode, stop
+from programs import HERE as APPS_HOME, Installation
 from systems import Kvrocks, Redis, Ringfort, cold_files, cpu_seconds, io_bytes, wait_quiet
 
-from .sections import CONNECTIONS, KVROCKS, RINGFORT
+from .sections import CONNECTIONS, KEY_SIZE, KVROCKS, RINGFORT
 
 SETTLE_FACTOR = 10  # A system may take this many times the length of a round to become idle.
 LOAD_KEYS_PER_S = 50000  # The assumed rate, until a program has loaded that many keys.
 MSET_KEYS = 1000
+SAMPLE_S = 0.25  # The period of StoreWatch.
+CYCLE_S_MAX = 600  # The deadline of a round by work, per megabyte of write buffer. It only detects a hang.
+ROUND_S_PER_BYTE, OVERHEAD_S = 8 / 2**20, 0.2  # For the first estimate of the remaining time.
 
 
 class Progress:
@@ -30,33 +36,72 @@ class Progress:
 
     def __init__(self, cases, given):
         self.rounds_count = given.rounds * len(cases)
-        self.rounds_done = 0
-        self.seconds_left = given.rounds * given.seconds * sum(case.length for case in cases)
-        self.overhead_s = 0  # The time that the finished rounds took beyond their planned length.
+        self.rounds_left = {case: given.rounds for case in cases}
+        # The duration of a round. The guess is replaced when the case has had its first one.
+        self.round_s = {case: case.instance.write_buffer * ROUND_S_PER_BYTE if case.is_by_work else
+                        given.seconds * case.length + OVERHEAD_S for case in cases}
         sizes = collections.Counter()
         for case in cases:
             key = case.instance, case.dataset.prefix
-            sizes[key] = max(sizes[key], case.dataset.keys)
+            sizes[key] = max(sizes[key], 0 if case.dataset.is_fresh else case.dataset.keys)
         self.keys_left = collections.Counter()
         for (instance, _), count in sizes.items():
             self.keys_left[instance.program] += count
         self.keys_per_s = collections.defaultdict(lambda: LOAD_KEYS_PER_S)
 
     def report(self, text):
-        left = (self.seconds_left + sum(count / self.keys_per_s[name] for name, count in self.keys_left.items()) +
-                (self.rounds_count - self.rounds_done) * self.overhead_s / max(1, self.rounds_done))
-        eta = f"{max(left, 0):.0f} s" if left < 100 else f"{left / 60:.0f} min"
-        print(f"[{self.rounds_done}/{self.rounds_count}, about {eta} left] {text}", file=sys.stderr, flush=True)
+        left = (sum(count * self.round_s[case] for case, count in self.rounds_left.items()) +
+                sum(count / self.keys_per_s[name] for name, count in self.keys_left.items()))
+        eta = f"{max(left, 0):.0f} s" if left < 100 else f"{left / 60:.1f} min"
+        done = self.rounds_count - sum(self.rounds_left.values())
+        print(f"[{done}/{self.rounds_count}, about {eta} left] {text}", file=sys.stderr, flush=True)
 
-    def add_round(self, planned_s, taken_s):
-        self.rounds_done += 1
-        self.seconds_left -= planned_s
-        self.overhead_s += taken_s - planned_s
+    def add_round(self, case, taken_s):
+        self.rounds_left[case] -= 1
+        self.round_s[case] = taken_s
 
     def add_keys(self, program, count, taken_s):
         self.keys_left[program] -= count
         if count >= LOAD_KEYS_PER_S:
             self.keys_per_s[program] = count / taken_s
+
+
+class StoreWatch:
+    """Counts the flushes and compactions of each Ringfort node from the number of its level-0 files.
+
+    A node updates that number once a second, so the flushes just before a compaction are missed."""
+
+    def __init__(self, system):
+        self.system = system
+        self.files = system.figure("storage_level0_files")
+        self.flushes, self.compactions = [0] * len(self.files), [0] * len(self.files)
+
+    def sample(self):
+        before, self.files = self.files, self.system.figure("storage_level0_files")
+        for node, (old, new) in enumerate(zip(before, self.files)):
+            self.flushes[node] += max(new - old, 0)
+            self.compactions[node] += new < old
+
+    def has_cycle(self):
+        return min(self.compactions) > 0 and min(self.flushes) > 0
+
+
+def scan_all(connection, command):
+    """Run KEYS, or SCAN until its end, and return the number of keys.
+
+    All keys have one size and are not parsed, so that the time of this client hardly counts."""
+    cursor, total, file = 0, 0, connection.file
+    while True:
+        is_scan = command[0] == "SCAN"
+        connection.send(encode(command[0], *[cursor] * is_scan, *command[1:]))
+        header = file.readline()
+        check(header.startswith(b"*"), f"{' '.join(command)}: {header}")
+        if is_scan:
+            cursor, header = int(connection.read()), file.readline()
+        file.read(int(header[1:]) * len(f"${KEY_SIZE}\r\n{'k' * KEY_SIZE}\r\n"))
+        total += int(header[1:])
+        if cursor == 0:
+            return total
 
 
 def load_with_mset(system, dataset, first):
@@ -91,19 +136,20 @@ class Runner:
             finally:
                 self.__exit__()
 
-    def bench(self, case, *arguments):
-        """Run `ringfort bench` on the data set of a case, and return the finished process."""
+    def bench_command(self, case, *arguments):
+        """Return the command line of `ringfort bench` on the data set of a case."""
         dataset = case.dataset
+        prefix = f"{dataset.prefix}{self.progress.rounds_left[case]}:" if dataset.is_fresh else dataset.prefix
         command = [self.given.ringfort, "bench", "-p", self.systems[case.instance].ports[0], "--timeout", 120,
-                   "--connections", CONNECTIONS, "--prefix", dataset.prefix, "--keys", dataset.keys,
-                   "--value-size", dataset.value_size, *arguments]
-        return subprocess.run(END_WITH_PARENT + [str(word) for word in command], stdout=subprocess.PIPE,
-                              text=True, check=False)
+                   *([] if "--connections" in arguments else ["--connections", CONNECTIONS]), "--prefix", prefix,
+                   "--keys", dataset.keys, "--value-size", dataset.value_size, *arguments]
+        return END_WITH_PARENT + [str(word) for word in command]
 
     def start(self, case):
         """Start the system of a case, unless it runs. Its first case sets the size of its cache."""
         instance = case.instance
         options = {"cache-bytes": case.cache_bytes} if case.cache_bytes else {}
+        options.update({"write-buffer-bytes": instance.write_buffer} if instance.write_buffer else {})
         if instance.program != RINGFORT:
             if instance not in self.systems:
                 self.systems[instance] = (Kvrocks(instance.nodes, case.cache_bytes) if instance.program == KVROCKS
@@ -115,17 +161,17 @@ class Runner:
         """Create the keys of a case's data set that its system lacks."""
         instance, dataset = case.instance, case.dataset
         system, first = self.systems[instance], self.loaded[instance, dataset.prefix]
-        if first >= dataset.keys:
+        if first >= dataset.keys or dataset.is_fresh:
             return
         count, begin, io_before = dataset.keys - first, time.monotonic(), io_bytes(system)
         self.progress.report(f"loading {count:,} keys with the prefix {dataset.prefix} into {instance.program}")
         if isinstance(system, Kvrocks):
             load_with_mset(system, dataset, first)
         else:
-            loader = self.bench(case, "--preload-from", first, "--requests", 0,
-                                *(["--command", dataset.command] if dataset.command else []),
-                                *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []))
-            check_equal(loader.returncode, 0, "exit status of the preload")
+            command = self.bench_command(case, "--preload-from", first, "--requests", 0,
+                                         *(["--command", dataset.command] if dataset.command else []),
+                                         *(["--quiet"] if count < 10 * LOAD_KEYS_PER_S else []))
+            check_equal(subprocess.run(command, stdout=subprocess.DEVNULL, check=False).returncode, 0, "exit status of the preload")
         taken_s = time.monotonic() - begin
         wait_quiet(system, SETTLE_FACTOR * taken_s)
         written = (io_bytes(system) - io_before)["write_bytes"]
@@ -134,36 +180,91 @@ class Runner:
         self.loaded[instance, dataset.prefix] = dataset.keys
         self.progress.add_keys(instance.program, count, time.monotonic() - begin)
 
+    def run_bench(self, case, arguments, watch):
+        """Run `ringfort bench` for one round. Return the number of requests, and the client's figures."""
+        seconds = (CYCLE_S_MAX * max(1, case.instance.write_buffer >> 20) if case.is_by_work else
+                   self.given.seconds * case.length)
+        command = self.bench_command(case, "--json", "--quiet", "--duration", f"{seconds:.3f}", *arguments)
+        with subprocess.Popen(command, stdout=subprocess.PIPE, text=True) as client:
+            try:
+                while watch and client.poll() is None and not (case.is_by_work and watch.has_cycle()):
+                    with contextlib.suppress(subprocess.TimeoutExpired):
+                        client.wait(SAMPLE_S)
+                    watch.sample()
+                if case.is_by_work:
+                    check(watch.has_cycle(), f"{case.workload} ended before each node had finished a compaction")
+                    client.send_signal(signal.SIGINT)
+                output = client.communicate()[0]
+            finally:
+                stop(client)
+        check(output, "ringfort bench printed no results")
+        result = json.loads(output)
+        check_equal(result["misses"], 0, f"keys that {case.instance.program} lacks")
+        if result["failed"]:
+            self.progress.report(f"errors: {result['errors']}")
+        return result["requests"], {"rate": result["requests_per_second"], "failed": result["failed"],
+                                    **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")}}
+
+    def run_scans(self, case):
+        """Scan all keys, at least once, for the length of a round. Return the same as run_bench."""
+        expected = case.dataset.keys // (1000 if "*999" in case.arguments else 1)
+        with Connection(self.systems[case.instance].ports[0], 120) as connection:
+            count, begin = 0, time.monotonic()
+            while count == 0 or time.monotonic() - begin < self.given.seconds * case.length:
+                check_equal(scan_all(connection, case.arguments), expected, f"keys of {case.workload}")
+                count += 1
+            return count, {"rate": round(count / (time.monotonic() - begin), 3), "failed": 0}
+
+    def run_application(self, case):
+        """Run the jobs of one round. Return the same as run_bench."""
+        (script, jobs), installation = case.arguments, Installation(self.given.apps)
+        rate = measure_rate(installation.command(APPS_HOME / "cases" / script), installation.new_log(script),
+                            self.systems[case.instance].ports, jobs)
+        return jobs, {"rate": rate, "failed": 0}
+
+    def run_client(self, case, watch):
+        if case.client != "bench":
+            return self.run_scans(case) if case.client == "scan" else self.run_application(case)
+        rate = ["--rate", max(1, round(case.load * self.capacity[case.instance, case.workload]))] if case.load else []
+        return self.run_bench(case, [*case.arguments, *rate], watch)
+
     def measure(self, case):
         """Run one round of a case and return its figures."""
-        system, seconds = self.systems[case.instance], self.given.seconds * case.length
-        rate = ["--rate", max(1, round(case.load * self.capacity[case.instance, case.workload]))] if case.load else []
-        records_read = system.records_read if isinstance(system, Ringfort) else lambda: 0
+        system = self.systems[case.instance]
+        is_ringfort = isinstance(system, Ringfort)
+        watch = StoreWatch(system) if is_ringfort and case.writes else None
+        records_read = lambda: sum(system.figure("records_read")) if is_ringfort else 0
         records_before, io_before = records_read(), io_bytes(system)
         begin, cpu_before = time.monotonic(), cpu_seconds(system)
         with cold_files(system) if case.cold else contextlib.nullcontext():
-            output = self.bench(case, "--json", "--quiet", "--duration", f"{seconds:.3f}", *case.arguments, *rate).stdout
-        check(output, "ringfort bench printed no results")
-        wait_quiet(system, SETTLE_FACTOR * seconds)
-        result = json.loads(output)
-        check_equal(result["misses"], 0, f"keys that {case.instance.program} lacks")
-        requests, io = max(1, result["requests"]), io_bytes(system) - io_before
-        figures = {"cpu_us": round((cpu_seconds(system) - cpu_before) * 1e6 / requests, 2),
-                   "lookups": round((records_read() - records_before) / requests, 2),
-                   "file_bytes": round(io["rchar"] / requests), "disk_bytes": round(io["read_bytes"] / requests),
-                   "rate": result["requests_per_second"], "failed": result["failed"],
-                   **{name: result["latency_ms"]["all"][name] for name in ("p50", "p99", "p99.9")}}
-        self.progress.add_round(seconds, time.monotonic() - begin)
+            requests, figures = self.run_client(case, watch)
+        wait_quiet(system, SETTLE_FACTOR * (time.monotonic() - begin))
+        cpu_us, io, divisor = (cpu_seconds(system) - cpu_before) * 1e6, io_bytes(system) - io_before, max(1, requests)
+        figures = {"cpu_us": round(cpu_us / divisor, 2), "lookups": round((records_read() - records_before) / divisor, 2),
+                   "file_bytes": round(io["rchar"] / divisor), "disk_bytes": round(io["read_bytes"] / divisor),
+                   "requests": requests, **figures,
+                   **({"flushes": min(watch.flushes), "compactions": min(watch.compactions)} if watch else {})}
+        self.progress.add_round(case, time.monotonic() - begin)
         self.progress.report(f"{case.instance.program} {case.workload}{'' if case.x is None else f' at {case.x}'}: "
-                             f"{figures['cpu_us']:.1f} us, {figures['rate']:,.0f}/s, p99 {figures['p99']:.2f} ms"
-                             + (f", errors: {result['errors']}" if result["failed"] else ""))
+                             f"{figures['cpu_us']:,.1f} us, {figures['rate']:,.1f}/s" +
+                             (", {flushes} flushes, {compactions} compactions".format(**figures) if watch else ""))
         return figures
+
+    def align(self, batch):
+        """Write until the systems of a batch have just finished a compaction, where a round by work begins."""
+        for case in {case.instance: case for case in reversed(batch) if case.is_by_work}.values():
+            system = self.systems[case.instance]
+            self.progress.report("writing until the next compaction")
+            self.run_bench(case, [*case.arguments, *([] if "--pipeline" in case.arguments else ["--pipeline", 16])],
+                           StoreWatch(system))
+            wait_quiet(system)
 
     def run_batch(self, batch):
         """Measure every case of a batch in each round. Return one row of the results per case."""
         for case in batch:
             self.start(case)
             self.load(case)
+        self.align(batch)
         rounds = {case: [] for case in batch}
         for _ in range(self.given.rounds):
             for case in batch:
@@ -173,7 +274,8 @@ class Runner:
             system = self.systems[case.instance]
             rows.append({"system": case.instance.program, "version": system.version, "workload": case.workload,
                          "x": case.x, "keys": case.dataset.keys, "rounds": rounds[case],
-                         "load": self.loads[case.instance, case.dataset.prefix],
+                         "load": self.loads.get((case.instance, case.dataset.prefix)),
+                         **({"write_buffer": case.instance.write_buffer} if case.instance.write_buffer else {}),
                          **({"cache_bytes": system.cache_bytes()} if isinstance(system, Ringfort) else {})})
             if not case.load:
                 self.capacity[case.instance, case.workload] = statistics.median(

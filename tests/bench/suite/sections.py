@@ -2,6 +2,10 @@
 
 A section is a function that returns batches. A batch is a list of cases that alternate in every
 round, so that noise from the machine affects all of them alike.
+
+A round of writes on Ringfort is measured by work: it lasts from one compaction to the next, and so
+contains the 16 or so flushes between them. With the default write buffer, that takes millions of
+writes, so most sections scale the buffer down together with their data.
 """
 
 import dataclasses
@@ -10,9 +14,12 @@ import shutil
 VALUE_SIZE = 100
 KEY_SIZE = 16  # "key:" and 12 digits.
 CONNECTIONS = 50
+DEFAULT_WRITE_BUFFER = 32 << 20
 LOADS = (0.1, 0.25, 0.5, 0.75, 0.9)  # Fractions of the closed-loop capacity.
 VALUE_SIZES = (100, 1000, 10000, 100000)
 RINGFORT, REDIS, KVROCKS = "ringfort", "redis-server", "kvrocks"
+SMALL_KEYS = 100
+APPLICATIONS = {"BullMQ": ("bullmq_jobs.mjs", "node"), "Sidekiq": ("sidekiq_jobs.rb", "sidekiq")}  # Case and program.
 CACHED, BEYOND, COLD = "cached", "beyond the cache", "beyond the page cache"  # The variable of the section cache.
 
 TRANSFER = "redis.call('DECR',KEYS[1]);return(redis.call('INCR',KEYS[2]))"
@@ -29,6 +36,9 @@ COMMANDS = [
     ("LPUSH", "list:", "LPUSH __key__ __value__"),
     ("XADD", "stream:", "XADD __key__ * field __value__"),
 ]
+COMMON_COMMANDS = ("SET", "INCR", "LPUSH", "HSET", "EVAL, two keys")
+GROWING_COMMANDS = ("SADD", "ZADD", "LPUSH", "XADD")
+SCANS = ("KEYS *", "KEYS *999", "SCAN", "SCAN COUNT 1000", "SCAN MATCH *999 COUNT 1000")
 
 
 @dataclasses.dataclass(frozen=True)
@@ -38,6 +48,7 @@ class Instance:
     program: str
     role: str  # Distinguishes instances of one program.
     nodes: int = 3
+    write_buffer: int = 0  # Ringfort's write-buffer-bytes; 0 for the default.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -48,6 +59,7 @@ class Dataset:
     prefix: str = "key:"
     value_size: int = VALUE_SIZE
     command: str = ""  # The template that creates a key, if it is not a plain SET.
+    is_fresh: bool = False  # Each round starts with absent keys instead, because its requests make them grow.
 
 
 @dataclasses.dataclass(frozen=True)
@@ -55,29 +67,69 @@ class Case:
     instance: Instance
     dataset: Dataset
     workload: str  # The name in the results.
-    arguments: tuple  # For `ringfort bench`.
+    arguments: tuple  # For the client.
+    client: str = "bench"  # `ringfort bench`, a "scan" of all keys, or an "application".
     x: object = None  # The value of the section's variable, such as the number of keys.
     cache_bytes: str = ""  # Empty for the default.
     cold: bool = False  # The system's files are dropped from the page cache throughout a round.
     load: float = 0  # For an open loop, the fraction of the rate that the same workload reached before.
     length: float = 1  # The duration of a round, as a multiple of --seconds.
+    writes: bool = False  # Many connections write as fast as they can.
+
+    @property
+    def is_by_work(self):
+        """Whether a round lasts until every node has finished a compaction, instead of a fixed time."""
+        return self.writes and self.instance.write_buffer > 0
 
 
-def pair(role):
-    return [Instance(RINGFORT, role), Instance(REDIS, role)]
+def pair(role, write_buffer=0, nodes_count=3):
+    return [Instance(RINGFORT, role, nodes_count, write_buffer), Instance(REDIS, role)]
 
 
 def strings(instances, dataset, pipelines, **more):
     """Return GET and SET cases for each pipeline depth and instance."""
-    return [Case(instance, dataset, f"{command} -P {depth}", ("--reads", reads, "--pipeline", depth), **more)
+    return [Case(instance, dataset, f"{command} -P {depth}", ("--reads", reads, "--pipeline", depth),
+                 writes=reads == 0, **more)
             for command, reads in (("GET", 100), ("SET", 0)) for depth in pipelines for instance in instances]
 
 
+def commands_on(instances, given, names, arguments=(), **more):
+    """Return the cases of some COMMANDS, on small keys that fit the cache."""
+    creators = {prefix: template for _, prefix, template in reversed(COMMANDS)}
+    return [Case(instance, Dataset(max(1, given.keys // 100), prefix, command=creators[prefix],
+                                   is_fresh=name in GROWING_COMMANDS),
+                 name, ("--command", template, *arguments), writes=not arguments and name != "HGET", **more)
+            for name, prefix, template in COMMANDS if name in names for instance in instances]
+
+
 def default(given):
-    """Default settings, beside every other system that is installed."""
-    peers = [Instance(program, "main") for program in ("valkey-server", KVROCKS)
+    """GET and SET, beside every other system that is installed."""
+    peers = [Instance(program, "strings") for program in ("valkey-server", KVROCKS)
              if shutil.which(program) and not given.no_peers]
-    return [strings(pair("main") + peers, Dataset(given.keys), (16, 1))]
+    return [strings(pair("strings", given.write_buffer) + peers, Dataset(max(1, given.keys // 10)), (16, 1))]
+
+
+def sequential(given):
+    """The time per request of one client, which waits for each reply."""
+    return [commands_on(pair("sequential"), given, COMMON_COMMANDS, ("--connections", 1), length=0.5)]
+
+
+def commands(given):
+    """The CPU time of the same requests from 50 clients."""
+    return [commands_on(pair("commands", given.write_buffer // 2), given, COMMON_COMMANDS)]
+
+
+def scans(given):
+    """The time of KEYS and of a full SCAN, with few keys and with many."""
+    return [[Case(instance, Dataset(count), name, tuple(name.split()), client="scan", x=count, length=0.1)
+             for name in SCANS for instance in pair("scans")]
+            for count in sorted({SMALL_KEYS, max(1, given.keys // 10)})]
+
+
+def apps(given):
+    """Jobs per second of the job queues in tests/apps that are installed."""
+    return [[Case(instance, Dataset(0), name, (script, max(1, round(500 * given.seconds))), client="application", length=3)
+             for name, (script, program) in APPLICATIONS.items() if shutil.which(program) for instance in pair("apps")]]
 
 
 def cache(given):
@@ -86,8 +138,8 @@ def cache(given):
     small = [Instance(RINGFORT, "cache")]
     if shutil.which(KVROCKS) and not given.no_peers:
         small.append(Instance(KVROCKS, "cache", 1))
-    more = {"cache_bytes": size, "length": 0.5}
-    cached = strings([Instance(RINGFORT, "main")], dataset, (16, 1), x=CACHED, length=0.5)
+    more = {"cache_bytes": size, "length": 2}
+    cached = strings([Instance(RINGFORT, "main")], dataset, (16, 1), x=CACHED, length=2)
     beyond = strings(small, dataset, (16, 1), x=BEYOND, **more)
     cold = [case for case in strings(small, dataset, (1,), x=COLD, cold=True, **more) if "GET" in case.workload]
     # A cold round would leave the page cache empty for the others, so those rounds come last.
@@ -104,33 +156,36 @@ def latency(given):
 
 
 def types(given):
-    """Transactions and the data types, on keys that exist and fit the cache."""
-    creators = {prefix: template for _, prefix, template in reversed(COMMANDS)}
-    count = max(1, given.keys // 100)
-    return [[Case(instance, Dataset(count, prefix, command=creators[prefix]), name, ("--command", template))
-             for name, prefix, template in COMMANDS for instance in pair("small")]]
+    """The CPU time of more data types and of MULTI."""
+    names = ["SET", *(name for name, _, _ in COMMANDS if name not in COMMON_COMMANDS)]
+    return [commands_on(pair("types", given.write_buffer // 2), given, names)]
 
 
 def values(given):
     """The cost against the value size. Large values have fewer keys, so that all fit the cache."""
     def dataset(size):
         count = max(1, min(given.keys // 10, given.keys * VALUE_SIZE // size))
-        return Dataset(count, "key:" if size == VALUE_SIZE else f"{size}:", size)
-    return [[case for size in VALUE_SIZES for case in strings(pair("small"), dataset(size), (1,), x=size)]]
+        return Dataset(count, value_size=size)
+
+    def instances(size):
+        return pair(f"values of {size}", min(given.write_buffer * size // VALUE_SIZE, DEFAULT_WRITE_BUFFER))
+    return [strings(instances(size), dataset(size), (1,), x=size) for size in VALUE_SIZES]
 
 
 def nodes(given):
     """The cost against the number of nodes."""
-    return [strings([Instance(RINGFORT, "small", count), Instance(REDIS, "small")],
-                    Dataset(max(1, given.keys // 10)), (1,), x=count) for count in given.nodes]
+    return [strings(pair("nodes", given.write_buffer, count), Dataset(max(1, given.keys // 10)), (1,), x=count)
+            for count in given.nodes]
 
 
 def keys(given):
-    """The cost against the number of keys. The systems of the first section grow to the largest size."""
+    """The cost against the number of keys. The systems of earlier sections grow to the largest size."""
     counts = sorted({max(1, given.keys // 10), given.keys, given.max_keys})
-    return [strings(pair("few keys" if count < given.keys else "main"), Dataset(count), (16,), x=count)
+    return [strings(pair("few keys" if count < given.keys else "main"), Dataset(count), (16,), x=count, length=5)
             for count in counts]
 
 
 # The sections run in this order. `keys` is last because it grows the data that the others use.
-SECTIONS = {section.__name__: section for section in (default, cache, latency, nodes, types, values, keys)}
+SECTIONS = {section.__name__: section for section in
+            (default, sequential, commands, scans, apps, cache, latency, nodes, types, values, keys)}
+TARGET_SECTIONS = ("default", "sequential", "commands", "scans", "apps")

@@ -1,10 +1,17 @@
 """Formats the results of each section as Markdown, and compares them with the targets."""
 
-from .sections import BEYOND, CACHED, COLD, KVROCKS, REDIS, RINGFORT
+from .sections import APPLICATIONS, BEYOND, CACHED, COLD, CONNECTIONS, KVROCKS, REDIS, RINGFORT, SCANS
 
-# The largest acceptable CPU time of Ringfort, as a multiple of redis-server's in the same run.
+# The figure of the sections that are not about CPU time.
+FIGURES = {"sequential": "time_us", "scans": "time_us", "apps": "rate"}
+# The limit of a section's figure for Ringfort, as a multiple of redis-server's in the same run. It is a lower limit
+# for a rate, and otherwise an upper one. In a section with a variable, it applies at the largest value.
 TARGETS = {
-    "default": {"GET -P 16": 3.5, "GET -P 1": 2.2, "SET -P 16": 7, "SET -P 1": 4.5},
+    "default": {"GET -P 16": 3.5, "GET -P 1": 2.2, "SET -P 16": 6, "SET -P 1": 4.5},
+    "sequential": dict.fromkeys(("INCR", "LPUSH", "HSET"), 4),
+    "commands": dict.fromkeys(("INCR", "LPUSH", "HSET"), 7),
+    "scans": dict.fromkeys(SCANS, 8),
+    "apps": dict.fromkeys(APPLICATIONS, 0.4),
 }
 # With data ten times the cache: multiples of Kvrocks's GET, of a cached SET, and of the bytes that Kvrocks writes.
 GET_RATIO_MAX, SET_RATIO_MAX, WRITTEN_RATIO_MAX = 1.5, 2, 1.3
@@ -29,21 +36,59 @@ def table(header, rows):
     return "\n".join("| " + " | ".join(line) + " |" for line in lines)
 
 
-def multiple(run, system, workload, x=None):
-    return run.median(system, workload, x) / run.median(REDIS, workload, x)
+def multiple(run, system, workload, x=None, figure="cpu_us"):
+    return run.median(system, workload, x, figure) / max(run.median(REDIS, workload, x, figure), 1e-3)
 
 
-def cost(run, system, workload, x=None):
-    """Format the CPU time of a case, and its multiple of redis-server's."""
-    text = f"{number(run.median(system, workload, x))} µs"
-    return text if system == REDIS else f"{text} ({multiple(run, system, workload, x):.1f}×)"
+def amounts(values, figure):
+    """Format a value of a figure, or the two ends of a range, with the unit."""
+    scale, unit = (1, "/s") if figure == "rate" else (1000, " ms") if min(values) >= 10000 else (1, " µs")
+    return " to ".join(number(value / scale) for value in values) + unit
+
+
+def ratio_text(ratio):
+    return f"{ratio:.1f}" if ratio >= 0.5 else f"{ratio:.2f}"
+
+
+def cost(run, system, workload, x=None, figure="cpu_us"):
+    """Format the median of a case, and its multiple of redis-server's."""
+    text = amounts([run.median(system, workload, x, figure)], figure)
+    return text if system == REDIS else f"{text} ({ratio_text(multiple(run, system, workload, x, figure))}×)"
+
+
+def write_buffers(run):
+    """Name the values of write-buffer-bytes that differ from the default, or return an empty string."""
+    sizes = sorted({row["write_buffer"] for row in run.rows if "write_buffer" in row})
+    return ", ".join(f"{size / 2**20:g} MB" for size in sizes)
 
 
 def caption(run):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures["failed"] for row in run.rows for figures in row["rounds"])
-    return ("Medians of {rounds} rounds of {seconds:g} s on {machine} ({date}, commit {commit}).".format(**run.conditions)
+    return ("Medians of {rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, commit {commit}).".format(
+        **run.conditions) + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
             + (f" **{failed:,} requests failed.**" if failed else ""))
+
+
+def spread(name, run):
+    """Return a table of the lowest and highest rounds, and of the work that Ringfort's rounds contained."""
+    figure = FIGURES.get(name, "cpu_us")
+
+    def costs(system, row):
+        if system not in run.distinct("system"):
+            return ""
+        values = run.values(system, row["workload"], row["x"], figure)
+        return amounts([min(values), max(values)], figure)
+
+    def counts(row, count):
+        values = [figures[count] for figures in row["rounds"] if count in figures]
+        return " to ".join(f"{value:,}" for value in sorted({min(values), max(values)})) if values else ""
+
+    rows = [row for row in run.rows if row["system"] == RINGFORT]
+    work = [count for count in ("requests", "flushes", "compactions") if any(counts(row, count) for row in rows)]
+    return table(["Lowest and highest round", "Ringfort", REDIS, *[f"{count.capitalize()} per round" for count in work]], [
+        [f"`{row['workload']}`" + ("" if row["x"] is None else f" ({row['x']})"), costs(RINGFORT, row), costs(REDIS, row),
+         *[counts(row, count) for count in work]] for row in rows])
 
 
 def systems_table(run, cell):
@@ -53,26 +98,44 @@ def systems_table(run, cell):
         for system in run.distinct("system")])
 
 
-def summary(run):
-    """Return the table of default settings with a short caption, for the README."""
-    return (f"CPU time per operation over all server processes, with **default settings** and "
-            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
+def summary(runs):
+    """Return the README's table with a short caption."""
+    run = runs["default"]
+    # A column has a title, a section and a workload.
+    columns = [(workload, "default", workload) for workload in run.distinct("workload")]
+    more = [column for column in (("INCR, one client", "sequential", "INCR"), ("BullMQ jobs", "apps", "BullMQ"))
+            if column[1] in runs and column[2] in runs[column[1]].distinct("workload")]
+
+    def cell(system, _, name, workload):
+        is_measured = system in runs[name].distinct("system")
+        return cost(runs[name], system, workload, figure=FIGURES.get(name, "cpu_us")) if is_measured else ""
+
+    settings = (f"Each round of `SET` includes flushes and a compaction; to that end, `write-buffer-bytes` is "
+                f"{write_buffers(run)} in those columns. All other settings are the defaults. " if write_buffers(run) else
+                "All settings are the defaults. ")
+    return (f"`GET` and `SET` show the CPU time per operation over all server processes, with {CONNECTIONS} clients and "
+            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. {settings}"
+            + ("The single client shows the time that it waits for each reply. " if "sequential" in runs else "") +
             "[Benchmarks](docs/benchmarks.md) has more results, and `ringfort bench` measures your own cluster.\n\n"
-            + systems_table(run, lambda system, workload: cost(run, system, workload)))
+            + table(["", *[title for title, _, _ in columns + more]], [
+                [LABELS[system].format(**run.row(system)), *[cell(system, *column) for column in columns + more]]
+                for system in run.distinct("system")]))
 
 
 def default(run):
-    def rate(system, workload):
-        return f"{number(run.median(system, workload, figure='rate'))}/s"
-
-    def spread(system, workload):
-        costs = [figures["cpu_us"] for figures in run.row(system, workload)["rounds"]]
-        return f"{number(min(costs))} to {number(max(costs))} µs"
     return "\n\n".join([
         f"{run.rows[0]['keys']:,} keys. The default `cache-bytes` was {run.row(RINGFORT)['cache_bytes']} per node.",
         systems_table(run, lambda system, workload: cost(run, system, workload)),
-        "The lowest and the highest round:", systems_table(run, spread),
-        "Throughput, with the servers and the load generator on the same cores:", systems_table(run, rate)])
+        "Throughput, with the servers and the load generator on the same cores:",
+        systems_table(run, lambda system, workload: amounts([run.median(system, workload, figure="rate")], "rate"))])
+
+
+def beside_redis(run, title, figure):
+    """Return a table with one row per workload and value of the section's variable."""
+    return table([title, "Ringfort", REDIS], [
+        [f"`{row['workload']}`" + ("" if row["x"] is None else f", {row['x']:,} keys"),
+         *[cost(run, system, row["workload"], row["x"], figure) for system in (RINGFORT, REDIS)]]
+        for row in run.rows if row["system"] == RINGFORT])
 
 
 def by_variable(run, title):
@@ -130,6 +193,10 @@ def types(run):
 
 TABLES = {
     "default": default,
+    "sequential": lambda run: beside_redis(run, "Time per request", "time_us"),
+    "commands": types,
+    "scans": lambda run: beside_redis(run, "Time for all keys", "time_us"),
+    "apps": lambda run: beside_redis(run, "Jobs", "rate"),
     "cache": cache,
     "latency": latency,
     "types": types,
@@ -140,19 +207,23 @@ TABLES = {
 
 
 def verdicts(name, run):
-    """Return (description, measured ratio, limit) for each target of a section."""
+    """Return (description, measured ratio, limit, whether it is met) for each target of a section."""
+    figure, x = FIGURES.get(name, "cpu_us"), max(run.distinct("x"), default=None)
     if name == "latency":
-        p50, tail = (run.median(RINGFORT, "mix", 0.5, figure) for figure in ("p50", "p99.9"))
-        return [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
-    if name == "cache":
-        return cache_verdicts(run)
-    return [(f"{workload}, multiple of redis-server", multiple(run, RINGFORT, workload), limit)
-            for workload, limit in TARGETS.get(name, {}).items()]
+        p50, tail = (run.median(RINGFORT, "mix", 0.5, percentile) for percentile in ("p50", "p99.9"))
+        found = [("p99.9 / p50 at half of capacity", tail / max(p50, 1e-4), TAIL_RATIO_MAX)]
+    elif name == "cache":
+        found = cache_verdicts(run)
+    else:
+        found = [(f"`{workload}`, multiple of redis-server", multiple(run, RINGFORT, workload, x, figure), limit)
+                 for workload, limit in TARGETS.get(name, {}).items() if workload in run.distinct("workload")]
+    return [(text, ratio, limit, ratio >= limit if figure == "rate" else ratio <= limit) for text, ratio, limit in found]
 
 
 def section(name, run):
-    """Return the tables of a section, its targets and its caption."""
-    targets = [[text, f"{ratio:.1f}", f"{limit:g}", "met" if ratio <= limit else "**missed**"]
-               for text, ratio, limit in verdicts(name, run)]
-    parts = [TABLES[name](run), table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(run)]
+    """Return the tables of a section, the spread of its rounds, its targets and its caption."""
+    targets = [[text, ratio_text(ratio), f"{limit:g}", "met" if is_met else "**missed**"]
+               for text, ratio, limit, is_met in verdicts(name, run)]
+    parts = [TABLES[name](run), "" if name == "latency" else spread(name, run),
+             table(["Target", "Measured", "Limit", ""], targets) if targets else "", caption(run)]
     return "\n\n".join(filter(None, parts))
