@@ -1,5 +1,7 @@
 #include "base/glob.h"
 
+#include <string.h>
+
 static uint8_t fold(uint8_t byte, bool nocase)
 {
     return nocase && byte >= 'A' && byte <= 'Z' ? byte | 0x20 : byte;
@@ -109,6 +111,16 @@ static enum glob_result match(struct bytes pattern, struct bytes string, bool no
 enum glob_result glob_match(struct bytes pattern, struct bytes string, uint64_t *budget)
 {
     return match(pattern, string, false /* nocase */, budget);
+}
+
+struct bytes glob_literal_prefix(struct bytes pattern)
+{
+    size_t size = 0;
+
+    while (size < pattern.size && memchr("*?[\\", pattern.data[size], 4) == NULL) {
+        size++;
+    }
+    return (struct bytes){pattern.data, size};
 }
 
 bool glob_match_name(struct bytes pattern, const char *name)

@@ -49,6 +49,11 @@
     X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
     X(bulk_acks_outranked, 2, "a replica acknowledges a batch only if it outranks all versions")   \
     X(bulk_overwrites_live_write, 1, "a batch reads its keys again if one of them has changed")    \
+    /* Scans. */                                                                                   \
+    X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
+    X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \
+    X(scan_ahead_ignores_expiry, 5, "a key that a scan has read ahead is checked for expiry")      \
+    X(scan_trusts_one_replica, 5, "a key that only some replicas list is read with a quorum")      \
     /* Forwarding. */                                                                              \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \

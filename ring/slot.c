@@ -44,6 +44,11 @@ static struct bytes slot_tag(struct bytes key)
     return (struct bytes){open + 1, (size_t)(close - open - 1)};
 }
 
+bool slot_has_tag(struct bytes key)
+{
+    return slot_tag(key).size < key.size;
+}
+
 uint16_t slot_of(struct bytes key)
 {
     struct bytes tag = slot_tag(key);

@@ -13,6 +13,8 @@ enum { SLOTS_COUNT = 16384 };
  * between the first '{' and the next '}'. If that text is missing or empty, the whole key is
  * hashed. */
 uint16_t slot_of(struct bytes key);
+/* Return true if the key has a hash tag. All keys that begin with it then have its slot. */
+bool slot_has_tag(struct bytes key);
 /* Return whether the count is a power of two in 1..SLOTS_COUNT, as the functions below require. */
 bool slot_partitions_count_valid(uint32_t partitions_count);
 /* Return the partition that contains `slot`. */

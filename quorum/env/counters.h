@@ -151,6 +151,8 @@
     SAMPLED(cache_entries, quorum->vnode.store.cache.count, GAUGE, RINGFORT, NULL, \
         "Records in the record cache.") \
     STORED(records_read, COUNTER, RINGFORT, NULL, "Records read from the store individually.") \
+    STORED(scan_pages_read_ahead, COUNTER, RINGFORT, NULL, \
+        "Pages of SCAN and KEYS that this replica had begun to read before they were requested.") \
     STORED(records_scanned, COUNTER, RINGFORT, NULL, \
         "Records read from the store in range scans.") \
     SAMPLED(disk_reads_in_flight, quorum->vnode.store.loads_count, GAUGE, RINGFORT, \

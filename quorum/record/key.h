@@ -27,7 +27,8 @@ enum {
     KEY_DATABASE_DECISIONS = 255,
     KEY_DATABASE_ALL = 16,    /* The database of FLUSHALL's range tombstone. */
     KEY_DATABASE_TOKENS = 17, /* Holds the idempotency tokens of transactions. */
-    KEY_USER_MAX = 60 * 1024
+    KEY_USER_MAX = 60 * 1024,
+    KEY_PATTERN_MAX = 1024 /* The longest pattern that a scan sends to the replicas. */
 };
 
 struct key_parts {

@@ -380,7 +380,13 @@ MESSAGE(27, SCAN, scan, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(2, uint64_t, position)
     FIELD_NUMBER(3, uint64_t, position_end) /* Exclusive. */
     FIELD_NUMBER(4, uint32_t, count_max)
-    FIELD_NUMBER(5, uint8_t, database, .max = QUORUM_DATABASES - 1))
+    FIELD_NUMBER(5, uint8_t, database, .max = QUORUM_DATABASES - 1)
+    /* If not empty, a glob pattern. Keys that do not match it may be left out. */
+    FIELD_BYTES(6, pattern, .max = KEY_PATTERN_MAX)
+    FIELD_NUMBER(7, uint32_t, skipped_types) /* A bit for each enum value_type to leave out. */
+    /* If false, deleted keys and those of skipped types are listed as not live. */
+    FIELD_NUMBER(8, bool, omits_absent)
+    FIELD_NUMBER(9, bool, continues) /* A request for the next page is likely. */)
 
 /* SCAN: one page of keys. */
 MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
@@ -389,7 +395,8 @@ MESSAGE(28, SCAN_PAGE, scan_page, NO_KEY, EPOCH_ANY,
     /* If not empty, the page ends with this key, inside its first position. */
     FIELD_BYTES(2, last, .is_valid = is_key)
     FIELD_NUMBER(3, uint64_t, position_end) /* All keys before this position are listed. */
-    FIELD_LIST(4, message_listed, listed))
+    FIELD_LIST(4, message_listed, listed)
+    FIELD_NUMBER(5, uint32_t, skipped) /* About how many keys the filter has left out. */)
 
 /* DBSIZE: asks for the key counts of some partitions. */
 MESSAGE(29, COUNT, count, NO_KEY, EPOCH_ANY,

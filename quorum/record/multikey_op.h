@@ -12,7 +12,12 @@ struct list_query {
     uint64_t position;     /* The start: slot << 32 | hash. */
     uint64_t position_end; /* Exclusive; 16384 << 32 for all keys. */
     struct bytes after;    /* If not empty, skip the keys of `position` up to this stored key. */
-    uint32_t count_max;    /* The page may have a few more keys than this. */
+    uint32_t count_max;    /* The keys to examine. The page may have a few more keys than this. */
+    /* The replicas leave out most keys that do not match the glob pattern, unless that is empty, or
+     * whose enum value_type has a bit in `skipped_types`. The caller must filter the rest. */
+    struct bytes pattern;
+    uint32_t skipped_types;
+    bool continues; /* A query for the next page is likely, so the replicas may read ahead. */
     uint32_t timeout_ms;
     uint32_t enough_ms; /* After this time, any progress is returned; 0: half of the timeout. */
 };
@@ -26,6 +31,7 @@ struct list_result {
     const struct bytes *keys; /* The keys as clients know them. */
     const uint8_t *types;     /* The enum value_type of each key. */
     uint32_t keys_count;
+    uint64_t skipped_count; /* About how many keys the filter has left out. */
     uint64_t position_next; /* Equal to `position_end` when the range is complete. */
     /* Not empty if the first position has more keys than fit in a page (their hashes collide). The
      * result then has keys of that position only, and the next query passes this as `after`. */

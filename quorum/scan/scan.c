@@ -3,6 +3,7 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
@@ -12,6 +13,7 @@
 #include "quorum/record/message.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/record/replicas.h"
+#include "quorum/scan/listing.h"
 #include "quorum/scan/scan_replica.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
@@ -19,12 +21,22 @@
 
 #include <stdlib.h>
 
-/* One replica's response for the current page. */
+enum {
+    VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
+    PARTS_MAX = 16,                    /* Pages in flight for one request. */
+    PARTS_AHEAD_MAX = 64,              /* The same for all requests, beyond the first of each. */
+    RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
+    RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
+    INDEX_BITS = 23, /* The token of a quorum read is a request's id and a candidate's index. */
+};
+
+/* One replica's response. */
 struct scan_page {
     bool received;
     uint64_t position_end; /* All keys before this position are listed. */
     const struct message_listed *listed;
     uint32_t count;
+    uint32_t skipped;
     struct bytes last; /* If not empty, the page ends with this key, inside its first position. */
 };
 
@@ -39,22 +51,13 @@ struct scan_candidate {
     bool accepted;        /* The key belongs in the result. */
 };
 
-struct scan_request {
-    struct pending_request pending; /* Each page has its own id. */
-    struct callback waiter;
-    struct list_query query;
-    struct arena arena;      /* Freed when the request ends. */
-    struct arena page_arena; /* Reset for each page. */
-    uint64_t start_ns;
-    uint64_t enough_ns; /* After this time, a partial result is returned. */
-
-    /* The result so far. */
-    uint64_t position; /* All keys before this position are in `keys`. */
-    struct bytes *keys;
-    uint8_t *types; /* The enum value_type of each key. */
-    uint32_t keys_count, keys_capacity;
-    size_t keys_bytes;
-    struct bytes last; /* The lowest `last` of the replicas' pages. */
+/* A range of positions that has the same replicas, and its page in flight. */
+struct scan_part {
+    struct pending_request pending; /* Each attempt has its own id. The request has the deadline. */
+    struct scan_request *request;
+    struct list link;
+    struct arena arena; /* Reset for each page. */
+    uint64_t position, limit;
 
     /* The current page. */
     uint64_t position_end;
@@ -62,13 +65,12 @@ struct scan_request {
     unsigned targets_count;
     uint32_t joining; /* Bit i: target i is a joining replica. */
     struct scan_page pages[QUORUM_REPLICAS_MAX];
-    struct scan_candidate *candidates;
-    uint32_t candidates_count;
-    uint32_t verifying;   /* The number of quorum reads in flight. */
-    uint32_t verify_next; /* The index of the next candidate to verify. */
+    bool is_complete;     /* All targets have responded, or the part has failed. */
+    enum outcome outcome; /* Not OUTCOME_DONE if it has failed. */
+    unsigned needed;      /* The number of targets that it needs. */
 
     /* Retries. */
-    bool awaits_retry;    /* The request restarts the page when it wakes. */
+    bool awaits_retry;    /* The part restarts its page when it wakes. */
     uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
     uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */
@@ -76,99 +78,164 @@ struct scan_request {
     bool unreadable; /* One of them could not read it. */
 };
 
+struct scan_request {
+    struct pending_request pending;
+    struct callback waiter;
+    struct list_query query;
+    struct arena arena; /* Freed when the request ends. */
+    uint64_t start_ns;
+    uint64_t enough_ns;   /* After this time, a partial result is returned. */
+    uint16_t slow_member; /* That of the latest part that had one. New parts inherit it. */
+
+    /* The result so far. */
+    uint64_t position; /* All keys before this position are in `keys`. */
+    struct bytes *keys;
+    uint8_t *types; /* The enum value_type of each key. */
+    uint32_t keys_count, keys_capacity;
+    size_t keys_bytes;
+    uint64_t skipped_count;
+    struct bytes last; /* The lowest `last` of the replicas' pages. */
+
+    /* Consecutive parts, from `position` to `planned`. */
+    struct list parts;
+    uint32_t parts_count;
+    uint64_t planned;
+
+    /* The page of the first part, once it is complete. */
+    uint64_t position_end;
+    struct scan_candidate *candidates;
+    uint32_t candidates_count;
+    uint32_t verifying;   /* The number of quorum reads in flight. */
+    uint32_t verify_next; /* The index of the next candidate to verify. */
+};
+
+static const struct pending_kind REQUEST, PART;
+
+static void advance(struct key_scans *scans, struct scan_request *request);
+static void page_verify(struct key_scans *scans, struct scan_request *request);
+
+/* -- Choosing replicas. */
+
 static unsigned read_quorum(const struct replica_set *set, unsigned r)
 {
     return r == 0 ? set->r : MIN(r, (unsigned)set->count);
 }
 
 /* Return true if `member` has refused the partition, or was too slow. */
-static bool is_excluded(const struct scan_request *request, uint16_t partition, uint16_t member)
+static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16_t member)
 {
-    if (request->slow_member == member) {
+    if (part->slow_member == member) {
         return true;
     }
-    for (unsigned i = 0; i < request->refusers_count && request->refused == partition; i++) {
-        if (request->refusers[i] == member) {
+    for (unsigned i = 0; i < part->refusers_count && part->refused == partition; i++) {
+        if (part->refusers[i] == member) {
             return true;
         }
     }
     return false;
 }
 
-/* Set `request->targets` to R ready replicas of the partition that have not refused. While the
+/* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
+ * snitch_choose, this node comes first and slow ones last. The order of the others is the same for
+ * all partitions, so that a scan stays with the replicas that have read ahead for it. */
+static unsigned choose_members(const struct env *env, uint16_t partition, uint32_t able,
+                               unsigned wanted, uint16_t *members)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t slow = snitch_slow_replicas(env, partition, able);
+    unsigned count = 0;
+
+    for (; count < wanted && able != 0; count++) {
+        uint32_t best = UINT32_MAX, chosen = 0;
+        for (unsigned i = 0; i < replicas->count; i++) {
+            uint32_t rank = (uint16_t)(env->options.self - replicas->members[i]);
+            rank |= rank != 0 ? (slow >> i & 1) << 16 : 0;
+            if ((able >> i & 1) != 0 && rank < best) {
+                best = rank;
+                chosen = i;
+            }
+        }
+        members[count] = replicas->members[chosen];
+        able &= ~(1U << chosen);
+    }
+    return count;
+}
+
+/* Set `part->targets` to R ready replicas of the partition that have not refused. While the
  * partition moves, R of each set are chosen, with as much overlap as possible. Return the number of
  * replicas that are missing. */
-static unsigned key_scan_choose_targets(struct key_scans *scans, struct scan_request *request,
-                                        uint16_t partition)
+static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, uint16_t partition)
 {
     struct env *env = scans->env;
     const struct replica_list *replicas = &env->replicas[partition];
     const struct replica_sets *sets = &env->replica_sets[partition];
-    unsigned r_new = read_quorum(&sets->new, request->query.r),
-             r_old = read_quorum(&sets->old, request->query.r);
+    unsigned r_new = read_quorum(&sets->new, part->request->query.r),
+             r_old = read_quorum(&sets->old, part->request->query.r);
     uint32_t usable = 0, old = replicas->old, new = replicas->new;
 
     ASSERT(partition < env->options.partitions_count);
     for (unsigned i = 0; i < replicas->count; i++) {
         bool ready = replica_is_ready(scans->vnodes, partition, i) &&
-                     !is_excluded(request, partition, replicas->members[i]);
+                     !is_excluded(part, partition, replicas->members[i]);
         usable |= (uint32_t)ready << i;
     }
-    request->joining = 0;
+    part->joining = 0;
     if (old == 0) {
-        request->targets_count = snitch_choose(env, partition, usable, r_new, request->targets);
-        return r_new - request->targets_count;
+        part->targets_count = choose_members(env, partition, usable, r_new, part->targets);
+        return r_new - part->targets_count;
     }
     unsigned both =
-        snitch_choose(env, partition, usable & old & new, MAX(r_old, r_new), request->targets);
+        choose_members(env, partition, usable & old & new, MAX(r_old, r_new), part->targets);
     unsigned missing_old = r_old - MIN(r_old, both), missing_new = r_new - MIN(r_new, both);
     unsigned old_only =
-        snitch_choose(env, partition, usable & old & ~new, missing_old, request->targets + both);
-    unsigned joining = snitch_choose(env, partition, usable & new & ~old, missing_new,
-                                     request->targets + both + old_only);
-    request->targets_count = both + old_only + joining;
-    ASSERT(request->targets_count <= QUORUM_REPLICAS_MAX);
-    request->joining = ((1U << joining) - 1) << (both + old_only);
+        choose_members(env, partition, usable & old & ~new, missing_old, part->targets + both);
+    unsigned joining = choose_members(env, partition, usable & new & ~old, missing_new,
+                                      part->targets + both + old_only);
+    part->targets_count = both + old_only + joining;
+    ASSERT(part->targets_count <= QUORUM_REPLICAS_MAX);
+    part->joining = ((1U << joining) - 1) << (both + old_only);
     return missing_old - old_only + missing_new - joining;
 }
 
 /* Return true if the targets are also a read quorum of `partition`, with the same ones joining. */
-static bool key_scan_targets_cover(const struct key_scans *scans,
-                                   const struct scan_request *request, uint16_t partition)
+static bool targets_cover(const struct key_scans *scans, const struct scan_part *part,
+                          uint16_t partition)
 {
     const struct env *env = scans->env;
     const struct replica_list *replicas = &env->replicas[partition];
     const struct replica_sets *sets = &env->replica_sets[partition];
     unsigned old = 0, new = 0;
 
-    ASSERT(request->targets_count > 0);
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        int replica = replica_index(env, partition, request->targets[i]);
+    ASSERT(part->targets_count > 0);
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        int replica = replica_index(env, partition, part->targets[i]);
         if (replica < 0 || !replica_is_ready(scans->vnodes, partition, (unsigned)replica) ||
-            replica_is_joining(env, partition, (unsigned)replica) != (request->joining >> i & 1)) {
+            replica_is_joining(env, partition, (unsigned)replica) != (part->joining >> i & 1)) {
             return false;
         }
         old += replicas->old >> replica & 1;
         new += replicas->new >> replica & 1;
     }
-    return old >= read_quorum(&sets->old, request->query.r) &&
-           new >= read_quorum(&sets->new, request->query.r);
+    return old >= read_quorum(&sets->old, part->request->query.r) &&
+           new >= read_quorum(&sets->new, part->request->query.r);
 }
 
-enum {
-    VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
-    RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
-    RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
-    INDEX_BITS = 23, /* The token of a quorum read is a page's id and a candidate's index. */
-};
-
-static const struct pending_kind SCAN;
-
-static void page_verify(struct key_scans *scans, struct scan_request *request);
+/* -- Requests and their parts. */
 
 static struct scan_request *request_of(struct pending_request *pending)
 {
     return CONTAINER_OF(pending, struct scan_request, pending);
+}
+
+static struct scan_part *part_of(struct pending_request *pending)
+{
+    return CONTAINER_OF(pending, struct scan_part, pending);
+}
+
+static struct scan_part *first_part(const struct scan_request *request)
+{
+    ASSERT(request->parts_count > 0);
+    return CONTAINER_OF(request->parts.next, struct scan_part, link);
 }
 
 void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
@@ -182,7 +249,7 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .intents = &layer->intents,
         .coordinator = coordinator,
     };
-    map_init(&scans->local_scans);
+    local_scans_init(scans);
 }
 
 static uint64_t time_left_ns(const struct env *env, const struct scan_request *request)
@@ -190,11 +257,30 @@ static uint64_t time_left_ns(const struct env *env, const struct scan_request *r
     return request->pending.deadline_ns - MIN(env->now.ns, request->pending.deadline_ns);
 }
 
+/* Return the number of keys that the request has yet to examine. */
+static uint32_t keys_left(const struct scan_request *request)
+{
+    uint64_t examined = request->keys_count + request->skipped_count;
+
+    return request->query.count_max - (uint32_t)MIN(examined, (uint64_t)request->query.count_max);
+}
+
+static void part_free(struct key_scans *scans, struct scan_part *part)
+{
+    scans->parts_ahead -= --part->request->parts_count > 0;
+    pending_remove(scans->env, &part->pending);
+    list_remove(&part->link);
+    arena_release(&part->arena);
+    mem_free(part);
+}
+
 static void scan_request_free(struct key_scans *scans, struct scan_request *request)
 {
+    LIST_FOR_SAFE (link, next, &request->parts) {
+        part_free(scans, CONTAINER_OF(link, struct scan_part, link));
+    }
     pending_remove(scans->env, &request->pending);
     arena_release(&request->arena);
-    arena_release(&request->page_arena);
     mem_free(request->keys);
     mem_free(request->types);
     mem_free(request);
@@ -202,20 +288,17 @@ static void scan_request_free(struct key_scans *scans, struct scan_request *requ
 
 void key_scans_release(struct key_scans *scans)
 {
-    struct pending_iterator all = pending_iterate(scans->env, &SCAN);
+    struct pending_iterator all = pending_iterate(scans->env, &REQUEST);
 
     for (struct pending_request *pending; (pending = pending_next(scans->env, &all)) != NULL;) {
         scan_request_free(scans, request_of(pending));
     }
-    MAP_FOR (i, &scans->local_scans) {
-        mem_free(scans->local_scans.slots[i].value);
-    }
-    map_release(&scans->local_scans);
+    local_scans_release(scans);
 }
 
 bool key_scans_is_idle(const struct key_scans *scans)
 {
-    return pending_first(scans->env, &SCAN) == NULL && scans->local_scans.count == 0;
+    return pending_first(scans->env, &REQUEST) == NULL && scans->reads.count == 0;
 }
 
 static void finish(struct key_scans *scans, struct scan_request *request, enum outcome outcome,
@@ -231,6 +314,7 @@ static void finish(struct key_scans *scans, struct scan_request *request, enum o
         .keys = request->keys,
         .types = request->types,
         .keys_count = request->keys_count,
+        .skipped_count = request->skipped_count,
         .position_next = request->position,
         .after = request->last,
     };
@@ -239,120 +323,155 @@ static void finish(struct key_scans *scans, struct scan_request *request, enum o
     scan_request_free(scans, request);
 }
 
-static struct scan_request *scan_request_new(struct key_scans *scans, uint32_t timeout_ms,
-                                             struct callback waiter)
-{
-    struct env *env = scans->env;
-    struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
-
-    request->waiter = waiter;
-    request->refused = UINT32_MAX;
-    request->slow_member = QUORUM_MEMBER_NONE;
-    arena_init(&request->arena, 4096);
-    arena_init(&request->page_arena, 4096);
-    request->start_ns = env->now.ns;
-    pending_add(env, &request->pending, &SCAN, scans, env->now.ns + (uint64_t)timeout_ms * 1000000);
-    return request;
-}
-
 /* -- Requesting a page. */
 
-static void send_to_targets(struct key_scans *scans, struct scan_request *request)
+static void send_to_targets(struct key_scans *scans, struct scan_part *part)
 {
+    const struct list_query *query = &part->request->query;
     struct message message = {
         .type = MESSAGE_SCAN,
-        .partition = key_scan_newest_partition(scans, request->position, request->position_end),
-        .request = request->pending.id,
-        .scan.database = request->query.database,
-        .scan.position = request->position,
-        .scan.position_end = request->position_end,
-        .scan.after =
-            request->position == request->query.position ? request->query.after : (struct bytes){0},
-        .scan.count_max =
-            request->query.count_max - MIN(request->keys_count, request->query.count_max - 1),
+        .partition = key_scan_newest_partition(scans, part->position, part->position_end),
+        .request = part->pending.id,
+        .scan.database = query->database,
+        .scan.position = part->position,
+        .scan.position_end = part->position_end,
+        .scan.after = part->position == query->position ? query->after : (struct bytes){0},
+        .scan.count_max = MAX(keys_left(part->request), 1U),
+        .scan.pattern = query->pattern,
+        .scan.skipped_types = query->skipped_types,
+        .scan.continues = query->continues,
     };
 
-    ASSERT(request->targets_count > 0);
-    ASSERT(request->position < request->position_end);
-    ASSERT(request->query.count_max > 0);
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        if (request->targets[i] == scans->env->options.self) {
+    ASSERT(part->targets_count > 0);
+    ASSERT(part->position < part->position_end);
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        message.scan.omits_absent = (part->joining >> i & 1) == 0;
+        if (part->targets[i] == scans->env->options.self) {
             key_scan_read_page(scans, QUORUM_MEMBER_NONE, &message);
         } else {
-            send_message(scans->env, request->targets[i], &message);
+            send_message(scans->env, part->targets[i], &message);
         }
     }
 }
 
 /* Too few replicas can list the partition. If some have only refused, all are tried again later.
- * Otherwise the request fails. */
-static void retry_or_fail(struct key_scans *scans, struct scan_request *request, unsigned needed)
+ * Otherwise the part fails. */
+static void retry_or_fail(struct key_scans *scans, struct scan_part *part)
 {
-    ASSERT(request->targets_count < needed);
-    if (request->refusers_count == 0 || request->unreadable) {
-        finish(scans, request, request->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM, needed,
-               request->targets_count);
+    ASSERT(part->targets_count < part->needed);
+    if (part->refusers_count == 0 || part->unreadable) {
+        part->outcome = part->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM;
+        part->is_complete = true;
         return;
     }
-    request->refusers_count = 0;
-    request->targets_count = needed; /* A timeout reports this number. */
-    request->awaits_retry = true;
-    pending_wake_at(scans->env, &request->pending,
+    part->refusers_count = 0;
+    part->awaits_retry = true;
+    pending_wake_at(scans->env, &part->pending,
                     scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000);
 }
 
-/* Start the next page, or finish the request. A slow request, such as one over many deleted keys,
- * finishes early, and the client continues from the returned position. */
-static void next_page(struct key_scans *scans, struct scan_request *request)
+/* Request the page at the part's position, in place of any other. The part may fail at once. */
+static void page_start(struct key_scans *scans, struct scan_part *part)
 {
     uint32_t partitions = scans->env->options.partitions_count;
-    bool late =
-        request->position > request->query.position && scans->env->now.ns > request->enough_ns;
-
-    if (late || request->position >= request->query.position_end ||
-        request->keys_count >= request->query.count_max || request->keys_bytes >= RESULT_SIZE_MAX) {
-        finish(scans, request, OUTCOME_DONE, 0, 0);
-        return;
-    }
-    uint32_t partition = slot_partition((uint16_t)(request->position >> 32), partitions);
-    pending_renumber(scans->env, &request->pending);
-    pending_wake_at(scans->env, &request->pending, UINT64_MAX);
-    request->awaits_retry = false;
-    unsigned missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
-    if (missing > 0 && request->slow_member != QUORUM_MEMBER_NONE) {
-        request->slow_member = QUORUM_MEMBER_NONE; /* The slow replica is needed. */
-        missing = key_scan_choose_targets(scans, request, (uint16_t)partition);
-    }
-    if (missing > 0) {
-        retry_or_fail(scans, request, request->targets_count + missing);
-        return;
-    }
+    uint32_t partition = slot_partition((uint16_t)(part->position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((part->limit - 1) >> 32), partitions);
     uint32_t end = partition + 1;
-    while (end < partitions && partition != request->refused && end != request->refused &&
-           key_scan_targets_cover(scans, request, (uint16_t)end)) {
+
+    pending_renumber(scans->env, &part->pending);
+    pending_wake_at(scans->env, &part->pending, UINT64_MAX);
+    part->awaits_retry = part->is_complete = false;
+    unsigned missing = choose_targets(scans, part, (uint16_t)partition);
+    if (missing > 0 && part->slow_member != QUORUM_MEMBER_NONE) {
+        part->slow_member = QUORUM_MEMBER_NONE; /* The slow replica is needed. */
+        missing = choose_targets(scans, part, (uint16_t)partition);
+    }
+    while (missing == 0 && end <= last && partition != part->refused && end != part->refused &&
+           targets_cover(scans, part, (uint16_t)end)) {
         end++;
     }
-    uint64_t slot_end = (uint64_t)end * (SLOTS_COUNT / partitions);
-    request->position_end = MIN(slot_end << 32, request->query.position_end);
-    arena_reset(&request->page_arena);
-    request->candidates_count = request->verifying = request->verify_next = 0;
+    part->position_end = MIN((uint64_t)end * (SLOTS_COUNT / partitions) << 32, part->limit);
+    part->needed = part->targets_count + missing;
+    arena_reset(&part->arena);
     for (unsigned i = 0; i < QUORUM_REPLICAS_MAX; i++) {
-        request->pages[i] = (struct scan_page){0};
+        part->pages[i] = (struct scan_page){0};
     }
-    send_to_targets(scans, request);
+    if (missing > 0) {
+        retry_or_fail(scans, part);
+    } else {
+        send_to_targets(scans, part);
+    }
+}
+
+/* Append a part for the longest range that has the same replicas, and request its first page. */
+static void part_start(struct key_scans *scans, struct scan_request *request)
+{
+    struct scan_part *part = mem_alloc_zero(1, sizeof(*part));
+
+    part->request = request;
+    part->position = request->planned;
+    part->limit = request->query.position_end;
+    part->outcome = OUTCOME_DONE;
+    part->refused = UINT32_MAX;
+    part->slow_member = request->slow_member;
+    arena_init(&part->arena, 4096);
+    list_push_back(&request->parts, &part->link);
+    scans->parts_ahead += request->parts_count++ > 0;
+    pending_add(scans->env, &part->pending, &PART, scans, UINT64_MAX);
+    page_start(scans, part);
+    request->planned = part->limit = part->position_end;
+}
+
+/* Return true if the parts in flight probably have too few keys, at the density seen so far. */
+static bool wants_part(const struct key_scans *scans, const struct scan_request *request)
+{
+    uint64_t examined = request->query.count_max - keys_left(request);
+    uint64_t slots_done = (request->position - request->query.position) >> 32;
+    uint64_t slots_planned = (request->planned - request->position) >> 32;
+
+    return request->parts_count == 0 ||
+           (request->planned < request->query.position_end && request->parts_count < PARTS_MAX &&
+            scans->parts_ahead < PARTS_AHEAD_MAX &&
+            (examined + 1) * slots_planned < keys_left(request) * slots_done);
+}
+
+/* Return true if the result is large enough. A slow request, such as one over many deleted keys,
+ * ends early, and the client continues from the returned position. */
+static bool has_enough(const struct key_scans *scans, const struct scan_request *request)
+{
+    bool is_late =
+        request->position > request->query.position && scans->env->now.ns > request->enough_ns;
+
+    return is_late || request->position >= request->query.position_end || keys_left(request) == 0 ||
+           request->keys_bytes >= RESULT_SIZE_MAX;
 }
 
 void key_scan_start(struct key_scans *scans, const struct list_query *query, struct callback waiter)
 {
-    struct scan_request *request = scan_request_new(scans, query->timeout_ms, waiter);
+    struct env *env = scans->env;
+    struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
+    bool sends_pattern = query->pattern.size <= KEY_PATTERN_MAX;
+
+    arena_init(&request->arena, 4096);
+    list_init(&request->parts);
+    request->waiter = waiter;
     request->query = *query;
     request->query.after = arena_copy_bytes(&request->arena, query->after);
+    request->query.pattern =
+        sends_pattern ? arena_copy_bytes(&request->arena, query->pattern) : (struct bytes){0};
     request->query.count_max = MAX(query->count_max, 1U);
-    request->position = query->position;
-    request->enough_ns =
-        scans->env->now.ns +
-        (query->enough_ms != 0 ? query->enough_ms * 1000000ULL : query->timeout_ms * 500000ULL);
-    next_page(scans, request);
+    request->position = request->planned = query->position;
+    request->slow_member = QUORUM_MEMBER_NONE;
+    request->start_ns = env->now.ns;
+    request->enough_ns = env->now.ns + (query->enough_ms != 0 ? query->enough_ms * 1000000ULL
+                                                              : query->timeout_ms * 500000ULL);
+    pending_add(env, &request->pending, &REQUEST, scans,
+                env->now.ns + (uint64_t)query->timeout_ms * 1000000);
+    if (has_enough(scans, request)) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+    } else {
+        advance(scans, request);
+    }
 }
 
 /* -- Merging a page. */
@@ -384,17 +503,26 @@ static void page_end(struct key_scans *scans, struct scan_request *request)
         return;
     }
     request->position = request->position_end;
-    next_page(scans, request);
+    request->candidates_count = request->verify_next = 0;
+    if (has_enough(scans, request)) {
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    struct scan_part *part = first_part(request);
+    part->position = request->position;
+    if (part->position < part->limit) {
+        page_start(scans, part);
+    } else {
+        part_free(scans, part);
+    }
+    advance(scans, request);
 }
 
-/* Shorten a slow page, so that it ends before the first key that has not been verified. Keys with
- * the same position stay together. */
-static void page_shorten(struct scan_request *request)
+/* Shorten the page, so that it ends before the candidate with the index `next`, if there is one.
+ * Keys with the same position stay together. */
+static void page_shorten(struct scan_request *request, uint32_t next)
 {
-    uint32_t next = request->verify_next;
-
-    ASSERT(next <= request->candidates_count);
-    if (next == request->candidates_count ||
+    if (next >= request->candidates_count ||
         request->candidates[next].position == request->position) {
         return;
     }
@@ -402,7 +530,8 @@ static void page_shorten(struct scan_request *request)
     while (next > 0 && request->candidates[next - 1].position == request->position_end) {
         next--;
     }
-    request->candidates_count = request->verify_next = next;
+    request->candidates_count = next;
+    request->verify_next = MIN(request->verify_next, next);
 }
 
 static void on_verified(void *context, uint64_t token, const void *answer)
@@ -411,7 +540,7 @@ static void on_verified(void *context, uint64_t token, const void *answer)
     struct key_scans *scans = context;
     uint64_t newest = scans->env->id_last; /* It supplies the high bits that the token lacks. */
     uint64_t age = (newest - (token >> INDEX_BITS)) & UINT64_MAX >> INDEX_BITS;
-    struct pending_request *pending = pending_find(scans->env, &SCAN, newest - age);
+    struct pending_request *pending = pending_find(scans->env, &REQUEST, newest - age);
     uint32_t index = token & ((1U << INDEX_BITS) - 1);
 
     if (pending == NULL) {
@@ -440,7 +569,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
 
     ASSERT(request->verifying == 0);
     if (request->verify_next > 0 && env->now.ns > request->enough_ns) {
-        page_shorten(request);
+        page_shorten(request, request->verify_next);
     }
     request->verifying++; /* Keeps an immediate result from ending the page during the loop. */
     while (request->verify_next < request->candidates_count &&
@@ -460,7 +589,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         request->verifying++;
         coordinator_start(scans->coordinator, &op,
                           (struct callback){on_verified, scans, id << INDEX_BITS | index});
-        if (pending_find(env, &SCAN, id) == NULL) {
+        if (pending_find(env, &REQUEST, id) == NULL) {
             return;
         }
     }
@@ -480,47 +609,36 @@ static int candidate_compare(const void *a, const void *b)
 }
 
 /* Return true if every replica's page reaches this key. */
-static bool page_covers(struct scan_request *request, const struct message_listed *item)
+static bool page_covers(const struct scan_request *request, struct scan_part *part,
+                        const struct message_listed *item)
 {
     if (request->last.size == 0) {
         return item->position < request->position_end && item->position >= request->position;
     }
     return item->position == request->position &&
-           bytes_compare(key_encode(&request->page_arena, request->query.database, item->user),
+           bytes_compare(key_encode(&part->arena, request->query.database, item->user),
                          request->last) <= 0;
 }
 
-/* Merge the pages of all targets, up to the end of the shortest one. */
-static void page_merge(struct key_scans *scans, struct scan_request *request)
+/* Make one candidate of each key that a target has listed, and accept those that need no read. */
+static void collect_candidates(struct scan_request *request, struct scan_part *part)
 {
     uint32_t total = 0, kept = 0;
 
-    ASSERT(request->candidates_count == 0);
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        ASSERT(request->pages[i].received);
-        total += request->pages[i].count;
-        request->position_end = MIN(request->position_end, request->pages[i].position_end);
-        struct bytes last = request->pages[i].last;
-        if (last.size > 0 && (request->last.size == 0 || bytes_compare(last, request->last) < 0)) {
-            request->last = last;
-        }
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        total += part->pages[i].count;
     }
-    if (request->last.size > 0 && request->position > request->query.position) {
-        request->last = (struct bytes){0}; /* The next query starts at the colliding keys. */
-        finish(scans, request, OUTCOME_DONE, 0, 0);
-        return;
-    }
-    request->candidates = ARENA_ARRAY(&request->page_arena, struct scan_candidate, total);
+    request->candidates = ARENA_ARRAY(&part->arena, struct scan_candidate, total);
     total = 0;
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        for (uint32_t j = 0; j < request->pages[i].count; j++) {
-            const struct message_listed *item = &request->pages[i].listed[j];
-            if (page_covers(request, item)) {
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        for (uint32_t j = 0; j < part->pages[i].count; j++) {
+            const struct message_listed *item = &part->pages[i].listed[j];
+            if (page_covers(request, part, item)) {
                 request->candidates[total++] = (struct scan_candidate){
                     .user = item->user,
                     .position = item->position,
                     .live = item->live,
-                    .full_copies = item->live && (request->joining >> i & 1) == 0,
+                    .full_copies = item->live && (part->joining >> i & 1) == 0,
                     .disputed = !item->live,
                     .type = item->type,
                 };
@@ -540,22 +658,89 @@ static void page_merge(struct key_scans *scans, struct scan_request *request)
         }
     }
     request->candidates_count = kept;
-    unsigned full_copies = request->targets_count - (unsigned)__builtin_popcount(request->joining);
+    unsigned full_copies = part->targets_count - (unsigned)__builtin_popcount(part->joining);
     for (uint32_t i = 0; i < kept; i++) {
         struct scan_candidate *candidate = &request->candidates[i];
-        candidate->accepted = candidate->full_copies >= full_copies && !candidate->disputed;
+        candidate->accepted =
+            (candidate->full_copies >= full_copies || MUTANT(scan_trusts_one_replica)) &&
+            !candidate->disputed;
     }
+}
+
+/* Merge the pages of all targets of the first part, up to the end of the shortest one. */
+static void page_merge(struct key_scans *scans, struct scan_request *request)
+{
+    struct scan_part *part = first_part(request);
+    uint32_t count_max = MAX(keys_left(request), (uint32_t)SCAN_COUNT_MIN) + LISTING_SLACK;
+    uint32_t skipped = UINT32_MAX;
+
+    ASSERT(request->candidates_count == 0);
+    request->position_end = part->position_end;
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        const struct scan_page *page = &part->pages[i];
+        ASSERT(page->received);
+        request->position_end = MIN(request->position_end, page->position_end);
+        skipped = (part->joining >> i & 1) != 0 ? skipped : MIN(skipped, page->skipped);
+        if (page->last.size > 0 &&
+            (request->last.size == 0 || bytes_compare(page->last, request->last) < 0)) {
+            request->last = page->last;
+        }
+    }
+    if (request->last.size > 0 && request->position > request->query.position) {
+        request->last = (struct bytes){0}; /* The next query starts at the colliding keys. */
+        finish(scans, request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    request->skipped_count += skipped;
+    collect_candidates(request, part);
+    page_shorten(request, count_max); /* Earlier parts may have supplied most of the result. */
     page_verify(scans, request);
 }
 
+/* Start the parts that the request needs, and merge the first one if it is complete. */
+static void advance(struct key_scans *scans, struct scan_request *request)
+{
+    ASSERT(request->verifying == 0);
+    while (wants_part(scans, request)) {
+        part_start(scans, request);
+    }
+    struct scan_part *part = first_part(request);
+    if (part->outcome != OUTCOME_DONE) {
+        finish(scans, request, part->outcome, part->needed, part->targets_count);
+    } else if (part->is_complete) {
+        page_merge(scans, request);
+    }
+}
+
+/* -- Responses. */
+
+/* Let the request go on if it has been waiting for this part. The part may be freed. */
+static void part_changed(struct key_scans *scans, struct scan_part *part)
+{
+    if (part->is_complete && part == first_part(part->request)) {
+        advance(scans, part->request);
+    }
+}
+
+/* Request a page again, unless the request is late and can end with what it has. */
+static void page_restart(struct key_scans *scans, struct scan_part *part)
+{
+    if (part == first_part(part->request) && has_enough(scans, part->request)) {
+        finish(scans, part->request, OUTCOME_DONE, 0, 0);
+        return;
+    }
+    page_start(scans, part);
+    part_changed(scans, part);
+}
+
 /* Restart the page with other replicas after a refusal. */
-static void page_refused(struct key_scans *scans, struct scan_request *request, uint16_t from,
+static void page_refused(struct key_scans *scans, struct scan_part *part, uint16_t from,
                          const struct message *response)
 {
     struct env *env = scans->env;
     uint32_t partitions = env->options.partitions_count;
-    uint32_t first = slot_partition((uint16_t)(request->position >> 32), partitions);
-    uint32_t last = slot_partition((uint16_t)((request->position_end - 1) >> 32), partitions);
+    uint32_t first = slot_partition((uint16_t)(part->position >> 32), partitions);
+    uint32_t last = slot_partition((uint16_t)((part->position_end - 1) >> 32), partitions);
     bool inside = response->partition >= first && response->partition <= last;
     uint32_t refused = inside ? response->partition : first;
 
@@ -563,60 +748,65 @@ static void page_refused(struct key_scans *scans, struct scan_request *request, 
     if (inside && response->epoch > env->replicas[refused].epoch) {
         report_newer_epoch(env, from, (uint16_t)refused, response->epoch);
     }
-    if (request->refused != refused) {
-        request->refused = refused;
-        request->refusers_count = 0;
-        request->unreadable = false;
+    if (part->refused != refused) {
+        part->refused = refused;
+        part->refusers_count = 0;
+        part->unreadable = false;
     }
-    if (request->refusers_count < ARRAY_COUNT(request->refusers)) {
-        request->refusers[request->refusers_count++] = from;
+    if (part->refusers_count < ARRAY_COUNT(part->refusers)) {
+        part->refusers[part->refusers_count++] = from;
     }
-    request->unreadable = request->unreadable || response->scan_page.reason == REFUSE_UNREADABLE;
-    next_page(scans, request);
+    part->unreadable = part->unreadable || response->scan_page.reason == REFUSE_UNREADABLE;
+    page_restart(scans, part);
 }
 
 static void on_page(struct pending_request *pending, uint16_t from, const struct message *response)
 {
     struct key_scans *scans = pending->context;
-    struct scan_request *request = request_of(pending);
+    struct env *env = scans->env;
+    struct scan_part *part = part_of(pending);
     unsigned received = 0;
 
     ASSERT(response->type == MESSAGE_SCAN_PAGE);
-    if (request->awaits_retry) {
+    if (part->awaits_retry || part->is_complete) {
         return;
     }
     if (response->scan_page.reason != 0) {
-        page_refused(scans, request, from, response);
+        page_refused(scans, part, from, response);
         return;
     }
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        struct scan_page *page = &request->pages[i];
-        if (request->targets[i] == from && !page->received) {
-            struct message *copy = message_copy(response, &request->page_arena);
-            *page =
-                (struct scan_page){true, response->scan_page.position_end, copy->scan_page.listed,
-                                   copy->scan_page.listed_count, copy->scan_page.last};
+    if (response->scan_page.position_end <= part->position && response->scan_page.last.size == 0) {
+        return; /* A valid page makes progress. */
+    }
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        struct scan_page *page = &part->pages[i];
+        if (part->targets[i] == from && !page->received) {
+            struct message *copy = message_copy(response, &part->arena);
+            *page = (struct scan_page){.received = true,
+                                       .position_end = copy->scan_page.position_end,
+                                       .listed = copy->scan_page.listed,
+                                       .count = copy->scan_page.listed_count,
+                                       .skipped = copy->scan_page.skipped,
+                                       .last = copy->scan_page.last};
         }
         received += page->received;
     }
-    if (received < request->targets_count && request->slow_member == QUORUM_MEMBER_NONE) {
-        struct env *env = scans->env; /* An outstanding target counts as slow at this time. */
-        pending_wake_at(env, pending, env->now.ns + time_left_ns(env, request) / 2);
-    }
-    if (received == request->targets_count && request->candidates_count == 0 &&
-        request->verifying == 0) {
-        page_merge(scans, request);
-    }
+    part->is_complete = received == part->targets_count;
+    /* An outstanding target counts as slow after half of the remaining time. */
+    bool watches = !part->is_complete && part->slow_member == QUORUM_MEMBER_NONE;
+    pending_wake_at(env, pending,
+                    watches ? env->now.ns + time_left_ns(env, part->request) / 2 : UINT64_MAX);
+    part_changed(scans, part);
 }
 
 /* -- Timeouts and membership changes. */
 
 /* Return another member whose page is outstanding, or QUORUM_MEMBER_NONE. */
-static uint16_t pending_target(const struct key_scans *scans, const struct scan_request *request)
+static uint16_t pending_target(const struct key_scans *scans, const struct scan_part *part)
 {
-    for (unsigned i = 0; i < request->targets_count; i++) {
-        if (!request->pages[i].received && request->targets[i] != scans->env->options.self) {
-            return request->targets[i];
+    for (unsigned i = 0; i < part->targets_count; i++) {
+        if (!part->pages[i].received && part->targets[i] != scans->env->options.self) {
+            return part->targets[i];
         }
     }
     return QUORUM_MEMBER_NONE;
@@ -624,27 +814,41 @@ static uint16_t pending_target(const struct key_scans *scans, const struct scan_
 
 /* Exclude a slow target, which may have failed without being detected yet. Return false if no other
  * replica can take its place. */
-static bool skip_slow_target(struct key_scans *scans, struct scan_request *request)
+static bool skip_slow_target(struct key_scans *scans, struct scan_part *part)
 {
     uint32_t partitions = scans->env->options.partitions_count;
-    struct scan_request before = *request;
+    struct scan_part before = *part;
 
-    request->slow_member = pending_target(scans, request);
-    if (request->slow_member != QUORUM_MEMBER_NONE &&
-        key_scan_choose_targets(
-            scans, request, slot_partition((uint16_t)(request->position >> 32), partitions)) == 0) {
+    part->slow_member = pending_target(scans, part);
+    if (part->slow_member != QUORUM_MEMBER_NONE &&
+        choose_targets(scans, part, slot_partition((uint16_t)(part->position >> 32), partitions)) ==
+            0) {
+        part->request->slow_member = part->slow_member;
         return true;
     }
-    *request = before;
+    *part = before;
     return false;
 }
 
 static void on_wake(struct pending_request *pending)
 {
-    struct scan_request *request = request_of(pending);
+    struct scan_part *part = part_of(pending);
 
-    if (request->awaits_retry || skip_slow_target(pending->context, request)) {
-        next_page(pending->context, request);
+    if (part->awaits_retry || skip_slow_target(pending->context, part)) {
+        page_restart(pending->context, part);
+    }
+}
+
+static void on_member(struct pending_request *pending, struct member_change change)
+{
+    struct scan_part *part = part_of(pending);
+    bool is_asking = !part->awaits_retry && !part->is_complete;
+
+    for (unsigned i = 0; i < part->targets_count && change.was_live && is_asking; i++) {
+        if (part->targets[i] == change.member && !part->pages[i].received) {
+            page_restart(pending->context, part);
+            return;
+        }
     }
 }
 
@@ -655,20 +859,8 @@ static void on_timeout(struct pending_request *pending)
     if (request->position > request->query.position) {
         finish(pending->context, request, OUTCOME_DONE, 0, 0); /* The partial result is valid. */
     } else {
-        finish(pending->context, request, OUTCOME_NO_QUORUM, MAX(request->targets_count, 1U), 0);
-    }
-}
-
-static void on_member(struct pending_request *pending, struct member_change change)
-{
-    struct scan_request *request = request_of(pending);
-
-    for (unsigned i = 0; i < request->targets_count && change.was_live && !request->awaits_retry;
-         i++) {
-        if (request->targets[i] == change.member && !request->pages[i].received) {
-            next_page(pending->context, request);
-            return;
-        }
+        finish(pending->context, request, OUTCOME_NO_QUORUM, MAX(first_part(request)->needed, 1U),
+               0);
     }
 }
 
@@ -677,12 +869,16 @@ static void on_resume(struct pending_request *pending, uint64_t paused_ns)
     request_of(pending)->enough_ns += paused_ns;
 }
 
-static const struct pending_kind SCAN = {
+static const struct pending_kind REQUEST = {
+    .holds_trace = true,
+    .on_timeout = on_timeout,
+    .on_resume = on_resume,
+};
+
+static const struct pending_kind PART = {
     .holds_trace = true,
     .responses = PENDING_RESPONSE(MESSAGE_SCAN_PAGE),
     .on_response = on_page,
-    .on_timeout = on_timeout,
     .on_wake = on_wake,
     .on_member = on_member,
-    .on_resume = on_resume,
 };

@@ -1,20 +1,22 @@
 /* quorum/scan/scan.h - SCAN: merges pages of keys from R replicas.
  *
  * A page covers consecutive partitions that can be read from the same replicas. Each of R replicas
- * lists the keys that it holds. A key that is live on all of them is returned. Any other live key
- * is first read with a quorum, so that a missed write does not hide it and a missed delete does not
- * show it.
+ * lists the live keys that it holds and that pass the filter. A key that all of them list alike is
+ * returned. Any other listed key is first read with a quorum, so that a missed write does not hide
+ * it and a missed delete does not show it. Pages from different replicas are requested in parallel,
+ * as far ahead as the keys seen so far suggest, and are merged in order.
  *
  * While a partition moves, R old and R new replicas are queried. A joining replica may lack most
- * keys, so a key that is missing from its page means nothing. A replica refuses while it catches
- * up, or if its placement differs. Other replicas are then tried, and finally all of them again
- * after a delay, so a SCAN does not fail because partitions move.
+ * keys, so a key that is missing from its page means nothing, and it lists absent keys too. A
+ * replica refuses while it catches up, or if its placement differs. Other replicas are then tried,
+ * and finally all of them again after a delay, so a SCAN does not fail because partitions move.
  *
  * A position is slot << 32 | key hash. */
 #pragma once
 
 #include "base/base.h"
 #include "base/callback.h"
+#include "base/list.h"
 #include "base/map.h"
 
 struct group_commit;
@@ -36,7 +38,14 @@ struct key_scans {
     struct intent_index *intents;
     struct coordinator *coordinator;
 
-    struct map local_scans; /* Each struct local_scan (scan_replica.c), by id. Owned. */
+    uint32_t parts_ahead; /* The pages in flight beyond the first of each request. */
+
+    /* scan_replica.c */
+    struct list kept, unkept; /* Each struct local_scan, by whether it outlives a request. Owned. */
+    uint32_t kept_count;
+    struct map reads;       /* The local scans that are reading, by the id of the read. */
+    uint32_t gap_slots;     /* A read ends at a run of this many empty slots. */
+    uint32_t removed_count; /* Records removed since that number was last reset. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -50,5 +59,5 @@ void key_scans_release(struct key_scans *scans);
  * quorum read. */
 void key_scan_start(struct key_scans *scans, const struct list_query *query,
                     struct callback waiter);
-/* Return true if no request and no local scan is in flight. */
+/* Return true if no request and no read of the store is in flight. */
 bool key_scans_is_idle(const struct key_scans *scans);

@@ -1,4 +1,5 @@
-/* quorum/scan/scan_replica.h - SCAN on a replica: lists one page of the local store. */
+/* quorum/scan/scan_replica.h - SCAN on a replica: lists pages of the local store, and reads ahead.
+ */
 #pragma once
 
 #include "base/base.h"
@@ -6,11 +7,18 @@
 struct key_scans;
 struct message;
 
+enum { SCAN_COUNT_MIN = 64 }; /* A replica lists this many keys even if fewer are requested. */
+
+/* Initialize the replica's part of `scans`, which observes all writes from now on. */
+void local_scans_init(struct key_scans *scans);
+/* Free all local scans without a response. */
+void local_scans_release(struct key_scans *scans);
 /* Send member `from` the requested page, or a refusal if this node cannot serve the range. A
  * request with an invalid range is ignored. */
 void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message);
 /* Read a page from the local store, and deliver it once its data is durable: to member `from`, or
- * to the local request if `from` is QUORUM_MEMBER_NONE. The range must be valid. */
+ * to the local request if `from` is QUORUM_MEMBER_NONE. The latter happens only after this function
+ * has returned. The range must be valid. */
 void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message);
 /* Return the partition with the highest epoch in a range that is not empty. Two nodes that agree on
  * this epoch have the same placement for the whole range. */

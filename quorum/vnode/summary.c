@@ -379,9 +379,10 @@ bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t
     uint64_t keys = 0;
 
     ASSERT(partition < summary->env->options.partitions_count);
-    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
-        keys += database == KEY_DATABASE_ALL || database == i ? counts->keys[i] : 0;
+    for (unsigned i = 0; i < QUORUM_DATABASES && database == KEY_DATABASE_ALL; i++) {
+        keys += counts->keys[i];
     }
+    keys += database < QUORUM_DATABASES ? counts->keys[database] : 0;
     return keys == 0 && sweep_schedule_is_swept(summary->schedule, partition);
 }
 

@@ -2,6 +2,7 @@
 if(TARGET ringfort-sim)
   add_test(NAME sim_smoke COMMAND ringfort-sim --seed 1 --runs 30)
   add_test(NAME sim_caches COMMAND ringfort-sim --seed 1 --runs 8 --aim caches)
+  add_test(NAME sim_scans COMMAND ringfort-sim --seed 1 --runs 2 --aim scans)
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 5 --verify)
 
   # Regressions that need the simulator; prefer a transcript or a unit test. A seed alone pins nothing,

@@ -9,6 +9,7 @@
 #define MARK_LIST(X)                                                                               \
     X(CACHE_DROPPED, "client told to drop its whole cache")                                        \
     X(CACHE_AUDITED, "cached value compared after the faults")                                     \
+    X(SCAN_CHECKED, "full scan compared with the keys that existed")                               \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \

@@ -58,6 +58,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_tracking_announces_early] = PROFILE_CACHES,
     [MUTANT_tracking_overtakes_reply] = PROFILE_CACHES,
     [MUTANT_absent_delete_leaves_nothing] = PROFILE_SETTLING,
+    [MUTANT_scan_ahead_ignores_writes] = PROFILE_SCANS,
+    [MUTANT_scan_ahead_ignores_flush] = PROFILE_SCANS,
+    [MUTANT_scan_trusts_one_replica] = PROFILE_SCANS,
     [MUTANT_ack_twice] = PROFILE_RESEND,
     [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,
     [MUTANT_cancel_not_reverted] = PROFILE_MEMBERS,
@@ -158,6 +161,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_scan_ahead_ignores_flush] = true,
+    [MUTANT_scan_ahead_ignores_expiry] = true,
+    [MUTANT_scan_trusts_one_replica] = true,
     [MUTANT_blind_del] = true,
     [MUTANT_mset_partial_ok] = true,
     [MUTANT_dropped_log_returns] = true,

@@ -12,6 +12,7 @@
 #include "tests/sim/check/consensus.h"
 #include "tests/sim/check/idle.h"
 #include "tests/sim/check/reconfiguration.h"
+#include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
 #include "tests/sim/check/totals.h"
 #include "tests/sim/faults/net_partition.h"
@@ -140,6 +141,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     members_begin(sim);
     clients_begin(sim);
     caches_begin(sim);
+    scans_begin(sim);
     faults_begin(sim);
     replica_moves_begin(sim);
 }
@@ -154,6 +156,7 @@ static void end(struct sim *sim)
     net_release(sim);
     clients_release(sim);
     caches_release(sim);
+    scans_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);

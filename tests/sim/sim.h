@@ -44,6 +44,7 @@ struct sim_event {
     X(QUORUM, "quorum keys")                                                                       \
     X(COUNTER, "increments count once")                                                            \
     X(CACHE, "no stale cache entry stays")                                                         \
+    X(SCAN, "scans return the keys that exist")                                                    \
     X(REPLY, "one reply per command, in order")                                                    \
     X(DATA_LOSS, "no false report of data loss")                                                   \
     X(DOT, "dot issued twice")                                                                     \
@@ -102,6 +103,7 @@ struct sim {
     struct sim_transactions transactions;
     struct sim_collections collections;
     struct sim_caches *caches; /* NULL if the run has none. */
+    struct sim_scans *scans;   /* NULL if the run has none. */
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct {

@@ -15,7 +15,8 @@
 
 enum {
     PAGE_KEYS = 1000,
-    SCAN_PAGES_MAX = 64, /* The most pages that one SCAN reads. */
+    KEYS_PAGE_KEYS = 4000, /* The size of the pages of KEYS. */
+    SCAN_PAGES_MAX = 64,   /* The most pages that one SCAN reads. */
     WANTED_MAX = SCAN_PAGES_MAX * PAGE_KEYS,
     SCAN_REPLY_SIZE = 1024 * 1024, /* A SCAN stops reading at this reply size. */
     SCAN_MS = 100,                 /* A SCAN stops reading after this time. */
@@ -59,12 +60,14 @@ static bool next_range(struct call *call, struct key_scan *scan)
 {
     const struct cluster_view *view = clients_view(call->clients);
     bool whole = call->session->listener_mode == LISTENER_STANDALONE;
+    uint64_t limit = MIN(scan->limit, scan->matches_end);
 
-    if (scan->position >= scan->limit || (!whole && view->place == NULL)) {
+    scan->position = MAX(scan->position, scan->matches_begin);
+    if (scan->position >= limit || (!whole && view->place == NULL)) {
         return false;
     }
     if (whole) {
-        scan->end = scan->limit;
+        scan->end = limit;
         return true;
     }
     const struct place *place = view->place;
@@ -76,7 +79,7 @@ static bool next_range(struct call *call, struct key_scan *scan)
     while (partition < place->partitions_count && covers_partition(call, partition)) {
         partition++;
     }
-    scan->end = MIN(scan->limit, slot_position(place, partition));
+    scan->end = MIN(limit, slot_position(place, partition));
     return scan->position < scan->end;
 }
 
@@ -180,7 +183,7 @@ static void take_keys(struct call *call, const struct list_result *result)
 {
     struct key_scan *scan = call->state;
 
-    scan->seen += result->keys_count;
+    scan->seen += result->keys_count + result->skipped_count;
     if (scan->kind == KEY_SCAN_DIGEST) {
         scan->on_page(call, result);
         return;
@@ -337,14 +340,20 @@ static bool next_page(struct call *call)
      * one. */
     bool all = scan->wanted == 0 || (scan->kind == KEY_SCAN_PAGE && scan->after.size > 0) ||
                (scan->kind == KEY_SCAN_RANDOM && scan->pages > 0);
-    uint64_t wanted = all ? PAGE_KEYS : scan->wanted - scan->seen;
+    uint64_t wanted = all ? PAGE_KEYS : MIN(scan->wanted - scan->seen, (uint64_t)PAGE_KEYS);
+    /* Many clients call SCAN only once, so its first page is no reason to read ahead. */
+    bool continues = scan->kind == KEY_SCAN_PAGE ? scan->has_cursor || scan->wanted > PAGE_KEYS
+                                                 : scan->wanted == 0;
     scan->query = (struct list_query){
         .database = scan->database,
         .r = call->consistency.r,
         .position = scan->position,
         .position_end = scan->end,
         .after = buf_bytes(&scan->after),
-        .count_max = (uint32_t)MIN(wanted, (uint64_t)PAGE_KEYS),
+        .count_max = scan->kind == KEY_SCAN_ALL ? KEYS_PAGE_KEYS : (uint32_t)wanted,
+        .pattern = scan->all_keys ? (struct bytes){0} : scan->pattern,
+        .skipped_types = scan->skipped_types,
+        .continues = continues,
         .timeout_ms = call->consistency.timeout_ms,
         .enough_ms = scan->kind == KEY_SCAN_PAGE ? scan_left_ms(call) : 0,
     };
@@ -365,6 +374,9 @@ static void reply_scan(struct reply *reply, const struct key_scan *scan)
     char cursor[24];
     uint64_t next = scan->position % POSITION_END;
 
+    if (scan->position >= scan->matches_end) {
+        next = 0;
+    }
     if (scan->bucket_end < BUCKETS_COUNT) {
         next = (uint64_t)scan->bucket_end << POSITION_BITS | (scan->limit - 1);
     }
@@ -453,7 +465,7 @@ void key_scan_init(struct key_scan *scan, const struct call *call, enum key_scan
     scan->kind = kind;
     scan->all_keys = true;
     scan->database = scan->database_last = call->database;
-    scan->limit = POSITION_END;
+    scan->limit = scan->matches_end = POSITION_END;
     scan->bucket_end = BUCKETS_COUNT;
 }
 
@@ -473,6 +485,10 @@ static void set_pattern(struct key_scan *scan, struct bytes pattern)
     mem_free((void *)(uintptr_t)scan->pattern.data);
     scan->pattern = (struct bytes){copy, pattern.size};
     scan->all_keys = pattern.size == 1 && pattern.data[0] == '*';
+    struct bytes prefix = glob_literal_prefix(pattern);
+    bool has_slot = prefix.size == pattern.size || slot_has_tag(prefix);
+    scan->matches_begin = has_slot ? (uint64_t)slot_of(prefix) << 32 : 0;
+    scan->matches_end = has_slot ? scan->matches_begin + (1ULL << 32) : POSITION_END;
 }
 
 /* ---- Commands ---- */
@@ -561,6 +577,7 @@ enum run run_scan(struct invocation *in)
     }
     struct key_scan *scan = key_scan_new(in, KEY_SCAN_PAGE);
     scan->wanted = 10;
+    scan->has_cursor = cursor != 0;
     scan->position = cursor % POSITION_END;
     scan->bucket = (uint32_t)(cursor >> POSITION_BITS);
     scan->limit = scan->bucket > 0 ? scan->position + 1 : POSITION_END;

@@ -6,6 +6,8 @@
  * slot << 32 | hash. Nodes keep no state between calls, so any node can continue in standalone
  * mode.
  *
+ * A pattern that begins with a whole hash tag, or that has no wildcard, is looked for in one slot.
+ *
  * Clients can make any number of keys collide on one position. SCAN splits a position that is too
  * large for one reply into buckets by a keyed hash, and the cursor's upper bits name the next
  * bucket.
@@ -36,10 +38,12 @@ struct key_scan {
     bool listing;           /* A page request is in flight. */
     bool paused;            /* `on_page` is still processing a page. */
     bool finished;
-    bool redrawn;                /* RANDOMKEY has made its second draw, inside one slot. */
-    struct buf after;            /* The last key read, if a page ended inside `position`. */
-    uint32_t bucket, bucket_end; /* The buckets of `position` that this SCAN returns. */
-    struct bytes pattern;        /* Owned. */
+    bool has_cursor;                     /* SCAN continues an earlier call. */
+    bool redrawn;                        /* RANDOMKEY has made its second draw, inside one slot. */
+    struct buf after;                    /* The last key read, if a page ended inside `position`. */
+    uint32_t bucket, bucket_end;         /* The buckets of `position` that this SCAN returns. */
+    struct bytes pattern;                /* Owned. */
+    uint64_t matches_begin, matches_end; /* The positions at which keys can match the pattern. */
     uint8_t database, database_last;
     struct list_query query; /* The latest one. */
     struct arena arena;      /* For one page of a nested call. */

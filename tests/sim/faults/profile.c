@@ -798,6 +798,7 @@ static const struct {
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
     [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
     [PROFILE_CACHES] = {"caches", profile_caches},
+    [PROFILE_SCANS] = {"scans", profile_transactions},
 };
 
 const char *profile_name(enum profile profile)

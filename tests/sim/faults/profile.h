@@ -48,6 +48,7 @@ enum profile {
     PROFILE_COLLECTIONS,     /* Large collections meet the faults that the seed generates. */
     PROFILE_SETTLING,        /* Writes are stranded on a node that stays cut off for long. */
     PROFILE_CACHES,          /* Client-side caches meet the faults that the seed generates. */
+    PROFILE_SCANS,           /* Scans meet the faults that the seed generates. */
     PROFILES_COUNT,
 };
 

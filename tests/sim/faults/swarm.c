@@ -427,6 +427,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_collections(swarm, profile);
     swarm->has_caches =
         profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM && options->seed % 5 == 2);
+    swarm->has_scans = profile == PROFILE_SCANS;
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);

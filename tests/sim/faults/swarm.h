@@ -96,6 +96,7 @@ struct swarm {
     unsigned database, quorum_database; /* The second has consistency = quorum. */
     bool one_slot;                      /* All keys share one slot, and so one replica set. */
     bool has_caches;                    /* Further clients use CLIENT TRACKING: check/caches.h. */
+    bool has_scans;                     /* A further client scans its keys: check/scans.h. */
     bool locality;                      /* Each client prefers one node. */
     /* Faults. */
     bool faults[FAULTS_COUNT];

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/check/caches.h"
+#include "tests/sim/check/scans.h"
 #include "tests/sim/sim.h"
 
 struct sim_client_events {
@@ -146,6 +147,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index == SCANS_CLIENT) {
+        scans_on_open(sim);
+        return;
+    }
     if (index >= CACHES_FIRST_CLIENT) {
         caches_on_open(sim, index);
         return;
@@ -177,6 +182,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index == SCANS_CLIENT) {
+        scans_on_bytes(sim, bytes);
+        return;
+    }
     if (index >= CACHES_FIRST_CLIENT) {
         caches_on_bytes(sim, index, bytes);
         return;
@@ -210,6 +219,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index == SCANS_CLIENT) {
+        scans_on_closed(sim);
+        return;
+    }
     if (index >= CACHES_FIRST_CLIENT) {
         caches_on_closed(sim, index);
         return;

@@ -158,6 +158,25 @@ TEST(a_flush_always_uses_majority_quorums)
 }
 END_TEST
 
-UNIT_MAIN(scan_gives_every_key_once, cluster_mode_scans_divide_the_keys_among_nodes,
-          a_slow_scan_returns_a_partial_page, flushdb_deletes_one_database_and_flushall_all,
-          a_partial_flush_is_reported_as_uncertain, a_flush_always_uses_majority_quorums)
+TEST(only_a_whole_hash_tag_at_the_start_of_a_pattern_narrows_a_scan)
+{
+    static const char *const PATTERNS[] = {"a{b}c", "a{b}*", "a{b*", "a{?}c", "*{b}c", "a\\{b}c"};
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    char line[64];
+
+    expect(fake, "SET a{b}c v", "+OK\r\n");
+    for (unsigned i = 0; i < ARRAY_COUNT(PATTERNS); i++) {
+        snprintf(line, sizeof(line), "SCAN 0 MATCH %s", PATTERNS[i]);
+        expect(fake, line, "*2\r\n$1\r\n0\r\n*1\r\n$5\r\na{b}c\r\n");
+    }
+    expect(fake, "SET {}x v", "+OK\r\n");
+    expect(fake, "KEYS {}*", "*1\r\n$3\r\n{}x\r\n");
+    expect(fake, "SCAN 70368744177663 MATCH a{b}*", "*2\r\n$1\r\n0\r\n*0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(scan_gives_every_key_once, only_a_whole_hash_tag_at_the_start_of_a_pattern_narrows_a_scan,
+          cluster_mode_scans_divide_the_keys_among_nodes, a_slow_scan_returns_a_partial_page,
+          flushdb_deletes_one_database_and_flushall_all, a_partial_flush_is_reported_as_uncertain,
+          a_flush_always_uses_majority_quorums)

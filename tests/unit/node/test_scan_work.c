@@ -1,0 +1,127 @@
+/* tests/unit/node/test_scan_work.c - the work and the memory of scans on whole nodes. */
+#include "quorum/modules.h"
+#include "quorum/stats.h"
+
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+#include <inttypes.h>
+
+enum { NODES = 3, KEYS_COUNT = 1000, BATCH = 50 };
+
+static void start(struct cluster *cluster, uint32_t partitions_count, unsigned keys_count)
+{
+    struct buf lines;
+
+    cluster_init(cluster, NODES);
+    cluster_set_members(cluster, NODES);
+    cluster->options->partitions = partitions_count;
+    cluster->now_ns = cluster->stats_ns = SECOND;
+    for (unsigned i = 0; i < NODES; i++) {
+        cluster_start(cluster, i);
+    }
+    cluster_run(cluster, 2 * SECOND);
+    uint64_t id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    buf_init(&lines, SIZE_MAX);
+    for (unsigned i = 1; i <= keys_count; i++) {
+        buf_printf(&lines, "SET key:%u v\r\n", i);
+        if (i % BATCH == 0) {
+            cluster_send(cluster, 0, id, buf_bytes(&lines));
+            cluster_run(cluster, 20 * MS);
+            buf_clear(&lines);
+        }
+    }
+    buf_release(&lines);
+    ck_assert_int_eq(cluster_call(cluster, 0, 0, "DBSIZE").integer, keys_count);
+}
+
+static const struct quorum *quorum_of(const struct cluster *cluster, unsigned index)
+{
+    return node_quorum(cluster->hosts[index].core);
+}
+
+static struct quorum_stats stats_of(const struct cluster *cluster, unsigned index)
+{
+    struct quorum_stats stats;
+
+    quorum_stats(quorum_of(cluster, index), &stats);
+    return stats;
+}
+
+TEST(a_scan_that_deletes_its_keys_reads_each_record_once)
+{
+    struct cluster cluster;
+    int64_t cursor = 0;
+    unsigned calls_count = 0, keys_count = 0;
+    char last[32];
+
+    start(&cluster, 4, KEYS_COUNT);
+    uint64_t scanned = stats_of(&cluster, 0).records_scanned;
+    do {
+        struct resp_value reply = cluster_call(&cluster, 0, 0, "SCAN %" PRId64, cursor);
+        ck_assert(bytes_to_i64(reply.items[0].text, &cursor));
+        ck_assert_uint_gt(reply.items[1].items_count, 0);
+        struct bytes key = reply.items[1].items[reply.items[1].items_count - 1].text;
+        (void)snprintf(last, sizeof(last), "%.*s", (int)key.size, (const char *)key.data);
+        keys_count += reply.items[1].items_count;
+        calls_count++;
+        ck_assert_int_eq(cluster_call(&cluster, 1, 0, "DEL %s", last).integer, 1);
+    } while (cursor != 0);
+    ck_assert_uint_eq(keys_count, KEYS_COUNT);
+    ck_assert_uint_le(stats_of(&cluster, 0).records_scanned - scanned, KEYS_COUNT * 11 / 10);
+    ck_assert_uint_ge(stats_of(&cluster, 0).scan_pages_read_ahead + 2, calls_count);
+    ck_assert_uint_ge(stats_of(&cluster, 2).scan_pages_read_ahead + 2, calls_count);
+    cluster_release(&cluster);
+}
+END_TEST
+
+TEST(abandoned_scans_keep_few_listings_and_not_for_long)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 200);
+    for (unsigned i = 0; i < 100; i++) {
+        ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "SCAN 1 MATCH *%u", i).items_count, 2);
+    }
+    ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 32);
+    cluster_run(&cluster, 3 * SECOND);
+    ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 0);
+    cluster_release(&cluster);
+}
+END_TEST
+
+TEST(a_pattern_that_is_too_costly_for_the_replicas_still_filters)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 100);
+    for (int size = 900; size <= 1100; size += 200) {
+        struct resp_value keys = cluster_call(
+            &cluster, 0, 0, "EVAL \"return redis.call('keys', '*[' .. ('0'):rep(%d) .. ']')\" 0",
+            size);
+        ck_assert_uint_eq(keys.items_count, 10);
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+TEST(a_sparse_database_is_soon_read_in_one_round)
+{
+    struct cluster cluster;
+
+    start(&cluster, 256, BATCH);
+    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = MS / 2;
+    for (unsigned i = 0; i < 2; i++) {
+        uint64_t begin_ns = cluster.now_ns;
+        ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, BATCH);
+        ck_assert(i == 0 || cluster.now_ns - begin_ns < 4 * cluster.network_ns + MS);
+    }
+    cluster_release(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(a_scan_that_deletes_its_keys_reads_each_record_once,
+          abandoned_scans_keep_few_listings_and_not_for_long,
+          a_pattern_that_is_too_costly_for_the_replicas_still_filters,
+          a_sparse_database_is_soon_read_in_one_round)
