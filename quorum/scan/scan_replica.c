@@ -14,6 +14,7 @@
 #include "base/glob.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/record/counter.h"
@@ -193,8 +194,9 @@ static void describe(struct key_scans *scans, struct bytes stored_key, struct ob
     key->expiry_ms = expiry_ms == 0 || (end_ms != 0 && end_ms < expiry_ms) ? end_ms : expiry_ms;
 }
 
-/* Add a record to the listing, unless the filter rejects it. A corrupt record counts as a live
- * string. Neither it nor a record with an intent is rejected for its type, which is unknown. */
+/* Add a record to the listing, unless the filter rejects it. A record that is corrupt or has an
+ * intent is in doubt, and is not rejected for its type. A corrupt record without another copy
+ * counts as a live string, because no read could decide about it. */
 static void list_record(struct key_scans *scans, struct local_scan *scan,
                         const struct quorum_scanned *entry, struct bytes user)
 {
@@ -211,6 +213,8 @@ static void list_record(struct key_scans *scans, struct local_scan *scan,
     if (object_decode(entry->value, entry->key, &scans->env->step, &object) == OK) {
         describe(scans, entry->key, &object, &key);
         has_other_type = key.state == LISTED_LIVE && (scan->skipped_types >> key.type & 1) != 0;
+    } else if (placement_has_other_copy(scans->env, partition_of_key(scans->env, entry->key))) {
+        key.state = LISTED_IN_DOUBT;
     }
     bool is_wanted = key.state != LISTED_ABSENT && !has_other_type;
     if ((is_wanted || !scan->omits_absent) && matches) {
