@@ -12,7 +12,7 @@
 #include "quorum/record/message.h"
 
 enum {
-    WIRE_VERSION = 4,
+    WIRE_VERSION = 5,
     WIRE_HEADER_SIZE = 42,
 };
 
