@@ -1188,8 +1188,8 @@ static void on_timeout(struct pending_request *pending)
 /* -- Changes of members and of the placement. */
 
 /* A write normally waits until its deadline for unreachable replicas to return. That wait would
- * delay the shutdown of a whole cluster. So would a deferred write, which is therefore sent again as
- * an ordinary one. */
+ * delay the shutdown of a whole cluster. So would a deferred write, which is therefore sent again
+ * as an ordinary one. */
 static void on_drain(struct pending_request *pending)
 {
     struct round *round = round_of(pending);
