@@ -37,6 +37,9 @@ struct txn_request {
     /* The program runs code from a client. If its node fails, that code may be the cause, so no
      * other node runs it, and the outcome is UNCERTAIN even if the program is read-only. */
     bool has_script;
+    /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
+     * A request that the waiter then starts for one of the keys can join the same batch. */
+    bool reports_batch;
 };
 
 /* The result is borrowed for the duration of the callback. */

@@ -112,6 +112,7 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->local = job->local || request->local;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
+    job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
         splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;

@@ -20,6 +20,7 @@ struct txn_program {
     struct bytes code, token;
     struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
+    bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
 
     /* The result of the latest execution. */
     enum outcome outcome;

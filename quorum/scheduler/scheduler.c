@@ -430,8 +430,14 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
     uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
     if (target != env->options.self) {
         forward_job(scheduler, job, target, can_commit);
-    } else {
-        txn_batches_add(&scheduler->batches, job);
+        return;
+    }
+    txn_batches_add(&scheduler->batches, job);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].reports_batch) {
+            job->programs[i].reports_batch = false;
+            callback_run(&job->programs[i].waiter, NULL);
+        }
     }
 }
 

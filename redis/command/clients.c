@@ -299,7 +299,11 @@ static void on_result(void *context, uint64_t token, const void *result)
 
     if (entry != NULL) {
         enter(clients, *clients->io.now);
-        operation_on_result(clients, entry, token, result);
+        if (result != NULL) {
+            operation_on_result(clients, entry, token, result);
+        } else {
+            transact_on_batch(entry->call); /* See txn_request.reports_batch. */
+        }
         leave(clients);
     }
 }

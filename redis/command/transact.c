@@ -294,14 +294,20 @@ static void submit(struct transact *transact)
 {
     struct call *call = transact->call;
 
-    if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE) {
-        for (uint32_t i = 0; transact->elements_count > 0 && i < keys_count(transact); i++) {
-            wait_queues_expect_write(call->clients, keys_of(transact)[i], transact->elements_count);
-        }
-    }
     program_set_fingerprint(&transact->program, transact->fingerprint);
     struct txn_request request = request_of(transact);
+    request.reports_batch = transact->header.reports_writes && transact->elements_count > 0 &&
+                            transact->header.attempt == ATTEMPT_NONE;
     operation_transact(call, &request, on_result);
+}
+
+void transact_on_batch(const struct call *call)
+{
+    const struct transact *transact = call->state;
+
+    for (uint32_t i = 0; i < keys_count(transact); i++) {
+        wait_queues_expect_write(call->clients, keys_of(transact)[i], transact->elements_count);
+    }
 }
 
 /* A write of this session with a low W may be missing from the replicas that the transaction reads.

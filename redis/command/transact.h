@@ -29,6 +29,9 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
  * an error, or the null array for a changed watch. Messages and events have been published. */
 void transact_start(struct transact *transact,
                     void (*on_end)(struct call *call, const struct bytes *results));
+/* Handle the report that the call's transaction has joined a batch (txn_request.reports_batch):
+ * have the clients that are blocked on its keys follow it. */
+void transact_on_batch(const struct call *call);
 
 /* ---- For blocking commands (blocked.h). `on_end` is as for transact_start. ---- */
 

@@ -67,7 +67,7 @@ void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
 
 /* Record that the encoded key `key` may have changed. */
 void wait_queues_on_change(struct clients *clients, struct bytes key);
-/* Record that this node is about to start a transaction that may add up to `elements_count`
+/* Record that a transaction of this node has joined a batch, and may add up to `elements_count`
  * elements to the encoded key `key`. A wrong guess costs only time. */
 void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count);
 /* Record the changes that the validated `results` of `call` report. If they concern waiters, raise
