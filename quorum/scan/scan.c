@@ -25,6 +25,7 @@ enum {
     VERIFY_IN_FLIGHT_MAX = 32,         /* Quorum reads in flight for one request. */
     PARTS_MAX = 16,                    /* Pages in flight for one request. */
     PARTS_AHEAD_MAX = 64,              /* The same for all requests, beyond the first of each. */
+    SHARED_KEYS = 16 * 1024,           /* The requests of a node divide these keys among them. */
     RESULT_SIZE_MAX = 4 * 1024 * 1024, /* No page is added to a result of this size. */
     RETRY_DELAY_MS = 10,               /* The delay before replicas that refused are tried again. */
     INDEX_BITS = 23, /* The token of a quorum read is a request's id and a candidate's index. */
@@ -279,6 +280,7 @@ static void scan_request_free(struct key_scans *scans, struct scan_request *requ
     LIST_FOR_SAFE (link, next, &request->parts) {
         part_free(scans, CONTAINER_OF(link, struct scan_part, link));
     }
+    scans->requests_count--;
     pending_remove(scans->env, &request->pending);
     arena_release(&request->arena);
     mem_free(request->keys);
@@ -451,6 +453,8 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, str
     struct env *env = scans->env;
     struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
     bool sends_pattern = query->pattern.size <= KEY_PATTERN_MAX;
+    /* Admission counts a scan as one operation. Full pages for all would not be read in time. */
+    uint32_t share = MAX(SHARED_KEYS / ++scans->requests_count, (uint32_t)SCAN_COUNT_MIN);
 
     arena_init(&request->arena, 4096);
     list_init(&request->parts);
@@ -459,7 +463,7 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, str
     request->query.after = arena_copy_bytes(&request->arena, query->after);
     request->query.pattern =
         sends_pattern ? arena_copy_bytes(&request->arena, query->pattern) : (struct bytes){0};
-    request->query.count_max = MAX(query->count_max, 1U);
+    request->query.count_max = MIN(MAX(query->count_max, 1U), share);
     request->position = request->planned = query->position;
     request->slow_member = QUORUM_MEMBER_NONE;
     request->start_ns = env->now.ns;

@@ -38,6 +38,7 @@ struct key_scans {
     struct intent_index *intents;
     struct coordinator *coordinator;
 
+    uint32_t requests_count;
     uint32_t parts_ahead; /* The pages in flight beyond the first of each request. */
 
     /* scan_replica.c */

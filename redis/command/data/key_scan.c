@@ -183,7 +183,8 @@ static void take_keys(struct call *call, const struct list_result *result)
 {
     struct key_scan *scan = call->state;
 
-    scan->seen += result->keys_count + result->skipped_count;
+    /* The skipped keys are an estimate, which serves only the COUNT of a SCAN. */
+    scan->seen += result->keys_count + (scan->kind == KEY_SCAN_PAGE ? result->skipped_count : 0);
     if (scan->kind == KEY_SCAN_DIGEST) {
         scan->on_page(call, result);
         return;
@@ -460,7 +461,7 @@ void key_scan_release(struct call *call)
 void key_scan_init(struct key_scan *scan, const struct call *call, enum key_scan_kind kind)
 {
     buf_init(&scan->found, (size_t)1 << 46);
-    buf_init(&scan->after, (size_t)2 * KEY_USER_MAX);
+    buf_init(&scan->after, SIZE_MAX); /* A replica chooses the key, within one frame. */
     arena_init(&scan->arena, 16 * 1024);
     scan->kind = kind;
     scan->all_keys = true;

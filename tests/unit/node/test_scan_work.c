@@ -1,6 +1,8 @@
 /* tests/unit/node/test_scan_work.c - the work and the memory of scans on whole nodes. */
+#include "node/peer/wire.h"
 #include "quorum/modules.h"
 #include "quorum/stats.h"
+#include "ring/slot.h"
 
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -121,7 +123,120 @@ TEST(a_sparse_database_is_soon_read_in_one_round)
 }
 END_TEST
 
-UNIT_MAIN(a_scan_that_deletes_its_keys_reads_each_record_once,
+/* Return the integer reply to a command on the cluster port of a node. */
+static int64_t count_in_cluster_mode(struct cluster *cluster, unsigned index, const char *line)
+{
+    struct resp_value reply;
+
+    cluster->caller = cluster_connect(cluster, index, LISTENER_CLUSTER);
+    cluster_send(cluster, index, cluster->caller, bytes_of(line));
+    cluster_run(cluster, 20 * MS);
+    ck_assert(resp_client_next(cluster->replies, &cluster->arena, &reply) == OK);
+    ck_assert(reply.type == RESP_INTEGER);
+    return reply.integer;
+}
+
+TEST(keys_that_were_read_ahead_for_another_scan_are_not_counted)
+{
+    struct cluster cluster;
+    unsigned slots[SLOTS_COUNT] = {0}, slot = 0;
+    int64_t count = 0;
+    char text[64];
+
+    start(&cluster, 4, 200);
+    for (unsigned i = 1; i <= 200; i++) {
+        (void)snprintf(text, sizeof(text), "key:%u", i);
+        slots[slot_of(bytes_of(text))]++;
+    }
+    for (unsigned before = 0; before < 150 || slots[slot] == 0;) {
+        before += slots[slot++];
+    }
+    (void)snprintf(text, sizeof(text), "CLUSTER COUNTKEYSINSLOT %u\r\n", slot);
+    for (unsigned i = 0; i < NODES; i++) { /* Only the owner of the slot counts it. */
+        ck_assert_uint_eq(cluster_call(&cluster, i, 0, "SCAN 1").items_count, 2);
+        cluster_run(&cluster, 20 * MS);
+        count += count_in_cluster_mode(&cluster, i, text);
+        cluster_run(&cluster, 3 * SECOND);
+    }
+    ck_assert_int_eq(count, slots[slot]);
+    cluster_release(&cluster);
+}
+END_TEST
+
+static uint64_t records_requested;
+
+static bool count_records(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    (void)cluster;
+    if (index == 0 && effect->type == EFFECT_DISK_SCAN) {
+        records_requested += effect->disk_scan.range.entries_max;
+    }
+    return true;
+}
+
+TEST(many_scans_at_once_request_smaller_pages)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, 100);
+    ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);
+    cluster.hooks.effect = count_records;
+    cluster.hosts[0].scan_ns = 100 * MS;
+    for (unsigned i = 0; i < 120; i++) {
+        cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
+                     BYTES_LITERAL("KEYS *\r\n"));
+    }
+    cluster_run(&cluster, 50 * MS);
+    ck_assert_uint_gt(records_requested, 120 * 64);
+    ck_assert_uint_lt(records_requested, 80000);
+    ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);
+    cluster_release(&cluster);
+}
+END_TEST
+
+static struct buf forged;
+
+/* Replace the first page with one that ends at a key that is longer than that of any client. */
+static bool forge_page(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    enum { SIZE = 200 * 1024, TAG_UNKNOWN = 9 };
+    struct message page;
+    struct frame frame;
+    size_t size;
+
+    (void)index;
+    if (effect->type == EFFECT_PEER_SEND && forged.size == 0 &&
+        wire_next(effect->peer_send.bytes, SIZE_MAX, &frame, &size) == OK &&
+        frame.type == MESSAGE_SCAN_PAGE) {
+        struct bytes key = key_encode(&cluster->arena, 0, BYTES_LITERAL("k"));
+        uint8_t *last = memcpy(arena_alloc_zero(&cluster->arena, SIZE), key.data, key.size);
+        last[key.size - 1] = TAG_UNKNOWN;
+        ck_assert(wire_get_message(&frame, &cluster->arena, &page) == OK);
+        page.scan_page.last = (struct bytes){last, SIZE};
+        wire_put_message(&forged, &page);
+        buf_put(&forged, effect->peer_send.bytes.data + size, effect->peer_send.bytes.size - size);
+        effect->peer_send.bytes = buf_bytes(&forged);
+    }
+    return true;
+}
+
+TEST(a_page_that_ends_at_a_huge_key_does_no_harm)
+{
+    struct cluster cluster;
+
+    start(&cluster, 4, BATCH);
+    buf_init(&forged, SIZE_MAX);
+    cluster.hooks.effect = forge_page;
+    ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, BATCH);
+    ck_assert_uint_gt(forged.size, 0);
+    buf_release(&forged);
+    cluster_release(&cluster);
+}
+END_TEST
+
+UNIT_MAIN(keys_that_were_read_ahead_for_another_scan_are_not_counted,
+          many_scans_at_once_request_smaller_pages, a_page_that_ends_at_a_huge_key_does_no_harm,
+          a_scan_that_deletes_its_keys_reads_each_record_once,
           abandoned_scans_keep_few_listings_and_not_for_long,
           a_pattern_that_is_too_costly_for_the_replicas_still_filters,
           a_sparse_database_is_soon_read_in_one_round)
