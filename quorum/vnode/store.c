@@ -545,6 +545,11 @@ bool store_restore_range_tombstone(struct store *store, struct bytes key)
     if (object.versions_count == 0) {
         return false;
     }
+    if (summary_slot_has_residual(store->summary, key_slot(key))) {
+        /* Memory has no residual dots, so the scrub must recompute the checksum. */
+        summary_on_lost(store->summary, key);
+        vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
+    }
     const struct object before = object;
     store_save(store, key, &object, &before);
     return true;

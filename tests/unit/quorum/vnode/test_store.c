@@ -201,6 +201,28 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
     fixture_release(&fixture);
 }
 
+TEST(a_restored_range_tombstone_leaves_no_residual_dots_in_a_reliable_checksum)
+{
+    struct version flush = peer_write(3, "");
+    uint32_t slot, end;
+
+    begin();
+    flush.kind = VERSION_RANGE_TOMBSTONE;
+    flush.flags = VERSION_CAUSAL;
+    flush.payload = range_tombstone_encode(&(struct dotset){0}, &fixture.arena);
+    flush.payload_size = flush.payload.size;
+    partition_slots(&fixture.env, fixture.partition, &slot, &end);
+    struct bytes key = key_encode_range_tombstone(&fixture.arena, 0, (uint16_t)slot);
+    struct object object = object_of(flush);
+    object_drop(&object, (struct dot){PEER_ACTOR, 2}, &fixture.arena);
+    store_save(store, key, &object, &(struct object){0});
+    ck_assert(summary_slot_has_residual(store->summary, slot));
+
+    ck_assert(store_restore_range_tombstone(store, key));
+    ck_assert(summary_has_unreliable(store->summary, fixture.partition));
+    fixture_release(&fixture);
+}
+
 TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
 {
     begin();
@@ -226,4 +248,5 @@ UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
           a_range_tombstone_hides_the_keys_of_its_database_only,
+          a_restored_range_tombstone_leaves_no_residual_dots_in_a_reliable_checksum,
           discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
