@@ -19,8 +19,8 @@ enum {
 };
 
 enum mode { MODE_DEFAULT, MODE_OPTIN, MODE_BCAST, MODE_REDIRECT, MODES_COUNT };
-/* A SET certainly changes its key, and a WRITE may. */
-enum kind { IGNORED, TARGET_ID, TRACKING, READ, SET, WRITE, AUDIT };
+/* A SET changes its key unless a DEL in its batch undoes that. A WRITE or a DEL may change it. */
+enum kind { IGNORED, TARGET_ID, TRACKING, READ, SET, WRITE, DEL, AUDIT };
 
 struct request {
     enum kind kind;
@@ -60,6 +60,8 @@ struct sim_caches {
     struct arena arena;
     struct cache items[CACHES_COUNT];
     struct entry last_reads[KEYS_COUNT];
+    unsigned open_deletes[KEYS_COUNT]; /* Sent, and not acknowledged. */
+    uint64_t deleted_ns[KEYS_COUNT];   /* The last acknowledgement of a DEL. */
 };
 
 /* The database holds no other keys. */
@@ -141,7 +143,8 @@ static void send_write(struct sim *sim, struct cache *cache, unsigned key)
     } else if (form < 2) {
         SEND(sim, data, SET, key, "APPEND c%u +%u", key, value);
     } else if (form == 2) {
-        SEND(sim, data, WRITE, key, "DEL c%u", key);
+        caches->open_deletes[key]++;
+        SEND(sim, data, DEL, key, "DEL c%u", key);
     } else if (form == 3 && has_good_clocks(sim)) {
         SEND(sim, data, WRITE, key, "SET c%u %u PX %u", key, value, 1 + value * 37 % 500);
     } else if (form == 4 && caches->has_flushes && prng_chance(&caches->prng, 4)) {
@@ -280,10 +283,14 @@ static bool is_guaranteed(const struct sim *sim)
 static void on_set(struct sim *sim, const struct request *request)
 {
     uint64_t bound_ms = MAX(sim->swarm.peer_alive_ms + 1000, 2000U) + 100;
+    bool meets_delete = sim->caches->open_deletes[request->key] > 0 ||
+                        sim->caches->deleted_ns[request->key] >= request->sent_ns;
 
     for (unsigned i = 0; i < CACHES_COUNT; i++) {
         struct entry *entry = &sim->caches->items[i].entries[request->key];
-        if (entry->is_cached && entry->read_ns < request->sent_ns && entry->deadline_ns == 0) {
+        bool may_stay_absent = meets_delete && entry->value[0] == '\0';
+        if (entry->is_cached && entry->read_ns < request->sent_ns && entry->deadline_ns == 0 &&
+            !may_stay_absent) {
             entry->deadline_ns = sim->now_ns + bound_ms * MILLI;
         }
     }
@@ -362,12 +369,15 @@ static void on_reply(struct sim *sim, struct cache *cache, const struct request 
     } else if ((request->kind == READ || request->kind == AUDIT) && is_done &&
                (reply->items_count < 2 || reply->items[1].type != RESP_ERROR)) {
         on_read(sim, cache, request, reply);
-    } else if (request->kind == SET || request->kind == WRITE) {
+    } else if (request->kind == SET || request->kind == WRITE || request->kind == DEL) {
         if (cache->has_noloop && is_done) {
             drop(sim, &cache->entries[request->key]);
         }
         if (request->kind == SET && is_done) {
             on_set(sim, request);
+        } else if (request->kind == DEL && is_done) {
+            sim->caches->open_deletes[request->key]--;
+            sim->caches->deleted_ns[request->key] = sim->now_ns;
         }
     }
 }

@@ -306,7 +306,7 @@ void invariants_check_transfers(struct sim *sim, unsigned node)
         closed = closed || dotset_closed(quorum_dotset(quorum, (uint16_t)p)) > 0;
     }
     bool logs_whole = !sim->swarm.log_small && !sim->swarm.faults[FAULT_DATA_LOSS] &&
-                      !sim->swarm.faults[FAULT_CORRUPTION] &&
+                      !sim->swarm.faults[FAULT_CORRUPTION] && !sim->swarm.faults[FAULT_DISK_READ] &&
                       !sim->swarm.faults[FAULT_SILENT_LOSS] && !sim->clone.made && !closed &&
                       !members_replicas_change(sim);
     if (logs_whole && !has_verified_by_transfer(sim)) {
