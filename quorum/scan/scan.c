@@ -346,6 +346,8 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
 
     ASSERT(part->targets_count > 0);
     ASSERT(part->position < part->position_end);
+    trace_scope_stage(&part->pending.trace, "scan round");
+    uint64_t outer = tracer_enter(&scans->env->tracer, trace_scope_span(&part->pending.trace));
     for (unsigned i = 0; i < part->targets_count; i++) {
         message.scan.omits_absent = (part->joining >> i & 1) == 0;
         if (part->targets[i] == scans->env->options.self) {
@@ -354,6 +356,7 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
             send_message(scans->env, part->targets[i], &message);
         }
     }
+    tracer_leave(&scans->env->tracer, outer);
 }
 
 /* Too few replicas can list the partition. If some have only refused, all are tried again later.
@@ -368,6 +371,7 @@ static void retry_or_fail(struct key_scans *scans, struct scan_part *part)
     }
     part->refusers_count = 0;
     part->awaits_retry = true;
+    trace_scope_stage(&part->pending.trace, "wait to retry");
     pending_wake_at(scans->env, &part->pending,
                     scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000);
 }
@@ -380,6 +384,7 @@ static void page_start(struct key_scans *scans, struct scan_part *part)
     uint32_t last = slot_partition((uint16_t)((part->limit - 1) >> 32), partitions);
     uint32_t end = partition + 1;
 
+    trace_scope_stage(&part->pending.trace, NULL);
     pending_renumber(scans->env, &part->pending);
     pending_wake_at(scans->env, &part->pending, UINT64_MAX);
     part->awaits_retry = part->is_complete = false;
@@ -419,7 +424,9 @@ static void part_start(struct key_scans *scans, struct scan_request *request)
     arena_init(&part->arena, 4096);
     list_push_back(&request->parts, &part->link);
     scans->parts_ahead += request->parts_count++ > 0;
+    uint64_t outer = tracer_enter(&scans->env->tracer, request->pending.trace.span);
     pending_add(scans->env, &part->pending, &PART, scans, UINT64_MAX);
+    tracer_leave(&scans->env->tracer, outer);
     page_start(scans, part);
     request->planned = part->limit = part->position_end;
 }
@@ -591,8 +598,10 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
             .timeout_ms = (uint32_t)MAX(left_ms, 1U),
         };
         request->verifying++;
+        uint64_t outer = tracer_enter(&env->tracer, request->pending.trace.span);
         coordinator_start(scans->coordinator, &op,
                           (struct callback){on_verified, scans, id << INDEX_BITS | index});
+        tracer_leave(&env->tracer, outer);
         if (pending_find(env, &REQUEST, id) == NULL) {
             return;
         }
@@ -796,6 +805,9 @@ static void on_page(struct pending_request *pending, uint16_t from, const struct
         received += page->received;
     }
     part->is_complete = received == part->targets_count;
+    if (part->is_complete) {
+        trace_scope_stage(&pending->trace, NULL);
+    }
     /* An outstanding target counts as slow after half of the remaining time. */
     bool watches = !part->is_complete && part->slow_member == QUORUM_MEMBER_NONE;
     pending_wake_at(env, pending,
@@ -880,7 +892,6 @@ static const struct pending_kind REQUEST = {
 };
 
 static const struct pending_kind PART = {
-    .holds_trace = true,
     .responses = PENDING_RESPONSE(MESSAGE_SCAN_PAGE),
     .on_response = on_page,
     .on_wake = on_wake,

@@ -64,6 +64,7 @@ struct local_scan {
     bool is_waiting;  /* It has no response yet. */
     uint16_t from;    /* The requesting member; QUORUM_MEMBER_NONE for this node. */
     uint64_t request; /* The id that the response repeats. */
+    uint64_t span;    /* Of its wait for keys that are read ahead, or 0. */
     struct listing_request page;
     struct bytes first; /* If not empty, the page begins inside its position, at this key. */
 
@@ -338,7 +339,9 @@ static void read_ahead(struct key_scans *scans, struct local_scan *scan)
         listing_ahead(listing) < MAX(records / 2, scan->page.count_max)) {
         scan->records_max = records;
         scan->page.is_fresh = false;
+        uint64_t outer = tracer_enter(&scans->env->tracer, 0); /* No request waits for it yet. */
         read_start(scans, scan, READ_SIZE_MIN);
+        tracer_leave(&scans->env->tracer, outer);
     }
 }
 
@@ -372,6 +375,17 @@ static void respond(struct key_scans *scans, struct local_scan *scan, struct byt
     deliver(scans, scan->from, &response, scan->revealed);
 }
 
+/* Respond to a request that has waited for keys that were read ahead. */
+static void resume(struct key_scans *scans, struct local_scan *scan)
+{
+    uint64_t outer = tracer_resume(&scans->env->tracer, scan->span);
+
+    scan->span = 0;
+    timer_cancel(scans->env->timers, &scan->timer);
+    respond(scans, scan, (struct bytes){0});
+    tracer_leave(&scans->env->tracer, outer);
+}
+
 /* -- Reading. */
 
 static void on_read(void *context, uint64_t id, enum err err, const struct quorum_scanned *entries,
@@ -403,9 +417,10 @@ static void on_read(void *context, uint64_t id, enum err err, const struct quoru
     } else {
         end = collides ? scan->page.position + 1 : end;
         list_records(scans, scan, entries, end > scan->listing.end ? count : 0, end);
-        if (scan->is_waiting) {
-            timer_cancel(scans->env->timers, &scan->timer);
+        if (is_fresh) {
             respond(scans, scan, collides ? last : (struct bytes){0});
+        } else if (scan->is_waiting) {
+            resume(scans, scan);
         }
     }
 }
@@ -449,7 +464,7 @@ static void on_timer(void *context, struct timer *timer)
     struct local_scan *scan = CONTAINER_OF(timer, struct local_scan, timer);
 
     if (scan->is_waiting) {
-        respond(context, scan, (struct bytes){0});
+        resume(context, scan);
     } else {
         scan_free(context, scan);
     }
@@ -521,14 +536,16 @@ void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct mes
         .count_max = MIN(MAX(message->scan.count_max, (uint32_t)SCAN_COUNT_MIN), 1U << 16),
     };
     const struct listing *listing = &scan->listing;
-    if (listing->is_reading && listing->changed >= listing->end &&
-        (listing_ahead(listing) < scan->page.count_max || listing->end == scan->page.position)) {
-        return; /* The read in flight completes the page. */
-    }
-    if (kept != NULL && from == QUORUM_MEMBER_NONE) {
-        timer_set(scans->env->timers, &scan->timer, scans->env->now.ns);
-    } else {
+    bool awaits_read =
+        listing->is_reading && listing->changed >= listing->end &&
+        (listing_ahead(listing) < scan->page.count_max || listing->end == scan->page.position);
+    if (!awaits_read && (kept == NULL || from != QUORUM_MEMBER_NONE)) {
         respond(scans, scan, (struct bytes){0});
+        return;
+    }
+    scan->span = tracer_suspend(&scans->env->tracer, "wait for read-ahead");
+    if (!awaits_read) {
+        timer_set(scans->env->timers, &scan->timer, scans->env->now.ns);
     }
 }
 

@@ -381,6 +381,12 @@ static enum txn_call_kind call_kind(const struct transaction *txn, const struct 
     return txn->result.outcome == OUTCOME_DONE ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
 }
 
+/* The acknowledgements pace the resolution of a large transaction, so it is not deferred. */
+static bool defers_resolution(const struct transaction *txn)
+{
+    return !txn->is_bulk && txn->count <= CALLS_MAX;
+}
+
 /* Make the call of the phase for an item. Return its size_of, or 0 if it needs no call. */
 static uint64_t call_item(struct transaction *txn, uint32_t index)
 {
@@ -392,8 +398,7 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
         .sole = is_sole(txn),
         .dot = item->dot,
         .after = item->after,
-        /* The acknowledgements pace the resolution of a large transaction. */
-        .deferred = txn->phase == RESOLVING && !txn->is_bulk && txn->count <= CALLS_MAX,
+        .deferred = txn->phase == RESOLVING && defers_resolution(txn),
         .watch = item->watch,
         .deadline_ns = txn->phase == RESOLVING
                            ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
@@ -420,14 +425,31 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
 
 /* -- The decision. */
 
+/* A deferred resolution is left out of the trace, which would otherwise wait for its sync. */
+static void trace_phase(struct transaction *txn, enum phase phase)
+{
+    static const char *const NAMES[] = {[VALIDATING] = "validate",
+                                        [FOLLOWING] = "wait for predecessor",
+                                        [DECIDING] = "decide",
+                                        [RESOLVING] = "resolve"};
+    struct trace_scope *scope = &txn->attempt.pending.trace;
+
+    if (phase == RESOLVING && txn->decision != NULL && defers_resolution(txn)) {
+        trace_scope_stage(scope, NULL);
+        trace_scope_mark(scope, "resolve later");
+        scope->span = 0;
+    } else if (phase != FOLLOWING || !list_empty(&txn->following)) {
+        trace_scope_stage(scope, NAMES[phase]);
+    }
+}
+
 static void enter(struct transaction *txn, enum phase phase)
 {
-    static const char *const NAMES[] = {
-        [VALIDATING] = "validate", [DECIDING] = "decide", [RESOLVING] = "resolve"};
-
     ASSERT(phase > txn->phase);
     ASSERT(txn->in_flight == 0);
-    trace_scope_stage(&txn->attempt.pending.trace, NAMES[phase]);
+    if (txn->attempt.pending.trace.span != 0) {
+        trace_phase(txn, phase);
+    }
     /* The calls of the new phase follow. Each caller restores its own span. */
     (void)tracer_enter(&txn->protocol->env->tracer, trace_scope_span(&txn->attempt.pending.trace));
     txn->result.disk_us += txn->disk_us;

@@ -486,7 +486,8 @@ void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter
         pending_wake_at(env, &decision->pending, MIN(env->now.ns + wait_ns, decision->deadline_ns));
     }
     list_push_back(&decision->waiters, &waiter->link);
-    pending_join_trace(env, &decision->pending);
+    decision->pending.trace = (struct trace_scope){
+        &env->tracer, .span = tracer_prefer(decision->pending.trace.span, env->tracer.current)};
     if (--decision->preparing == 0) {
         propose(decision);
     }

@@ -230,6 +230,89 @@ TEST(a_conflict_shows_as_a_further_attempt)
     stop();
 }
 
+TEST(a_trace_does_not_wait_for_a_deferred_resolution)
+{
+    for (int has_router = 0; has_router <= 1; has_router++) {
+        start(has_router);
+        ck_assert_int_eq(call("INCR k").integer, 1);
+        cluster_run(&cluster, 500 * MS);
+        uint64_t began_ns = cluster.now_ns;
+        const char *lines = lines_of(call("RF.WITH TRACE INCR k"));
+        ck_assert_uint_lt(cluster.now_ns - began_ns, 20 * MS);
+        EXPECT(lines, "resolve later\n");
+        EXPECT_NO(lines, "[");
+        stop();
+    }
+}
+
+TEST(a_follower_shows_its_wait_and_its_own_rounds)
+{
+    bool has_followed = false;
+
+    start(false);
+    uint64_t rival = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
+    for (unsigned i = 1; i < 8; i++) {
+        cluster_send(&cluster, 0, rival, BYTES_LITERAL("INCR k\r\n"));
+        cluster_run(&cluster, i * MS / 2);
+        const char *lines = lines_of(call(i % 2 ? "RF.WITH TRACE INCR k" : "RF.WITH TRACE TYPE k"));
+        EXPECT_NO(lines, "[");
+        has_followed |= strstr(lines, "wait for predecessor\n") != NULL;
+        if (i % 2 != 0) {
+            EXPECT(lines, "n1 decide\n");
+            EXPECT(strstr(lines, "n1 decide\n"), "n2 fsync\n");
+        }
+    }
+    ck_assert(has_followed);
+    stop();
+}
+
+TEST(a_requested_trace_gets_the_rounds_of_a_shared_decision)
+{
+    start(false);
+    ck_assert(call("CONFIG SET trace-one-in 1").type == RESP_SIMPLE);
+    uint64_t other = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
+    cluster_send(&cluster, 0, other, BYTES_LITERAL("INCR {k}1\r\n"));
+    const char *lines = lines_of(call("RF.WITH TRACE INCR {k}2"));
+
+    EXPECT(lines, "n1 decide\n");
+    EXPECT(strstr(lines, "n1 decide\n"), "n2 fsync\n");
+    stop();
+}
+
+TEST(a_scan_shows_its_own_pages_and_not_the_reads_for_the_next)
+{
+    start(false);
+    (void)call("EVAL \"for i=1,200 do redis.call('set',i,i) end\" 0");
+    cluster_run(&cluster, SECOND);
+    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = 20 * MS;
+    struct resp_value reply = call("RF.WITH TRACE SCAN 1");
+    const char *lines = lines_of(reply);
+    ck_assert_uint_eq(count_of(lines, "disk scan\n"), 2);
+    EXPECT(lines, "n1 scan round\n");
+
+    const char *cursor = text_of(reply.items[0].items[0].text);
+    lines = lines_of(call(arena_printf(&arena, "RF.WITH TRACE SCAN %s", cursor)));
+    EXPECT(lines, "n1 wait for read-ahead\n");
+    EXPECT(lines, "n3 wait for read-ahead\n");
+    EXPECT(lines, "n3 SCAN_PAGE to n1\n");
+    EXPECT_NO(lines, "disk scan");
+    EXPECT_NO(lines, "[");
+    stop();
+}
+
+TEST(a_pop_that_joins_the_batch_of_its_push_has_a_complete_trace)
+{
+    start(false);
+    send_line("RF.WITH TRACE BLPOP queue 0");
+    cluster_run(&cluster, SECOND);
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "RPUSH queue a b").integer, 2);
+    const char *lines = lines_of(receive());
+
+    EXPECT(strstr(lines, "n1 blocked\n"), "n2 fsync\n");
+    EXPECT_NO(lines, "[");
+    stop();
+}
+
 TEST(a_blocked_command_shows_its_wait_and_the_pop)
 {
     start(false);
@@ -427,6 +510,11 @@ TEST(sampled_traces_leave_room_for_requested_ones_and_age_out)
 UNIT_MAIN(a_set_shows_each_round_disk_read_and_fsync_on_one_clock,
           a_router_shows_the_rounds_of_the_coordinator,
           scripts_and_exec_show_their_attempts_and_phases, a_conflict_shows_as_a_further_attempt,
+          a_trace_does_not_wait_for_a_deferred_resolution,
+          a_follower_shows_its_wait_and_its_own_rounds,
+          a_requested_trace_gets_the_rounds_of_a_shared_decision,
+          a_scan_shows_its_own_pages_and_not_the_reads_for_the_next,
+          a_pop_that_joins_the_batch_of_its_push_has_a_complete_trace,
           a_blocked_command_shows_its_wait_and_the_pop,
           a_silent_member_delays_the_trace_only_for_a_while,
           large_replies_and_pipelines_keep_their_order, a_traceparent_is_checked_and_continued,
