@@ -12,6 +12,7 @@ struct cache_entry {
     uint32_t key_size;
     uint32_t capacity;  /* The size of `data`. */
     size_t record_size; /* 0: the key is known to be absent. */
+    uint32_t verified;  /* Set by store.c: when the record was last known to match its checksum. */
     bool referenced;    /* Used since the hand last passed. */
     bool is_decided;    /* See store_read_sequence. cache_put clears it. */
     uint8_t data[];     /* Key, then record. */

@@ -191,15 +191,38 @@ static void load_unlink(struct store *store, struct load *load)
     ASSERT(store->loads_count == store->loads_by_id.count);
 }
 
-/* Decode a cached record, which was validated when it entered the cache. */
-static void decode_entry(struct store *store, const struct cache_entry *entry, struct bytes key,
+/* Return the time in units of about a second. */
+static uint32_t coarse_time(const struct store *store)
+{
+    return (uint32_t)(store->env->now.ns >> 30);
+}
+
+/* Cache a record that has just been encoded or verified. */
+static struct cache_entry *put_entry(struct store *store, struct bytes key, struct bytes record,
+                                     uint64_t sequence)
+{
+    struct cache_entry *entry =
+        cache_put(&store->cache, key, record, sequence, store->commit->durable);
+
+    entry->verified = coarse_time(store);
+    return entry;
+}
+
+/* Decode a cached record. It may have been in memory for months, and a write would give a flipped
+ * bit a valid checksum on all replicas. So the first use in each second verifies the record. */
+static void decode_entry(struct store *store, struct cache_entry *entry, struct bytes key,
                          struct object *object)
 {
+    struct bytes record = cache_record(entry);
+
     ASSERT(entry->key_size == key.size);
     object_init(object);
-    if (entry->record_size > 0) {
-        enum err err = object_decode_verified(cache_record(entry), &store->env->step, object);
-        ASSERT(err == OK);
+    if (record.size > 0) {
+        enum err err = entry->verified == coarse_time(store)
+                           ? object_decode_verified(record, &store->env->step, object)
+                           : object_decode(record, key, &store->env->step, object);
+        ASSERT(err == OK); /* Otherwise the memory is faulty. */
+        entry->verified = coarse_time(store);
     }
 }
 
@@ -228,7 +251,7 @@ uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t seq
 
 bool store_is_stale(struct store *store, struct bytes key)
 {
-    const struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = cache_find(&store->cache, key);
     struct object stored;
 
     if (store->vnodes->range_tombstones_count == 0 || entry == NULL) {
@@ -365,8 +388,7 @@ void store_save(struct store *store, struct bytes key, struct object *object,
     bool is_decided = commit->defers && commits_durable_intent(store, key, object, before);
     struct bytes record = write_record(store, key, object, before);
 
-    cache_put(&store->cache, key, record, commit->sequence, commit->durable)->is_decided =
-        is_decided;
+    put_entry(store, key, record, commit->sequence)->is_decided = is_decided;
 }
 
 bool store_may_bypass_cache(struct store *store, struct bytes key)
@@ -404,7 +426,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         err = object_decode(record, key, &env->step, &object);
     }
     if (err == OK) {
-        (void)cache_put(&store->cache, key, record, 0, store->commit->durable);
+        (void)put_entry(store, key, record, 0);
         if (record.size > 0) {
             vnodes_notify_load(store->vnodes, key, &object);
         }
@@ -430,7 +452,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
 struct object store_stored_object(struct store *store, struct bytes key,
                                   const struct object *fallback)
 {
-    const struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = cache_find(&store->cache, key);
     struct object stored = *fallback;
 
     if (entry != NULL) {
@@ -441,8 +463,7 @@ struct object store_stored_object(struct store *store, struct bytes key,
 
 void store_cache_scanned(struct store *store, struct bytes key, struct bytes record)
 {
-    (void)cache_put(&store->cache, key, record, uncached_sequence(store, key),
-                    store->commit->durable);
+    (void)put_entry(store, key, record, uncached_sequence(store, key));
 }
 
 /* Discarding quarantined records, so that their keys can be written again. */
@@ -482,7 +503,7 @@ static void rewrite_or_delete(struct store *store, struct bytes key)
         /* The scrub recomputes the checksum. */
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }
-    (void)cache_put(&store->cache, key, record, store->commit->sequence, store->commit->durable);
+    (void)put_entry(store, key, record, store->commit->sequence);
     group_commit_put(store->commit, QUORUM_FAMILY_DATA, key, record.size > 0 ? &record : NULL);
     summary_note_written(store->summary, key);
 }

@@ -122,6 +122,26 @@ TEST(the_absence_of_a_key_is_cached)
     fixture_release(&fixture);
 }
 
+static void read_the_cache(void)
+{
+    uint64_t sequence;
+
+    (void)cached(fixture.key, &sequence);
+}
+
+TEST(a_record_that_is_damaged_while_it_is_cached_is_not_served)
+{
+    begin();
+    save(fixture.key, peer_write(1, "value"));
+    fixture.env.now.ns += 2000000000;
+    read_the_cache();
+    struct cache_entry *entry = cache_find(&store->cache, fixture.key);
+    *(uint8_t *)memmem(entry->data, entry->key_size + entry->record_size, "value", 5) ^= 1;
+    fixture.env.now.ns += 2000000000;
+    ck_assert(unit_aborts(read_the_cache));
+    fixture_release(&fixture);
+}
+
 TEST(a_corrupt_record_is_an_error_and_not_an_absent_key)
 {
     begin();
@@ -244,6 +264,7 @@ TEST(discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
 
 UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_of_a_key_is_cached,
           a_read_waits_until_a_write_past_the_cache_is_durable,
+          a_record_that_is_damaged_while_it_is_cached_is_not_served,
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
