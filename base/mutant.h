@@ -315,6 +315,7 @@
     X(txn_predecessor_ignored, 3, "a transaction fails if its predecessor does")                   \
     X(txn_failure_forgotten, 3, "a transaction fails if its predecessor has failed before")        \
     X(txn_outranked_followed, 3, "a follower does not read past an intent that is outranked")      \
+    X(txn_value_of_rival, 3, "a commit takes its value only from the intent that it replaces")     \
     X(txn_delete_early, 3, "a decision stays until its intents are resolved")
 
 /* Mutants of the page collector, after those of model/collection_model.py

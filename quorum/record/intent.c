@@ -2,6 +2,7 @@
 #include "quorum/record/intent.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "quorum/record/rank.h"
 #include "ring/slot.h"
@@ -96,7 +97,11 @@ bool intent_fill_payload(const struct object *object, const struct dot *replaced
 
     ASSERT(version->payload_absent);
     for (uint32_t i = 0; i < count; i++) {
-        const struct version *held = object_find(object, replaced[i]);
+        /* Rivals that read the same version have the same rank, so only the dot tells them apart.
+         */
+        const struct version *held = MUTANT(txn_value_of_rival)
+                                         ? intent_find_other(object, (struct dot){0})
+                                         : object_find(object, replaced[i]);
         if (held != NULL && intent_decode(held, &intent) && intent.live &&
             version->kind == VERSION_VALUE && intent.value.size == version->payload_size &&
             rank_compare(rank_of(held), rank_of(version)) == 0) {

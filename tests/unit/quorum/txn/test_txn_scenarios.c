@@ -7,6 +7,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/record/page.h"
 #include "quorum/recovery.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/vnode/gc_watermark.h"
@@ -421,6 +422,26 @@ static bool a_set_above_an_intent_is_not_read(struct txn_cluster *cluster)
     return waited && shows(read, "3");
 }
 
+/* -- Rule 14: a commit without its value. */
+
+FILTER(intents_do_not_pass_c,
+       (e->from == C || e->to == C) && e->message->type == MESSAGE_WRITE &&
+           e->message->write.versions->kind == VERSION_INTENT,
+       FATE_DROP)
+
+/* C holds only the intent of the loser, which has the rank and the size of the winner's. */
+static bool a_commit_does_not_take_the_value_of_a_rival(struct txn_cluster *cluster)
+{
+    const char *winner = "the first value, which the commit leaves out";
+    const char *loser = "the other value, which the commit leaves out";
+
+    ck_assert(set(cluster, A, "x", "0")->ok);
+    txn_cluster_filter(cluster, intents_do_not_pass_c);
+    ck_assert(!update(cluster, C, "x", loser)->done);
+    ck_assert(update(cluster, A, "x", winner)->ok);
+    return shows(peek(cluster, C, "x"), winner);
+}
+
 /* -- Rule 23: followers. */
 
 FILTER(park_decisions_and_drop_x,
@@ -523,6 +544,7 @@ static const struct {
     ROW(txn_repair_in_gap, a_skipped_value_is_not_read),
     ROW(txn_write_back_in_gap, a_skipped_value_is_not_confirmed),
     ROW(txn_holder_has_intent, a_set_above_an_intent_is_not_read),
+    ROW(txn_value_of_rival, a_commit_does_not_take_the_value_of_a_rival),
     ROW(txn_predecessor_ignored, a_follower_fails_with_its_predecessor),
     ROW(txn_failure_forgotten, a_follower_fails_after_its_predecessor),
     ROW(txn_outranked_followed, a_follower_does_not_confirm_a_lone_set),
@@ -974,6 +996,38 @@ TEST(a_follower_makes_no_direct_write_before_its_predecessor_commits)
     txn_cluster_free(cluster);
 }
 
+/* Return true if a follower reads a hash from its predecessor's intent. The hash, or one of its
+ * fields, expires after `ttl_ms`. */
+static bool is_followed(bool of_field, int64_t ttl_ms)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 1, 3);
+    int64_t expiry_ms = txn_cluster_now(cluster).wall_ms + ttl_ms;
+    struct txn_access access = writes(cluster, A, "x", "");
+    struct buf head = arena_buf(&cluster->arena, 64);
+
+    page_head_begin(&head, NULL);
+    page_head_put_ttls(&head, &(struct field_ttls){.count = of_field, .first_ms = expiry_ms});
+    access.write.type = VALUE_HASH;
+    access.write.value = buf_bytes(&head);
+    access.write.expiry_ms = of_field ? 0 : expiry_ms;
+    txn_cluster_filter(cluster, park_decisions);
+    cluster->predecessor = txn_cluster_commit(cluster, A, &access, 1)->prepared;
+    ck_assert_uint_ne(cluster->predecessor, 0);
+    bool is_live = peek(cluster, A, "x")->record.live;
+    txn_cluster_free(cluster);
+    return is_live;
+}
+
+/* With R = 1, a read must tell its time to a majority if what it finds is about to expire. The
+ * round that confirms a follower's read has only R replicas. */
+TEST(a_follower_does_not_read_a_value_or_a_field_that_is_about_to_expire)
+{
+    for (int of_field = 0; of_field < 2; of_field++) {
+        ck_assert(is_followed(of_field, 60000));
+        ck_assert(!is_followed(of_field, 50));
+    }
+}
+
 TEST(the_protocol_passes_every_scenario)
 {
     ck_assert_uint_eq(run_all(false, true), 0);
@@ -987,6 +1041,7 @@ TEST(every_mutant_fails_its_scenario)
 UNIT_MAIN(a_bulk_commit_is_paced_and_outlasts_its_deadline_while_it_advances,
           a_follower_is_prepared_early_and_proposed_after_its_predecessor,
           a_follower_makes_no_direct_write_before_its_predecessor_commits,
+          a_follower_does_not_read_a_value_or_a_field_that_is_about_to_expire,
           the_protocol_passes_every_scenario, every_mutant_fails_its_scenario,
           a_key_is_created_above_the_watermark_while_a_flush_is_held,
           a_transfer_stores_a_tombstone_that_is_already_covered,
