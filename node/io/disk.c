@@ -164,7 +164,7 @@ void disk_commit(struct disk *disk, const struct effect_disk_commit *effect)
     if (must_sync && (was_written || !all_reported) && !MUTANT(disk_ack_unsynced)) {
         disk->required = sequence;
         request_sync(disk);
-    } else if (all_reported) {
+    } else if (all_reported || MUTANT(disk_ack_unsynced)) {
         disk->reported = sequence;
         loop_defer_event(disk->loop, EVENT_DURABLE, 1)->event.durable.sequence = sequence;
     }
