@@ -753,6 +753,9 @@ static void start_write(struct round *round, const struct round_write *write)
         group_commit_wait(commit, write->sequence, waiter);
         (void)group_commit_defer(commit, defers);
     }
+    if (is_deferred(write->message) && round->retry_ns != UINT64_MAX) {
+        round->retry_ns += GROUP_COMMIT_DEFER_MS * MS; /* No acknowledgement is late before. */
+    }
     arm(round);
     send_write(round);
     if (write->sequence <= commit->durable) {
