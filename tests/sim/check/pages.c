@@ -22,7 +22,7 @@ struct census {
     struct sim *sim;
     struct arena arena;
     struct map heads, pages;
-    struct map expiring; /* The keys that have a value with a TTL. */
+    struct map expiring; /* The keys that have a value with a TTL, or with one on every field. */
     const char *problem;
     uint64_t page; /* The page that has the problem. */
 };
@@ -42,7 +42,8 @@ static void count_node(struct census *census, unsigned node)
         struct object object;
         err = object_decode(entries[i].value, entries[i].key, &census->arena, &object);
         const struct version *top = err == OK ? object_top(&object) : NULL;
-        if (top != NULL && top->expiry_ms != 0) {
+        if (top != NULL &&
+            (top->expiry_ms != 0 || page_head_ttls(top->type, top->payload).end_ms != 0)) {
             (void)map_set(&census->expiring, hash_xxh3(entries[i].key), census);
         }
         if (top != NULL && (version_is_head(top) || key_is_page(entries[i].key))) {
