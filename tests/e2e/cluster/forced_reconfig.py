@@ -109,8 +109,8 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
     last.wait_serving()
     with last.connect() as connection:
         check_equal(connection.call("GET", "after"), b"it", "GET after")
-    # A node that has left runs for a few more seconds. It accepts the refusal and exits gracefully.
-    wait_until(lambda: "refused n2" in tail(last.log), lambda: tail(last.log))
+    # A node that has left runs for a few more seconds, during which n1 may refuse it.
+    wait_until(lambda: not cluster[1].is_running(), "n2 stops by itself")
 
 
 def run_all():
