@@ -297,7 +297,7 @@ static void check_restart(struct fuzz_node *node)
     probe(node, &probed, &before);
     (void)memory_crash(storage, MEMORY_CRASH_POWER, 0);
     fuzz_mark(MARK_RESTART);
-    fuzz_node_start(&again, options_of(false), storage, &node->host->committed_marker, 0);
+    fuzz_node_start(&again, options_of(false), storage, &node->host->directory.marker, 0);
     ASSERT(!again.fatal);
     again.cluster.now_ns = node->cluster.now_ns;
     probe(&again, &probed, &after);
