@@ -227,9 +227,21 @@ static void check_pieces(struct bytes stream, unsigned options, const struct fuz
 struct probed {
     struct arena *arena;
     struct bytes keys[PROBED_KEYS_MAX];
-    bool has_tombstone[PROBED_KEYS_MAX]; /* Its collection changes the context of RF.GET. */
+    bool dots_may_change[PROBED_KEYS_MAX];
     unsigned count;
 };
+
+/* Return true if a power failure may change the dots that RF.GET shows: a tombstone can be
+ * collected, and recovery commits an intent again with a new dot. */
+static bool dots_may_change(const struct object *object)
+{
+    bool may_change = object_has_tombstone(object);
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        may_change |= (object->versions[i].flags & VERSION_TRANSACTIONAL) != 0;
+    }
+    return may_change;
+}
 
 static void probe_visit(void *context, struct bytes key, struct bytes value)
 {
@@ -241,7 +253,7 @@ static void probe_visit(void *context, struct bytes key, struct bytes value)
     ASSERT(object_decode(value, key, probed->arena, &object) == OK);
     if (parts.tag == KEY_TAG_STRING && probed->count < PROBED_KEYS_MAX &&
         parts.user.size <= PROBED_NAME_MAX) {
-        probed->has_tombstone[probed->count] = object_has_tombstone(&object);
+        probed->dots_may_change[probed->count] = dots_may_change(&object);
         probed->keys[probed->count++] = arena_copy_bytes(probed->arena, key);
     }
 }
@@ -267,7 +279,7 @@ static void probe(struct fuzz_node *node, const struct probed *probed, struct bu
         fuzz_mark(MARK_KEY);
         buf_printf(&commands, "SELECT %u\r\n", parts.database);
         for (unsigned j = 0; j < ARRAY_COUNT(READS); j++) {
-            bool may_change = probed->has_tombstone[i] && strcmp(READS[j], "RF.GET") == 0;
+            bool may_change = probed->dots_may_change[i] && strcmp(READS[j], "RF.GET") == 0;
             put_command(&commands, may_change ? "GET" : READS[j], parts.user);
         }
     }
