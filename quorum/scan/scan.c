@@ -461,7 +461,8 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, str
     struct scan_request *request = mem_alloc_zero(1, sizeof(*request));
     bool sends_pattern = query->pattern.size <= KEY_PATTERN_MAX;
     /* Admission counts a scan as one operation. Full pages for all would not be read in time. */
-    uint32_t share = MAX(SHARED_KEYS / ++scans->requests_count, (uint32_t)SCAN_COUNT_MIN);
+    scans->requests_count++;
+    uint32_t share = MAX(SHARED_KEYS / scans->requests_count, (uint32_t)SCAN_COUNT_MIN);
 
     arena_init(&request->arena, 4096);
     list_init(&request->parts);

@@ -194,6 +194,24 @@ TEST(many_scans_at_once_request_smaller_pages)
 }
 END_TEST
 
+TEST(earlier_scans_do_not_shrink_the_pages_of_a_later_one)
+{
+    struct cluster cluster;
+    uint64_t first = 0;
+
+    start(&cluster, 4, 100);
+    cluster.hooks.effect = count_records;
+    for (unsigned i = 0; i < 20; i++) {
+        records_requested = 0;
+        ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);
+        first = i == 0 ? records_requested : first;
+    }
+    ck_assert_uint_gt(first, 0);
+    ck_assert_uint_eq(records_requested, first);
+    cluster_release(&cluster);
+}
+END_TEST
+
 static struct buf forged;
 
 /* Replace the first page with one that ends at a key that is longer than that of any client. */
@@ -234,7 +252,8 @@ TEST(a_page_that_ends_at_a_huge_key_does_no_harm)
 }
 END_TEST
 
-UNIT_MAIN(keys_that_were_read_ahead_for_another_scan_are_not_counted,
+UNIT_MAIN(earlier_scans_do_not_shrink_the_pages_of_a_later_one,
+          keys_that_were_read_ahead_for_another_scan_are_not_counted,
           many_scans_at_once_request_smaller_pages, a_page_that_ends_at_a_huge_key_does_no_harm,
           a_scan_that_deletes_its_keys_reads_each_record_once,
           abandoned_scans_keep_few_listings_and_not_for_long,
