@@ -110,7 +110,7 @@ def the_last_node_knows_that_it_has_no_rebuild_source(cluster):
     with last.connect() as connection:
         check_equal(connection.call("GET", "after"), b"it", "GET after")
     # A node that has left runs for a few more seconds, during which n1 may refuse it.
-    wait_until(lambda: not cluster[1].is_running(), "n2 stops by itself")
+    cluster[1].wait_end()
 
 
 def run_all():
