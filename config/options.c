@@ -22,6 +22,7 @@ enum kind {
     KIND_OR_NEVER,    /* A KIND_NUMBER, or -1, stored as UINT32_MAX. */
     KIND_OR_DEFAULT,  /* A KIND_NUMBER, or "default", stored as 0. */
     KIND_OR_AUTO,     /* A KIND_NUMBER, or "auto", stored as 0. */
+    KIND_REPLICAS,    /* A KIND_NUMBER, or a count per region. */
     KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
     KIND_SWITCH,      /* A bool: yes or no. */
     KIND_CHOICE,      /* An enum: one of `choices`. */
@@ -283,6 +284,26 @@ static enum err set_members(struct options *options, const char *value, struct b
     return err;
 }
 
+static enum err set_replicas(struct options *options, const struct option *option,
+                             const char *value, struct buf *error)
+{
+    if (strchr(value, '=') == NULL) {
+        enum err err = set_number(option, &options->n, value, error);
+        options->regions = err == OK ? (struct region_counts){0} : options->regions;
+        return err;
+    }
+    const char *problem = region_counts_parse(bytes_of(value), &options->regions);
+    if (problem != NULL) {
+        buf_printf(error, "n cannot be ");
+        parse_put_quoted(error, value);
+        buf_printf(error, ": %s", problem);
+        return ERR_INVALID;
+    }
+    options->n = region_counts_total(&options->regions);
+    options->r = options->w = region_counts_quorum(&options->regions);
+    return OK;
+}
+
 static const char *key_at(const void *context, unsigned index)
 {
     (void)context;
@@ -319,6 +340,8 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_OR_AUTO:
     case KIND_OR_NEVER:
         return set_number(option, field, value, error);
+    case KIND_REPLICAS:
+        return set_replicas(options, option, value, error);
     case KIND_SIZE:
         return set_size(option, field, value, error);
     case KIND_SWITCH:
@@ -466,6 +489,12 @@ const char *options_get(const struct options *options, const char *key, struct a
             return "-1";
         }
         return arena_printf(arena, "%u", number);
+    case KIND_REPLICAS:
+        if (options->regions.count > 0) {
+            return region_counts_format(&options->regions,
+                                        arena_alloc(arena, REGION_COUNTS_TEXT_SIZE));
+        }
+        return arena_printf(arena, "%u", number);
     case KIND_NUMBER:
     case KIND_POWER:
         return arena_printf(arena, "%u", number);
@@ -542,6 +571,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_OR_NEVER] = ", or -1",
         [KIND_OR_DEFAULT] = ", or default",
         [KIND_OR_AUTO] = ", or auto",
+        [KIND_REPLICAS] = ", or list of region=count",
         [KIND_SWITCH] = "yes or no",
         [KIND_TEXT] = "text",
         [KIND_SECRET] = "text",
@@ -564,7 +594,7 @@ void options_put_allowed(unsigned index, struct buf *out)
     } else if (kind == KIND_SIZE) {
         buf_printf(out, "%s to %s", size_text(option->min, min), size_text(option->max, max));
     } else if (kind == KIND_NUMBER || kind == KIND_POWER || kind == KIND_OR_NEVER ||
-               kind == KIND_OR_DEFAULT || kind == KIND_OR_AUTO) {
+               kind == KIND_OR_DEFAULT || kind == KIND_OR_AUTO || kind == KIND_REPLICAS) {
         buf_printf(out, "%llu to %llu", (unsigned long long)option->min,
                    (unsigned long long)option->max);
     }
@@ -803,6 +833,14 @@ enum err options_check(const struct options *options, struct buf *error)
         {"http-listen", options->http_listen, "", "any" /* The address is never advertised. */,
          "it to 127.0.0.1 behind a proxy that authenticates requests", false},
     };
+    unsigned quorum = region_counts_quorum(&options->regions);
+    if (options->regions.count > 0 && (options->r != quorum || options->w != quorum)) {
+        buf_printf(error,
+                   "r and w follow from the counts per region in n, and must both be %u; remove "
+                   "them, or use db.N.r and db.N.w",
+                   quorum);
+        return ERR_INVALID;
+    }
     for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
         enum err err = check_database(options, i, error);
         if (err != OK) {

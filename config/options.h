@@ -7,13 +7,14 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "ring/region.h"
 
 enum {
     OPTIONS_TEXT_MAX = 256,
     OPTIONS_SECRET_MAX = 256,
     OPTIONS_MEMBERS_MAX = 1024,
     OPTIONS_DATABASES_COUNT = 16,
-    OPTIONS_N_MAX = 7,
+    OPTIONS_N_MAX = REGION_REPLICAS_MAX,
     OPTIONS_INDIRECT_MAX = 8, /* The largest value of gossip-indirect-probes. */
 };
 
@@ -92,9 +93,10 @@ struct options {
     struct options_database databases[OPTIONS_DATABASES_COUNT]; /* The db.N.* options. */
 
     /* What the parser and the shell derive from the options. */
-    uint64_t disk_bytes;     /* This member's part of the file system's size; 0: unknown. */
-    uint64_t log_tail_bytes; /* Tests set the memory of the dot logs; 0: from log-max-bytes. */
-    unsigned members_count;  /* 0 for a single-node store. */
+    struct region_counts regions; /* From n, if that has a count per region. */
+    uint64_t disk_bytes;          /* This member's part of the file system's size; 0: unknown. */
+    uint64_t log_tail_bytes;      /* Tests set the memory of the dot logs; 0: from log-max-bytes. */
+    unsigned members_count;       /* 0 for a single-node store. */
     struct {
         char client_listen[OPTIONS_TEXT_MAX], data_dir[OPTIONS_TEXT_MAX];
     } host; /* What one of several instances shares with the others. Otherwise both are empty. */
@@ -114,7 +116,7 @@ struct options {
 void options_init(struct options *options);
 /* Set one option from text. Return OK; ERR_INVALID for a bad value; or ERR_NOT_FOUND for an unknown
  * key. An error changes nothing and appends a message of at most 1024 bytes to `error`, such as
- * "r must be a number from 1 to 7, not '9'". */
+ * "r must be a number from 1 to 9, not '0'". */
 MUST_CHECK enum err options_set(struct options *options, const char *key, const char *value,
                                 struct buf *error);
 /* Check the rules that involve several options: quorum sizes, sloppy quorums, unprotected or

@@ -68,8 +68,9 @@ OPTION("weight", uint32_t, weight, RANGE(NUMBER, 0, 1000), "1", SET_AT_RESTART,
     "Relative share of the data that this node stores. 0 makes it a router, which stores nothing.")
 OPTION("partitions", uint32_t, partitions, RANGE(POWER, 1, 16384), "1024", SET_NEVER,
     "Number of partitions of the ring. It cannot be changed after the cluster is created.")
-OPTION("n", uint32_t, n, RANGE(NUMBER, 1, OPTIONS_N_MAX), "3", SET_NEVER,
-    "Replication factor: the number of replicas of each key.")
+OPTION("n", uint32_t, n, RANGE(REPLICAS, 1, OPTIONS_N_MAX), "3", SET_NEVER,
+    "Replication factor: the number of replicas of each key. A count per region, such as "
+    "eu=3,us=3,tie=1, also determines r and w.")
 OPTION("r", uint32_t, r, RANGE(NUMBER, 1, OPTIONS_N_MAX), "2", SET_NEVER,
     "Number of replicas that must answer a read.")
 OPTION("w", uint32_t, w, RANGE(NUMBER, 1, OPTIONS_N_MAX), "2", SET_NEVER,

@@ -87,6 +87,11 @@ void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member,
     store_epoch_forget(&quorum->store_epochs, member);
 }
 
+void quorum_set_racks(struct quorum *quorum, const char *const *racks)
+{
+    placement_set_racks(&quorum->env, racks);
+}
+
 uint64_t quorum_newest_epoch(const struct quorum *quorum)
 {
     return quorum->env.newest_epoch;

@@ -577,7 +577,7 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     }
     if (change_replication_copies_left(&result) ==
         0) { /* The new N, R and W can no longer be cancelled. */
-        result.settled = (struct configured_replication){result.n, result.r, result.w};
+        result.settled = configuration_replication(&result);
     }
     if (!result.paused && result.copies + change_moving(&result) == 0) {
         configuration_set_baseline(&result);

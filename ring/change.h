@@ -24,7 +24,7 @@ enum { CHANGE_MOVES_MAX = 256 };
 
 /* Progress of one partition's move, as reported by members under the current configuration. */
 struct change_report {
-    uint8_t joined;   /* Bit i: new.members[i] has caught up with the old replicas. */
+    uint16_t joined;  /* Bit i: new.members[i] has caught up with the old replicas. */
     uint16_t drained; /* Bit i: the new replicas hold all data of leaving[i]. */
 };
 

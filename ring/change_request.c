@@ -196,7 +196,8 @@ const char *change_request_error(const struct configuration *now,
 static bool same_replication(const struct configuration *now,
                              struct configured_replication replication)
 {
-    return now->n == replication.n && now->r == replication.r && now->w == replication.w;
+    return now->n == replication.n && now->r == replication.r && now->w == replication.w &&
+           region_counts_equal(&now->regions, &replication.regions);
 }
 
 const char *change_request_blocker(const struct configuration *now,

@@ -48,7 +48,8 @@ void change_target(const struct configuration *configuration, struct place *targ
     }
     ASSERT(count > 0);
     table_of(configuration, &table);
-    place_init(target, ring, count, configuration->partitions_count, configuration->n, &table);
+    place_init_regions(target, ring, count, configuration->partitions_count, configuration->n,
+                       &configuration->regions, &table);
     place_release(&table);
     for (size_t i = 0; i < (size_t)target->partitions_count * target->replicas_count; i++) {
         target->replicas[i] = index[target->replicas[i]];

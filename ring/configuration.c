@@ -160,6 +160,14 @@ static bool shares_rack(const struct configured_member *members, const struct co
     return false;
 }
 
+/* Return whether `member` stores data, and is not in a region without replicas. */
+static bool may_get_replicas(const struct region_counts *regions,
+                             const struct configured_member *member)
+{
+    return configured_member_stores(member) &&
+           (regions->count == 0 || region_counts_find(regions, member->ring.rack) >= 0);
+}
+
 unsigned configuration_fallbacks(const struct configuration *configuration, uint32_t partition,
                                  uint16_t *fallbacks, unsigned most)
 {
@@ -174,7 +182,7 @@ unsigned configuration_fallbacks(const struct configuration *configuration, uint
              i < configuration->members_count && candidates < FALLBACK_SEARCH && count < most;
              i++) {
             uint16_t member = (uint16_t)((partition + i) % configuration->members_count);
-            if (!configured_member_stores(&members[member]) ||
+            if (!may_get_replicas(&configuration->regions, &members[member]) ||
                 configured_partition_has(replicas, member) ||
                 (has_hosts &&
                  shares_host(members, replicas->new.members, replicas->new.count, member))) {
@@ -190,18 +198,50 @@ unsigned configuration_fallbacks(const struct configuration *configuration, uint
     return count;
 }
 
-unsigned configuration_voters(const struct configuration *configuration,
-                              uint16_t voters[CONFIGURATION_VOTERS_MAX])
+unsigned configuration_region_size(const struct configuration *configuration, struct bytes region,
+                                   bool counts_hosts)
+{
+    unsigned size = 0;
+
+    for (unsigned i = 0; i < configuration->members_count; i++) {
+        const struct configured_member *member = &configuration->members[i];
+        size += configured_member_stores(member) &&
+                bytes_equal(region_of(member->ring.rack), region) &&
+                (!counts_hosts || host_is_first(member->ring.name));
+    }
+    return size;
+}
+
+struct region_counts configuration_attainable_regions(const struct configuration *configuration)
+{
+    struct region_counts attainable = {0};
+
+    for (unsigned i = 0; i < configuration->regions.count; i++) {
+        struct region_count region = configuration->regions.items[i];
+        unsigned size = configuration_region_size(configuration, bytes_of(region.name), false);
+        region.n = (uint8_t)MIN((unsigned)region.n, size);
+        if (region.n > 0) {
+            attainable.items[attainable.count++] = region;
+        }
+    }
+    return attainable;
+}
+
+/* List the candidates for voting in `region`, or in all regions if that is NULL: the first member
+ * of every rack, then the second, and so on. Return their number. */
+static unsigned list_candidates(const struct configuration *configuration, const char *region,
+                                uint16_t voters[CONFIGURATION_VOTERS_MAX])
 {
     const struct configured_member *members = configuration->members;
     unsigned count = 0, enough = MIN(configuration->n, 3U); /* A majority of 3 survives a loss. */
     bool one_per_host = configuration_count_hosts(configuration, enough) == enough;
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
-    /* Take the first member of every rack, then the second, and so on. */
     for (unsigned round = 0; round < CONFIGURATION_VOTERS_MAX; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
             if (count < CONFIGURATION_VOTERS_MAX && configured_member_stores(&members[i]) &&
+                (region == NULL ||
+                 bytes_equal(region_of(members[i].ring.rack), bytes_of(region))) &&
                 is_next_in_rack(members, voters, count, i, round) &&
                 !(one_per_host && shares_host(members, voters, count, i))) {
                 voters[count++] = i;
@@ -209,6 +249,32 @@ unsigned configuration_voters(const struct configuration *configuration,
         }
     }
     return count;
+}
+
+unsigned configuration_voters(const struct configuration *configuration,
+                              uint16_t voters[CONFIGURATION_VOTERS_MAX])
+{
+    struct region_counts regions = configuration_attainable_regions(configuration);
+    uint16_t candidates[REGION_REPLICAS_MAX][CONFIGURATION_VOTERS_MAX];
+    unsigned sizes[REGION_REPLICAS_MAX], count = 0, safe_count = 0;
+
+    if (regions.count == 0) {
+        return list_candidates(configuration, NULL, voters);
+    }
+    for (unsigned i = 0; i < regions.count; i++) {
+        sizes[i] = list_candidates(configuration, regions.items[i].name, candidates[i]);
+    }
+    /* The regions take turns, so none has more than round + 1 voters. */
+    for (unsigned round = 0; round < CONFIGURATION_VOTERS_MAX; round++) {
+        for (unsigned i = 0; i < regions.count && count < CONFIGURATION_VOTERS_MAX; i++) {
+            if (round < sizes[i]) {
+                voters[count++] = candidates[i][round];
+                safe_count = 2 * (round + 1) < count ? count : safe_count;
+            }
+        }
+    }
+    /* Keep the longest prefix in which every region has less than half, if there is one. */
+    return safe_count > 0 ? safe_count : count;
 }
 
 unsigned configuration_count_racks(const struct configuration *configuration, unsigned most)
@@ -252,6 +318,20 @@ static void keep_quorums(const struct configuration *before, const struct config
     }
 }
 
+struct configured_replication configuration_replication(const struct configuration *configuration)
+{
+    return (struct configured_replication){configuration->n, configuration->r, configuration->w,
+                                           configuration->regions};
+}
+
+struct configured_replication configured_replication_of(const struct region_counts *regions)
+{
+    uint8_t quorum = region_counts_quorum(regions);
+
+    ASSERT(regions->count > 0);
+    return (struct configured_replication){region_counts_total(regions), quorum, quorum, *regions};
+}
+
 void configuration_set_replication(struct configuration *configuration,
                                    struct configured_replication replication)
 {
@@ -260,6 +340,7 @@ void configuration_set_replication(struct configuration *configuration,
     configuration->n = replication.n;
     configuration->r = replication.r;
     configuration->w = replication.w;
+    configuration->regions = replication.regions;
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         keep_quorums(&before, configuration, &configuration->partitions[p].old);
         keep_quorums(&before, configuration, &configuration->partitions[p].new);
@@ -268,8 +349,7 @@ void configuration_set_replication(struct configuration *configuration,
 
 void configuration_set_baseline(struct configuration *configuration)
 {
-    configuration->settled =
-        (struct configured_replication){configuration->n, configuration->r, configuration->w};
+    configuration->settled = configuration_replication(configuration);
     for (unsigned i = 0; i < configuration->members_count; i++) {
         struct configured_member *member = &configuration->members[i];
         bool active = member->status == MEMBER_ACTIVE;
@@ -300,6 +380,14 @@ static void put_set(struct buf *out, const struct configured_set *set)
     put_members(out, set->members, set->count);
     buf_put_u8(out, set->r);
     buf_put_u8(out, set->w);
+}
+
+static void put_regions(struct buf *out, const struct region_counts *regions)
+{
+    char text[REGION_COUNTS_TEXT_SIZE];
+
+    buf_put_varint(out, strlen(region_counts_format(regions, text)));
+    buf_put_bytes(out, bytes_of(text));
 }
 
 void configuration_encode(const struct configuration *configuration, struct buf *out)
@@ -342,6 +430,10 @@ void configuration_encode(const struct configuration *configuration, struct buf 
         put_set(out, &partition->old);
         put_set(out, &partition->new);
         put_members(out, partition->leaving, partition->leaving_count);
+    }
+    if (configuration->regions.count > 0 || configuration->settled.regions.count > 0) {
+        put_regions(out, &configuration->regions);
+        put_regions(out, &configuration->settled.regions);
     }
 }
 
@@ -437,8 +529,22 @@ static bool get_partition(struct reader *in, const struct configuration *configu
             return false;
         }
     }
+    unsigned holders = partition->old.count;
+    for (unsigned i = 0; i < partition->new.count; i++) {
+        holders += !configured_set_has(&partition->old, partition->new.members[i]);
+    }
     partition->epoch = configuration->number - ago;
-    return partition->new.count > 0;
+    return partition->new.count > 0 && holders <= CONFIGURATION_HOLDERS_MAX;
+}
+
+/* Read counts per region, which must be empty or add up to `n`. */
+static bool get_regions(struct reader *in, unsigned n, struct region_counts *regions)
+{
+    uint64_t size = reader_varint(in);
+    struct bytes text = reader_bytes(in, (size_t)MIN(size, (uint64_t)REGION_COUNTS_TEXT_SIZE));
+
+    return !in->failed && (size == 0 || (region_counts_parse(text, regions) == NULL &&
+                                         region_counts_total(regions) == n));
 }
 
 static bool names_are_unique(const struct configuration *configuration)
@@ -485,7 +591,7 @@ static bool get_head(struct reader *in, struct configuration *head)
     head->members_count = reader_be16(in);
     head->partitions_count = reader_be32(in);
     if (in->failed || format != FORMAT || head->number == 0 ||
-        !replication_is_valid((struct configured_replication){head->n, head->r, head->w}) ||
+        !replication_is_valid(configuration_replication(head)) ||
         !replication_is_valid(head->settled) || !generations_are_valid(head) ||
         head->members_count == 0 || head->members_count > CONFIGURATION_MEMBERS_MAX ||
         !slot_partitions_count_valid(head->partitions_count)) {
@@ -513,6 +619,11 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
     }
     for (uint32_t p = 0; p < head.partitions_count && valid; p++) {
         valid = get_partition(&in, &head, &head.partitions[p]);
+    }
+    if (valid && !reader_done(&in)) {
+        valid = get_regions(&in, head.n, &head.regions) &&
+                get_regions(&in, head.settled.n, &head.settled.regions) &&
+                head.regions.count + head.settled.regions.count > 0;
     }
     if (!valid || !reader_done(&in) || !names_are_unique(&head)) {
         configuration_release(&head);

@@ -18,12 +18,14 @@
  * The encoded form is both the Paxos value and a record in each member's store. Pure. */
 #pragma once
 
+#include "ring/region.h"
 #include "ring/ring.h"
 
 enum {
     CONFIGURATION_MEMBERS_MAX = 1024, /* At one time; there is no limit over a cluster's life. */
     CONFIGURATION_FORMER_MAX = 8,     /* With this many former members, the table stops growing. */
-    CONFIGURATION_REPLICAS_MAX = 7,
+    CONFIGURATION_REPLICAS_MAX = REGION_REPLICAS_MAX,
+    CONFIGURATION_HOLDERS_MAX = 14, /* The old and the new replicas of a partition together. */
     CONFIGURATION_LEAVING_MAX = 14,
     CONFIGURATION_VOTERS_MAX = 7,
     CONFIGURATION_NO_MEMBER = 0xffff,
@@ -58,6 +60,7 @@ struct configured_member {
 /* The replication factor and the read and write quorum sizes. */
 struct configured_replication {
     uint8_t n, r, w;
+    struct region_counts regions; /* If there are any, they determine n, r and w. */
 };
 
 /* The replicas of one partition, as member indexes. */
@@ -81,6 +84,7 @@ struct configuration {
     uint8_t cluster_id[16];
     uint8_t bootstrap_hash[16]; /* Hash of the options that the cluster was bootstrapped with. */
     uint8_t n, r, w;
+    struct region_counts regions; /* The replicas by region; none if placement ignores regions. */
     struct configured_replication settled; /* N, R and W before the current change began. */
     uint16_t quorum_databases; /* Bit i: database i has consistency = quorum. It never changes. */
     bool paused;               /* Rebalancing is paused: no move starts or copies data. */
@@ -123,8 +127,9 @@ void configuration_encode(const struct configuration *configuration, struct buf 
 MUST_CHECK enum err configuration_decode(struct bytes bytes, struct configuration *out);
 
 /* List the members that choose the next configuration and return their count. The voters are up to
- * CONFIGURATION_VOTERS_MAX active members, spread over as many racks as possible. Given N
- * hosts, or three, no host has two voters. */
+ * CONFIGURATION_VOTERS_MAX active members, spread over the regions that have replicas, and then
+ * over as many racks as possible. Given three such regions, a majority survives the loss of any
+ * one. Given N hosts, or three, no host has two voters. */
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
 /* Return the number of racks whose members store data, or `most` if there are more. `most` is at
@@ -143,6 +148,17 @@ unsigned configuration_fallbacks(const struct configuration *configuration, uint
  * and otherwise the configured values. */
 void configuration_quorums(const struct configuration *configuration,
                            const struct configured_set *set, uint8_t *r, uint8_t *w);
+/* Return the configured N, R, W and counts per region. */
+struct configured_replication configuration_replication(const struct configuration *configuration);
+/* Return the replication settings that follow from counts per region, of which there must be one.
+ */
+struct configured_replication configured_replication_of(const struct region_counts *regions);
+/* Return the number of members in `region` that store data, or the number of their hosts. */
+unsigned configuration_region_size(const struct configuration *configuration, struct bytes region,
+                                   bool counts_hosts);
+/* Return the counts per region that the members can hold: no region has more replicas than members.
+ * The result has no items if no listed region has a member, and placement then ignores regions. */
+struct region_counts configuration_attainable_regions(const struct configuration *configuration);
 /* Change N, R and W. Each replica set keeps its current R and W until its partition moves. */
 void configuration_set_replication(struct configuration *configuration,
                                    struct configured_replication replication);

@@ -53,6 +53,66 @@ void place_init(struct place *place, const struct ring_member *members, unsigned
     mem_free(storing);
 }
 
+/* Place the replicas of one region. Return false, leaving *place untouched, if it has no member. */
+static bool place_region(struct place *place, const struct ring_member *members,
+                         unsigned members_count, uint32_t partitions_count,
+                         const struct region_count *region, const struct place *current)
+{
+    struct ring_member *local = mem_alloc_zero(members_count, sizeof(*local));
+    bool has_member = false;
+
+    for (unsigned m = 0; m < members_count; m++) {
+        local[m] = members[m];
+        if (!bytes_equal(region_of(members[m].rack), bytes_of(region->name))) {
+            local[m].weight = 0;
+        }
+        has_member = has_member || local[m].weight > 0;
+    }
+    if (has_member) {
+        place_init(place, local, members_count, partitions_count, region->n, current);
+    }
+    mem_free(local);
+    return has_member;
+}
+
+void place_init_regions(struct place *place, const struct ring_member *members,
+                        unsigned members_count, uint32_t partitions_count, unsigned n,
+                        const struct region_counts *regions, const struct place *current)
+{
+    struct place parts[REGION_REPLICAS_MAX];
+    unsigned count = 0, total = 0;
+
+    for (unsigned i = 0; i < regions->count; i++) {
+        if (place_region(&parts[count], members, members_count, partitions_count,
+                         &regions->items[i], current)) {
+            total += parts[count++].replicas_count;
+        }
+    }
+    if (count == 0) {
+        place_init(place, members, members_count, partitions_count, n, current);
+        return;
+    }
+    uint16_t *replicas = mem_alloc_zero((size_t)partitions_count * total, sizeof(uint16_t));
+    size_t at = 0;
+    for (uint32_t p = 0; p < partitions_count; p++) {
+        for (unsigned turn = 0; turn < total * count; turn++) {
+            const struct place *part = &parts[(p + turn) % count];
+            if (turn / count < part->replicas_count) {
+                replicas[at++] = place_replicas(part, p)[turn / count];
+            }
+        }
+    }
+    ASSERT(at == (size_t)partitions_count * total);
+    *place = parts[0];
+    mem_free(place->replicas);
+    place->replicas = replicas;
+    place->replicas_count = total;
+    place->fallbacks_count = 0;
+    for (unsigned i = 1; i < count; i++) {
+        place_release(&parts[i]);
+    }
+}
+
 void place_release(struct place *place)
 {
     mem_free(place->replicas);

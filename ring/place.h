@@ -18,6 +18,7 @@
  * table, regardless of the order of `members`. */
 #pragma once
 
+#include "ring/region.h"
 #include "ring/ring.h"
 
 enum {
@@ -41,6 +42,13 @@ struct place {
  * by name, and its N may differ. */
 void place_init(struct place *place, const struct ring_member *members, unsigned members_count,
                 uint32_t partitions_count, unsigned n, const struct place *current);
+/* Like place_init, but give each region its own number of replicas: run the algorithm for each
+ * region, and let the regions take turns in each preference list. A region without members gets
+ * nothing, and the table has no fallbacks. If no region in `regions` has a member, place `n`
+ * replicas regardless of regions. */
+void place_init_regions(struct place *place, const struct ring_member *members,
+                        unsigned members_count, uint32_t partitions_count, unsigned n,
+                        const struct region_counts *regions, const struct place *current);
 /* Free the table's arrays. */
 void place_release(struct place *place);
 

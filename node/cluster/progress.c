@@ -134,7 +134,7 @@ static void on_report(struct progress_tracker *progress, uint16_t member,
     struct change_report before = *report;
     if (reported->caught_up) {
         for (unsigned i = 0; i < partition->new.count; i++) {
-            report->joined |= (uint8_t)((partition->new.members[i] == member) << i);
+            report->joined |= (uint16_t)((partition->new.members[i] == member) << i);
         }
     } else if (reported->handed_off) {
         for (unsigned i = 0; i < partition->leaving_count; i++) {

@@ -65,6 +65,7 @@ void topology_init(struct topology *topology)
     first->n = (uint8_t)options->n;
     first->r = (uint8_t)options->r;
     first->w = (uint8_t)options->w;
+    first->regions = options->regions;
     first->quorum_databases = options_quorum_databases(options);
     for (unsigned i = 0; i < members->count; i++) {
         struct configured_member *member = &first->members[i];
@@ -73,7 +74,8 @@ void topology_init(struct topology *topology)
         member->replaces = CONFIGURATION_NO_MEMBER;
         memcpy(member->address, members->items[i].address, sizeof(member->address));
     }
-    place_init(&topology->place, ring, members->count, options->partitions, options->n, NULL);
+    place_init_regions(&topology->place, ring, members->count, options->partitions, options->n,
+                       &options->regions, NULL);
     mem_free(ring);
     for (uint32_t p = 0; p < options->partitions; p++) {
         struct configured_set *set = &first->partitions[p].new;
@@ -144,7 +146,7 @@ static void get_replicas(const struct topology *topology, uint32_t p, struct rep
     memcpy(out->leaving, partition->leaving, sizeof(out->leaving));
     for (unsigned i = 0; i < complete->count; i++) {
         bool is_removed = latest->members[complete->members[i]].status >= MEMBER_REMOVED;
-        out->lost = (uint8_t)(out->lost | (unsigned)is_removed << i);
+        out->lost = (uint16_t)(out->lost | (unsigned)is_removed << i);
     }
     out->fallbacks_count =
         (uint8_t)configuration_fallbacks(latest, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
@@ -154,11 +156,14 @@ static void set_quorum_members(struct topology *topology)
 {
     const struct member_table *members = topology->members;
     struct node_env *env = topology->env;
+    const char *racks[CONFIGURATION_MEMBERS_MAX];
 
     quorum_set_members(env->quorum, env->now, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
+        racks[i] = members->items[i].ring.rack;
     }
+    quorum_set_racks(env->quorum, racks);
 }
 
 void topology_seed_quorum(struct topology *topology)
@@ -182,6 +187,7 @@ static void set_quorum_options(struct topology *topology)
     options->n = topology->latest.n;
     options->r = topology->latest.r;
     options->w = topology->latest.w;
+    options->regions = topology->latest.regions;
 }
 
 void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases)

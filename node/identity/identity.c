@@ -11,6 +11,7 @@ static void compute_bootstrap_hash(struct identity *identity)
 {
     static const uint8_t key[16] = "ringfort genesis";
     const struct options *options = &identity->env->options;
+    char regions[REGION_COUNTS_TEXT_SIZE];
     struct buf text;
 
     buf_init(&text, SIZE_MAX);
@@ -20,6 +21,7 @@ static void compute_bootstrap_hash(struct identity *identity)
         const struct ring_member *ring = &identity->members->items[i].ring;
         buf_printf(&text, "|%s@%s*%u", ring->name, ring->rack, ring->weight);
     }
+    buf_printf(&text, "%s", region_counts_format(&options->regions, regions));
     hash_siphash128(buf_bytes(&text), key, identity->bootstrap_hash);
     buf_release(&text);
 }

@@ -54,6 +54,30 @@ void member_on_response(struct env *env, uint16_t member, enum latency_kind kind
     }
 }
 
+const char *member_region(const struct env *env, uint16_t member)
+{
+    ASSERT(member < env->options.members_count);
+    return env->members[member].region[0] == '\0' ? REGION_DEFAULT : env->members[member].region;
+}
+
+bool members_set_racks(struct env *env, const char *const *racks)
+{
+    bool changed = false;
+
+    for (uint16_t i = 0; i < env->options.members_count; i++) {
+        struct member *member = &env->members[i];
+        struct bytes region = region_of(racks[i]);
+        bool is_remote = !region_is_same(racks[i], racks[env->options.self]);
+        changed = changed || is_remote != member->is_remote ||
+                  !bytes_equal(region, bytes_of(member_region(env, i)));
+        ASSERT(region.size < sizeof(member->region));
+        memcpy(member->region, region.data, region.size);
+        member->region[region.size] = '\0';
+        member->is_remote = is_remote;
+    }
+    return changed;
+}
+
 void members_grow(struct env *env, uint16_t count)
 {
     uint16_t before = env->options.members_count;

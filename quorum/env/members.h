@@ -6,6 +6,7 @@
 #include "quorum/env/hedge.h"
 #include "quorum/env/latency.h"
 #include "quorum/record/message.h"
+#include "ring/region.h"
 
 struct env;
 
@@ -18,6 +19,7 @@ struct clock_offset {
 struct member {
     uint64_t admitted; /* Tells apart the successive members of an index (ring/configuration.h). */
     bool shares_partition; /* The member and this node are replicas of a common partition. */
+    bool is_remote;        /* The member is in another region than this node. */
     bool live;
     uint64_t live_since_ns; /* When the member last became reachable. */
     bool silent;            /* The member is suspect: connected, but not responding. */
@@ -30,6 +32,7 @@ struct member {
     uint64_t working_until_ns; /* Until then it counts as doing background work: throttle.h. */
     enum disk_space disk_space;
     struct message_trace announced; /* The trace of its next message, or zero: tracer.h. */
+    char region[REGION_NAME_SIZE];  /* Empty until it is set; see member_region. */
 };
 
 /* Record the disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
@@ -44,6 +47,10 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
 void member_on_response(struct env *env, uint16_t member, enum latency_kind kind, uint64_t id);
 /* Return true if `member` is this node or is reachable. */
 bool member_is_live(const struct env *env, uint16_t member);
+/* Return the name of a member's region (ring/region.h), borrowed until the members change. */
+const char *member_region(const struct env *env, uint16_t member);
+/* Take the regions of all members from racks[member]. Return true if any has changed. */
+bool members_set_racks(struct env *env, const char *const *racks);
 /* Add members until there are `count`. Existing members keep their indexes. */
 void members_grow(struct env *env, uint16_t count);
 /* Forget everything about an index, which now belongs to the member that `admitted` identifies. */

@@ -52,6 +52,7 @@ static void build_replica_list(struct env *env, uint16_t partition)
         bool lost =
             place >= 0 && (sets->lost >> place & 1) != 0 && !MUTANT(rebuild_waits_for_removed);
         list->lost |= (uint16_t)(lost << i);
+        list->local |= (uint16_t)(!env->members[list->members[i]].is_remote << i);
     }
     ASSERT(list->count <= QUORUM_REPLICAS_MAX);
     ASSERT((list->new | list->old) == (1 << list->count) - 1);
@@ -97,6 +98,30 @@ void placement_release(struct env *env)
 {
     mem_free(env->replicas);
     mem_free(env->replica_sets);
+}
+
+void placement_set_racks(struct env *env, const char *const *racks)
+{
+    if (members_set_racks(env, racks)) {
+        for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+            build_replica_list(env, (uint16_t)p);
+        }
+    }
+}
+
+uint16_t placement_region_mask(const struct env *env, uint16_t partition, uint16_t member)
+{
+    const struct replica_list *list = &env->replicas[partition];
+    unsigned mask = 0;
+
+    if (!env->members[member].is_remote) {
+        return list->local;
+    }
+    for (unsigned i = 0; i < list->count; i++) {
+        const char *region = member_region(env, list->members[i]);
+        mask |= (unsigned)(strcmp(region, member_region(env, member)) == 0) << i;
+    }
+    return (uint16_t)mask;
 }
 
 uint16_t partition_of_key(const struct env *env, struct bytes key)

@@ -24,6 +24,11 @@ const struct replica_sets *placement_replica_sets(const struct env *env, uint16_
 /* Apply the options n, r and w. `replicas_max` is the largest replica count of any partition; if
  * it is below `n`, the effective R and W are majorities. */
 void placement_set_quorum_sizes(struct env *env, uint8_t replicas_max);
+/* Take the regions of all members from racks[member], and update `local` of every replica list. */
+void placement_set_racks(struct env *env, const char *const *racks);
+/* Return the mask of the replicas that are in the region of `member`, which need not be a replica.
+ * For this node, that is `local` of the replica list. */
+uint16_t placement_region_mask(const struct env *env, uint16_t partition, uint16_t member);
 /* Return the partition of an encoded key. */
 uint16_t partition_of_key(const struct env *env, struct bytes key);
 /* Set [first, end) to the slots of a partition. */

@@ -56,6 +56,12 @@ bool replica_sets_are_valid(const struct replica_sets *sets, unsigned members_co
         sets->fallbacks_count <= REPLICAS_FALLBACKS_MAX &&set_is_valid(&sets->old, members_count) &&
         set_is_valid(&sets->new, members_count);
 
+    unsigned holders = sets->old.count;
+
+    for (unsigned i = 0; valid && i < sets->new.count; i++) {
+        holders += replica_set_index(&sets->old, sets->new.members[i]) < 0;
+        valid = holders <= QUORUM_REPLICAS_MAX;
+    }
     for (unsigned i = 0; valid && i < sets->leaving_count; i++) {
         uint16_t member = sets->leaving[i];
         valid = member < members_count && replica_set_index(&sets->old, member) < 0 &&

@@ -10,14 +10,15 @@
 #include "base/base.h"
 
 enum {
-    REPLICA_SET_MAX = 7,
+    REPLICA_SET_MAX = 9,
     REPLICAS_LEAVING_MAX = 14, /* No handoff begins that could exceed this. */
     REPLICAS_FALLBACKS_MAX = 8,
 };
 
 enum {
     QUORUM_MEMBER_NONE = 0xffff,
-    QUORUM_REPLICAS_MAX = 2 * REPLICA_SET_MAX, /* The old and new replicas of a partition. */
+    /* The old and new replicas of a partition together. A larger move takes two steps. */
+    QUORUM_REPLICAS_MAX = 14,
 };
 
 /* A preference list with its quorum sizes. */
@@ -41,7 +42,7 @@ struct replica_sets {
     uint16_t fallbacks[REPLICAS_FALLBACKS_MAX];
     /* Bit i: member i of the authoritative set was removed for good and serves no reads. The mask
      * changes without a new epoch. */
-    uint8_t lost;
+    uint16_t lost;
 };
 
 /* Both replica sets of a partition as one list. A "replica index" is a position in this list. */
@@ -51,6 +52,7 @@ struct replica_list {
     int8_t self;       /* This node's replica index, or -1. */
     uint16_t new, old; /* Bit i: replica i is in that set. `old` is 0 unless joint. */
     uint16_t lost;     /* Bit i: replica i was removed for good, and is not awaited. */
+    uint16_t local;    /* Bit i: replica i is in this node's region. */
     uint64_t epoch;    /* The configuration that last changed the replicas. */
 };
 

@@ -357,7 +357,8 @@ enum run run_rf_setn(struct invocation *in)
                            CONFIGURATION_REPLICAS_MAX);
         return RUN_REPLIED;
     }
-    request.replication = (struct configured_replication){(uint8_t)n, (uint8_t)r, (uint8_t)w};
+    request.replication =
+        (struct configured_replication){.n = (uint8_t)n, .r = (uint8_t)r, .w = (uint8_t)w};
     return check_quorum_options(in, request.replication)
                ? submit_and_reply(in, &request, all ? 4 : 2)
                : RUN_REPLIED;

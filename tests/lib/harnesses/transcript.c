@@ -596,7 +596,7 @@ static bool do_lost(struct world *world, const struct line *line)
         return false;
     }
     print_line(world, "%s is given up for good", world->nodes[node].name);
-    replicas->lost |= (uint8_t)(1U << place);
+    replicas->lost |= (uint16_t)(1U << place);
     for (unsigned i = 0; i < world->nodes_count; i++) {
         if (world->cluster.hosts[i].core != NULL) {
             cluster_set_replicas(&world->cluster, i, replicas);

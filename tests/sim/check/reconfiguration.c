@@ -78,7 +78,7 @@ static void work(struct steps *steps, uint32_t p)
 
     for (unsigned i = 0; i < partition->new.count && partition->old.count > 0; i++) {
         if (prng_chance(&steps->prng, 2)) {
-            steps->reports[p].joined |= (uint8_t)(1U << i);
+            steps->reports[p].joined |= (uint16_t)(1U << i);
             steps->holds[p][partition->new.members[i]] = true;
         }
     }

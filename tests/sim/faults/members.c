@@ -293,8 +293,9 @@ static struct configured_replication other_shape(const struct shape *shape)
     bool more = shape->n < REPLICA_SET_MAX;
 
     return (struct configured_replication){
-        (uint8_t)(shape->n + more), (uint8_t)MIN(shape->r + !more, (unsigned)REPLICA_SET_MAX),
-        (uint8_t)(shape->w + more)};
+        .n = (uint8_t)(shape->n + more),
+        .r = (uint8_t)MIN(shape->r + !more, (unsigned)REPLICA_SET_MAX),
+        .w = (uint8_t)(shape->w + more)};
 }
 
 static struct change_request next_change(const struct sim *sim)
@@ -307,8 +308,9 @@ static struct change_request next_change(const struct sim *sim)
     } else if (change.kind == CHANGE_REPLICATION) {
         change.replication = CHANGES[sim->members.turn].other
                                  ? other_shape(shape)
-                                 : (struct configured_replication){
-                                       (uint8_t)shape->n, (uint8_t)shape->r, (uint8_t)shape->w};
+                                 : (struct configured_replication){.n = (uint8_t)shape->n,
+                                                                   .r = (uint8_t)shape->r,
+                                                                   .w = (uint8_t)shape->w};
     }
     return change;
 }

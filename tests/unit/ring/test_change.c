@@ -371,7 +371,7 @@ static void check_removal(unsigned members_count, uint8_t n, enum change_kind ki
 
     first(&now, members_count, n);
     struct change_request request = wish_of(kind, who);
-    request.replication = (struct configured_replication){5, 3, 3};
+    request.replication = (struct configured_replication){.n = 5, .r = 3, .w = 3};
     go_on_without(&now, request, 0);
     ck_assert_uint_gt(change_moving(&now), 0);
     ck_assert(change_awaits(&now, 0));
@@ -633,11 +633,11 @@ TEST(a_replica_set_keeps_its_quorums_until_it_has_the_new_n)
     }
     (void)settle(&now, request, &prng);
     check_sets(&now, 5, 3, 3);
-    request.replication =
-        (struct configured_replication){5, 2, 4}; /* Same replicas: all catch up with each other. */
+    request.replication = (struct configured_replication){
+        .n = 5, .r = 2, .w = 4}; /* Same replicas: all catch up with each other. */
     ck_assert_uint_eq(settle(&now, request, &prng), 0);
     check_sets(&now, 5, 2, 4);
-    request.replication = (struct configured_replication){1, 1, 1};
+    request.replication = (struct configured_replication){.n = 1, .r = 1, .w = 1};
     (void)settle(&now, request, &prng);
     check_sets(&now, 1, 1, 1);
     configuration_release(&now);

@@ -12,7 +12,7 @@ static void make(struct configuration *made, struct prng *prng, unsigned members
     made->number = 1 + prng_below(prng, 1000000);
     made->n = 3;
     made->r = made->w = 2;
-    made->settled = (struct configured_replication){5, 3, 3};
+    made->settled = (struct configured_replication){.n = 5, .r = 3, .w = 3};
     made->paused = prng_chance(prng, 2);
     made->quorum_databases = (uint16_t)prng_next(prng);
     made->copies = (uint32_t)prng_below(prng, 100);
