@@ -510,6 +510,7 @@ void cluster_start(struct cluster *cluster, unsigned index)
     ASSERT(host->core == NULL);
     (void)snprintf(options->node_name, sizeof(options->node_name), "%s", host->name);
     (void)snprintf(options->peer_listen, sizeof(options->peer_listen), "%s", host->address);
+    (void)snprintf(options->rack, sizeof(options->rack), "%s", host->rack);
     options->members_count = host->is_initial ? members_count : 0;
     host->core = node_new(options);
     options->members_count = members_count;
@@ -773,6 +774,7 @@ void cluster_set_members(struct cluster *cluster, unsigned count)
         *member = (struct options_member){.weight = 1};
         memcpy(member->name, host->name, sizeof(host->name));
         memcpy(member->address, host->address, sizeof(host->address));
+        memcpy(member->rack, host->rack, sizeof(host->rack));
         host->is_initial = true;
     }
 }

@@ -35,7 +35,7 @@ struct directory {
 
 struct host {
     /* The caller may change these fields. */
-    char name[16], address[24];
+    char name[16], address[24], rack[24];
     struct directory directory;
     bool is_initial;                /* The process is given the option initial-members. */
     struct buf admission;           /* The reply to RF.JOIN, for a start on an empty directory. */

@@ -40,7 +40,40 @@ static bool node_of(const struct world *world, struct bytes word, unsigned *node
     return false;
 }
 
+/* Return whether `node` is in the region `word`. Every node with a region is in "*". */
+static bool is_in_region(const struct world *world, unsigned node, struct bytes word)
+{
+    const char *rack = world->cluster.hosts[node].rack;
+    struct bytes region = {(const uint8_t *)rack, strcspn(rack, "/")};
+
+    return region.size > 0 && (bytes_equal(word, region) || bytes_equal(word, BYTES_LITERAL("*")));
+}
+
+static void set_region(struct host *host, struct bytes region)
+{
+    (void)snprintf(host->rack, sizeof(host->rack), "%.*s/%.8s", (int)MIN(region.size, (size_t)12),
+                   (const char *)region.data, host->name);
+}
+
 /* -- The first line. */
+
+/* Assign `count` nodes to the regions in `text`, such as "eu:3,us:3". */
+static bool set_regions(struct world *world, const char *text, unsigned count)
+{
+    unsigned node = 0, size;
+    char region[12];
+
+    for (int used; sscanf(text, "%11[a-z]:%u%n", region, &size, &used) == 2;) {
+        if (size > count - node) {
+            return false;
+        }
+        while (size-- > 0) {
+            set_region(&world->cluster.hosts[node++], bytes_of(region));
+        }
+        text += used + (text[used] == ',');
+    }
+    return *text == '\0' && node == count;
+}
 
 static bool set_option(struct options *options, struct bytes word)
 {
@@ -118,6 +151,14 @@ static bool do_nodes(struct world *world, const struct line *line)
         }
         if (bytes_equal(line->words[i], bytes_of("router"))) {
             has_router = true;
+            continue;
+        }
+        const char *word = arena_printf(&world->step, "%.*s", (int)line->words[i].size,
+                                        (const char *)line->words[i].data);
+        if (strncmp(word, "regions=", 8) == 0) {
+            if (!set_regions(world, word + 8, (unsigned)count)) {
+                return false;
+            }
             continue;
         }
         if (!is_down && !set_option(options, line->words[i])) {
@@ -290,26 +331,34 @@ static void start_clone(struct world *world, unsigned node)
     world_disk_copy(world, node);
     (void)snprintf(copy->name, sizeof(copy->name), "n%u'", node + 1);
     (void)snprintf(host->name, sizeof(host->name), "n%u", node + 1);
+    memcpy(host->rack, world->cluster.hosts[node].rack, sizeof(host->rack));
     host->is_initial = true;
     world_disk_restore(host, it);
     print_line(world, "%s, a copy of %s, starts beside it", copy->name, it->name);
     world_start(world, world->nodes_count - 1);
 }
 
-/* Run `join MEMBER [REPLACED]`. The request is repeated until it is granted, as by `ringfort join`.
- * The new node stays down. */
+/* Run `join MEMBER [REPLACED | in REGION]`. The request is repeated until it is granted, as by
+ * `ringfort join`. The new node stays down. */
 static bool do_join(struct world *world, const struct line *line)
 {
     struct change_request request = {.kind = CHANGE_JOIN, .member.ring.weight = 1};
     struct change_result result = {0};
     unsigned through, replaced = 0;
+    bool has_region = line->count == 4 && bytes_equal(line->words[2], BYTES_LITERAL("in"));
 
-    if (line->count < 2 || line->count > 3 || world->nodes_count == WORLD_NODES_MAX ||
+    if (line->count < 2 || line->count > 3U + has_region || world->nodes_count == WORLD_NODES_MAX ||
         !node_of(world, line->words[1], &through) || world->cluster.hosts[through].core == NULL ||
         (line->count == 3 && !node_of(world, line->words[2], &replaced))) {
         return false;
     }
     struct host *it = &world->cluster.hosts[world->nodes_count++];
+    if (has_region) {
+        set_region(it, line->words[3]);
+    } else if (line->count == 3) {
+        memcpy(it->rack, world->cluster.hosts[replaced].rack, sizeof(it->rack));
+    }
+    memcpy(request.member.ring.rack, it->rack, sizeof(it->rack));
     (void)snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", it->name);
     (void)snprintf(request.member.address, sizeof(request.member.address), "%s", it->address);
     (void)snprintf(request.replaces, sizeof(request.replaces), "%s",
@@ -460,41 +509,95 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
     return false;
 }
 
-/* Run a command that changes the link between two nodes. */
-static bool do_pair(struct world *world, const struct line *line, unsigned a, unsigned b)
+/* Print a command that changes links. Return false if `line` is not such a command. */
+static bool print_pair(struct world *world, const struct line *line)
 {
-    const char *x = world->nodes[a].name, *y = world->nodes[b].name;
+    char x[16], y[16];
+    int64_t value;
+
+    (void)snprintf(x, sizeof(x), "%.*s", (int)line->words[1].size, (char *)line->words[1].data);
+    (void)snprintf(y, sizeof(y), "%.*s", (int)line->words[2].size, (char *)line->words[2].data);
+    bool cut = line_is(line, "cut", 3), block = line_is(line, "block", 3);
+    if (cut || line_is(line, "heal", 3)) {
+        print_line(world, "%s and %s %s reach each other", x, y, cut ? "cannot" : "can");
+    } else if (line_is(line, "reset", 3)) {
+        print_line(world, "the connections of %s and %s are reset", x, y);
+    } else if (block || line_is(line, "unblock", 3)) {
+        print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
+    } else if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
+        print_line(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
+    } else {
+        return false;
+    }
+    return true;
+}
+
+/* Apply a command that print_pair has accepted to the link between two nodes. */
+static void change_link(struct world *world, const struct line *line, unsigned a, unsigned b)
+{
     struct route *there = &world->routes[a][b], *back = &world->routes[b][a];
     int64_t value;
 
     if (line_is(line, "cut", 3)) {
-        print_line(world, "%s and %s cannot reach each other", x, y);
         there->is_cut = back->is_cut = true;
-        return true;
-    }
-    if (line_is(line, "heal", 3)) {
-        print_line(world, "%s and %s can reach each other", x, y);
+    } else if (line_is(line, "heal", 3)) {
         there->is_cut = back->is_cut = false;
         cluster_heal(&world->cluster, a, b);
-        return true;
-    }
-    if (line_is(line, "reset", 3)) {
-        print_line(world, "the connections of %s and %s are reset", x, y);
+    } else if (line_is(line, "reset", 3)) {
         cluster_reset(&world->cluster, a, b);
-        return true;
-    }
-    bool block = line_is(line, "block", 3);
-    if (block || line_is(line, "unblock", 3)) {
-        print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
-        cluster_block(&world->cluster, a, b, block);
-        return true;
-    }
-    if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
-        print_line(world, "between %s and %s it takes %lld ms", x, y, (long long)value);
+    } else if (line->count == 4 && bytes_to_i64(line->words[3], &value)) {
         there->delay_ns = back->delay_ns = (uint64_t)value * MS;
-        return true;
+    } else {
+        cluster_block(&world->cluster, a, b, line_is(line, "block", 3));
     }
-    return false;
+}
+
+/* Return the mask of the nodes that `word` names: one node, a region, or all regions. */
+static unsigned nodes_of(const struct world *world, struct bytes word)
+{
+    unsigned mask = 0;
+
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        bool is_named = bytes_equal(word, bytes_of(world->nodes[i].name));
+        mask |= (unsigned)(is_named || is_in_region(world, i, word)) << i;
+    }
+    return mask;
+}
+
+/* Run a command that changes the links between two nodes or regions. */
+static bool do_pair(struct world *world, const struct line *line)
+{
+    unsigned from = line->count >= 3 ? nodes_of(world, line->words[1]) : 0;
+    unsigned to = line->count >= 3 ? nodes_of(world, line->words[2]) : 0;
+
+    if (from == 0 || to == 0 || !print_pair(world, line)) {
+        return false;
+    }
+    bool skips_own = bytes_equal(line->words[2], BYTES_LITERAL("*"));
+    for (unsigned a = 0; a < world->nodes_count; a++) {
+        const char *rack = world->cluster.hosts[a].rack;
+        struct bytes own = {(const uint8_t *)rack, strcspn(rack, "/")};
+        for (unsigned b = 0; b < world->nodes_count && (from >> a & 1) != 0; b++) {
+            if ((to >> b & 1) != 0 && a != b && !(skips_own && is_in_region(world, b, own))) {
+                change_link(world, line, a, b);
+            }
+        }
+    }
+    return true;
+}
+
+/* Run a command for one node, or for each node of a region. */
+static bool do_each(struct world *world, const struct line *line)
+{
+    unsigned nodes = nodes_of(world, line->words[1]);
+
+    for (unsigned i = 0; i < WORLD_NODES_MAX; i++) {
+        if ((nodes >> i & 1) != 0 && !do_node(world, line, i) && !do_directory(world, line, i) &&
+            !do_property(world, line, i)) {
+            return false;
+        }
+    }
+    return nodes != 0;
 }
 
 static bool do_show(struct world *world, const struct line *line, bool on)
@@ -632,7 +735,6 @@ static bool do_load(struct world *world, const struct line *line)
 
 static bool do_line(struct world *world, struct line line)
 {
-    unsigned a = 0, b = 0;
     int64_t ms;
 
     if (line_is(&line, "nodes", line.count)) {
@@ -681,14 +783,8 @@ static bool do_line(struct world *world, struct line line)
     if (show || line_is(&line, "hide", 2)) {
         return do_show(world, &line, show);
     }
-    if (line.count >= 2 && node_of(world, line.words[1], &a)) {
-        bool pair = line.count >= 3 && node_of(world, line.words[2], &b);
-        if (do_node(world, &line, a) || do_directory(world, &line, a) ||
-            do_property(world, &line, a) || (pair && do_pair(world, &line, a, b))) {
-            return true;
-        }
-    }
-    return line.count >= 2 && do_command(world, &line);
+    return line.count >= 2 &&
+           (do_each(world, &line) || do_pair(world, &line) || do_command(world, &line));
 }
 
 /* Split at spaces, keeping quoted text as one word. Return false for an unterminated quote or too

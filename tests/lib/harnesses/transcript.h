@@ -8,6 +8,8 @@
  *                               use `quorum` databases, which have no transactions, and have each
  *                               connection ask for linearizable, so that writes take two rounds
  *     nodes 4 router            make n1 a router
+ *     nodes 7 regions=eu:3,us:3,tie:1
+ *                               give the nodes racks in these regions, in order: eu/n1, eu/n2, ...
  *     n1 set k v                send a command to n1 and wait for the reply
  *     n1 set k v &              send a command without waiting
  *     n1:cluster get k          send a command to the cluster-mode listener
@@ -24,6 +26,8 @@
  *     reset n1 n2               close the connections and lose the bytes in flight
  *     block n1 n2               report n1's send queue to n2 as full; undo with unblock
  *     delay n1 n2 20            set the one-way delay (default 1)
+ *     delay eu us 50 | kill eu  a region stands for each of its nodes, here and in the lists below
+ *     cut eu * | delay * * 50   * stands for every other region
  *
  *     start n2 | stop n2        start a node, or shut it down gracefully
  *     start n2 scrubbing        start a node that stopped at the beginning of a scrub
@@ -36,6 +40,7 @@
  *     skew n2 -300              set the wall clock offset
  *     older n3                  emulate a version without SERVER_QUERY and REFUSE_UNREADABLE
  *     join n1 | join n1 n4      have n1 admit a new node, as a replacement for n4; `start` runs it
+ *     join n1 in us             admit a node of this region. Its links have the default delay.
  *     clone n2                  start a clone, n2', from a copy of the data directory
  *
  *     copy n2 | restore n2      back up or restore the data directory
