@@ -179,6 +179,9 @@
     X(transfer_trusts_disk, 6, "the sender of a transfer checks for silently lost records")        \
     X(transfer_waits_for_lost, 6, "a transfer does not wait for dots that are lost")               \
     /* Changes of the replica set. */                                                              \
+    X(copy_from_any_region, 0, "a new or rebuilt copy meets every majority of its own region")     \
+    X(removed_region_ignored, 0, "the replicas that stay meet every majority of a removed region") \
+    X(only_n_compared, 0, "the replicas that stay catch up if the count of a region changes")      \
     X(handoff_from_one_replica, 2, "a new replica copies from enough old replicas")                \
     X(handoff_unfenced, 2, "a transfer source must know the joint epoch")                          \
     X(handoff_skips_orphans, 2, "a new replica also copies versions outside the vector")           \

@@ -155,11 +155,12 @@ static const struct subcommand SUBCOMMANDS[] = {
      "A node's share is proportional to its weight, which ranges from 1 (the default) to 1000. "
      "Waits until the partitions have moved. The change continues if this subcommand is "
      "interrupted. --plan only shows what would be copied."},
-    {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] N [R W]",
+    {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] N [R W] | REGION=N,...",
      "Change the replication factor.",
      "Stores N replicas of every key. Reads then wait for R replicas and writes for W; both "
-     "default to a majority of N. The cluster keeps serving clients. --plan only shows what would "
-     "be copied."},
+     "default to a majority of N. A list such as eu=3,us=3,tie=1 gives each region its own number "
+     "of replicas, and determines R and W; a region that is not listed gets none. The cluster "
+     "keeps serving clients. --plan only shows what would be copied."},
     {"pause", pause_main, "pause [-h HOST] [-p PORT]",
      "Pause the partition transfers of a membership change.",
      "Pauses the transfers that join, replace, leave, remove, rebalance and set-n have started. "

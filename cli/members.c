@@ -50,7 +50,8 @@ static bool parse(struct request *request, int count, char **arguments)
     for (int i = 0; i < count; i++) {
         char *equals = strchr(arguments[i], '=');
         request->args[request->count++] = arguments[i];
-        if (equals != NULL) { /* NODE=WEIGHT becomes two arguments. */
+        if (equals != NULL &&
+            subcommand->operands_max == OPERANDS_MAX) { /* NODE=WEIGHT becomes two arguments. */
             *equals = '\0';
             request->args[request->count++] = equals + 1;
         }

@@ -147,7 +147,7 @@ const char *options_key(unsigned index);
 const char *options_help(unsigned index);
 /* Return the default of option number `index`, which must exist. */
 const char *options_default(unsigned index);
-/* Append the values that option number `index` accepts, such as "1 to 7". The option must exist. */
+/* Append the values that option number `index` accepts, such as "1 to 9". The option must exist. */
 void options_put_allowed(unsigned index, struct buf *out);
 
 /* Return whether the default user needs a password. */

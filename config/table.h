@@ -63,7 +63,8 @@ OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1
     "client-listen, and also use the ports that follow each listener's. auto is one for every two "
     "cores.")
 OPTION("rack", char[64], rack, FORM(RACK), "", SET_AT_RESTART,
-    "Location of this node, such as dc1/r1. Replicas are spread across racks.")
+    "Location of this node, such as dc1/r1. Replicas are spread across racks. The part before the "
+    "first slash is the node's region.")
 OPTION("weight", uint32_t, weight, RANGE(NUMBER, 0, 1000), "1", SET_AT_RESTART,
     "Relative share of the data that this node stores. 0 makes it a router, which stores nothing.")
 OPTION("partitions", uint32_t, partitions, RANGE(POWER, 1, 16384), "1024", SET_NEVER,

@@ -411,6 +411,7 @@ void wiring_create_quorum(struct node *node, uint64_t hash_seed)
         quorum_free(node->env.quorum);
     }
     node->env.quorum = quorum_new(options, &quorum);
+    topology_apply_racks(&node->topology);
 }
 
 /* -- Requests of the client side: struct clients_io. */

@@ -155,21 +155,51 @@ static bool same_replication(const struct configured_set *a, const struct config
     return a->count == b->count && a->r == b->r && a->w == b->w;
 }
 
+static unsigned count_in_region(const struct configuration *configuration,
+                                const struct configured_set *set, struct bytes region)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < set->count; i++) {
+        count += bytes_equal(region_of(configuration->members[set->members[i]].ring.rack), region);
+    }
+    return count;
+}
+
+/* Return whether both sets have quorums of the same sizes. That includes the majorities of each
+ * region, which only databases with consistency quorum use. */
+static bool same_quorums(const struct configuration *configuration, const struct configured_set *a,
+                         const struct configured_set *b)
+{
+    bool same = same_replication(a, b);
+
+    for (unsigned i = 0; i < a->count && same && configuration->quorum_databases != 0; i++) {
+        struct bytes region = region_of(configuration->members[a->members[i]].ring.rack);
+        same =
+            count_in_region(configuration, a, region) == count_in_region(configuration, b, region);
+    }
+    return same;
+}
+
 /* Return whether `replica` must copy the partition from the old replicas. New replicas always must.
- * Remaining replicas must too if N, R or W changes. */
-static bool must_catch_up(const struct configured_partition *partition, uint16_t replica)
+ * Remaining replicas must too if the size of a quorum changes. quorum/vnode/handoff_state.c has the
+ * same rule. */
+static bool must_catch_up(const struct configuration *configuration,
+                          const struct configured_partition *partition, uint16_t replica)
 {
     ASSERT(partition->old.count > 0);
     ASSERT(configured_set_has(&partition->new, replica));
     return !configured_set_has(&partition->old, replica) ||
-           !same_replication(&partition->old, &partition->new);
+           !same_quorums(configuration, &partition->old, &partition->new);
 }
 
-bool change_is_caught_up(const struct configured_partition *partition,
+bool change_is_caught_up(const struct configuration *configuration,
+                         const struct configured_partition *partition,
                          const struct change_report *report)
 {
     for (unsigned i = 0; i < partition->new.count; i++) {
-        if (must_catch_up(partition, partition->new.members[i]) && (report->joined >> i & 1) == 0) {
+        if (must_catch_up(configuration, partition, partition->new.members[i]) &&
+            (report->joined >> i & 1) == 0) {
             return false;
         }
     }
@@ -259,7 +289,8 @@ static bool waits_for_leaver(const struct configuration *next, const struct chan
 
     for (unsigned i = 0; i < partition->new.count; i++) {
         uint16_t member = partition->new.members[i];
-        if (next->members[member].status >= MEMBER_LEAVING && must_catch_up(partition, member) &&
+        if (next->members[member].status >= MEMBER_LEAVING &&
+            must_catch_up(next, partition, member) &&
             (!shrinks || cannot_accept_data(next, facts, member))) {
             return true;
         }
@@ -308,7 +339,8 @@ static bool advance(struct configuration *next, const struct change_facts *facts
         if (partition->old.count > 0 && waits_for_leaver(next, facts, partition)) {
             roll_back(partition, next->number); /* begin_moves picks new replicas. */
             changed = true;
-        } else if (partition->old.count > 0 && change_is_caught_up(partition, &facts->reports[p])) {
+        } else if (partition->old.count > 0 &&
+                   change_is_caught_up(next, partition, &facts->reports[p])) {
             cut_over(partition, next->number);
             changed = true;
         } else if (partition->old.count == 0 && partition->leaving_count > 0) {
@@ -322,25 +354,42 @@ static bool advance(struct configuration *next, const struct change_facts *facts
 
 /* -- Moves towards the target table. */
 
-static unsigned newcomers(const struct configured_set *set, const uint16_t *wanted, unsigned count)
+static struct configured_set target_set(const struct place *target, uint32_t partition)
 {
-    unsigned more = 0;
+    struct configured_set set = {.count = (uint8_t)place_replicas_count(target)};
 
-    for (unsigned i = 0; i < count; i++) {
-        more += !configured_set_has(set, wanted[i]);
-    }
-    return more;
+    ASSERT(set.count > 0);
+    ASSERT(set.count <= CONFIGURATION_REPLICAS_MAX);
+    memcpy(set.members, place_replicas(target, partition), set.count * sizeof(set.members[0]));
+    return set;
 }
 
-/* Return the vnodes to copy to get from `set` to the target replicas and the configured R and W. */
-static unsigned copies_left(const struct configured_set *set, const struct place *target,
-                            uint32_t partition)
+/* Return the vnodes to copy to get from `set` to `wanted`. */
+static unsigned copies_left(const struct configuration *configuration,
+                            const struct configured_set *set, const struct configured_set *wanted)
 {
-    const struct configured_set wanted = {.count = (uint8_t)place_replicas_count(target)};
+    unsigned newcomers = 0;
 
-    return same_replication(set, &wanted)
-               ? newcomers(set, place_replicas(target, partition), wanted.count)
-               : wanted.count;
+    for (unsigned i = 0; i < wanted->count; i++) {
+        newcomers += !configured_set_has(set, wanted->members[i]);
+    }
+    return same_quorums(configuration, set, wanted) ? newcomers : wanted->count;
+}
+
+/* Return `wanted` without the last newcomers, if there are too many to serve beside `now`. A second
+ * move adds them. The regions take turns in a set, so each loses about the same number. */
+static struct configured_set within_holder_limit(const struct configured_set *now,
+                                                 const struct configured_set *wanted)
+{
+    struct configured_set step = {0};
+    unsigned holders = now->count;
+
+    for (unsigned i = 0; i < wanted->count; i++) {
+        if (configured_set_has(now, wanted->members[i]) || holders++ < CONFIGURATION_HOLDERS_MAX) {
+            step.members[step.count++] = wanted->members[i];
+        }
+    }
+    return step;
 }
 
 static uint32_t all_copies_left(const struct configuration *configuration,
@@ -350,8 +399,9 @@ static uint32_t all_copies_left(const struct configuration *configuration,
 
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
-        left +=
-            copies_left(partition->old.count > 0 ? &partition->old : &partition->new, target, p);
+        const struct configured_set wanted = target_set(target, p);
+        left += copies_left(configuration,
+                            partition->old.count > 0 ? &partition->old : &partition->new, &wanted);
     }
     return left;
 }
@@ -366,18 +416,15 @@ static bool same_set(const struct configured_set *a, const struct configured_set
 static bool begin_move(struct configuration *next, const struct place *target, uint32_t p)
 {
     struct configured_partition *partition = &next->partitions[p];
-    struct configured_set wanted = {.count = (uint8_t)place_replicas_count(target)};
+    const struct configured_set wanted = target_set(target, p);
 
-    ASSERT(wanted.count > 0);
-    ASSERT(wanted.count <= CONFIGURATION_REPLICAS_MAX);
-    memcpy(wanted.members, place_replicas(target, p), wanted.count * sizeof(wanted.members[0]));
     if ((is_moving(partition) && !MUTANT(moves_overlap)) || same_set(&partition->new, &wanted)) {
         return false;
     }
-    if (copies_left(&partition->new, target, p) > 0) { /* Otherwise only the order changes. */
+    if (copies_left(next, &partition->new, &wanted) > 0) { /* Otherwise only the order changes. */
         partition->old = partition->new;
     }
-    partition->new = wanted;
+    partition->new = within_holder_limit(&partition->new, &wanted);
     partition->epoch = next->number;
     return true;
 }
@@ -618,10 +665,10 @@ bool change_awaits(const struct configuration *configuration, uint16_t member)
 
     for (uint32_t p = 0; p < configuration->partitions_count && !awaits; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
-        awaits =
-            partition->old.count > 0
-                ? configured_set_has(&partition->new, member) && must_catch_up(partition, member)
-                : partition->leaving_count > 0 && configured_partition_has(partition, member);
+        awaits = partition->old.count > 0
+                     ? configured_set_has(&partition->new, member) &&
+                           must_catch_up(configuration, partition, member)
+                     : partition->leaving_count > 0 && configured_partition_has(partition, member);
     }
     return awaits && configuration->members[member].status < MEMBER_REMOVED;
 }
@@ -634,11 +681,17 @@ uint32_t change_replication_copies_left(const struct configuration *configuratio
     for (unsigned i = 0; i < configuration->members_count; i++) {
         active += configured_member_stores(&configuration->members[i]);
     }
-    const struct configured_set wanted = {.count =
-                                              (uint8_t)MIN((unsigned)configuration->n, active)};
+    const struct region_counts regions = configuration_attainable_regions(configuration);
+    const struct configured_set wanted = {
+        .count = regions.count > 0 ? region_counts_total(&regions)
+                                   : (uint8_t)MIN((unsigned)configuration->n, active)};
     for (uint32_t p = 0; p < configuration->partitions_count; p++) {
         const struct configured_partition *partition = &configuration->partitions[p];
         bool is_done = partition->old.count == 0 && same_replication(&partition->new, &wanted);
+        for (unsigned i = 0; i < regions.count && is_done; i++) {
+            struct bytes region = bytes_of(regions.items[i].name);
+            is_done = count_in_region(configuration, &partition->new, region) == regions.items[i].n;
+        }
         left += is_done ? 0 : wanted.count;
     }
     return left;

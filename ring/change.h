@@ -60,14 +60,16 @@ bool change_is_replaced(const struct configuration *configuration, uint16_t memb
 bool change_awaits(const struct configuration *configuration, uint16_t member);
 /* Return whether every replica that must copy `partition`, which is in a joint epoch, has done so.
  */
-bool change_is_caught_up(const struct configured_partition *partition,
+bool change_is_caught_up(const struct configuration *configuration,
+                         const struct configured_partition *partition,
                          const struct change_report *report);
 /* Return the number of partitions that are moving. */
 uint32_t change_moving(const struct configuration *configuration);
 /* Return the vnodes that must still be copied to reach the target table. When N, R or W changes,
  * every vnode counts, because the replicas of a partition copy from each other. */
 uint32_t change_copies_left(const struct configuration *configuration);
-/* Return the vnodes of the partitions that do not have the configured N, R and W yet. */
+/* Return the vnodes of the partitions that do not have the configured N, R, W and counts per region
+ * yet. */
 uint32_t change_replication_copies_left(const struct configuration *configuration);
 /* Set counts[m] to the partitions that member m has yet to receive, including those moving now.
  * `counts` has members_count entries. */

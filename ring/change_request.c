@@ -85,6 +85,11 @@ static const char *join_error(const struct configuration *now, const struct chan
         !configured_member_is_router(&now->members[configuration_find(now, request->replaces)])) {
         return "a router (weight 0) cannot replace a node that stores data";
     }
+    if (request->replaces[0] != '\0' && now->regions.count > 0 &&
+        !region_is_same(request->member.ring.rack,
+                        now->members[configuration_find(now, request->replaces)].ring.rack)) {
+        return "a node can only replace a node of its own region: give it a rack in that region";
+    }
     unsigned count = 0;
     const char *problem = host_join_error(now, request, &count);
     for (unsigned i = 0; i < now->members_count; i++) {
@@ -131,12 +136,28 @@ static const char *cancel_error(const struct configuration *now)
     return "the change cannot be cancelled: all previous members have already left";
 }
 
+/* Check that the region of `rack` can spare `leaving` members, which may be a whole host. */
+static const char *region_leave_error(const struct configuration *now, const char *rack,
+                                      unsigned leaving, bool is_host)
+{
+    int index = region_counts_find(&now->regions, rack);
+    unsigned n = index < 0 ? 0 : now->regions.items[index].n;
+
+    if (n == 0 || (configuration_region_size(now, region_of(rack), false) >= n + leaving &&
+                   (!is_host || configuration_region_size(now, region_of(rack), true) > n))) {
+        return NULL;
+    }
+    return "its region would have fewer hosts than replicas: add a node to the region first, lower "
+           "or drop the region's count with `ringfort set-n`, or repeat with --force (FORCE in the "
+           "RF.* command)";
+}
+
 /* Every proposal checks this against the configuration that it extends, so two concurrent requests
  * cannot both take the last spare member. */
 static const char *leave_error(const struct configuration *now,
                                const struct change_request *request)
 {
-    const char *name = request->member.ring.name;
+    const char *name = request->member.ring.name, *rack = "";
     unsigned remaining = 0, leaving = 0, hosts = 0;
     bool is_known = false;
 
@@ -144,6 +165,7 @@ static const char *leave_error(const struct configuration *now,
         bool leaves = host_name_covers(name, now->members[i].ring.name);
         bool stores = configured_member_stores(&now->members[i]);
         is_known = is_known || leaves;
+        rack = stores && leaves ? now->members[i].ring.rack : rack;
         leaving += stores && leaves;
         remaining += stores && !leaves;
         hosts += stores && !leaves && host_is_first(now->members[i].ring.name);
@@ -157,6 +179,9 @@ static const char *leave_error(const struct configuration *now,
     if (leaving == 0 || request->force) {
         return NULL;
     }
+    if (now->regions.count > 0) {
+        return region_leave_error(now, rack, leaving, host_is_first(name));
+    }
     if (remaining < now->n) {
         return "fewer than n members would remain, so every key would have fewer than n copies: "
                "add a node first, lower n with `ringfort set-n`, or repeat with --force (FORCE "
@@ -167,6 +192,54 @@ static const char *leave_error(const struct configuration *now,
                  "host first, lower n with `ringfort set-n`, or repeat with --force (FORCE in the "
                  "RF.* command)"
                : NULL;
+}
+
+const char *change_request_short_region(const struct configuration *now,
+                                        const struct region_counts *regions)
+{
+    for (unsigned i = 0; i < regions->count; i++) {
+        const struct region_count *region = &regions->items[i];
+        if (configuration_region_size(now, bytes_of(region->name), false) < region->n) {
+            return region->name;
+        }
+    }
+    return NULL;
+}
+
+static bool spans_regions(const struct configuration *now)
+{
+    const char *first = NULL;
+
+    for (unsigned i = 0; i < now->members_count; i++) {
+        if (configured_member_stores(&now->members[i])) {
+            first = first == NULL ? now->members[i].ring.rack : first;
+            if (!region_is_same(first, now->members[i].ring.rack)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static const char *replication_error(const struct configuration *now,
+                                     const struct region_counts *regions)
+{
+    const char *region = change_request_short_region(now, regions);
+
+    if (region_counts_equal(regions, &now->regions)) {
+        return NULL;
+    }
+    if (regions->count == 0 && spans_regions(now)) {
+        return "the cluster has members in several regions, and one number would let all replicas "
+               "of a key lie in one of them: give a count per region, as in eu=3,us=3";
+    }
+    if (region != NULL && configuration_region_size(now, bytes_of(region), false) == 0) {
+        return "no active member is in this region, which is the part of a member's rack before "
+               "the first slash, or else \"default\": join the region's nodes first";
+    }
+    return region == NULL ? NULL
+                          : "this region has fewer active members than replicas: join more nodes "
+                            "first, or lower its count";
 }
 
 const char *change_request_error(const struct configuration *now,
@@ -182,10 +255,11 @@ const char *change_request_error(const struct configuration *now,
         return weights_error(now, request->weights);
     case CHANGE_CANCEL:
         return cancel_error(now);
+    case CHANGE_REPLICATION:
+        return replication_error(now, &request->replication.regions);
     case CHANGE_NONE:
     case CHANGE_PAUSE:
     case CHANGE_RESUME:
-    case CHANGE_REPLICATION:
         break;
     }
     return NULL;

@@ -18,7 +18,7 @@ enum change_kind {
     CHANGE_RESUME,
     CHANGE_CANCEL,      /* Restore the state from before the current change. */
     CHANGE_WEIGHTS,     /* Change member weights. */
-    CHANGE_REPLICATION, /* Change N, R and W. */
+    CHANGE_REPLICATION, /* Change N, R and W, or the counts per region. */
 };
 
 struct change_request {
@@ -39,6 +39,10 @@ struct change_request {
 /* Return a static message that explains why `request` is invalid, or NULL if it is valid. */
 const char *change_request_error(const struct configuration *now,
                                  const struct change_request *request);
+/* Return the name of the first of `regions` that has fewer active members than replicas, or NULL.
+ * The name is borrowed from `regions`. */
+const char *change_request_short_region(const struct configuration *now,
+                                        const struct region_counts *regions);
 /* Return a static message that names the change that `request` must wait for, or NULL. */
 const char *change_request_blocker(const struct configuration *now,
                                    const struct change_request *request);

@@ -239,9 +239,8 @@ static unsigned list_candidates(const struct configuration *configuration, const
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
     for (unsigned round = 0; round < CONFIGURATION_VOTERS_MAX; round++) {
         for (uint16_t i = 0; i < configuration->members_count; i++) {
-            if (count < CONFIGURATION_VOTERS_MAX && configured_member_stores(&members[i]) &&
-                (region == NULL ||
-                 bytes_equal(region_of(members[i].ring.rack), bytes_of(region))) &&
+            if (count < CONFIGURATION_VOTERS_MAX &&
+                configured_member_stores_in(&members[i], region) &&
                 is_next_in_rack(members, voters, count, i, round) &&
                 !(one_per_host && shares_host(members, voters, count, i))) {
                 voters[count++] = i;
@@ -277,14 +276,15 @@ unsigned configuration_voters(const struct configuration *configuration,
     return safe_count > 0 ? safe_count : count;
 }
 
-unsigned configuration_count_racks(const struct configuration *configuration, unsigned most)
+unsigned configuration_count_racks(const struct configuration *configuration, const char *region,
+                                   unsigned most)
 {
     uint16_t firsts[CONFIGURATION_REPLICAS_MAX];
     unsigned count = 0;
 
     ASSERT(most <= ARRAY_COUNT(firsts));
     for (uint16_t i = 0; i < configuration->members_count && count < most; i++) {
-        if (configured_member_stores(&configuration->members[i]) &&
+        if (configured_member_stores_in(&configuration->members[i], region) &&
             is_next_in_rack(configuration->members, firsts, count, i, 0)) {
             firsts[count++] = i;
         }

@@ -111,6 +111,14 @@ static inline bool configured_member_stores(const struct configured_member *memb
     return member->status == MEMBER_ACTIVE && !configured_member_is_router(member);
 }
 
+/* Return whether a member stores data and is in `region`. NULL stands for all regions. */
+static inline bool configured_member_stores_in(const struct configured_member *member,
+                                               const char *region)
+{
+    return configured_member_stores(member) &&
+           (region == NULL || bytes_equal(region_of(member->ring.rack), bytes_of(region)));
+}
+
 /* Allocate zeroed members and partitions. `partitions_count` must be a valid power of two. */
 void configuration_init(struct configuration *configuration, unsigned members_count,
                         uint32_t partitions_count);
@@ -132,9 +140,10 @@ MUST_CHECK enum err configuration_decode(struct bytes bytes, struct configuratio
  * one. Given N hosts, or three, no host has two voters. */
 unsigned configuration_voters(const struct configuration *configuration,
                               uint16_t voters[CONFIGURATION_VOTERS_MAX]);
-/* Return the number of racks whose members store data, or `most` if there are more. `most` is at
- * most CONFIGURATION_REPLICAS_MAX. */
-unsigned configuration_count_racks(const struct configuration *configuration, unsigned most);
+/* Return the number of racks in `region` whose members store data, or `most` if there are more.
+ * NULL stands for all regions. `most` is at most CONFIGURATION_REPLICAS_MAX. */
+unsigned configuration_count_racks(const struct configuration *configuration, const char *region,
+                                   unsigned most);
 /* Return the number of hosts whose members store data, or `most` if there are more. `most` is at
  * most CONFIGURATION_REPLICAS_MAX. */
 unsigned configuration_count_hosts(const struct configuration *configuration, unsigned most);

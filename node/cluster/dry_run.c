@@ -32,26 +32,42 @@ static uint16_t rack_of(const struct configuration *configuration, unsigned memb
     return first;
 }
 
-/* Write each member's fair share of partitions to `fair`. Return the number of active members. */
-static unsigned compute_fair_shares(const struct configuration *configuration, uint32_t *fair)
+/* Write to `fair` the fair shares of `n` replicas among the members of `region`, or among all
+ * members if that is NULL. Return the number of these members. */
+static unsigned share_among(const struct configuration *configuration, const char *region,
+                            unsigned n, uint32_t *fair)
 {
-    const struct ring_member *members[CONFIGURATION_MEMBERS_MAX];
+    const struct ring_member *members[CONFIGURATION_MEMBERS_MAX] = {NULL};
+    uint16_t indexes[CONFIGURATION_MEMBERS_MAX];
     unsigned count = 0;
     struct fair_share share;
 
     ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
-    for (unsigned i = 0; i < configuration->members_count; i++) {
-        if (configured_member_stores(&configuration->members[i])) {
+    for (uint16_t i = 0; i < configuration->members_count; i++) {
+        if (configured_member_stores_in(&configuration->members[i], region)) {
+            indexes[count] = i;
             members[count++] = &configuration->members[i].ring;
         }
     }
-    fair_share_init(&share, members, count, configuration->partitions_count,
-                    MIN(configuration->n, count));
-    for (unsigned i = 0, m = 0; i < configuration->members_count; i++) {
-        fair[i] = configured_member_stores(&configuration->members[i]) ? share.high[m++] : 0;
+    fair_share_init(&share, members, count, configuration->partitions_count, MIN(n, count));
+    for (unsigned m = 0; m < count; m++) {
+        fair[indexes[m]] = share.high[m];
     }
     fair_share_release(&share);
     return count;
+}
+
+/* Write each member's fair share of partitions to `fair`, which must be zeroed. Return the number
+ * of members that have a share. */
+static unsigned compute_fair_shares(const struct configuration *configuration, uint32_t *fair)
+{
+    const struct region_counts regions = configuration_attainable_regions(configuration);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < regions.count; i++) {
+        count += share_among(configuration, regions.items[i].name, regions.items[i].n, fair);
+    }
+    return count > 0 ? count : share_among(configuration, NULL, configuration->n, fair);
 }
 
 static void forecast_init(struct forecast *forecast, const struct configuration *latest,
@@ -165,13 +181,14 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
         has_racks =
             has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
     }
-    if (forecast->active_count < next->n) {
+    unsigned copies = place_replicas_count(&forecast->target);
+    if (copies < next->n) {
         buf_printf(out,
                    "violates:n: there are %u members, so every key has %u copies instead of %u\n",
-                   forecast->active_count, forecast->active_count, next->n);
+                   forecast->active_count, copies, next->n);
     }
     unsigned hosts = configuration_count_hosts(next, next->n);
-    if (hosts < MIN(forecast->active_count, next->n)) {
+    if (hosts < copies) {
         buf_printf(out, "violates:hosts: there are %u hosts, so copies of a key share a host\n",
                    hosts);
     }

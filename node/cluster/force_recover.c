@@ -132,6 +132,10 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
         put_names(recover, &losses, false /* lost */, out);
         put_voters(recover, &losses, out);
         put_data_loss(&toll, out);
+        if (latest->regions.count > 1 && latest->quorum_databases != 0) {
+            buf_printf(out, "a write with the scope region is lost if it has reached only lost "
+                            "members\n");
+        }
     }
     if (is_needed && accept) {
         install(recover, &next, toll.lost);

@@ -250,7 +250,7 @@ uint32_t progress_count_reported(const struct progress_tracker *progress)
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         const struct configured_partition *partition = &latest->partitions[p];
         const struct change_report *report = &progress->reports[p];
-        count += partition->old.count > 0 ? change_is_caught_up(partition, report)
+        count += partition->old.count > 0 ? change_is_caught_up(latest, partition, report)
                                           : report->drained != 0;
     }
     return count;

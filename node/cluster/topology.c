@@ -152,18 +152,26 @@ static void get_replicas(const struct topology *topology, uint32_t p, struct rep
         (uint8_t)configuration_fallbacks(latest, p, out->fallbacks, REPLICAS_FALLBACKS_MAX);
 }
 
+void topology_apply_racks(struct topology *topology)
+{
+    const char *racks[CONFIGURATION_MEMBERS_MAX] = {NULL};
+
+    for (uint16_t i = 0; i < topology->members->count; i++) {
+        racks[i] = topology->members->items[i].ring.rack;
+    }
+    quorum_set_racks(topology->env->quorum, racks);
+}
+
 static void set_quorum_members(struct topology *topology)
 {
     const struct member_table *members = topology->members;
     struct node_env *env = topology->env;
-    const char *racks[CONFIGURATION_MEMBERS_MAX];
 
     quorum_set_members(env->quorum, env->now, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
-        racks[i] = members->items[i].ring.rack;
     }
-    quorum_set_racks(env->quorum, racks);
+    topology_apply_racks(topology);
 }
 
 void topology_seed_quorum(struct topology *topology)
@@ -331,6 +339,12 @@ static void log_changes(const struct topology *topology, const struct configurat
         node_env_log_change(topology->env, LOG_INFO,
                             "configuration %llu: n %u, r %u, w %u (was %u, %u, %u)", number,
                             next->n, next->r, next->w, latest->n, latest->r, latest->w);
+    }
+    if (!region_counts_equal(&next->regions, &latest->regions)) {
+        char text[REGION_COUNTS_TEXT_SIZE];
+        node_env_log_change(
+            topology->env, LOG_INFO, "configuration %llu: replicas by region: %s", number,
+            next->regions.count > 0 ? region_counts_format(&next->regions, text) : "any");
     }
     if (latest->copies > 0 && next->copies == 0) {
         node_env_log_change(topology->env, LOG_INFO,

@@ -68,6 +68,8 @@ void topology_mark_unstored(struct topology *topology);
 /* Give a new quorum layer the members, and the replica sets of the partitions that have never
  * moved. */
 void topology_seed_quorum(struct topology *topology);
+/* Tell the quorum the racks of the members. A new quorum needs this even in configuration 1. */
+void topology_apply_racks(struct topology *topology);
 /* Add the cluster id and the node ids, which bootstrap has decided, to configuration 1. */
 void topology_complete(struct topology *topology);
 

@@ -267,6 +267,22 @@ static bool awaits_announcement(const struct view_cache *cache)
     return false;
 }
 
+/* With counts per region, the slot map covers one region: this node's or, if that has no replicas,
+ * that of the first live member of a region that has some. */
+static void choose_map_region(struct view_cache *cache)
+{
+    const struct region_counts *regions = &cache->topology->latest.regions;
+    const char *rack = cache->entries[cache->members->self].rack;
+
+    for (uint16_t i = 0; i < cache->members->count && region_counts_find(regions, rack) < 0; i++) {
+        rack = cache->entries[i].live ? cache->entries[i].rack : rack;
+    }
+    bool has_region = region_counts_find(regions, rack) >= 0;
+    for (uint16_t i = 0; i < cache->members->count; i++) {
+        cache->entries[i].is_off_map = has_region && !region_is_same(cache->entries[i].rack, rack);
+    }
+}
+
 static void rebuild(struct view_cache *cache)
 {
     const struct configuration *latest = &cache->topology->latest;
@@ -284,6 +300,7 @@ static void rebuild(struct view_cache *cache)
         fill_member(cache, i, partition_bytes);
         view->present_count += !member_table_has_left(cache->members, i);
     }
+    choose_map_region(cache);
     view->members = cache->entries;
     view->members_count = cache->members->count;
     view->self = cache->members->self;

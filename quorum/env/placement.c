@@ -124,6 +124,45 @@ uint16_t placement_region_mask(const struct env *env, uint16_t partition, uint16
     return (uint16_t)mask;
 }
 
+/* Only a database with consistency quorum can count the replicas of one region. */
+static bool has_regional_quorums(const struct env *env, const struct replica_list *list)
+{
+    return list->local != (list->new | list->old) && options_quorum_databases(env->config) != 0;
+}
+
+bool placement_keeps_regional_quorums(const struct env *env, uint16_t partition)
+{
+    const struct replica_list *list = &env->replicas[partition];
+    unsigned count = has_regional_quorums(env, list) ? list->count : 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t region = placement_region_mask(env, partition, list->members[i]);
+        if (replica_count(region & list->old) != replica_count(region & list->new)) {
+            return MUTANT(only_n_compared);
+        }
+    }
+    return true;
+}
+
+uint32_t placement_regional_sources(const struct env *env, uint16_t partition, uint32_t merged,
+                                    uint32_t unable)
+{
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t authoritative = list->old != 0 ? list->old : list->new, sources = 0;
+    unsigned count = has_regional_quorums(env, list) ? list->count : 0;
+
+    for (unsigned i = 0; i < count; i++) {
+        uint32_t region = placement_region_mask(env, partition, list->members[i]);
+        bool is_removed = (region & list->new) == 0 && !MUTANT(removed_region_ignored);
+        bool is_own = region == list->local && !MUTANT(copy_from_any_region);
+        region &= authoritative;
+        if ((is_own || is_removed) && 2 * replica_count(region & merged) < replica_count(region)) {
+            sources |= region;
+        }
+    }
+    return sources & ~(merged | unable | list->lost);
+}
+
 uint16_t partition_of_key(const struct env *env, struct bytes key)
 {
     return slot_partition(key_slot(key), env->options.partitions_count);

@@ -29,6 +29,14 @@ void placement_set_racks(struct env *env, const char *const *racks);
 /* Return the mask of the replicas that are in the region of `member`, which need not be a replica.
  * For this node, that is `local` of the replica list. */
 uint16_t placement_region_mask(const struct env *env, uint16_t partition, uint16_t member);
+/* Return true if both sets of a joint epoch have regional majorities of the same sizes. */
+bool placement_keeps_regional_quorums(const struct env *env, uint16_t partition);
+/* A new or rebuilt copy must meet every majority of this node's region in the authoritative set,
+ * and of each region that the new set lacks (model/region_model.py). Return the replicas that can
+ * still contribute to that once those in `merged` have, or 0 if nothing is missing or can be
+ * obtained. Lost replicas and those in `unable` contribute nothing. */
+uint32_t placement_regional_sources(const struct env *env, uint16_t partition, uint32_t merged,
+                                    uint32_t unable);
 /* Return the partition of an encoded key. */
 uint16_t partition_of_key(const struct env *env, struct bytes key);
 /* Set [first, end) to the slots of a partition. */

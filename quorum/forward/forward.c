@@ -69,6 +69,9 @@ static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, u
     if (plan->order == FORWARD_SELF_OR_FIRST && (among & self) != 0) {
         return env->options.self;
     }
+    if (plan->order != FORWARD_FIRST) {
+        among = prefer(among, replicas->local);
+    }
     if (spreads) {
         among = prefer(among, ~snitch_slow_coordinators(env, plan->partition, among));
         at = (unsigned)prng_below(&env->prng, replicas->count);

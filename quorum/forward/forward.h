@@ -25,7 +25,8 @@ struct vnodes;
 /* The most members that work on one repeatable request at a time. */
 enum { FORWARD_TARGETS_MAX = 4 };
 
-/* Which of several suitable replicas gets a request. */
+/* Which of several suitable replicas gets a request. Except with FORWARD_FIRST, the replicas in
+ * this node's region come before all others. */
 enum forward_order {
     /* A random one of the fast replicas, and never this node. */
     FORWARD_SPREAD,

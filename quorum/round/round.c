@@ -357,19 +357,43 @@ static uint32_t ask_candidates(struct round *round, struct tally wanted, uint32_
     return chosen | added;
 }
 
+/* Return the regions of the replicas in `among` that have yet to respond. Such a region may be cut
+ * off as a whole, so a hedge goes to another one. */
+static uint32_t awaited_regions(const struct round *round, uint32_t among)
+{
+    uint32_t awaited = round->sent & ~round->counted & among, regions = 0;
+
+    for (unsigned i = 0; awaited >> i != 0; i++) {
+        if ((awaited >> i & 1) != 0) {
+            regions |= placement_region_mask(round->rounds->env, round->options.partition,
+                                             round->replicas[i]);
+        }
+    }
+    return regions;
+}
+
 /* Ask further replicas, until each set has `extra` more than it needs that have responded or still
- * can. Slow replicas come last. Return the mask of those. */
+ * can. This node's region comes first, and the replicas that are slow for their distance come last.
+ * Return the mask of those. */
 static uint32_t ask_more(struct round *round, unsigned extra)
 {
+    const struct env *env = round->rounds->env;
     uint32_t usable = round_ready(round) & ~round->failed;
     uint32_t chosen = (round->sent & usable) | round->counted;
-    uint32_t slow = snitch_slow_replicas(round->rounds->env, round->options.partition, usable);
+    uint32_t local = usable & env->replicas[round->options.partition].local;
+    uint32_t slow = snitch_slow_replicas(env, round->options.partition, local);
     struct tally wanted = round->need;
 
     ASSERT(round->kind == ROUND_QUERY);
     wanted.needed[0] += (uint8_t)extra;
     wanted.needed[1] += (uint8_t)extra;
-    chosen = ask_candidates(round, wanted, chosen, usable & ~slow);
+    chosen = ask_candidates(round, wanted, chosen, local & ~slow);
+    uint32_t remote = usable & ~local & (wanted.sets[0] | wanted.sets[1]);
+    if (remote != 0) {
+        slow |= snitch_slow_replicas(env, round->options.partition, remote) |
+                (remote & awaited_regions(round, remote));
+        chosen = ask_candidates(round, wanted, chosen, remote & ~slow);
+    }
     if (slow != 0) {
         (void)ask_candidates(round, wanted, chosen, usable);
     }

@@ -464,7 +464,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         transfer->slot_end = 0;
         transfer->merged_count = 0;
         transfer->sender = QUORUM_MEMBER_NONE;
-        transfer->refused = 0;
+        transfer->refused = transfer->rebuilding = 0;
         transfer->progress.vector.count = 0;
         buf_clear(&transfer->progress.cursor);
         transfer_save(transfers, transfer);
@@ -1145,6 +1145,25 @@ static void transfer_add_merged(struct transfer *transfer, uint16_t member)
     }
 }
 
+/* Return the replicas from which a transfer of whole copies must still choose, whatever the number
+ * of its sources. It does not wait for a replica that has lost data too, or a region whose disks
+ * were all lost would never be rebuilt from the others. */
+static uint32_t regional_sources(const struct env *env, const struct transfer *transfer)
+{
+    const struct replica_list *list = &env->replicas[transfer->partition];
+    uint32_t self = list->self >= 0 ? 1U << list->self : 0;
+    uint32_t merged = transfer->progress.reason == TRANSFER_JOINING ? self : 0;
+
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
+        return 0;
+    }
+    for (unsigned i = 0; i < list->count && transfer->merged_count > 0; i++) {
+        merged |= (uint32_t)transfer_has_merged(transfer, list->members[i]) << i;
+    }
+    return placement_regional_sources(env, transfer->partition, merged,
+                                      self | transfer->rebuilding);
+}
+
 /* Return true if the vnode takes its earlier dot set back when the transfer ends. */
 static bool transfer_restores_dots(const struct transfer *transfer)
 {
@@ -1222,6 +1241,22 @@ static bool transfer_is_caught_up(const struct transfers *transfers, uint16_t in
     return true;
 }
 
+/* Rank a source of a whole copy that has not been merged; 0: it is not needed. The first copy
+ * carries nearly all data, so it comes from this node's region if possible. */
+static uint64_t copy_score(const struct transfers *transfers, const struct transfer *transfer,
+                           uint16_t member)
+{
+    const struct env *env = transfers->env;
+    int replica = replica_index(env, transfer->partition, member);
+    bool is_required = replica >= 0 && (regional_sources(env, transfer) >> replica & 1) != 0;
+
+    if (!is_required && !transfer->merges_all && transfer->merged_count > 0 &&
+        transfer->merged_count >= transfer_sources_needed(transfers, transfer)) {
+        return 0;
+    }
+    return (env->members[member].is_remote ? 1U : 3U) + is_required;
+}
+
 /* Return how much a source can contribute; 0 means nothing. */
 static uint64_t source_score(const struct transfers *transfers, const struct transfer *transfer,
                              unsigned replica, uint16_t member)
@@ -1237,11 +1272,14 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
         return handoff_has_drained(transfers->vnodes, transfer->partition, member) ? 0 : 1;
     }
     if (!transfer_fetches_missed_writes(transfer->progress.reason)) {
-        return transfer_has_merged(transfer, member) ? 0 : 1;
+        return transfer_has_merged(transfer, member) ? 0 : copy_score(transfers, transfer, member);
     }
-    return partition->report_valid[replica]
-               ? dotset_missing_count(&partition->reports[replica], &partition->vector)
-               : 0;
+    uint64_t missing = partition->report_valid[replica]
+                           ? dotset_missing_count(&partition->reports[replica], &partition->vector)
+                           : 0;
+    /* Another region is chosen only if it has more than twice as much. */
+    bool is_preferred = missing > 0 && !transfers->env->members[member].is_remote;
+    return is_preferred ? 2 * MIN(missing, UINT64_MAX / 4) + 1 : missing;
 }
 
 /* Forget the current sender. A transfer that needs whole copies restarts at the first key, because
@@ -2207,7 +2245,8 @@ static bool has_enough(const struct transfers *transfers, struct transfer *trans
     }
     /* Without any source, only an operator can end the transfer. */
     unsigned needed = transfer_sources_needed(transfers, transfer);
-    return needed > 0 && transfer->merged_count >= needed;
+    return (needed > 0 || transfer->progress.reason == TRANSFER_JOINING) &&
+           transfer->merged_count >= needed && regional_sources(transfers->env, transfer) == 0;
 }
 
 /* End a transfer and free it, once its keys are durable. */
@@ -2390,6 +2429,10 @@ static void on_refuse(struct transfers *transfers, struct transfer *transfer,
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
     for (unsigned i = 0; i < count; i++) {
         transfer->refused |= (uint32_t)(sources[i] == from) << i;
+    }
+    int replica = replica_index(transfers->env, transfer->partition, from);
+    if (refuse->refusal.reason == REFUSE_CATCHING_UP && replica >= 0) {
+        transfer->rebuilding |= 1U << replica;
     }
     if (refuse->refusal.reason != REFUSE_BUSY) {
         /* Otherwise two rebuilding nodes could wait for each other forever. */

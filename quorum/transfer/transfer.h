@@ -95,6 +95,7 @@ struct transfer {
     uint64_t absent_at_ns;   /* If is_accepted: from then on, a source that is down is left out. */
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
+    uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
 
     /* The result of the last comparison with the sender (digest.h). */
     uint32_t slot_end;   /* The keys before this slot must be copied; 0: there was no comparison. */

@@ -110,13 +110,15 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
 
 /* The joined replicas must intersect every write quorum of the old set, and every read quorum that
  * is still attainable, so that no read of the old epoch can run beside writes of the new one. A
- * member of both sets joins no other replica, unless the sets differ in size, R or W. */
+ * member of both sets joins no other replica, unless the sets differ in size, R or W, or in the
+ * count of a region. */
 unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
 {
     const struct env *env = vnodes->env;
     const struct replica_set *old = &env->replica_sets[partition].old;
     const struct replica_set *new = &env->replica_sets[partition].new;
-    bool alike = old->count == new->count && old->r == new->r && old->w == new->w;
+    bool alike = old->count == new->count && old->r == new->r &&
+                 old->w == new->w &&placement_keeps_regional_quorums(env, partition);
 
     if (old->count == 0 || !placement_is_new_replica(env, partition) ||
         (alike && placement_is_old_replica(env, partition))) {
@@ -126,7 +128,12 @@ unsigned handoff_joins_needed(const struct vnodes *vnodes, uint16_t partition)
     int unread = old->count - old->r - lost;
     unsigned needed = (unsigned)MAX(old->count - old->w, unread) + 1;
     ASSERT(needed <= old->count);
-    return MUTANT(handoff_from_one_replica) ? 1 : needed - placement_is_old_replica(env, partition);
+    if (placement_is_old_replica(env, partition)) {
+        uint32_t self = 1U << env->replicas[partition].self;
+        needed =
+            MAX(needed - 1, (unsigned)(placement_regional_sources(env, partition, self, 0) != 0));
+    }
+    return MUTANT(handoff_from_one_replica) ? 1 : needed;
 }
 
 bool handoff_must_join(const struct vnodes *vnodes, uint16_t partition)

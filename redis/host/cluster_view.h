@@ -42,6 +42,7 @@ struct view_member {
     unsigned weight;
     enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
+    bool is_off_map;    /* The member is outside the region that this node's slot map covers. */
     bool bootstrapping; /* The member is reachable but has no cluster id yet. */
     bool exited;        /* The process has exited, as opposed to being partitioned away. */
     bool duplicated;    /* Two processes use the member's node id, and both are refused. */

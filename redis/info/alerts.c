@@ -68,19 +68,11 @@ static void check_quorum(struct collector *to)
                      view->lost > named ? " ..." : ""));
 }
 
-static void check_membership(struct collector *to)
+static void check_placement(struct collector *to)
 {
     const struct cluster_view *view = to->view;
     const struct configuration *agreed = view->agreed;
 
-    if (view->ready && !view->can_agree) {
-        add(to, ALERT_CHANGES_BLOCKED,
-            format_live_count(view) < view->present_count
-                ? "membership changes are blocked because too few members can vote: start the "
-                  "members that are down, or see `ringfort help recover`"
-                : "membership changes are blocked because too many members have lost their votes, "
-                  "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
-    }
     if (agreed->n > view->n) {
         add(to, ALERT_TOO_FEW_MEMBERS,
             arena_printf(to->arena,
@@ -88,7 +80,7 @@ static void check_membership(struct collector *to)
                          "replicas until more nodes join: add nodes, or run `ringfort set-n`",
                          agreed->n, agreed->r, agreed->w, view->n));
     }
-    unsigned racks = configuration_count_racks(agreed, view->n);
+    unsigned racks = configuration_count_racks(agreed, NULL, view->n);
     if (racks > 1 && racks < view->n) {
         add(to, ALERT_TOO_FEW_RACKS,
             arena_printf(to->arena,
@@ -104,6 +96,53 @@ static void check_membership(struct collector *to)
                          "share a host: add a host",
                          hosts, view->n));
     }
+}
+
+static void check_regions(struct collector *to)
+{
+    const struct configuration *agreed = to->view->agreed;
+
+    for (unsigned i = 0; i < agreed->regions.count; i++) {
+        const char *name = agreed->regions.items[i].name;
+        unsigned n = agreed->regions.items[i].n;
+        unsigned members = configuration_region_size(agreed, bytes_of(name), false);
+        unsigned hosts = configuration_region_size(agreed, bytes_of(name), true);
+        unsigned racks = configuration_count_racks(agreed, name, n);
+        if (members < n) {
+            add(to, ALERT_TOO_FEW_MEMBERS,
+                arena_printf(to->arena,
+                             "region %s has %u members for its %u replicas: add nodes with a rack "
+                             "such as %s/a, or run `ringfort set-n`",
+                             name, members, n, name));
+        } else if (hosts > 1 && hosts < n) {
+            add(to, ALERT_TOO_FEW_HOSTS,
+                arena_printf(to->arena,
+                             "region %s has only %u hosts for its %u replicas: add a host", name,
+                             hosts, n));
+        } else if (racks > 1 && racks < n) {
+            add(to, ALERT_TOO_FEW_RACKS,
+                arena_printf(
+                    to->arena,
+                    "region %s has only %u racks for its %u replicas: add a node in another rack",
+                    name, racks, n));
+        }
+    }
+}
+
+static void check_membership(struct collector *to)
+{
+    const struct cluster_view *view = to->view;
+    const struct configuration *agreed = view->agreed;
+
+    if (view->ready && !view->can_agree) {
+        add(to, ALERT_CHANGES_BLOCKED,
+            format_live_count(view) < view->present_count
+                ? "membership changes are blocked because too few members can vote: start the "
+                  "members that are down, or see `ringfort help recover`"
+                : "membership changes are blocked because too many members have lost their votes, "
+                  "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
+    }
+    (agreed->regions.count > 0 ? check_regions : check_placement)(to);
     if (agreed->paused) {
         add(to, ALERT_HANDOFF_PAUSED,
             arena_printf(to->arena, "handoff is paused with %u copies left: run `ringfort resume`",

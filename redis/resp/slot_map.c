@@ -12,7 +12,31 @@ static const uint16_t *replicas_of(const struct place *place, unsigned slot)
     return place_replicas(place, slot_partition((uint16_t)slot, place->partitions_count));
 }
 
+/* Return the first available replica, otherwise any available member, otherwise -1. A live member
+ * returns an error at once, whereas a dead replica would make clients wait. */
+static int first_available(const struct cluster_view *view, unsigned slot, bool in_any_region)
+{
+    const uint16_t *replicas = replicas_of(view->place, slot);
+    unsigned count = place_replicas_count(view->place);
+
+    for (unsigned i = 0; i < count + view->members_count; i++) {
+        unsigned index = i < count ? replicas[i] : (replicas[0] + i - count) % view->members_count;
+        const struct view_member *member = &view->members[index];
+        if (is_available(member) && (in_any_region || !member->is_off_map)) {
+            return (int)index;
+        }
+    }
+    return -1;
+}
+
 unsigned slot_map_primary(const struct cluster_view *view, unsigned slot)
+{
+    int local = view->place == NULL ? -1 : first_available(view, slot, false);
+
+    return local >= 0 ? (unsigned)local : slot_map_global_primary(view, slot);
+}
+
+unsigned slot_map_global_primary(const struct cluster_view *view, unsigned slot)
 {
     const struct place *place = view->place;
 
@@ -21,17 +45,9 @@ unsigned slot_map_primary(const struct cluster_view *view, unsigned slot)
         return QUORUM_MEMBER_NONE;
     }
     const uint16_t *replicas = replicas_of(place, slot);
-    for (unsigned i = 0; i < place_replicas_count(place); i++) {
-        if (is_available(&view->members[replicas[i]])) {
-            return replicas[i];
-        }
-    }
-    /* A live member returns an error at once, whereas a dead replica would make clients wait. */
-    for (unsigned i = 0; i < view->members_count; i++) {
-        unsigned other = (replicas[0] + i) % view->members_count;
-        if (is_available(&view->members[other])) {
-            return other;
-        }
+    int available = first_available(view, slot, true);
+    if (available >= 0) {
+        return (unsigned)available;
     }
     for (unsigned i = 0; i < place_replicas_count(place); i++) {
         if (view->members[replicas[i]].cluster_port != 0) {
@@ -75,15 +91,19 @@ int slot_map_successor(const struct cluster_view *view, unsigned slot)
 {
     const uint16_t *replicas = replicas_of(view->place, slot);
     unsigned replicas_count = place_replicas_count(view->place);
+    int remote = -1;
 
     for (unsigned i = 0; i < replicas_count + view->members_count; i++) {
         unsigned index = i < replicas_count ? replicas[i] : i - replicas_count;
         const struct view_member *member = &view->members[index];
         if (!member->self && is_available(member) && member->status != MEMBER_GONE) {
-            return (int)index;
+            if (!member->is_off_map) {
+                return (int)index;
+            }
+            remote = remote < 0 ? (int)index : remote;
         }
     }
-    return -1;
+    return remote;
 }
 
 bool slot_map_is_local(const struct cluster_view *view, uint32_t partition)

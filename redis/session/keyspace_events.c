@@ -195,7 +195,7 @@ void keyspace_events_on_expired(struct clients *clients, struct bytes key)
         return;
     }
     const struct cluster_view *view = clients_view(clients);
-    if (view->place != NULL && slot_map_primary(view, parts.slot) == view->self) {
+    if (view->place != NULL && slot_map_global_primary(view, parts.slot) == view->self) {
         publish(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
     }
 }

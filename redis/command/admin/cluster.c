@@ -24,6 +24,30 @@ static unsigned range_end(const struct cluster_view *view, unsigned first)
     return slot_partition_first(partition, partitions_count) - 1U;
 }
 
+/* Return whether clients are told of a member. Some clients send KEYS or DBSIZE to every node that
+ * they know, and would get each key once per region. */
+static bool is_listed(const struct cluster_view *view, unsigned index)
+{
+    const struct view_member *member = &view->members[index];
+    bool listed = member->self || !member->is_off_map;
+
+    for (unsigned slot = 0; !listed && view->place != NULL && slot < SLOTS_COUNT;
+         slot += SLOTS_COUNT / view->place->partitions_count) {
+        listed = slot_map_advertised(view, slot) == index;
+    }
+    return listed && member->status != MEMBER_GONE;
+}
+
+static unsigned count_listed(const struct cluster_view *view, bool must_be_live)
+{
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        count += (view->members[i].live || !must_be_live) && is_listed(view, i);
+    }
+    return count;
+}
+
 /* The Ringfort alternative to each CLUSTER subcommand that changes slots or members. */
 static const struct {
     const char *name, *alternative;
@@ -94,7 +118,6 @@ enum run run_cluster_keyslot(struct invocation *in)
 enum run run_cluster_info(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
-    unsigned size = format_live_count(view);
     struct buf text;
 
     if (!invocation_require_cluster_mode(in)) {
@@ -107,7 +130,8 @@ enum run run_cluster_info(struct invocation *in)
     buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", slots, slots - lost);
     buf_printf(&text, "cluster_slots_pfail:0\r\ncluster_slots_fail:%u\r\n", lost);
-    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", view->present_count, size);
+    buf_printf(&text, "cluster_known_nodes:%u\r\ncluster_size:%u\r\n", count_listed(view, false),
+               count_listed(view, true));
     buf_printf(&text, "cluster_current_epoch:%llu\r\ncluster_my_epoch:%llu\r\n",
                (unsigned long long)view->configuration, (unsigned long long)view->configuration);
     buf_printf(&text, "cluster_stats_messages_sent:%llu\r\n",
@@ -186,10 +210,10 @@ enum run run_cluster_shards(struct invocation *in)
     if (!invocation_require_cluster_mode(in) || slot_map_reply_if_down(&in->reply, view)) {
         return RUN_REPLIED;
     }
-    reply_array(reply, view->present_count);
+    reply_array(reply, count_listed(view, false));
     for (unsigned i = 0; i < view->members_count; i++) {
         const struct view_member *member = view->members + i;
-        if (member->status == MEMBER_GONE) {
+        if (!is_listed(view, i)) {
             continue;
         }
         reply_map(reply, 2);
@@ -264,7 +288,7 @@ enum run run_cluster_nodes(struct invocation *in)
     }
     buf_init(&text, 64 * 1024 * 1024);
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].status != MEMBER_GONE) {
+        if (is_listed(view, i)) {
             put_node(&text, in->clients, view, i);
         }
     }

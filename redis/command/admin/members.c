@@ -31,6 +31,11 @@ static bool reply_if_error(struct invocation *in, const struct change_request *r
 {
     const char *name = request->member.ring.name;
 
+    if (problem != NULL && request->replication.regions.count > 0) {
+        const char *region = change_request_short_region(clients_view(in->clients)->agreed,
+                                                         &request->replication.regions);
+        name = region != NULL ? region : name;
+    }
     if (problem != NULL) {
         reply_error_printf(&in->reply, "ERR %s%s%s", name, name[0] == '\0' ? "" : ": ", problem);
     }
@@ -329,6 +334,7 @@ static bool check_quorum_options(struct invocation *in, struct configured_replic
     changed->n = shape.n;
     changed->r = shape.r;
     changed->w = shape.w;
+    changed->regions = shape.regions;
     bool fits = options_check(changed, &error) == OK;
     if (!fits) {
         reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
@@ -338,12 +344,31 @@ static bool check_quorum_options(struct invocation *in, struct configured_replic
     return fits;
 }
 
+static enum run set_region_counts(struct invocation *in)
+{
+    struct change_request request = {.kind = CHANGE_REPLICATION};
+    struct region_counts regions;
+    const char *problem = in->argc > 3
+                              ? "R and W follow from the counts per region, and cannot be given"
+                              : region_counts_parse(in->argv[1], &regions);
+
+    if (reply_if_error(in, &request, problem)) {
+        return RUN_REPLIED;
+    }
+    request.replication = configured_replication_of(&regions);
+    return check_quorum_options(in, request.replication) ? submit_and_reply(in, &request, 2)
+                                                         : RUN_REPLIED;
+}
+
 enum run run_rf_setn(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
     bool all = in->argc > 3;
     int64_t n, r, w;
 
+    if (in->argv[1].size > 0 && memchr(in->argv[1].data, '=', in->argv[1].size) != NULL) {
+        return set_region_counts(in);
+    }
     if (!invocation_parse_i64(in, in->argv[1], &n)) {
         return RUN_REPLIED;
     }

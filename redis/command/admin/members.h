@@ -37,8 +37,8 @@ enum run run_rf_cancel(struct invocation *in);
 /* RF.REBALANCE [name weight ...]: set weights from 1 to RING_WEIGHT_MAX and redistribute the
  * partitions. */
 enum run run_rf_rebalance(struct invocation *in);
-/* RF.SETN n [r w]: change the replication factor. R and W default to majorities, and must be valid
- * with this node's other options. */
+/* RF.SETN n [r w] | region=count,...: change the replication factor. R and W default to majorities,
+ * and must be valid with this node's other options. */
 enum run run_rf_setn(struct invocation *in);
 /* RF.RECOVER [I-ACCEPT-DATA-LOSS]: force the cluster to continue without permanently lost members,
  * and reply with a report or -ERR. Without the argument, only report what would be lost. */

@@ -199,7 +199,7 @@ def usage_errors_are_explained(cluster):
     """The exit status is 2, and the message names the value and what is allowed."""
     binary = cluster.binary
     for command, message in (
-            ([binary, "server", "--n", "9"], "n must be a number from 1 to 7, not '9'"),
+            ([binary, "server", "--n", "10"], "n must be a number from 1 to 9, not '10'"),
             ([binary, "server", "--chache-bytes", "1gb"], "cache-bytes"),
             ([binary, "server", "-c", os.path.join(cluster.root, "no.conf")], "no.conf"),
             ([binary, "demo", "--nodes", "0"], "--nodes must be a number from 1 to 64"),

@@ -614,6 +614,10 @@ static bool do_show(struct world *world, const struct line *line, bool on)
         world->hide_replication = !on;
         return true;
     }
+    if (bytes_equal(line->words[1], bytes_of("connections"))) {
+        world->hide_connections = !on;
+        return true;
+    }
     if (bytes_equal(line->words[1], bytes_of("probes"))) {
         world->hide_probes = !on;
         return true;

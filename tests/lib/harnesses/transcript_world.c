@@ -315,11 +315,24 @@ static void step(struct cluster *cluster, unsigned index, const struct event *ev
     node_step(cluster->hosts[index].core, event, effects);
 }
 
+static bool is_about_connection(const char *text)
+{
+    static const char *const WORDS[] = {"connected with", " is up", " is down", " is silent",
+                                        "cannot be reached"};
+    bool found = false;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(WORDS); i++) {
+        found = found || strstr(text, WORDS[i]) != NULL;
+    }
+    return found;
+}
+
 static void on_log(struct world *world, struct world_node *node, const struct effect_log *effect)
 {
     note_actor(world, effect->text);
     node->serving = node->serving || strncmp(effect->text, "serving", 7) == 0;
-    if (effect->level >= LOG_INFO) {
+    if (effect->level >= LOG_INFO &&
+        !(world->hide_connections && is_about_connection(effect->text))) {
         print_line(world, "%s: %s", node->name, effect->text);
     }
 }

@@ -53,9 +53,9 @@ static const struct limits {
 } NUMBERS[] = {
     {"weight", "1", 0, 1000},
     {"background-min-rate", "5000", 100, 100000000},
-    {"n", "3", 1, 7},
-    {"r", "2", 1, 7},
-    {"w", "2", 1, 7},
+    {"n", "3", 1, 9},
+    {"r", "2", 1, 9},
+    {"w", "2", 1, 9},
     {"sync-interval-ms", "1000", 10, 60000},
     {"commit-marker-sync-ms", "1000", 0, 60000},
     {"request-timeout-ms", "1000", 10, 60000},
@@ -346,8 +346,8 @@ static const struct refusal {
     {"db.9.consistency", "x", "db.9.consistency must be default, linearizable or quorum, not 'x'"},
     {"log-level", "Info", "log-level must be debug, info, warning or error, not 'Info'"},
     {"log-format", "xml", "log-format must be text or json, not 'xml'"},
-    {"db.0.r", "0", "db.0.r must be a number from 1 to 7 or default, not '0'"},
-    {"db.0.w", "8", "db.0.w must be a number from 1 to 7 or default, not '8'"},
+    {"db.0.r", "0", "db.0.r must be a number from 1 to 9 or default, not '0'"},
+    {"db.0.w", "10", "db.0.w must be a number from 1 to 9 or default, not '10'"},
     {"db.16.r", "1", "unknown key 'db.16.r'; did you mean db.1.r?"},
     {"client-listen", "6379", "client-listen must be host:port or off, not '6379'"},
     {"client-listen", "", "client-listen must be host:port or off, not ''"},
@@ -588,6 +588,23 @@ TEST(every_r_w_n_is_accepted_exactly_when_quorums_meet)
     released();
 }
 
+TEST(counts_per_region_determine_n_r_and_w)
+{
+    given();
+    ck_assert_str_eq(set("n", "us=3,eu=3"), "");
+    ck_assert_str_eq(get("n"), "eu=3,us=3");
+    ck_assert_uint_eq(options.n, 6);
+    ck_assert_str_eq(get("r"), "4");
+    ck_assert_str_eq(checked(), "");
+    ck_assert_str_eq(set("n", "eu=5,us=5"),
+                     "n cannot be 'eu=5,us=5': all regions together can have at most 9 replicas");
+    ck_assert_str_eq(set("w", "5"), "");
+    ck_assert_ptr_nonnull(strstr(checked(), "must both be 4"));
+    ck_assert_str_eq(set("n", "5"), "");
+    ck_assert_str_eq(get("n"), "5");
+    released();
+}
+
 TEST(an_address_list_accepts_only_addresses)
 {
     given();
@@ -660,5 +677,5 @@ UNIT_MAIN(every_number_takes_its_limits_and_nothing_beyond,
           a_refusal_names_the_value_and_what_is_allowed, a_password_is_never_shown,
           a_refused_value_is_shown_short_and_printable, members_are_limited_to_256,
           conflicting_options_are_refused, every_r_w_n_is_accepted_exactly_when_quorums_meet,
-          an_address_list_accepts_only_addresses, addresses_are_split_at_the_last_colon,
-          many_connections_share_the_memory_of_clients)
+          counts_per_region_determine_n_r_and_w, an_address_list_accepts_only_addresses,
+          addresses_are_split_at_the_last_colon, many_connections_share_the_memory_of_clients)

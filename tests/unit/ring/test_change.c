@@ -796,10 +796,10 @@ TEST(no_host_has_two_replicas_of_a_key_in_any_step_of_a_change)
             }
             before = change_moving(&now) + now.copies > 0 ? 0 : before;
         }
-        ck_assert_uint_eq(configuration_count_racks(&now, 3), 3);
+        ck_assert_uint_eq(configuration_count_racks(&now, NULL, 3), 3);
     }
     (void)settle(&now, wish_of(CHANGE_LEAVE, 3), &prng);
-    ck_assert_uint_eq(configuration_count_racks(&now, 3), 2);
+    ck_assert_uint_eq(configuration_count_racks(&now, NULL, 3), 2);
     configuration_release(&now);
 }
 

@@ -135,9 +135,9 @@ TEST(a_long_line_is_read_whole)
 static const struct blame {
     const char *text, *error;
 } BLAMES[] = {
-    {"# one\n\nr = 9\n", "ringfort.conf:3: r must be a number from 1 to 7, not '9'"},
-    {"n = 3\nr = 9\nw = 9\n", "ringfort.conf:2: r must be a number from 1 to 7, not '9'"},
-    {"n = 3\nr = 9", "ringfort.conf:2: r must be a number from 1 to 7, not '9'"},
+    {"# one\n\nr = 0\n", "ringfort.conf:3: r must be a number from 1 to 9, not '0'"},
+    {"n = 3\nr = 0\nw = 9\n", "ringfort.conf:2: r must be a number from 1 to 9, not '0'"},
+    {"n = 3\nr = 0", "ringfort.conf:2: r must be a number from 1 to 9, not '0'"},
     {"initial-members = n1@h:1,\n  n2\nr = 1\n",
      "ringfort.conf:1: initial-members: 'n2' must be name@host:port"},
     {"r = 1\nfrobnicate = 7\n", "ringfort.conf:2: unknown key 'frobnicate'"},
@@ -154,13 +154,13 @@ static const struct blame {
     {"r = 1\n\nfrobnicate\n", "ringfort.conf:3: expected key = value"},
     {"r = 1\n[server]\nw = 1\n",
      "ringfort.conf:2: sections are not supported; expected key = value, not '[server]'"},
-    {"r =\n", "ringfort.conf:1: r must be a number from 1 to 7, not ''"},
+    {"r =\n", "ringfort.conf:1: r must be a number from 1 to 9, not ''"},
     {"= 3\n", "ringfort.conf:1: unknown key ''"},
     {"data-dir = \"/srv/data\"\n", "ringfort.conf:1: write this value without quotes"},
     {"requirepass = 'x y'\nr = 1\n", "ringfort.conf:1: write this value without quotes"},
     {"r = 1\ndata-dir = /srv/data  # the large one\n",
      "ringfort.conf:2: a comment that begins with # needs a line of its own"},
-    {" r = 9\n", "ringfort.conf:1: r must be a number from 1 to 7, not '9'"},
+    {" r = 0\n", "ringfort.conf:1: r must be a number from 1 to 9, not '0'"},
 };
 
 static void check_blame(const struct blame *blame)
@@ -231,7 +231,7 @@ TEST(a_bad_command_line_is_refused_with_a_message)
                      "expected --key value or -c FILE, not 'requirepass...'");
     ck_assert_ptr_null(strstr(ARGUMENTS("--requirepass", "two", "hunter2"), "hunter2"));
     ck_assert_str_eq(ARGUMENTS("--", "1"), "unknown key ''");
-    ck_assert_str_eq(ARGUMENTS("--r=9"), "r must be a number from 1 to 7, not '9'");
+    ck_assert_str_eq(ARGUMENTS("--r=0"), "r must be a number from 1 to 9, not '0'");
     ck_assert_str_eq(ARGUMENTS("--request-timeout", "9"),
                      "unknown key 'request-timeout'; did you mean request-timeout-ms?");
     released();

@@ -115,7 +115,7 @@ TEST(setn_defaults_r_and_w_to_majorities)
     expect(fake, "RF.SETN 3 1 3", "$-1\r\n");
     ck_assert_uint_eq(fake->wished.replication.r, 1);
     ck_assert_uint_eq(fake->wished.replication.w, 3);
-    expect(fake, "RF.SETN 8", "-ERR N must be from 1 to 7, and R and W from 1 to N\r\n");
+    expect(fake, "RF.SETN 10", "-ERR N must be from 1 to 9, and R and W from 1 to N\r\n");
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "RF.SETN 3 1 1"), "needs r + w above n"));
     expect(fake, "RF.SETN 5 3", "-ERR syntax error\r\n");
     fake_free(fake);
