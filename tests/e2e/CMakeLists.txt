@@ -78,6 +78,7 @@ if(TARGET ringfort)
   end_to_end(name_reuse waits 30 cluster/name_reuse.py)
   end_to_end(clock waits 10 cluster/clock.py $<TARGET_FILE:skew>)
   end_to_end(changes waits 45 cluster/changes.py)
+  end_to_end(region_changes waits 15 cluster/region_changes.py)
   end_to_end(operator_view waits 32 cluster/operator_view.py)
   end_to_end(metrics waits 20 cluster/metrics.py $<TARGET_FILE:stall>)
   add_test(NAME alert_rules

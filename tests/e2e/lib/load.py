@@ -175,4 +175,4 @@ def audit(cluster, load):
                 problem = truths[key].problem(value)
                 check(problem is None, f"{key} through {node.name} is {value}: {problem}")
                 late += value != truths[key].acknowledged
-    return len(keys) * len(cluster.nodes), late
+    return len(keys) * len(list(cluster)), late
