@@ -127,7 +127,7 @@
     {"rf.setn", -2, EXCLUSIVE, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "0.1.0",
      "module",
      "Changes the replication factor N or the counts per region, and optionally R and W.",
-     "n [quorums(r:integer w:integer)] [how<=plan:PLAN|=follow:FOLLOW>]",
+     "n:string [quorums(r:integer w:integer)] [how<=plan:PLAN|=follow:FOLLOW>]",
      PATH_HANDLER, run_rf_setn, 0},
     {"rf.snapshot", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Reads a snapshot of this node's store, on behalf of ringfort backup and ringfort export.",
