@@ -7,6 +7,9 @@
 #include "base/timers.h"
 #include "quorum/record/txn_request.h"
 
+struct arena;
+struct edit;
+struct edit_input;
 struct message;
 struct tracking_event;
 struct txn_view;
@@ -73,6 +76,11 @@ struct quorum_io {
      * size limit. The program may come from a peer. The function must not call the quorum. */
     enum txn_execution (*txn_execute)(void *context, struct bytes program, struct txn_view *view,
                                       struct buf *output);
+    /* Run the program of an OP_EDIT (record/elements.h), and fill in `out`, which is zeroed. It may
+     * point into `arena` and into `input`. The call is repeated if the request restarts, and only
+     * the last edit is applied. The function must not call the quorum. */
+    void (*edit)(void *context, const struct edit_input *input, struct arena *arena,
+                 struct edit *out);
     /* `member` knows a newer epoch of the partition. The node should fetch the configuration and
      * apply it after the current step. The call repeats until then. May be NULL. */
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);

@@ -147,7 +147,7 @@ STRUCT(message_checksums, true,
 
 /* An operation on one key. */
 FIELDS_OF(op, accept_op(it),
-    FIELD_NUMBER(1, enum op_kind, kind, .max = OP_BULK_WRITE)
+    FIELD_NUMBER(1, enum op_kind, kind, .max = OP_EDIT)
     FIELD_NUMBER(2, uint32_t, timeout_ms, .max = 3600 * 1000)
     FIELD_NUMBER(3, uint32_t, waited_ms) /* Counts only if it reaches the timeout. */
     FIELD_BYTES(4, value)

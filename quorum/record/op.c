@@ -5,7 +5,7 @@ bool op_is_write(enum op_kind kind)
 {
     return kind == OP_SET || kind == OP_DEL || kind == OP_CAUSAL_SET || kind == OP_CAUSAL_DEL ||
            kind == OP_EXPIRE || kind == OP_INCREMENT || kind == OP_DELETE_EXPIRED ||
-           kind == OP_BULK_WRITE;
+           kind == OP_BULK_WRITE || kind == OP_EDIT;
 }
 
 bool op_needs_string(const struct op *op)

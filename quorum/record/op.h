@@ -20,6 +20,7 @@ enum op_kind {
     OP_DELETE_EXPIRED,  /* Deletes the counters of an expired value. */
     OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
     OP_BULK_WRITE,      /* `value` is a batch (bulk.h), and `key` is its first key. */
+    OP_EDIT,            /* Changes a convergent collection; `value` is for quorum_io.edit. */
     OP_RESOLVE_ORPHANS, /* See vnode/orphan_set.h. Never forwarded. */
 };
 
@@ -88,12 +89,12 @@ struct op_result {
     uint8_t fallbacks;   /* How many of `got` were hints on fallbacks. */
     uint32_t waited_ms;
     struct waits waits; /* What the operation has waited for. */
-    uint32_t removed;   /* CAUSAL_DEL: versions removed. EXPIRE: 1 if applied. */
+    uint32_t removed;   /* CAUSAL_DEL: versions removed. EXPIRE, EDIT: 1 if applied. */
     int64_t expiry_ms;  /* The expiry time of the value found; 0: none. */
     uint64_t wall_ms;   /* For a hash with field TTLs: the coordinator's time, in Unix ms. */
     uint64_t timestamp; /* Of the value or tombstone found, or of the version written. */
     struct dot dot;     /* Of the value found, or of the version written. */
-    struct bytes value; /* The value found; for INCREMENT, the new value. */
+    struct bytes value; /* The value found. INCREMENT: the new value. EDIT: the output. */
     const struct version *siblings; /* CAUSAL_GET: live versions, newest first. */
     uint32_t siblings_count;
     const struct seen_dot *context; /* CAUSAL_GET: every version held, tombstones included. */

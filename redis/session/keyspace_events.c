@@ -170,6 +170,7 @@ static void publish_result(struct call *call, const struct keyspace_event *event
     case OP_DELETE_EXPIRED:
     case OP_EXPLAIN:
     case OP_BULK_WRITE:
+    case OP_EDIT:
     case OP_RESOLVE_ORPHANS:
         return;
     }

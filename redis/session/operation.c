@@ -79,7 +79,8 @@ static struct observation observation_of(const struct call *call, const struct g
     const struct op *op = &guarded->op;
     const struct cluster_view *view = clients_view(call->clients);
     bool reads = op->kind == OP_GET || op->kind == OP_CAUSAL_GET;
-    bool only_reads = reads || (op->kind == OP_EXPIRE && result->removed == 0);
+    bool only_reads =
+        reads || ((op->kind == OP_EXPIRE || op->kind == OP_EDIT) && result->removed == 0);
     bool absent = only_reads ? !result->found : op->kind == OP_DEL || op->kind == OP_CAUSAL_DEL;
     bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
     bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
@@ -131,7 +132,7 @@ static struct guarded_op *guard_op(const struct call *call, struct op *op)
     memcpy(guarded->key, op->key.data, op->key.size);
     guarded->op.key = (struct bytes){guarded->key, op->key.size};
 
-    bool modifies = op->kind == OP_EXPIRE || op->kind == OP_INCREMENT ||
+    bool modifies = op->kind == OP_EXPIRE || op->kind == OP_INCREMENT || op->kind == OP_EDIT ||
                     (op->kind == OP_SET && (op->want_old || op->keep_expiry));
     unsigned replicas = modifies ? replicas_to_query(call, op) : 0;
     if (replicas > op->r || (replicas > 0 && op->one_round)) {

@@ -183,6 +183,7 @@ static const char *format_op(enum op_kind kind)
         [OP_DELETE_EXPIRED] = "reap",
         [OP_EXPLAIN] = "explain",
         [OP_BULK_WRITE] = "bulk-write",
+        [OP_EDIT] = "edit",
         [OP_RESOLVE_ORPHANS] = "settle",
     };
 
