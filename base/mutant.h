@@ -334,6 +334,16 @@
     X(page_upload_unguarded, 0, "new pages are written only after their descriptor's intent")      \
     X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 
+/* Mutants of convergent collections, after those of model/convergent_model.py. The unit tests
+ * test_convergent_replay and test_edit kill them. */
+#define MUTANT_CONVERGENT_LIST(X)                                                                  \
+    X(convergent_removal_forgotten, 0, "the join drops an entry that a version has removed")       \
+    X(convergent_not_trimmed, 0, "a delete trims older entries out of concurrent versions")        \
+    X(convergent_sum_from_any_version, 0, "the join takes a sum from its newest version")          \
+    X(convergent_sum_new_timestamp, 0, "an increment keeps the timestamp of its sum")              \
+    X(convergent_latest_ttl_wins, 0, "a later TTL does not revive what has expired before it")     \
+    X(convergent_compact_early, 0, "a compaction needs all replicas to hold the same versions")
+
 /* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */
 #define MUTANT_NOTIFY_LIST(X)                                                                      \
     X(notify_subscribe_once, 0, "SUBSCRIBE is repeated until the replica responds")                \
@@ -361,7 +371,7 @@ enum mutant {
         MUTANTS_END, /* The end of MUTANT_LIST. */
 #define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
-        MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X)
+        MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X)
 #undef X
 };
 

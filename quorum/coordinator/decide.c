@@ -264,7 +264,9 @@ static bool refuse_collection(struct coordinator *coordinator, struct request *r
                               const struct object *object, uint64_t sequence)
 {
     const struct version *winner =
-        op_needs_string(&request->op) ? object_winner(object, request->wall_ms) : NULL;
+        op_needs_string(&request->op)
+            ? object_shown(object, request->wall_ms, &coordinator->env->step)
+            : NULL;
 
     if (winner == NULL || !version_is_head(winner)) {
         return false;

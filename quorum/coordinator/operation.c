@@ -3,6 +3,7 @@
 
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/edit.h"
 #include "quorum/coordinator/quorum_database.h"
 #include "quorum/coordinator/replicate.h"
 #include "quorum/env/env.h"
@@ -63,7 +64,8 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
                      const struct merged *merged)
 {
     struct op_result *result = &request->result;
-    const struct version *winner = merged_winner(merged, request->wall_ms);
+    const struct version *winner =
+        object_shown(&merged->object, request->wall_ms, &coordinator->env->step);
 
     ASSERT(request->state == REQUEST_DECIDING);
     if (winner != NULL && page_head_has_ended(winner->type, winner->payload, request->wall_ms)) {
@@ -71,7 +73,7 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     }
     result->found = winner != NULL;
     result->plain = is_plain(&merged->object);
-    result->valueless = winner != NULL && winner->kind == VERSION_COUNTER;
+    result->valueless = winner != NULL && winner->kind > VERSION_VALUE;
     result->settled =
         request->op.one_round && is_fully_replicated(coordinator, request, &merged->object);
     if (request->op.wants_state) {
@@ -93,7 +95,9 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     }
     if (request->op.kind == OP_GET || request->op.want_old) {
         struct version shown = *winner;
-        (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
+        if (winner->kind != VERSION_CONVERGENT) { /* Add the counters. */
+            (void)object_visible_value(&merged->object, request->wall_ms, &request->arena, &shown);
+        }
         result->value = arena_copy_bytes(&request->arena, shown.payload);
     }
 }
@@ -155,7 +159,8 @@ struct new_version put_build(struct coordinator *coordinator, struct request *re
     write.replaced = put_replaced_dots(request, found, &write.replaced_count);
     write.version = put_new_version(coordinator, request, newest);
     if (request->op.keep_expiry) {
-        const struct version *winner = merged_winner(merged, request->wall_ms);
+        const struct version *winner =
+            object_shown(&merged->object, request->wall_ms, &coordinator->env->step);
         write.version.expiry_ms = winner != NULL ? object_expiry(&merged->object, winner) : 0;
     }
     return write;
@@ -609,11 +614,15 @@ const struct operation *operation_of(const struct request *request)
         [OP_INCREMENT] = &OPERATION_INCREMENT,
         [OP_DELETE_EXPIRED] = &OPERATION_DELETE_EXPIRED,
         [OP_EXPLAIN] = &EXPLAIN,
+        [OP_EDIT] = &OPERATION_EDIT,
         [OP_RESOLVE_ORPHANS] = &RESOLVE_ORPHANS,
     };
     enum op_kind kind = request->op.kind;
 
     ASSERT((size_t)kind < sizeof(OPERATIONS) / sizeof(OPERATIONS[0]));
+    if (request->op.compacts) {
+        return &OPERATION_COMPACT;
+    }
     /* FLUSHDB is a SET of the reserved key that holds a partition's range tombstone. */
     return op_is_write(kind) && key_is_range_tombstone(request->op.key) ? &FLUSH : OPERATIONS[kind];
 }

@@ -4,6 +4,7 @@
 
 #include "base/mutant.h"
 #include "quorum/coordinator/coordinator.h"
+#include "quorum/coordinator/edit.h"
 #include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
@@ -367,7 +368,8 @@ static bool is_expired(const struct object *object, const struct version *versio
     if (version->kind == VERSION_COUNTER_TTL) {
         return counter_ttl_has_expired(object, version, wall_ms);
     }
-    return version_is_gone(version, wall_ms) && (version->flags & VERSION_CAUSAL) == 0;
+    return version_is_gone(version, wall_ms) && (version->flags & VERSION_CAUSAL) == 0 &&
+           version->kind != VERSION_CONVERGENT;
 }
 
 /* The `build` step of active expiry: a tombstone that replaces the expired versions.
@@ -415,9 +417,9 @@ static bool deletes_key(const struct request *request)
 }
 
 /* The conditions behave as in Redis 7.0, where no TTL counts as an infinite one. */
-static bool conditions_hold(const struct op *op, const struct merged *merged, int64_t wall_ms)
+static bool conditions_hold(const struct op *op, const struct merged *merged,
+                            const struct version *winner)
 {
-    const struct version *winner = merged_winner(merged, wall_ms);
     int64_t expiry_ms = winner != NULL ? object_expiry(&merged->object, winner) : 0;
     bool expires = expiry_ms != 0;
 
@@ -432,11 +434,9 @@ static bool conditions_hold(const struct op *op, const struct merged *merged, in
 
 /* Return true if the key has live values from different writes. One TTL cannot cover them all. A
  * collection hides the causal values that rank below it. */
-static bool has_siblings(const struct request *request, const struct merged *merged)
+static bool has_siblings(const struct request *request, const struct merged *merged,
+                         const struct version *winner)
 {
-    const struct version *winner = merged_winner(merged, request->wall_ms);
-
-    ASSERT(winner != NULL); /* conditions_hold has found it. */
     for (uint32_t i = 0; i < merged->object.versions_count && !version_is_head(winner); i++) {
         const struct version *version = &merged->object.versions[i];
         if (version->kind == VERSION_VALUE && winner->kind == VERSION_VALUE &&
@@ -453,12 +453,15 @@ static bool has_siblings(const struct request *request, const struct merged *mer
 static enum decision ttl_update_decide(struct coordinator *coordinator, struct request *request,
                                        const struct query_result *found)
 {
-    request->read_only = !conditions_hold(&request->op, &found->merged, request->wall_ms);
+    const struct version *winner =
+        object_shown(&found->merged.object, request->wall_ms, &coordinator->env->step);
+
+    request->read_only = !conditions_hold(&request->op, &found->merged, winner);
     if (request->read_only) {
         return DECISION_READ;
     }
     put_report_previous(coordinator, request, found);
-    if (!deletes_key(request) && has_siblings(request, &found->merged)) {
+    if (!deletes_key(request) && has_siblings(request, &found->merged, winner)) {
         request_finish(coordinator, request, OUTCOME_SIBLINGS);
         return DECISION_HANDLED;
     }
@@ -496,6 +499,7 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
                                            const struct query_result *found)
 {
     const struct object *merged = &found->merged.object;
+    int64_t expiry_ms = (request->op.ttl_flags & TTL_PERSIST) != 0 ? 0 : request->op.expiry_ms;
     struct version created; /* Holds the TTL of a key that has only counters. */
     uint32_t count;
 
@@ -505,8 +509,10 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
     }
     const struct version *value =
         object_ttl_base(merged, request->wall_ms, &request->arena, &created);
+    if (value == NULL) {
+        return edit_build_ttl(coordinator, request, found, expiry_ms);
+    }
     struct dot *dots = put_replaced_dots(request, found, &count);
-    ASSERT(value != NULL);
     struct new_version write = {.version = *value, .replaced = dots};
     for (uint32_t i = 0; i < count; i++) {
         if (is_replaced(merged, value, dots[i])) {
@@ -522,7 +528,7 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
         version->origin = version_origin(value);
         version->revision = value->revision + 1;
     }
-    version->expiry_ms = (request->op.ttl_flags & TTL_PERSIST) != 0 ? 0 : request->op.expiry_ms;
+    version->expiry_ms = expiry_ms;
     version->payload = arena_copy_bytes(&request->arena, version->payload);
     return write;
 }
@@ -533,7 +539,7 @@ static void ttl_update_amend(struct coordinator *coordinator, struct request *re
 {
     const struct message *message = request->write.message;
 
-    if (deletes_key(request)) {
+    if (deletes_key(request) || message->write.versions[0].kind == VERSION_CONVERGENT) {
         return;
     }
     if (!MUTANT(ttl_update_omits_counts)) {

@@ -441,9 +441,9 @@ bool request_wants_payloads(const struct request *request)
 
 bool request_is_sloppy(const struct request *request)
 {
-    bool ttl_update =
-        request->op.kind == OP_EXPIRE && request->op.one_round; /* For its write phase. */
-    bool allowed = request->op.sloppy && (ttl_update || request_is_single_phase(request));
+    bool updates = (request->op.kind == OP_EXPIRE || request->op.kind == OP_EDIT) &&
+                   request->op.one_round; /* For its write phase. */
+    bool allowed = request->op.sloppy && (updates || request_is_single_phase(request));
 
     return request_writes(request) && (allowed || MUTANT(hint_counts_in_strict));
 }

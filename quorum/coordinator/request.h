@@ -18,6 +18,7 @@
 #include "quorum/round/round.h"
 
 struct coordinator;
+struct prepared_edit;
 
 /* What a request is waiting for. */
 enum request_state {
@@ -80,6 +81,7 @@ struct request {
     struct forward_origin origin;
     uint64_t start_by_ns; /* A write that a peer has forwarded must be applied by then. */
     struct request_counter counter;
+    struct prepared_edit *prepared; /* See edit.c. Valid during the step of the decision. */
     struct request_intents intents;
     struct request_write write;
     struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */

@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/convergent.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
@@ -130,6 +131,27 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     }
 }
 
+/* Compact a convergent collection. That needs all replicas, so the key waits in the backlog while
+ * one is away. */
+static void compact(struct sweep *sweep, uint16_t partition, struct bytes key)
+{
+    const struct op op = {.kind = OP_DELETE_EXPIRED,
+                          .compacts = true,
+                          .r = MUTANT(convergent_compact_early) ? 0 : ROUND_ALL_REPLICAS,
+                          .timeout_ms = DELETE_TIMEOUT_MS,
+                          .key = key};
+
+    if (!vnode_has_all_replicas(sweep->vnodes, partition) && !MUTANT(convergent_compact_early)) {
+        sweep_schedule_backlog(sweep->schedule, key);
+        return;
+    }
+    sweep_schedule_retry_key(sweep->schedule, key);
+    if (sweep->env->replicas[partition].self == 0) {
+        sweep->deletes++;
+        coordinator_start(sweep->coordinator, &op, (struct callback){0});
+    }
+}
+
 /* Expire a key's versions, and collect the tombstones that no replica needs. The record is in the
  * cache. */
 static void clean_key(struct sweep *sweep, struct bytes key, struct object *before)
@@ -175,6 +197,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     object_prune_residual(&object, &partition->vector);
     env->stats.versions_expired += expired;
     env->stats.tombstones_collected += collected;
+    bool compacts = convergent_needs_compaction(&object, limit_ms, &env->step);
     if (expired > 0 || collected || object.residual_count != residual ||
         store_is_stale(sweep->store, key)) {
         store_save(sweep->store, key, &object, before);
@@ -184,6 +207,8 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     bool gone = expired > 0 && !has_value(&object) && !key_is_internal(key);
     if (object_has_hidden(&object, limit_ms)) {
         delete_expired(sweep, index, key);
+    } else if (compacts) {
+        compact(sweep, index, key);
     }
     if (gone) { /* This comes last, because the callback may start commands on this key. */
         env->options.io.expired(env->options.io.context, key);

@@ -3,6 +3,7 @@
 #include "quorum/record/counter.h"
 
 #include "base/mutant.h"
+#include "quorum/record/convergent.h"
 
 /* Return the hybrid timestamp at which a counter TTL expires, saturated in the year 10889. The
  * result is above the version's own timestamp: a hybrid clock can be ahead of the wall clock,
@@ -92,6 +93,16 @@ const struct version *object_winner(const struct object *object, int64_t wall_ms
     return winner != NULL ? winner : newest;
 }
 
+const struct version *object_shown(const struct object *object, int64_t wall_ms,
+                                   struct arena *arena)
+{
+    const struct version *winner = object_winner(object, wall_ms);
+
+    return winner != NULL || !object_has_convergent(object)
+               ? winner
+               : convergent_show(convergent_join(object, wall_ms, arena));
+}
+
 int64_t object_expiry(const struct object *object, const struct version *winner)
 {
     ASSERT(!version_deletes(winner));
@@ -140,7 +151,7 @@ const struct version *object_ttl_base(const struct object *object, int64_t wall_
 bool object_visible_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                           struct version *out)
 {
-    const struct version *winner = object_winner(object, wall_ms);
+    const struct version *winner = object_shown(object, wall_ms, arena);
     struct bytes sum = bytes_of("0");
     bool begun = false;
 

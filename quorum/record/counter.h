@@ -35,7 +35,11 @@ bool object_has_hidden(const struct object *object, int64_t wall_ms);
 /* Return the live value of highest rank, or else the highest visible counter, or else NULL. The
  * payload does not include the other counters: see object_visible_value. */
 const struct version *object_winner(const struct object *object, int64_t wall_ms);
-/* Return the expiry time of the key, or 0 if it has none. `winner` comes from object_winner and
+/* Return object_winner, or else the joined value of the convergent collections (convergent_show),
+ * or NULL if the key does not exist. */
+const struct version *object_shown(const struct object *object, int64_t wall_ms,
+                                   struct arena *arena);
+/* Return the expiry time of the key, or 0 if it has none. `winner` comes from object_shown and
  * must not be NULL. */
 int64_t object_expiry(const struct object *object, const struct version *winner);
 /* Return the version whose TTL EXPIRE and PERSIST update: the winning value, or the counter TTL of
@@ -43,7 +47,7 @@ int64_t object_expiry(const struct object *object, const struct version *winner)
  * dot or an expiry time. Return NULL if the key does not exist. */
 const struct version *object_ttl_base(const struct object *object, int64_t wall_ms,
                                       struct arena *arena, struct version *fresh);
-/* Set `out` to the winner, with the payload and expiry time that clients see. Return false if the
+/* Set `out` to object_shown, with the payload and expiry time that clients see. Return false if the
  * key does not exist. */
 bool object_visible_value(const struct object *object, int64_t wall_ms, struct arena *arena,
                           struct version *out);

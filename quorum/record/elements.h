@@ -36,9 +36,8 @@ struct edit_input {
     int64_t now_ms;       /* Unix ms. */
     bool found;           /* The key exists. Otherwise the remaining fields are zero. */
     uint8_t type;         /* enum value_type. */
-    /* A list of elements, or a string, or a head from a time when the database had transactions. */
-    struct bytes value;
-    int64_t expiry_ms; /* Unix ms; 0: never. */
+    struct bytes value;   /* A string or a list of elements. A faulty peer can also cause a head. */
+    int64_t expiry_ms;    /* Unix ms; 0: never. */
 };
 
 enum edit_kind {

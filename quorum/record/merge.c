@@ -2,6 +2,7 @@
 #include "quorum/record/merge.h"
 
 #include "base/mutant.h"
+#include "quorum/record/convergent.h"
 #include "quorum/record/replicas.h"
 
 const struct version *merged_winner(const struct merged *merged, int64_t wall_ms)
@@ -114,6 +115,9 @@ static bool is_covered(const struct merge_own *own, const struct response *respo
 /* Return true if `held` could have replaced `version`. */
 static bool explains(const struct version *held, const struct version *version)
 {
+    if (held->kind == VERSION_CONVERGENT || version->kind == VERSION_CONVERGENT) {
+        return convergent_supersedes(held, version);
+    }
     if (held->kind == VERSION_INTENT ||
         (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
         return false;
@@ -218,8 +222,9 @@ static struct object held_of(const struct object *all, const struct response *re
 
 bool version_is_persistent(const struct version *version)
 {
-    return version->expiry_ms == 0 &&
-           (version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER);
+    return version->kind == VERSION_CONVERGENT ||
+           (version->expiry_ms == 0 &&
+            (version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER));
 }
 
 /* Return true if a trusted denial makes `version` obsolete. Record untrusted denials in `out`. */
@@ -264,7 +269,8 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
         unconfirmed += denial == DENIAL_UNCONFIRMED;
         unverified |= (uint32_t)(denial == DENIAL_UNCONFIRMED && !response->left_out) << i;
     }
-    if (unconfirmed > 1 || version_is_gone(version, own->wall_ms)) {
+    if (unconfirmed > 1 ||
+        (version_is_gone(version, own->wall_ms) && !version_is_persistent(version))) {
         /* Two denials confirm each other. One suffices for a version without a value. */
         return unconfirmed > 0;
     }
@@ -274,16 +280,17 @@ static bool is_obsolete(const struct merge_own *own, const struct response *resp
     return false;
 }
 
-/* Return the mask of the responses that do not mention `version`. Counters are exempt: a replica
- * that has ended a counter returns the version that ended it, and a busy counter would otherwise be
- * queried forever. */
+/* Return the mask of the responses that do not mention `version`. Counters and convergent
+ * collections are exempt: a replica that has ended one returns the version that ended it, and a
+ * busy key would otherwise be queried forever. */
 static uint32_t unreported_by(const struct response *responses, unsigned count,
                               const struct version *version)
 {
     struct dot dot = version->dot;
     uint32_t unreported = 0;
 
-    if (version->kind == VERSION_COUNTER || version->kind == VERSION_INTENT) {
+    if (version->kind == VERSION_COUNTER || version->kind == VERSION_INTENT ||
+        version->kind == VERSION_CONVERGENT) {
         return 0;
     }
 

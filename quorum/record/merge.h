@@ -75,7 +75,8 @@ enum dot_status response_status(const struct response *response, struct dot dot,
  * still rule out a collected tombstone. See model/silent_loss_model.py. */
 bool version_may_be_lost(const struct version *version, const struct message_key *copy,
                          bool may_lack);
-/* Return true if `version` is a value or counter without a TTL, which only a write can remove. */
+/* Return true if `version` is a convergent collection, or a value or counter without a TTL. Only
+ * a write can remove these. */
 bool version_is_persistent(const struct version *version);
 /* Return true if the replica holds exactly the versions of `own`. */
 bool response_is_same(const struct object *own, const struct response *response);

@@ -2,6 +2,7 @@
  * them. */
 #include "quorum/record/message.h"
 
+#include "quorum/record/convergent.h"
 #include "quorum/record/key.h"
 #include "quorum/record/replicas.h"
 #include "ring/slot.h"
@@ -35,10 +36,12 @@ static bool payload_is_valid(const struct version *version)
     struct intent intent;
 
     if (version->payload_absent) {
-        return version->payload.size == 0;
+        return version->payload.size == 0 &&
+               (version->kind != VERSION_CONVERGENT || version->timestamp > 0);
     }
     return version->payload.size == version->payload_size &&
-           (version->kind != VERSION_INTENT || intent_decode(version, &intent));
+           (version->kind != VERSION_INTENT || intent_decode(version, &intent)) &&
+           (version->kind != VERSION_CONVERGENT || convergent_is_valid(version));
 }
 
 /* As on disk, only a TTL update has an origin. */
@@ -51,7 +54,7 @@ static bool accept_version(struct version *version)
                (version->revision == 0 && (version->flags & VERSION_TRANSACTIONAL) == 0)) {
         return false;
     }
-    return (version->kind <= VERSION_PROMISE || version->kind == VERSION_RANGE_TOMBSTONE) &&
+    return (version->kind <= VERSION_CONVERGENT || version->kind == VERSION_RANGE_TOMBSTONE) &&
            (version->flags & ~VERSION_FLAGS) == 0 && version_has_valid_type(version) &&
            payload_is_valid(version);
 }

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "quorum/record/convergent.h"
 #include "quorum/record/page.h"
 #include "quorum/record/timestamp.h"
 
@@ -152,7 +153,9 @@ bool object_same(const struct object *a, const struct object *b)
 
     for (uint32_t i = 0; same && i < a->versions_count; i++) {
         same = dot_equal(a->versions[i].dot, b->versions[i].dot) &&
-               a->versions[i].kind == b->versions[i].kind;
+               a->versions[i].kind == b->versions[i].kind &&
+               (a->versions[i].kind != VERSION_CONVERGENT ||
+                a->versions[i].payload.size == b->versions[i].payload.size);
     }
     for (uint32_t i = 0; same && i < a->residual_count; i++) {
         same = dot_equal(a->residual[i], b->residual[i]);
@@ -283,8 +286,8 @@ static bool promise_is_over(const struct object *object, const struct version *p
 static bool version_is_superseded(const struct object *object, const struct version *version,
                                   const struct version *top)
 {
-    if (version->kind == VERSION_INTENT) {
-        return false; /* Only its resolution removes it. */
+    if (version->kind == VERSION_INTENT || version->kind == VERSION_CONVERGENT) {
+        return false; /* Only its resolution, or convergent_rank, removes it. */
     }
     if (version->kind == VERSION_PROMISE) {
         return promise_is_over(object, version);
@@ -302,12 +305,15 @@ static bool version_is_superseded(const struct object *object, const struct vers
 
 void object_rank(struct object *object, struct arena *arena)
 {
-    const struct version *top = object_top(object);
     uint32_t kept = 0;
 
     if (object->versions_count < 2) {
         return;
     }
+    if (object_has_convergent(object)) {
+        convergent_rank(object, arena);
+    }
+    const struct version *top = object_top(object);
     struct version highest = top != NULL ? *top : (struct version){.timestamp = 0};
     for (uint32_t i = 0; i < object->versions_count; i++) {
         struct version version = object->versions[i];
@@ -349,19 +355,32 @@ bool object_fill_payload(const struct object *object, const struct dotset *vecto
     return droppable;
 }
 
+/* Return true if the object holds `version` already. Of two copies of a convergent collection it
+ * keeps the one that is trimmed further: its own may be from a disk that was rolled back. */
+static bool merge_copy(struct object *object, const struct version *version)
+{
+    const struct version *held = object_find(object, version->dot);
+
+    if (held != NULL && held->kind == VERSION_CONVERGENT && version->kind == held->kind &&
+        !version->payload_absent && version->payload.size < held->payload.size) {
+        object->versions[held - object->versions] = *version;
+    }
+    return held != NULL;
+}
+
 bool object_insert(struct object *object, const struct dotset *vector,
                    const struct version *version, struct arena *arena)
 {
     uint32_t at = 0;
 
     if (object_covers(object, vector, version->dot)) {
-        return object_find(object, version->dot) != NULL;
+        return merge_copy(object, version);
     }
     while (at < object->versions_count && dot_compare(object->versions[at].dot, version->dot) < 0) {
         at++;
     }
     if (at < object->versions_count && dot_equal(object->versions[at].dot, version->dot)) {
-        return true;
+        return merge_copy(object, version);
     }
     ASSERT(!version->payload_absent);
     object->versions = reserve_one(arena, object->versions, object->versions_count,
@@ -475,6 +494,8 @@ void version_decode(struct reader *in, struct version *version)
     }
     version->payload_size = reader_varint(in);
     version->payload = reader_bytes(in, (size_t)version->payload_size);
+    in->failed =
+        in->failed || (version->kind == VERSION_CONVERGENT && !convergent_is_valid(version));
 }
 
 enum err object_decode_verified(struct bytes record, struct arena *arena, struct object *out)

@@ -3,7 +3,8 @@
  * model/partition_model.py is the specification (insert, drop, rank, tidy). A dot identifies a
  * version, and its rank orders it. A plain value or a tombstone is dropped when another version
  * outranks it (last write wins). A causal value is dropped only when a write replaces it, so
- * concurrent causal values become siblings. counter.h has the rules for counters.
+ * concurrent causal values become siblings. counter.h and convergent.h have the rules for
+ * counters and for convergent collections.
  *
  * EXPIRE, PERSIST and GETEX write a TTL update: a version with a new dot and expiry time, and with
  * the value and timestamp of the original write, its origin. The rank is (timestamp, origin, number
@@ -32,6 +33,7 @@ enum version_kind {
     VERSION_COUNTER_TTL = 3, /* The TTL of a key that has only counters: counter.h. */
     VERSION_INTENT = 4,      /* A write of an undecided transaction; see quorum/record/intent.h. */
     VERSION_PROMISE = 5,     /* A Paxos promise in a decision record; see quorum/record/intent.h. */
+    VERSION_CONVERGENT = 6,  /* A whole set, sorted set or hash: convergent.h. */
     VERSION_RANGE_TOMBSTONE = 8, /* FLUSHDB or FLUSHALL: vnode/range_tombstone.h. */
 };
 
@@ -116,7 +118,8 @@ const struct version *object_top(const struct object *object);
 bool object_residual_has(const struct object *object, struct dot dot);
 /* Return true if `dot` is in `vector`, the vnode's dot set, or is a residual dot. */
 bool object_covers(const struct object *object, const struct dotset *vector, struct dot dot);
-/* Return true if both objects have the same version dots and residual dots. */
+/* Return true if both objects have the same version dots and residual dots, and their convergent
+ * collections are trimmed alike. */
 bool object_same(const struct object *a, const struct object *b);
 /* Return true if the object has no versions and no residual dots, and so needs no record. */
 bool object_is_empty(const struct object *object);
@@ -133,7 +136,7 @@ bool object_insert(struct object *object, const struct dotset *vector,
 /* Remove the version with this dot, if any, and record the dot as residual. The dot of an implied
  * tombstone is not recorded. */
 void object_drop(struct object *object, struct dot dot, struct arena *arena);
-/* Drop the plain values, tombstones and counters that other versions supersede. */
+/* Drop the versions that other versions supersede, and trim the convergent collections. */
 void object_rank(struct object *object, struct arena *arena);
 /* Remove the version with this dot, if any, without recording a residual dot. */
 void object_remove(struct object *object, struct dot dot);

@@ -17,7 +17,7 @@ enum op_kind {
     OP_CAUSAL_DEL,
     OP_EXPIRE,          /* Updates the TTL: see enum ttl_flag. */
     OP_INCREMENT,       /* The INCR family; `value` is the amount. */
-    OP_DELETE_EXPIRED,  /* Deletes the counters of an expired value. */
+    OP_DELETE_EXPIRED,  /* Deletes expired counters, or compacts a convergent collection. */
     OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
     OP_BULK_WRITE,      /* `value` is a batch (bulk.h), and `key` is its first key. */
     OP_EDIT,            /* Changes a convergent collection; `value` is for quorum_io.edit. */
@@ -54,6 +54,7 @@ struct op {
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
     bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
     bool wants_state;  /* A read: the result carries `state`. */
+    bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
@@ -78,7 +79,7 @@ struct op_result {
     bool settled;   /* One-round GET: every replica has the result or something newer. */
     bool held;      /* The result, or the write, is durable on W replicas. */
     bool plain;     /* GET: the value comes from one SET, without increments or TTL updates. */
-    bool valueless; /* GET: the key has only counters, which add to an older value. */
+    bool valueless; /* GET: counters or a convergent collection, which add to older versions. */
     bool found;     /* GET, SET ... GET, DEL: a live value existed. */
     uint8_t type;   /* The enum value_type of the value found. */
     uint16_t slot;

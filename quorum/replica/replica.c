@@ -114,7 +114,8 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         if (!listed) {
             struct version *version = &versions[response.read_response.versions_count++];
             *version = object->versions[i];
-            if (!read->read.want_payloads) {
+            /* The payload of a convergent collection tells which versions it supersedes. */
+            if (!read->read.want_payloads && version->kind != VERSION_CONVERGENT) {
                 version->payload_absent = true;
                 version->payload = (struct bytes){NULL, 0};
             }

@@ -66,7 +66,8 @@ static void set_quorum_sizes(struct round *round, unsigned index, const struct r
         r = MAX(r, set->r);
         w = MAX(w, set->w);
     }
-    round->r.needed[index] = r == 0 || below_n ? set->r : MIN(r, set->count);
+    round->r.needed[index] =
+        r == 0 || (below_n && r != ROUND_ALL_REPLICAS) ? set->r : MIN(r, set->count);
     round->w.needed[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
     if (round->options.w_includes_r) {
         round->w.needed[index] = MAX(round->w.needed[index], round->r.needed[index]);

@@ -38,6 +38,9 @@ enum { ROUND_NOT_REPLICA = 31 };
 
 enum { ROUND_ALL_PARTITIONS = UINT16_MAX };
 
+/* The value of `round_options.r` that stands for every replica. */
+enum { ROUND_ALL_REPLICAS = UINT8_MAX };
+
 enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE, ROUND_WRITE_AND_QUERY };
 
 /* What all rounds of a node share. */

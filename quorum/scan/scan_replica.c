@@ -184,7 +184,7 @@ static void describe(struct key_scans *scans, struct bytes stored_key, struct ob
         return;
     }
     range_tombstone_apply(scans->vnodes, stored_key, object, false);
-    const struct version *winner = object_winner(object, wall_ms);
+    const struct version *winner = object_shown(object, wall_ms, &scans->env->step);
     if (winner == NULL || page_head_has_ended(winner->type, winner->payload, wall_ms)) {
         key->state = LISTED_ABSENT;
         return;
@@ -274,7 +274,7 @@ static bool is_outdated(struct key_scans *scans, const struct local_scan *scan,
             range_tombstone_changed(scans->vnodes, entries[i].key, scan->sequence) &&
             object_decode(entries[i].value, entries[i].key, &scans->env->step, &object) == OK) {
             range_tombstone_apply(scans->vnodes, entries[i].key, &object, false);
-            if (object_winner(&object, scans->env->now.wall_ms) != NULL) {
+            if (object_shown(&object, scans->env->now.wall_ms, &scans->env->step) != NULL) {
                 return true;
             }
         }

@@ -6,6 +6,7 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/convergent.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
@@ -163,8 +164,9 @@ static struct key_summary state_of(struct bytes key, const struct object *object
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        state.live =
-            state.live || version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER;
+        state.live = state.live || version->kind == VERSION_VALUE ||
+                     version->kind == VERSION_COUNTER ||
+                     (version->kind == VERSION_CONVERGENT && !convergent_is_empty(version));
         state.end_ms = MAX(state.end_ms, capped_expiry(version->expiry_ms));
     }
     state.live = state.live && !key_is_internal(key);

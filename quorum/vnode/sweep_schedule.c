@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/convergent.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
@@ -177,7 +178,8 @@ static bool has_expired(const struct object *object, int64_t limit_ms)
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         if (version->expiry_ms != 0 && version->expiry_ms <= limit_ms &&
-            (version->kind == VERSION_VALUE || object_has_hidden(object, limit_ms))) {
+            (version->kind == VERSION_VALUE || version->kind == VERSION_CONVERGENT ||
+             object_has_hidden(object, limit_ms))) {
             return true;
         }
     }
@@ -303,12 +305,21 @@ bool sweep_schedule_backlog_is_due(struct sweep_schedule *schedule, uint16_t ind
         return handoff_is_released(schedule->vnodes, index) && vnode->transfer == NULL;
     }
     return !handoff_keeps_tombstones(schedule->vnodes, index) &&
+           vnode_has_all_replicas(schedule->vnodes, index) &&
            vnode_may_collect_tombstones(vnode, replicas->count, (unsigned)replicas->self) &&
            vnode_reports_cover(vnode, &partition->closed_after, replicas->count,
                                (unsigned)replicas->self);
 }
 
 /* -- Changes. */
+
+/* Return true if the record has a convergent collection that may have no elements. Concurrent
+ * versions can remove each other's entries, which only the join of the sweep's visit shows. */
+static bool may_be_emptied(const struct object *object)
+{
+    return object_has_convergent(object) &&
+           (object->versions_count > 1 || convergent_is_empty(object->versions));
+}
 
 void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
                               const struct object *before, const struct object *after)
@@ -318,6 +329,9 @@ void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
     }
     if (has_hash(before) || has_hash(after)) {
         change_fields(schedule, key, before, after);
+    }
+    if (may_be_emptied(after)) {
+        sweep_schedule_retry_key(schedule, key);
     }
     if (object_has_tombstone(after) || after->residual_count > 0) {
         queue_for_gc(schedule, key, true /* fresh */);
@@ -335,6 +349,9 @@ void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
     if (object_fields_due_ms(object) <
         MIN(expired_ms, due_index_cursor(schedule->due, DUE_FIELDS))) {
         sweep_schedule_fields(schedule, key, expired_ms);
+    }
+    if (may_be_emptied(object)) {
+        sweep_schedule_retry_key(schedule, key);
     }
     if (object_has_tombstone(object) || object->residual_count > 0) {
         queue_for_gc(schedule, key, true /* fresh */);

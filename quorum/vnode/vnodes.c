@@ -513,6 +513,16 @@ static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool wit
     return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), mask);
 }
 
+bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition)
+{
+    for (unsigned i = 0; i < vnodes->env->replicas[partition].count; i++) {
+        if (!replica_is_ready(vnodes, partition, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition)
 {
     return has_quorum(vnodes, partition, false /* with_suspects */);

@@ -149,6 +149,8 @@ bool vnodes_lost_data(const struct vnodes *vnodes);
 enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if enough replicas are ready for reads and writes with the default R and W. */
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if all replicas are ready, the old and the new ones. */
+bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition);
 /* As vnode_has_quorum, but suspect replicas count too. */
 bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if the replica with this index is live and, as far as known, counts toward quorums.

@@ -390,6 +390,32 @@ def seeds_record():
         seed("record", 3, text)
 
 
+def seeds_convergent():
+    def u64(*numbers):
+        return b"".join(number.to_bytes(8, "big") for number in numbers)
+
+    def sized(data):
+        return varint(len(data)) + data
+
+    def version(actor, ts, kind, payload, expiry=0):
+        return u64(actor) + varint(ts) + u64(ts << 16, expiry) + bytes([kind, 0]) + sized(payload)
+
+    def collection(actor, ts, kind, entries, floor=0, expiry=0):
+        writers = [u64(1, 1 << 16, min(ts, 3) << 16), u64(2, 2 << 16, ts << 16)][:actor]
+        ttl = u64(ts << 16, actor, ts) if expiry else u64(0)
+        return version(actor, ts, 6, bytes([kind]) + u64(floor) + ttl + varint(len(writers)) + b"".join(writers) + b"".join(
+            sized(name) + varint(source) + varint(0) + sized(value) for name, source, value in entries), expiry)
+
+    for kind, value in ((2, b""), (3, u64(0x3ff8 << 48)), (3, u64(0x7ff0 << 48)), (4, b"5.0e3"), (4, b"text")):
+        for expiry in (0, 4, 1000):
+            first = collection(1, 3, kind, [(b"a", 0, value), (b"b", 1, b"7")], expiry=expiry)
+            second = collection(2, 5, kind, [(b"a", 3, b"-0.25"), (b"b", 1, b"2"), (b"c", 2, value)], 1, 2 * expiry)
+            seed("convergent", first, collection(2, 2, 4, [(b"a", 2, b"1")]), second)
+            seed("convergent", first, second, version(3, 1, 0, b""))
+            seed("convergent", version(3, 2, 1, b"string", expiry), first, collection(2, 6, kind, []))
+    seed("convergent", collection(1, 3, 1, []))
+
+
 def seeds_disk():
     for record in RECORDS:
         seed("disk", record_entry(b"a", record), record_entry(b"b", stored([PLAIN])))

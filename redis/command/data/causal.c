@@ -184,6 +184,7 @@ static void reply_version(struct reply *reply, const struct version *version, in
                            : version->kind == VERSION_INTENT      ? "intent"
                            : version->kind == VERSION_COUNTER     ? "counter"
                            : version->kind == VERSION_COUNTER_TTL ? "span"
+                           : version->kind == VERSION_CONVERGENT  ? "convergent"
                                                                   : value_type_name(version->type));
     reply_bulk_text(reply, "causal");
     reply_bool(reply, (version->flags & VERSION_CAUSAL) != 0);
