@@ -114,29 +114,6 @@ static void put_choices(struct buf *error, const char *const *choices)
     }
 }
 
-static bool parse_size(const char *text, uint64_t *out)
-{
-    static const struct {
-        const char *suffix;
-        uint64_t unit;
-    } UNITS[] = {{"kb", KB}, {"mb", MB}, {"gb", GB}};
-    size_t size = strlen(text);
-    uint64_t unit = 1;
-    for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
-        if (size > 2 && bytes_equal_nocase(bytes_of(text + size - 2), UNITS[i].suffix)) {
-            unit = UNITS[i].unit;
-            size -= 2;
-            break;
-        }
-    }
-    uint64_t value;
-    if (!parse_digits(text, size, &value) || value > UINT64_MAX / unit) {
-        return false;
-    }
-    *out = value * unit;
-    return true;
-}
-
 /* Write the shortest form that parse_size() accepts, such as 64mb, and return `text`. */
 static const char *size_text(uint64_t value, char text[32])
 {

@@ -38,6 +38,29 @@ bool parse_digits(const char *text, size_t size, uint64_t *out)
     return true;
 }
 
+bool parse_size(const char *text, uint64_t *out)
+{
+    static const struct {
+        const char *suffix;
+        uint64_t unit;
+    } UNITS[] = {{"kb", 1 << 10}, {"mb", 1 << 20}, {"gb", 1 << 30}};
+    size_t size = strlen(text);
+    uint64_t unit = 1;
+    for (size_t i = 0; i < ARRAY_COUNT(UNITS); i++) {
+        if (size > 2 && bytes_equal_nocase(bytes_of(text + size - 2), UNITS[i].suffix)) {
+            unit = UNITS[i].unit;
+            size -= 2;
+            break;
+        }
+    }
+    uint64_t value;
+    if (!parse_digits(text, size, &value) || value > UINT64_MAX / unit) {
+        return false;
+    }
+    *out = value * unit;
+    return true;
+}
+
 bool parse_is_name(const char *text, const char *more)
 {
     for (size_t i = 0; text[i] != '\0'; i++) {

@@ -5,6 +5,8 @@
 
 /* Parse 1 to 18 decimal digits. Return false, and leave `out` unchanged, for anything else. */
 MUST_CHECK bool parse_digits(const char *text, size_t size, uint64_t *out);
+/* Parse a number of bytes like parse_digits, with an optional unit: kb, mb or gb. */
+MUST_CHECK bool parse_size(const char *text, uint64_t *out);
 /* Return whether `text` consists of 1 to 63 letters, digits and characters of `more`. */
 bool parse_is_name(const char *text, const char *more);
 

@@ -75,7 +75,7 @@ static uint64_t read_option(struct redis_client *client, const char *name, uint6
     uint64_t value = otherwise;
 
     if (reply != NULL && reply->elements == 2 && reply->element[1]->type == REDIS_REPLY_STRING &&
-        !parse_digits(reply->element[1]->str, reply->element[1]->len, &value)) {
+        !parse_size(reply->element[1]->str, &value)) {
         value = otherwise;
     }
     freeReplyObject(reply);
