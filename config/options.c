@@ -615,14 +615,20 @@ static enum err check_database(const struct options *options, unsigned index, st
     return ERR_INVALID;
 }
 
+bool options_is_quorum_database(const struct options *options, unsigned database)
+{
+    ASSERT(database < OPTIONS_DATABASES_COUNT);
+    const struct options_database *own = &options->databases[database];
+
+    return (own->consistency_set ? own->consistency : options->consistency) == CONSISTENCY_QUORUM;
+}
+
 uint16_t options_quorum_databases(const struct options *options)
 {
     unsigned mask = 0;
 
     for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
-        const struct options_database *own = &options->databases[i];
-        enum consistency mode = own->consistency_set ? own->consistency : options->consistency;
-        mask |= (unsigned)(mode == CONSISTENCY_QUORUM) << i;
+        mask |= (unsigned)options_is_quorum_database(options, i) << i;
     }
     return (uint16_t)mask;
 }

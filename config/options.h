@@ -155,6 +155,8 @@ bool options_has_password(const struct options *options);
 /* Return whether writes to database `index` use a sloppy quorum. That requires consistency quorum,
  * and sloppy-quorum for the database or else for the node. */
 bool options_database_sloppy(const struct options *options, unsigned index);
+/* Return true if `database` has consistency = quorum. */
+bool options_is_quorum_database(const struct options *options, unsigned database);
 /* Return a mask with bit i set if database i has consistency = quorum. */
 uint16_t options_quorum_databases(const struct options *options);
 /* Give consistency = quorum to the databases in `mask`, and linearizable to all others. Return

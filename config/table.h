@@ -303,6 +303,10 @@ OPTION("hint-bytes-per-second", uint64_t, hint_bytes_per_second, RANGE(SIZE, 64 
     "Maximum rate at which hinted handoff delivers hints.")
 OPTION("siblings-max", uint32_t, siblings_max, RANGE(NUMBER, 1, 1024), "32", SET_UP_TO_START,
     "Maximum number of siblings that causal writes may create for one key.")
+OPTION("quorum-collection-max-bytes", uint64_t, quorum_collection_max_bytes, RANGE(SIZE, KB, MB),
+    "64kb", SET_FOR_CLUSTER,
+    "Size up to which a write can grow a hash, set or sorted set in a quorum database. Each "
+    "element counts 16 bytes besides its name and value.")
 OPTION("hedge-ms", uint32_t, hedge_ms, RANGE(NUMBER, 1, 60000), "50", SET_AT_RUN_TIME,
     "Time after which a request is also sent to another replica. It applies until the latency of "
     "the first replica has been measured.")

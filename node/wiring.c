@@ -336,6 +336,12 @@ static enum txn_execution io_txn_execute(void *context, struct bytes program, st
                                output);
 }
 
+static void io_edit(void *context, const struct edit_input *input, struct arena *arena,
+                    struct edit *out)
+{
+    clients_edit(node_of(context)->clients, input, arena, out);
+}
+
 static void io_suspect_wait(void *context)
 {
     clients_on_suspect_wait(node_of(context)->clients);
@@ -379,6 +385,7 @@ static struct quorum_io quorum_io_of(struct node *node)
         .log = io_log,
         .discard_store = io_corrupt,
         .txn_execute = io_txn_execute,
+        .edit = io_edit,
         .behind = io_newer_epoch,
         .suspect_wait = io_suspect_wait,
         .expired = io_expired,

@@ -10,6 +10,7 @@
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
 #include "redis/command/client_search.h"
+#include "redis/command/convergent.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/field_purge.h"
@@ -339,6 +340,12 @@ enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
 {
     (void)now; /* A program takes its time from the view. */
     return transact_execute(clients, program, view, output);
+}
+
+void clients_edit(struct clients *clients, const struct edit_input *input, struct arena *arena,
+                  struct edit *edit)
+{
+    convergent_edit(clients, input, arena, edit);
 }
 
 /* ---- Requests of other nodes ---- */

@@ -66,6 +66,10 @@ bool clients_on_tracking(struct clients *clients, struct now now,
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,
                                        struct bytes program, struct txn_view *view,
                                        struct buf *output);
+/* Run a write to a convergent collection, which may come from any node: see quorum_io.edit. The
+ * call may be nested in clients_io.query, and uses no session. */
+void clients_edit(struct clients *clients, const struct edit_input *input, struct arena *arena,
+                  struct edit *edit);
 /* Carry out the request of another node, and append the response to `out`. Return false if the
  * request is malformed. */
 bool clients_respond(struct clients *clients, struct now now, enum server_topic topic,

@@ -46,11 +46,18 @@ static enum command_path lone_path(const struct invocation *in)
         is_transaction |= !in->keyed && has_transactions(in) && !asks_for_quorum_mode(in);
         break;
     case PATH_COLLECTION_READ:
-        is_transaction |= !has_transactions(in);
+        if (!is_transaction && !has_transactions(in)) {
+            return options_is_quorum_database(in->clients->options, in->session->database) &&
+                           command_has_convergent_type(command)
+                       ? PATH_READ
+                       : PATH_TRANSACTION;
+        }
         break;
     case PATH_WRITE:
-        is_transaction |= command->is_plain != NULL && !command->is_plain(in);
-        break;
+        if (command->is_plain == NULL || command->is_plain(in)) {
+            break;
+        }
+        __attribute__((fallthrough));
     case PATH_TRANSACTION:
         return !is_transaction && command->run_in_quorum_database != NULL && !has_transactions(in)
                    ? PATH_QUORUM_DATABASE

@@ -1,5 +1,6 @@
 #include "redis/command/read.h"
 
+#include "redis/command/convergent.h"
 #include "redis/command/data/access_time.h"
 #include "redis/command/transact.h"
 #include "redis/session/invocation.h"
@@ -74,6 +75,8 @@ static void on_read(struct call *call, uint32_t part, const struct op_result *re
     const struct applied applied = apply(call, result, &reply);
     if (applied.is_done) {
         call_finish(call);
+    } else if (options_is_quorum_database(call->clients->options, call->database)) {
+        convergent_read(call, result);
     } else if (result->found) {
         read_pages(call, applied.expected_size);
     } else {

@@ -27,6 +27,7 @@
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"
 #include "redis/command/client_search.h"
+#include "redis/command/convergent.h"
 #include "redis/command/data/bulk_write.h"
 #include "redis/command/data/causal.h"
 #include "redis/command/data/channel_list.h"
@@ -94,6 +95,9 @@ enum {
     SET = WRITE | MAY_JOIN | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET,
     INCR = WRITE | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
     INCR_FLOAT = WRITE | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
+    BY_NAME = COMMAND_BY_NAME,
+    SINGLE_WINNER = COMMAND_SINGLE_WINNER,
+    FIELD_TTLS = COMMAND_FIELD_TTLS,
     CONTAINER = COMMAND_CONTAINER,
     EXCLUSIVE = COMMAND_EXCLUSIVE,
     EXPENSIVE = COMMAND_EXPENSIVE,

@@ -103,7 +103,8 @@
      "Writes a key from the output of DUMP.",
      "key:key ttl:integer serialized-value:string [=replace:REPLACE@3.0.0] "
      "[=absttl:ABSTTL@5.0.0] [IDLETIME=seconds:integer@5.0.0] [FREQ=frequency:integer@5.0.0]",
-     PATH_WRITE, run_restore, 0, apply_restore, .is_plain = restore_is_plain},
+     PATH_WRITE, run_restore, 0, apply_restore, .is_plain = restore_is_plain,
+     .run_in_quorum_database = run_edit},
     {"scan", -2, READ | EXCLUSIVE, "readonly", "keyspace read slow", 0, 0, 0, NULL,
      "nondeterministic_output request_policy:special", "2.8.0", "generic",
      "Lists the keys in pages. Start with cursor 0 and stop when 0 is returned.",

@@ -2,20 +2,23 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"geoadd", -5, WRITE, "write denyoom", "write geo slow", 1, 1, 1, "RW update", "", "3.2.0",
-     "geo",
+    {"geoadd", -5, WRITE | BY_NAME, "write denyoom", "write geo slow", 1, 1, 1, "RW update", "",
+     "3.2.0", "geo",
      "Stores the positions of members in a sorted set.",
      "key:key [condition<=nx:NX|=xx:XX>@6.2.0] [=change:CH@6.2.0] "
      "longitude_latitude_member(longitude:double latitude:double member:string)...",
-     PATH_TRANSACTION, NULL, 0, apply_geoadd},
-    {"geodist", -4, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
+     PATH_TRANSACTION, NULL, 0, apply_geoadd, .run_in_quorum_database = run_edit},
+    {"geodist", -4, ACCESS | BY_NAME, "readonly", "read geo slow", 1, 1, 1, "RO access", "",
+     "3.2.0", "geo",
      "Computes the great-circle distance between two members.",
      "key:key member1:string member2:string [unit<=m:M|=km:KM|=ft:FT|=mi:MI>]",
      PATH_COLLECTION_READ, run_read_head, 0, apply_geodist},
-    {"geohash", -2, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
+    {"geohash", -2, ACCESS | BY_NAME, "readonly", "read geo slow", 1, 1, 1, "RO access", "",
+     "3.2.0", "geo",
      "Reads the positions of members as base-32 geohashes.",
      "key:key member:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_geohash},
-    {"geopos", -2, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0", "geo",
+    {"geopos", -2, ACCESS | BY_NAME, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.0",
+     "geo",
      "Reads the positions of members.",
      "key:key member:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_geopos},
     {"georadius", -6, WRITE, "write denyoom movablekeys", "write geo slow", 1, 1, 1, "RO access",
@@ -24,7 +27,8 @@
      "key:key longitude:double latitude:double radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> "
      "[=withcoord:WITHCOORD] [=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer "
      "[=any:ANY@6.2.0])] [order<=asc:ASC|=desc:DESC>] [STORE=key:key1] [STOREDIST=key:key2]",
-     PATH_TRANSACTION, NULL, GEO_RADIUS, apply_geosearch, "OW update", .keys = KEYS_GEORADIUS},
+     PATH_TRANSACTION, NULL, GEO_RADIUS, apply_geosearch, "OW update", .keys = KEYS_GEORADIUS,
+     .run_in_quorum_database = run_edit},
     {"georadius_ro", -6, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "", "3.2.10",
      "geo",
      "Lists the members in a circle around a position.",
@@ -39,7 +43,7 @@
      "[=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer [=any:ANY])] "
      "[order<=asc:ASC|=desc:DESC>] [STORE=key:key1] [STOREDIST=key:key2]",
      PATH_TRANSACTION, NULL, GEO_RADIUS_BY_MEMBER, apply_geosearch, "OW update",
-     .keys = KEYS_GEORADIUS},
+     .keys = KEYS_GEORADIUS, .run_in_quorum_database = run_edit},
     {"georadiusbymember_ro", -5, ACCESS, "readonly", "read geo slow", 1, 1, 1, "RO access", "",
      "3.2.10", "geo",
      "Lists the members in a circle around a member.",

@@ -415,11 +415,19 @@ static bool check_lone(struct invocation *in)
     /* A command without keys, such as SCRIPT LOAD, works in any database. */
     bool has_keys = command_keys(in->command, in->argv, in->argc).count > 0;
 
-    if (has_keys && !options_has_transactions(in->clients->options, database)) {
-        data_reply_no_transactions(&in->reply, "ERR", in->command->name, database);
-        return false;
+    if (!has_keys || options_has_transactions(in->clients->options, database)) {
+        return transact_check_options(in);
     }
-    return transact_check_options(in);
+    unsigned traits =
+        options_is_quorum_database(in->clients->options, database) ? in->command->traits : 0;
+    if ((traits & COMMAND_SINGLE_WINNER) != 0) {
+        reply_error_printf(&in->reply, "ERR '%s' " ERROR_SINGLE_WINNER, in->command->name);
+    } else if ((traits & COMMAND_FIELD_TTLS) != 0) {
+        reply_error_printf(&in->reply, "ERR '%s' " ERROR_NO_FIELD_TTLS, in->command->name);
+    } else {
+        data_reply_no_transactions(&in->reply, "ERR", in->command->name, database);
+    }
+    return false;
 }
 
 enum run run_transaction(struct invocation *in)

@@ -136,6 +136,11 @@ bool command_fits_transaction(const struct command *command)
             !command_has_word(command->flags, BYTES_LITERAL("noscript")));
 }
 
+bool command_has_convergent_type(const struct command *command)
+{
+    return command_has_word("hash set sorted-set geo", bytes_of(command->group));
+}
+
 bool command_accesses_data(const struct command *command)
 {
     return (command->traits & (COMMAND_READ | COMMAND_WRITE)) != 0;

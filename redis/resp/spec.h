@@ -27,6 +27,11 @@ enum command_trait {
     COMMAND_DELETE = 1 << 6,  /* A write that is still allowed when disk space is low. */
     COMMAND_PUBLISH = 1 << 7, /* Publishes argument 2 on the channel in argument 1. */
 
+    /* On a convergent collection (redis/types/generic/convergent.h). */
+    COMMAND_BY_NAME = 1 << 8,        /* Uses only the members that its arguments name. */
+    COMMAND_SINGLE_WINNER = 1 << 25, /* Refused: two concurrent calls must not both succeed. */
+    COMMAND_FIELD_TTLS = 1 << 29,    /* Refused: changes the TTLs of hash fields. */
+
     /* Scheduling. */
     COMMAND_EXCLUSIVE = 1 << 9,        /* Runs while no other call of the session is in flight. */
     COMMAND_NO_AUTH = 1 << 10,         /* Allowed before AUTH. */
@@ -140,8 +145,7 @@ struct command {
     enum command_in_multi in_multi;
     /* For PATH_WRITE: return false if the arguments need a transaction. NULL if they never do. */
     bool (*is_plain)(const struct invocation *);
-    /* For PATH_TRANSACTION: the handler in a `quorum` database, or NULL if it refuses the command.
-     */
+    /* The handler that replaces a transaction in a `quorum` database; NULL refuses the command. */
     enum run (*run_in_quorum_database)(struct invocation *);
 };
 
@@ -192,6 +196,8 @@ bool command_arity_fits(const struct command *command, uint32_t argc);
 bool command_fits_transaction(const struct command *command);
 /* Return true if the command reads or writes stored data. */
 bool command_accesses_data(const struct command *command);
+/* Return true if the command belongs to a type that converges: a hash, set or sorted set. */
+bool command_has_convergent_type(const struct command *command);
 
 /* Find the keys of a request whose arity fits. A request with an invalid number of keys, or without
  * STREAMS, has none. Of a repeated STORE option, the last one counts, as it does for the command.

@@ -9,6 +9,7 @@
 #include "redis/types/collection.h"
 
 #include "base/mutant.h"
+#include "quorum/record/elements.h"
 #include "quorum/record/key.h"
 #include "redis/types/tree/node.h"
 
@@ -194,6 +195,9 @@ struct collection *collection_open_found(struct data_call *call, const struct da
     struct collection *collection = arena_alloc(data_arena(call), sizeof(*collection));
 
     ASSERT(key->found && key->value.type != VALUE_STRING);
+    if (value_is_elements(key->value.type, key->value.bytes)) {
+        (void)data_view(call->context); /* generic/convergent.h loads them into a view. */
+    }
     *collection = (struct collection){.call = call, .key = *key};
     /* A save may overwrite the view's copy, while the command still uses the old elements. */
     collection->key.value.bytes = arena_copy_bytes(data_arena(call), key->value.bytes);

@@ -114,6 +114,7 @@ static bool check_keys(struct data_call *call)
         }
     }
     if (keys.count > 0 && command_accesses_data(call->command) &&
+        context->host.run_merged == NULL &&
         !options_has_transactions(context->host.options, context->database)) {
         data_reply_no_transactions(call->reply, "ERR", call->command->name, context->database);
         return false;
@@ -207,7 +208,9 @@ void data_execute(struct data_call *call)
         }
         call->reply->append = append_to_reply;
         call->reply->context = call;
-        (call->command->apply != NULL ? call->command->apply : context->host.run_handler)(call);
+        (context->host.run_merged != NULL ? context->host.run_merged
+         : call->command->apply != NULL   ? call->command->apply
+                                          : context->host.run_handler)(call);
         call->reply->append = NULL;
         bool failed = replies->size > reply_start && replies->data[reply_start] == '-';
         record_call(call, failed ? EFFECT_CALL_FAILED : EFFECT_CALL_OK, database);

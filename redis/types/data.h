@@ -22,6 +22,13 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 #define ERROR_SYNTAX "ERR syntax error"
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
+/* These two follow the name of what a `quorum` database refuses. */
+#define ERROR_SINGLE_WINNER                                                                        \
+    "promises a single winner, but in a quorum database two concurrent calls could both succeed; " \
+    "use a linearizable database; nothing was applied"
+#define ERROR_NO_FIELD_TTLS                                                                        \
+    "needs a linearizable database, because TTLs of hash fields do not converge; in a quorum "     \
+    "database, use EXPIRE on the whole key; nothing was applied"
 
 struct data_context;
 
@@ -40,6 +47,8 @@ struct data_host {
     void (*run_handler)(struct data_call *call);
     /* Start the handler for which run_handler has suspended the program. */
     void (*start_handler)(struct data_context *context);
+    /* Set only for a convergent collection (generic/convergent.h): call `apply` on its value. */
+    void (*run_merged)(struct data_call *call);
     void *context;
 };
 
@@ -56,6 +65,14 @@ struct data_pages {
     /* Note that the page `key` will probably be read soon. */
     void (*prefetch)(void *state, struct bytes key);
     void *state;
+};
+
+/* The members that a command has written. Its result does not show a repeated SADD, or whether a
+ * number was assigned or incremented, but a convergent collection must know. */
+struct data_written {
+    struct bytes *names; /* With room for as many names as the command has arguments. */
+    size_t count;
+    bool increments;
 };
 
 /* The role of a program that is one blocking command (blocking.h). The numbers are on the wire. */
@@ -88,6 +105,7 @@ struct data_context {
     uint64_t claimed;         /* The memory of the execution is counted again above this size. */
     uint64_t expected_size;   /* Of the last data_expect_output. */
     uint32_t work;            /* Units of data_charge since the last suspension. */
+    struct data_written *written; /* NULL unless the command edits a convergent collection. */
     struct data_suspender suspender;
     /* If set: `release` is called if the execution ends while the running command is suspended. */
     struct txn_continuation cleanup;
@@ -172,6 +190,17 @@ void data_delete(struct data_call *call, const struct data_key *key);
 /* Buffer the keyspace event `event` if its class is enabled. */
 void data_notify(struct data_call *call, enum notify_class class, const char *event,
                  const struct data_key *key);
+/* Note that the command assigns or increments the member `name`, which is one of its arguments. */
+static inline void data_note_written(struct data_call *call, struct bytes name, bool increments)
+{
+    struct data_written *written = call->context->written;
+
+    if (written != NULL) {
+        ASSERT(written->count < call->argc);
+        written->names[written->count++] = name;
+        written->increments = increments;
+    }
+}
 
 /* Return the view. A lone read has none, and is moved into a transaction (data_execute_fetched). */
 struct txn_view *data_view(struct data_context *context);

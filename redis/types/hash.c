@@ -46,6 +46,7 @@ void apply_hset(struct data_call *call)
     }
     for (uint32_t i = 2; i < call->argc; i += 2) {
         added += member_put(call, hash, call->argv[i], call->argv[i + 1]);
+        data_note_written(call, call->argv[i], false /* increments */);
     }
     collection_save(hash, NOTIFY_HASH, "hset");
     if (call->command->variant == HASH_HMSET) {
@@ -112,6 +113,7 @@ static bool increment_field(struct data_call *call, bool is_float, struct bytes 
         return false;
     }
     member_store(call, hash, call->argv[2], (struct member){*sum, MEMBER_KEEP_TTL});
+    data_note_written(call, call->argv[2], true /* increments */);
     collection_save(hash, NOTIFY_HASH, call->command->name);
     return true;
 }

@@ -307,6 +307,14 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
     return end_without_results(execution, PROGRAM_ABORTED);
 }
 
+void program_output_abort(struct buf *output, const char *error)
+{
+    buf_clear(output);
+    buf_put_be64(output, 0);
+    buf_put_u8(output, PROGRAM_ABORTED);
+    buf_put_bytes(output, bytes_of(error));
+}
+
 void apply_watch(struct data_call *call)
 {
     struct data_context *context = call->context;

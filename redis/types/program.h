@@ -72,6 +72,8 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
 /* WATCH key ...: reply with a bulk string of the keys' stamps. The client never sees this reply. */
 void apply_watch(struct data_call *call);
 
+/* Replace the contents of `output` by PROGRAM_ABORTED and `error`, with the fingerprint 0. */
+void program_output_abort(struct buf *output, const char *error);
 /* Decode an output, with pointers into `bytes`. Return false if it is malformed, which includes an
  * invalid effect and a reply that is not exactly one RESP value. */
 bool program_output_parse(struct bytes bytes, struct program_output *output);

@@ -56,6 +56,7 @@ const struct member_type SET_MEMBERS = {
 
 bool set_add(struct data_call *call, struct collection *set, struct bytes member)
 {
+    data_note_written(call, member, false /* increments */);
     return member_put(call, set, member, (struct bytes){0});
 }
 

@@ -286,13 +286,18 @@ static void on_value(struct call *call, uint32_t index, const struct op_result *
     ASSERT(index < digest->keys_count);
     ASSERT(digest->in_flight > 0);
     digest->in_flight--;
-    key->is_collection = result->type != VALUE_STRING;
+    bool is_convergent = value_is_elements(result->type, result->value);
+    key->is_collection = result->type != VALUE_STRING && !is_convergent;
     key->expires = result->expiry_ms != 0;
     if (result->outcome != OUTCOME_DONE) {
         key_scan_fail(&digest->scan, result);
     } else if (result->found && !key->is_collection) {
         begin_key(digest, key);
-        digest_chain_string(key->digest, result->value);
+        if (is_convergent) {
+            digest_chain_elements(key->digest, result->type, result->value);
+        } else {
+            digest_chain_string(key->digest, result->value);
+        }
         end_key(digest, key);
     }
     read_next_values(call);
@@ -554,6 +559,9 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     } else if (result->type == VALUE_STRING) {
         reply_object(call, bytes_of(object_string_encoding(result->value)),
                      object_string_references(result->value), string_payload_size(result->value));
+    } else if (value_is_elements(result->type, result->value)) {
+        fail_object(call,
+                    "ERR for a collection in a quorum database, use OBJECT ENCODING and DUMP");
     } else {
         debug_dump_start(call, call->database, user, on_object_dump);
     }

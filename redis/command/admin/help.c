@@ -105,17 +105,22 @@ static const char *path_note(const struct command *command)
     if (command->first == 0 && command->keys == KEYS_FIXED) {
         return "";
     }
+    bool converges = command_has_convergent_type(command);
     switch (command->path) {
     case PATH_READ:
         return " (quorum read)";
     case PATH_COLLECTION_READ:
-        return " (collection read)";
+        return converges ? " (collection read or convergent read)" : " (collection read)";
     case PATH_WRITE:
         return " (quorum write)";
     case PATH_TRANSACTION:
     case PATH_BLOCKING:
-        return command->run_in_quorum_database == NULL ? " (transaction)"
-                                                       : " (transaction or quorum write)";
+        return (command->traits & COMMAND_SINGLE_WINNER) != 0 ? " (transaction; single winner)"
+               : command->run_in_quorum_database == NULL      ? " (transaction)"
+               : !converges                                   ? " (transaction or quorum write)"
+               : command->keys == KEYS_GEORADIUS
+                   ? " (transaction, or convergent read without STORE)"
+                   : " (transaction or convergent write)";
     default:
         return "";
     }
@@ -137,14 +142,17 @@ void help_command_reference(const struct command_table *commands, struct buf *ou
                         "Do not edit.\n\n");
     }
     buf_printf(
-        out, "Upper-case words are literal. Square brackets mark optional arguments.\n\n"
-             "A note says how a command on keys runs. A quorum read or write works in every "
-             "database. In a\n"
-             "linearizable database, it becomes a transaction if it reads several keys or has a "
-             "condition.\n"
-             "A collection read or a transaction needs a linearizable database. A command marked\n"
-             "\"transaction or quorum write\" is a quorum write in a database with consistency = "
-             "quorum.\n");
+        out,
+        "Upper-case words are literal. Square brackets mark optional arguments.\n\n"
+        "A note says how a command on keys runs. A quorum read or write works in every "
+        "database. In a\n"
+        "linearizable database, it becomes a transaction if it reads several keys or has a "
+        "condition.\n"
+        "A collection read or a transaction needs a linearizable database. A database with\n"
+        "consistency = quorum does what follows the word \"or\", and refuses the command if\n"
+        "nothing does. There, a convergent read or write uses a hash, set or sorted set whose\n"
+        "concurrent writes are merged, so ZADD and GEOADD take no NX, XX, GT or LT, and\n"
+        "RESTORE needs REPLACE. A command with a single winner cannot be merged.\n");
     for (unsigned i = 0; i < commands->count; i++) {
         const struct command *command = &commands->rows[i];
         if (i == 0 || strcmp(command->group, commands->rows[i - 1].group) != 0) {

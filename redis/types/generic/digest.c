@@ -78,6 +78,18 @@ static void on_entry(void *context, const struct rdb_stream_entry *entry)
     }
 }
 
+void digest_chain_elements(uint8_t digest[DIGEST_SIZE], enum value_type type, struct bytes elements)
+{
+    struct value_digest value = {digest, type};
+    struct reader in = elements_reader(elements);
+
+    chain_type(digest, type);
+    for (struct elements_item item; elements_next(&in, &item);) {
+        (void)on_element(&value, &(struct rdb_element){item.name, item.value,
+                                                       .score = elements_score(item.value)});
+    }
+}
+
 bool digest_chain_payload(uint8_t digest[DIGEST_SIZE], struct bytes payload, struct arena *arena)
 {
     static const struct rdb_sink SINK = {.element = on_element, .stream.entry = on_entry};

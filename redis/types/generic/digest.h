@@ -7,6 +7,8 @@
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "quorum/record/elements.h"
+#include "quorum/record/value_type.h"
 
 enum { DIGEST_SIZE = 20 };
 
@@ -19,3 +21,6 @@ void digest_chain_string(uint8_t digest[DIGEST_SIZE], struct bytes value);
 /* Chain the value in a payload of DUMP. Return false if the payload is invalid. */
 MUST_CHECK bool digest_chain_payload(uint8_t digest[DIGEST_SIZE], struct bytes payload,
                                      struct arena *arena);
+/* Do the same for a convergent collection (quorum/record/elements.h). */
+void digest_chain_elements(uint8_t digest[DIGEST_SIZE], enum value_type type,
+                           struct bytes elements);

@@ -236,6 +236,10 @@ void apply_restore(struct data_call *call)
     const struct data_key key = data_get(call, call->argv[1], 0);
     struct restore restore;
 
+    if (call->context->host.run_merged != NULL && !has_replace(call->argv, call->argc)) {
+        reply_error(call->reply, "ERR 'restore' without REPLACE " ERROR_SINGLE_WINNER);
+        return;
+    }
     if (!parse_restore(call, key.found && !has_replace(call->argv, call->argc), &restore)) {
         return;
     }

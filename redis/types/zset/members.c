@@ -43,6 +43,12 @@ static enum add_result add_entry(struct data_call *call, struct collection *zset
 void zadd_entries(struct data_call *call, const struct zset_entry *entries, size_t count,
                   unsigned options)
 {
+    if (call->context->host.run_merged != NULL &&
+        (options & ~(unsigned)(ZADD_CH | ZADD_INCR)) != 0) {
+        reply_error_printf(call->reply, "ERR '%s' with NX, XX, GT or LT " ERROR_SINGLE_WINNER,
+                           call->command->name);
+        return;
+    }
     struct collection *zset = collection_open(call, call->argv[1], VALUE_ZSET, 0);
     bool increments = (options & ZADD_INCR) != 0;
     enum add_result result = ADD_SKIPPED;
@@ -55,6 +61,7 @@ void zadd_entries(struct data_call *call, const struct zset_entry *entries, size
     for (size_t i = 0; i < count; i++) {
         entry = entries[i];
         result = add_entry(call, zset, &entry, options);
+        data_note_written(call, entry.member, increments);
         created += result == ADD_CREATED;
         updated += result == ADD_UPDATED;
     }

@@ -52,11 +52,9 @@ def a_collection_expires_with_an_event(cluster):
         check_equal(client.call("TYPE", "s"), "none", "TYPE")
 
 
-def no_collection_enters_a_quorum_database(cluster):
+def no_tree_is_moved_into_a_quorum_database(cluster):
     with cluster[0].connect() as client:
-        payload = client.call("DUMP", "h")
-        for words in (("COPY", "h", "h", "DB", 1), ("MOVE", "h", 1), ("SELECT", 1), ("HGET", "h", "f"),
-                      ("HSET", "h", "f", "v"), ("RESTORE", "h", 0, payload, "REPLACE")):
+        for words in (("COPY", "h", "h", "DB", 1), ("MOVE", "h", 1), ("SELECT", 1), ("LLEN", "h"), ("LPUSH", "h", "v")):
             reply = client.call(*words)
             check(words[0] == "SELECT" or "consistency = linearizable" in str(reply),
                   f"{words[0]} names the setting: {reply}")
@@ -72,7 +70,7 @@ def body():
             string_commands_refuse_a_collection_on_every_node,
             a_large_collection_is_described_in_every_context,
             a_collection_expires_with_an_event,
-            no_collection_enters_a_quorum_database,
+            no_tree_is_moved_into_a_quorum_database,
         ], cluster)
 
 

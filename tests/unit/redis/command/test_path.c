@@ -31,7 +31,8 @@ TEST(only_reads_of_one_key_and_plain_sets_bypass_transactions)
                   ? command->apply == NULL || !command_accesses_data(command) || is_exempt
                   : command->apply != NULL);
         CHECK(command->is_plain == NULL || path == PATH_WRITE);
-        CHECK(command->run_in_quorum_database == NULL || (path == PATH_TRANSACTION && writes));
+        CHECK(command->run_in_quorum_database == NULL ||
+              ((path == PATH_TRANSACTION || command->is_plain != NULL) && writes));
         CHECK((command->traits & COMMAND_MAY_JOIN) == 0 || path == PATH_READ || path == PATH_WRITE);
     }
 }
@@ -62,14 +63,19 @@ TEST(the_path_of_a_request_depends_on_its_arguments_and_its_database)
         {"MGET a\r\n", "pp"},
         {"MGET a b\r\n", "tp"},
         {"RF.WITH R 1 MGET a b\r\n", "pp"},
-        {"HGET a x\r\n", "pe"},
+        {"HGET a x\r\n", "pp"},
+        {"RF.WITH TOKEN t HGET a x\r\n", "te"},
+        {"LLEN a\r\n", "pe"},
         {"SET a 1 EX 5\r\n", "pp"},
         {"SET a 1 KEEPTTL\r\n", "tp"},
         {"SET a 1 NX\r\n", "te"},
-        {"RESTORE a 0 x\r\n", "te"},
+        {"RESTORE a 0 x\r\n", "tp"},
         {"INCR a\r\n", "tp"},
         {"RF.WITH TOKEN t INCR a\r\n", "te"},
-        {"HSET a x 1\r\n", "te"},
+        {"HSET a x 1\r\n", "tp"},
+        {"HSETNX a x 1\r\n", "te"},
+        {"GEORADIUS a 0 0 1 m\r\n", "tp"},
+        {"GEORADIUS a 0 0 1 m STORE b\r\n", "te"},
         {"RF.SET a 1\r\n", "pp"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {

@@ -1,0 +1,295 @@
+/* redis/types/generic/convergent.c - runs a command on a convergent hash, set or sorted set. */
+#include "redis/types/generic/convergent.h"
+
+#include "quorum/record/object.h"
+#include "redis/types/hash.h"
+#include "redis/types/program.h"
+#include "redis/types/set.h"
+#include "redis/types/zset/zset.h"
+
+#include <inttypes.h>
+#include <math.h>
+
+enum {
+    NAMED_ARGS_MAX = 64,        /* With more arguments, it is cheaper to load all elements. */
+    READ_OUTPUT_MAX = 16 << 20, /* The output of an edit must fit into a message instead. */
+    SLICES_MAX = 1024,          /* Of data_charge; several times what the largest value takes. */
+};
+
+/* The state of one call of convergent_execute. */
+struct merged_run {
+    const struct edit_input *input;
+    struct arena *arena;
+    struct edit *edit;
+    bool has_run;
+    uint64_t size, loaded_size; /* Of the whole value, and of the elements in the view. */
+    struct bytes *loaded;       /* The names of those elements. */
+    size_t loaded_count;
+    struct edit_change *changes;
+};
+
+static uint64_t size_of(struct elements_item item)
+{
+    return item.name.size + item.value.size + CONVERGENT_ELEMENT_OVERHEAD;
+}
+
+/* ---- Before the command ---- */
+
+static bool is_argument(const struct data_call *call, struct bytes name)
+{
+    for (uint32_t i = 2; i < call->argc; i++) {
+        if (bytes_equal(call->argv[i], name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void load_element(struct data_call *call, struct collection *collection,
+                         struct elements_item item)
+{
+    if (collection_key(collection)->value.type != VALUE_ZSET) {
+        (void)member_put(call, collection, item.name, item.value);
+    } else if (isnan(elements_score(item.value))) {
+        collection_fail_corrupt(collection);
+    } else {
+        (void)zset_put(call, collection,
+                       (struct zset_entry){item.name, elements_score(item.value)});
+    }
+}
+
+/* A command that uses only the members that it names gets those, and one more so that the key
+ * exists for as long as the real one does. */
+static void load_elements(struct data_call *call, struct merged_run *run, struct bytes name)
+{
+    const struct edit_input *input = run->input;
+    struct collection *collection = collection_open(call, name, input->type, 0);
+    bool is_partial =
+        (call->command->traits & COMMAND_BY_NAME) != 0 && call->argc <= NAMED_ARGS_MAX;
+    bool has_other = false;
+    struct reader in = elements_reader(input->value);
+
+    run->loaded = data_alloc_array(call, is_partial ? call->argc : input->value.size / 2,
+                                   sizeof(*run->loaded));
+    for (struct elements_item item; elements_next(&in, &item);) {
+        bool is_other = is_partial && !is_argument(call, item.name);
+        run->size += size_of(item);
+        if (is_other && has_other) {
+            continue;
+        }
+        if (is_partial && run->loaded_count == call->argc) { /* A name is repeated. */
+            collection_fail_corrupt(collection);
+        }
+        has_other = has_other || is_other;
+        load_element(call, collection, item);
+        run->loaded[run->loaded_count++] = item.name;
+        run->loaded_size += size_of(item);
+    }
+    if (in.failed) {
+        collection_fail_corrupt(collection);
+    }
+    collection_set_expiry(collection, input->expiry_ms);
+    collection_save(collection, NOTIFY_GENERIC, NULL);
+}
+
+static void load(struct data_call *call, struct merged_run *run, struct bytes name)
+{
+    const struct edit_input *input = run->input;
+    struct data_context *context = call->context;
+    uint32_t events = context->notify_events;
+    /* RESTORE only asks whether the key exists. */
+    bool is_replaced = (call->command->traits & COMMAND_RESTORE) != 0;
+
+    context->notify_events = 0;
+    if (value_is_elements(input->type, input->value) && !is_replaced) {
+        load_elements(call, run, name);
+    } else if (input->found) {
+        /* Any other collection is the head of a tree, which a `quorum` database cannot change. */
+        const struct txn_value string = {.bytes = input->value, .expiry_ms = input->expiry_ms};
+        data_put(call,
+                 &(struct data_key){.name = name, .database = context->database, .value = string});
+    }
+    context->notify_events = events;
+}
+
+/* ---- After the command ---- */
+
+/* Return true if the collection has member `item->name`, and then set `item->value`. */
+static bool get_element(struct data_call *call, struct collection *collection,
+                        struct elements_item *item)
+{
+    double score;
+
+    if (collection_key(collection)->value.type != VALUE_ZSET) {
+        return member_get(call, collection, item->name, &item->value);
+    }
+    if (!zset_get(call, collection, item->name, &score)) {
+        return false;
+    }
+    uint8_t *stored = arena_alloc(data_arena(call), ELEMENTS_SCORE_SIZE);
+    elements_set_score(stored, score);
+    item->value = (struct bytes){stored, ELEMENTS_SCORE_SIZE};
+    return true;
+}
+
+/* Return the names of all members, in the order in which clients see them, and set `*size`. */
+static struct data_written list_members(struct data_call *call, struct collection *collection,
+                                        uint64_t *size)
+{
+    enum value_type type = collection_key(collection)->value.type;
+    uint64_t count = type == VALUE_ZSET ? zset_count(collection) : collection_count(collection);
+    struct data_written all = {.names = data_alloc_array(call, count, sizeof(struct bytes))};
+    struct member_iterator members = {.large = collection_iterate(collection, 0, count, false)};
+
+    if (type != VALUE_ZSET) {
+        members =
+            member_iterate(call, collection, type == VALUE_HASH ? &HASH_MEMBERS : &SET_MEMBERS);
+    }
+    *size = 0;
+    for (struct element member; member_next(&members, &member);) {
+        all.names[all.count++] = member.key;
+        *size += size_of((struct elements_item){
+            member.key,
+            type == VALUE_ZSET ? member.value : member_value(collection, member.value)});
+    }
+    return all;
+}
+
+static void check_size(struct data_call *call, const struct merged_run *run, uint64_t size)
+{
+    bool restores = (call->command->traits & COMMAND_RESTORE) != 0;
+    uint64_t size_max = restores ? CONVERGENT_RESTORE_MAX
+                                 : call->context->host.options->quorum_collection_max_bytes;
+
+    if (size > size_max && size > run->size) {
+        data_abort(call->context,
+                   bytes_of(arena_printf(
+                       data_arena(call),
+                       "ERR the collection would have %" PRIu64 " bytes, but %s is %" PRIu64
+                       "; split it into several keys, or use a linearizable database; nothing was "
+                       "applied",
+                       size,
+                       restores ? "the limit of RESTORE in a quorum database"
+                                : "quorum-collection-max-bytes",
+                       size_max)));
+    }
+}
+
+static void add_change(struct merged_run *run, enum edit_kind kind, struct elements_item item)
+{
+    run->changes[run->edit->changes_count++] = (struct edit_change){
+        kind, {arena_copy_bytes(run->arena, item.name), arena_copy_bytes(run->arena, item.value)}};
+}
+
+/* Open what the command has left of a hash, set or sorted set. Return NULL if there was none. */
+static struct collection *open_result(struct data_call *call, const struct merged_run *run,
+                                      struct bytes name)
+{
+    const struct data_key key = data_get(call, name, DATA_ENDED);
+    enum value_type type = key.found ? key.value.type : run->input->type;
+
+    if (key.found && type != VALUE_HASH && type != VALUE_SET && type != VALUE_ZSET) {
+        data_abort(call->context,
+                   BYTES_LITERAL("ERR lists and streams do not converge, so a quorum database has "
+                                 "none; use a linearizable database; nothing was applied"));
+    }
+    if (page_head_ttls(type, key.value.bytes).count > 0) {
+        data_abort(call->context, BYTES_LITERAL("ERR a hash with field TTLs " ERROR_NO_FIELD_TTLS));
+    }
+    return key.found || run->loaded_count > 0 ? collection_open(call, name, type, 0) : NULL;
+}
+
+/* Describe the effect of a command that has succeeded. */
+static void build_edit(struct data_call *call, struct merged_run *run, struct bytes name,
+                       struct data_written written)
+{
+    struct collection *collection = open_result(call, run, name);
+    struct edit *edit = run->edit;
+    uint64_t size;
+
+    edit->replaces = (call->command->traits & COMMAND_RESTORE) != 0;
+    edit->type = collection == NULL ? VALUE_SET : collection_key(collection)->value.type;
+    if (collection == NULL) {
+        return;
+    }
+    const struct data_written all = list_members(call, collection, &size);
+    check_size(call, run, run->size - run->loaded_size + size);
+    written = edit->replaces ? all : written;
+    size_t checked_count = (call->command->traits & COMMAND_DELETE) != 0 ? run->loaded_count : 0;
+    edit->changes = run->changes =
+        ARENA_ARRAY(run->arena, struct edit_change, checked_count + written.count);
+    edit->sets_expiry = edit->replaces;
+    edit->expiry_ms = collection_key(collection)->value.expiry_ms;
+    for (size_t i = 0; i < checked_count; i++) {
+        struct elements_item item = {.name = run->loaded[i]};
+        if (!get_element(call, collection, &item)) {
+            add_change(run, EDIT_REMOVE, item);
+        }
+    }
+    for (size_t i = 0; i < written.count; i++) {
+        struct elements_item item = {.name = written.names[i]};
+        if (get_element(call, collection, &item)) {
+            add_change(run, written.increments ? EDIT_INCREMENT : EDIT_PUT, item);
+        }
+    }
+}
+
+/* ---- Running ---- */
+
+static void run_merged(struct data_call *call)
+{
+    struct data_context *context = call->context;
+    struct merged_run *run = context->host.context;
+    const struct command *command = call->command;
+    struct data_written written = {0};
+
+    if (run->has_run || (run->edit != NULL && command->run_in_quorum_database == NULL)) {
+        data_abort(context, BYTES_LITERAL("ERR the coordinating node cannot run this command in a "
+                                          "quorum database; nothing was applied"));
+    }
+    struct bytes name = call->argv[command->first];
+    run->has_run = true;
+    load(call, run, name);
+    if (run->edit != NULL && (command->traits & COMMAND_RESTORE) == 0) {
+        written.names = data_alloc_array(call, call->argc, sizeof(*written.names));
+        context->written = &written;
+    }
+    command->apply(call);
+    context->written = NULL;
+    if (run->edit != NULL && call->reply->buf->data[context->reply_start] != '-') {
+        build_edit(call, run, name, written);
+    }
+}
+
+void convergent_execute(const struct data_host *host, const struct edit_input *input, uint64_t seed,
+                        struct buf *output, struct arena *arena, struct edit *edit)
+{
+    struct merged_run run = {.input = input, .arena = arena, .edit = edit};
+    const struct data_host own = {.options = host->options,
+                                  .index = host->index,
+                                  .runners = host->runners,
+                                  .run_merged = run_merged,
+                                  .context = &run};
+    size_t output_max = edit == NULL ? READ_OUTPUT_MAX : VALUE_RECORD_MAX;
+    enum txn_execution state = TXN_EXECUTION_YIELD;
+    struct prng prng;
+
+    prng_init(&prng, seed);
+    struct txn_view *view = txn_view_new(
+        &(struct txn_view_options){.now_ms = input->now_ms, .hash_seed = seed, .prng = &prng});
+    for (unsigned i = 0;
+         state == TXN_EXECUTION_YIELD && i < SLICES_MAX && output->size <= output_max; i++) {
+        state = program_execute(&own, input->program, view, output);
+    }
+    txn_view_free(view);
+    if (output->size > output_max || state == TXN_EXECUTION_YIELD) {
+        state = TXN_EXECUTION_ABORT;
+        program_output_abort(
+            output, run.has_run ? "ERR the command or its reply is too large for a quorum "
+                                  "database; ask for fewer elements; nothing was applied"
+                                : "BUSY too many commands are running; nothing was applied");
+    }
+    if (edit != NULL && state != TXN_EXECUTION_DONE) {
+        *edit = (struct edit){0};
+    }
+}

@@ -1,0 +1,85 @@
+/* tests/unit/redis/types/test_convergent_commands.c - the edits that commands make to a convergent
+ * collection. tests/compat/differential compares their replies with those of redis-server. */
+#include "redis/types/generic/convergent.h"
+#include "tests/lib/fakes/types_world.h"
+
+/* The fields a = 1, b = 2 and c = 3. */
+#define HASH                                                                                       \
+    "\x80\1a\1"                                                                                    \
+    "1\1b\1"                                                                                       \
+    "2\1c\1"                                                                                       \
+    "3"
+
+/* Run `line` as an edit of a value. Return its changes, or the start of the error that aborts it.
+ */
+static const char *edit_of(const char *line, enum value_type type, struct bytes value)
+{
+    static char text[32];
+    struct world *world = world_new();
+    struct program_output output;
+    struct edit edit = {0};
+    struct arena arena;
+
+    arena_init(&arena, 256);
+    world_compile(world, line);
+    convergent_execute(&world->host,
+                       &(struct edit_input){.program = buf_bytes(&world->program),
+                                            .found = true,
+                                            .type = (uint8_t)type,
+                                            .value = value},
+                       1 /* seed */, &world->output, &arena, &edit);
+    ck_assert(program_output_parse(buf_bytes(&world->output), &output));
+    if (output.outcome == PROGRAM_ABORTED) {
+        buf_put_bytes(&world->text, output.body);
+        ck_assert(edit.changes_count == 0 && !edit.replaces);
+    }
+    for (uint32_t i = 0; i < edit.changes_count; i++) {
+        buf_put_u8(&world->text, (uint8_t) "=-+"[edit.changes[i].kind]);
+        buf_put_bytes(&world->text, edit.changes[i].element.name);
+        buf_put_bytes(&world->text, edit.changes[i].element.value);
+    }
+    buf_put_u8(&world->text, 0);
+    snprintf(text, sizeof(text), "%s", (const char *)world->text.data);
+    arena_release(&arena);
+    world_free(world);
+    return text;
+}
+
+TEST(an_edit_has_only_the_members_that_the_command_has_written)
+{
+    static const char *const CASES[][2] = {
+        {"HSET k b 2 d c", "=b2=dc"}, /* The same value is a write, but a value is no name. */
+        {"HINCRBY k c 4", "+c7"},     {"HINCRBY k c x", ""}, {"HDEL k c missing b", "-b-c"},
+        {"HDEL k a b c", "-a-b-c"},   {"SADD k a", ""},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        ck_assert_str_eq(edit_of(CASES[i][0], VALUE_HASH, BYTES_LITERAL(HASH)), CASES[i][1]);
+    }
+}
+END_TEST
+
+TEST(a_peer_can_send_only_one_write_of_a_quorum_database)
+{
+    static const char *const PROGRAMS[] = {"EVAL x 0", "OBJECT IDLETIME k", "HSETNX k d 1",
+                                           "HSET k d 1;HSET k e 1"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(PROGRAMS); i++) {
+        ck_assert_str_eq(edit_of(PROGRAMS[i], VALUE_HASH, BYTES_LITERAL(HASH)),
+                         "ERR the coordinating node canno");
+    }
+}
+END_TEST
+
+TEST(malformed_elements_are_reported)
+{
+    const char *corrupt = "ERR the collection is corrupt: ";
+
+    ck_assert_str_eq(edit_of("HDEL k a", VALUE_HASH, BYTES_LITERAL(HASH "\5d")), corrupt);
+    ck_assert_str_eq(edit_of("ZREM k a", VALUE_ZSET, BYTES_LITERAL(HASH)), corrupt);
+    ck_assert_str_eq(edit_of("SREM k a", VALUE_SET, BYTES_LITERAL("\x80\1a\0\1a\0\1a\0\1a\0")),
+                     corrupt);
+}
+END_TEST
+
+UNIT_MAIN(an_edit_has_only_the_members_that_the_command_has_written,
+          a_peer_can_send_only_one_write_of_a_quorum_database, malformed_elements_are_reported)
