@@ -7,6 +7,8 @@
     three     three nodes, with all commands sent to one of them
     spread    three nodes, with each command sent to a different node
     types     three nodes, with scenarios for each data type (scenarios.py); --only names the types
+    quorum    three nodes with `quorum` databases, and the commands that those have for collections (quorum.py)
+    merged    the scenarios of those collections in a `quorum` database, each command through another node
     alone     connection and server commands
     cluster   cluster mode, compared with a single-node Redis Cluster
 
@@ -29,6 +31,7 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "..", "e2e", "lib"))
 
 import alone  # pylint: disable=wrong-import-position
+import quorum  # pylint: disable=wrong-import-position
 import reference  # pylint: disable=wrong-import-position
 import scenarios  # pylint: disable=wrong-import-position
 from accepted import Accepted, read  # pylint: disable=wrong-import-position
@@ -59,10 +62,11 @@ OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-
            "slowlog-log-slower-than": 0}
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
-MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "alone": 1, "cluster": 1}
+MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "quorum": 3, "merged": 3, "alone": 1, "cluster": 1}
 # By default, Redis 8 is the reference only for what Ringfort has from it: --only for each mode.
 OF_REDIS_8 = {"one": ["set", "get", "sadd", "delex", "digest", "bitop", "xdelex", "xackdel"], "types": ["stream", "string"]}
-TYPES_PART = 10       # When all modes run, the unpipelined mode "types" gets this fraction of the commands.
+TYPES_PART = 10       # When all modes run, the unpipelined modes get this fraction of the commands.
+SCENARIOS = {"types", "merged"}  # See scenarios.py.
 TALKS = {"alone", "cluster"}  # See alone.py.
 
 
@@ -226,7 +230,7 @@ class World:
 
     def __init__(self, given, accepted, redis, cluster):
         self.theirs = [redis]
-        self.ours = [node.port for node in cluster][:None if given.mode in ("spread", "types") else 1]
+        self.ours = [node.port for node in cluster][:None if given.mode in ("spread", *SCENARIOS) else 1]
         if given.mode == "cluster":
             self.ours = [cluster[0].cluster_port]
         self.accepted = accepted
@@ -235,7 +239,7 @@ class World:
         self.lies = given.negative
         self.spread = given.mode == "spread"
         self.mode = given.mode
-        self.only = given.only
+        self.only = given.only or quorum.ONLY.get(given.mode)
         self.poll = select.epoll()
         self.waiting = {}  # Maps each socket to the receiver of its replies.
         self.grammar = self.read_grammar(redis)
@@ -266,7 +270,10 @@ class World:
                     often = (doc["group"] in OF_DATA and part not in WALKS) != (self.mode == "alone")
                     weights[part] = (1 if often else 0.1) / len(each) ** 0.5
         found = dumps(redis)
-        return Grammar(docs, weights, found, Grammar(docs, inner, found), self.accepted.sends_words)
+        return Grammar(docs, weights, found, Grammar(docs, inner, found), self.is_wanted)
+
+    def is_wanted(self, name, words):
+        return self.accepted.sends_words(name, words) and not (self.mode == "quorum" and quorum.is_refused(words))
 
     def is_of_data(self, name):
         return self.group[name] in OF_DATA
@@ -411,10 +418,10 @@ def compare_with(server, program, given):
     for mode in [given.mode] if given.mode else MODES:
         given.mode = mode
         commands = min(given.commands // len(TALKS), ALONE_MOST) if everything and mode in TALKS else given.commands
-        commands = max(commands // TYPES_PART, 1) if everything and mode == "types" else commands
+        commands = max(commands // TYPES_PART, 1) if everything and mode in SCENARIOS else commands
         random.seed(given.seed)
         with tempfile.TemporaryDirectory(prefix="ringfort-differ-") as directory, \
-                Cluster(given.ringfort, MODES[mode], OPTIONS) as cluster:
+                Cluster(given.ringfort, MODES[mode], {**OPTIONS, **quorum.OPTIONS.get(mode, {})}) as cluster:
             cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
             process, port = start_redis(directory, "--rdbcompression", "no", "--enable-debug-command", "yes",
                                         *cluster_mode, program=program)
@@ -425,7 +432,8 @@ def compare_with(server, program, given):
                                "the Redis Cluster serves")
                 begin = time.monotonic()
                 world = World(given, accepted, port, cluster)
-                how = alone.compare if mode in TALKS else scenarios.compare if mode == "types" else compare
+                how = {"types": scenarios.compare, "merged": quorum.compare,
+                       **dict.fromkeys(TALKS, alone.compare)}.get(mode, compare)
                 done, found = how(world, commands, given.seconds)
             finally:
                 stop(process)

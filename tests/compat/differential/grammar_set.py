@@ -52,7 +52,7 @@ def scenario(pair):
         for name in KEYS:
             pair.same("SADD", name, *random.sample(names, random.randint(size // 2, size)))
         for _ in range(STEPS):
-            if random.random() < 0.1:
+            if random.random() < 0.1 and pair.has_transactions:
                 pop(pair)
             step(pair, names)
         for name in KEYS:

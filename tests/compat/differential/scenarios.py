@@ -61,6 +61,8 @@ class Connection:
 class Pair:
     """The connections `theirs` to Redis and `ours` to Ringfort, and the commands sent to both."""
 
+    has_transactions = True
+
     def __init__(self, world):
         self.theirs, self.ours = Connection(world.theirs[0]), Connection(random.choice(world.ours))
         self.accepted, self.server = world.accepted, world.server
@@ -87,14 +89,14 @@ class Pair:
             raise Differs(f"  redis: {str(theirs)[:300]}\n  ours:  {str(ours)[:300]}")
 
 
-def compare(world, commands, _seconds):
+def compare(world, commands, _seconds, pair_class=Pair):
     """Run all scenarios in turn, at least once each. Return (commands compared, differences)."""
     names = sorted(os.path.basename(path)[:-3] for path in glob.glob(os.path.join(HERE, "grammar_*.py")))
     names = [name for name in names if not world.only or name[len("grammar_"):] in world.only]
     done, found = 0, []
     while names and done < commands and not found:
         for name in names:
-            pair = Pair(world)
+            pair = pair_class(world)
             try:
                 importlib.import_module(name).scenario(pair)
             except Differs as difference:
