@@ -121,18 +121,37 @@ void loader_stop(struct loader *loader, const char *format, ...)
 }
 
 /* The key is quoted as redis-cli accepts it. */
-void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
-                       const char *reason)
+void loader_warn_key(struct loader *loader, uint64_t database, struct bytes key, const char *text)
 {
-    char text[4 * KEY_SHOWN_MAX + 1] = "", *at = text;
+    char name[4 * KEY_SHOWN_MAX + 1] = "", *at = name;
 
     for (size_t i = 0; i < key.size && i < KEY_SHOWN_MAX; i++) {
         uint8_t byte = key.data[i];
         bool is_plain = byte >= ' ' && byte <= '~' && byte != '"' && byte != '\\';
         at += snprintf(at, sizeof("\\xff"), is_plain ? "%c" : "\\x%02x", byte);
     }
-    loader_report(loader, "database %" PRIu64 ", key \"%s\"%s: %s", database, text,
-                  key.size > KEY_SHOWN_MAX ? "..." : "", reason);
+    progress_clear(&loader->progress);
+    fprintf(stderr, "ringfort %s: database %" PRIu64 ", key \"%s\"%s: %s\n",
+            loader->options.subcommand, database, name, key.size > KEY_SHOWN_MAX ? "..." : "",
+            text);
+}
+
+void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
+                       const char *reason)
+{
+    loader->failures_count++;
+    loader_warn_key(loader, database, key, reason);
+}
+
+bool loader_is_quorum_database(const struct loader *loader, uint64_t database)
+{
+    return database < OPTIONS_DATABASES_COUNT &&
+           (loader->nodes.quorum_databases >> database & 1) != 0;
+}
+
+size_t loader_collection_size_max(const struct loader *loader)
+{
+    return loader->nodes.collection_size_max;
 }
 
 uint64_t loader_failures_count(const struct loader *loader)

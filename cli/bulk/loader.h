@@ -87,6 +87,8 @@ struct redisReply *loader_transact(struct loader *loader, unsigned database,
 /* Print that a key was not loaded, and count it as a failure. */
 void loader_report_key(struct loader *loader, uint64_t database, struct bytes key,
                        const char *reason);
+/* Print a warning about a key that is loaded. */
+void loader_warn_key(struct loader *loader, uint64_t database, struct bytes key, const char *text);
 /* Print that something other than a key was not loaded, and count it as a failure. */
 void loader_report(struct loader *loader, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Print an error and stop the loader, unless it has already stopped. */
@@ -98,6 +100,10 @@ bool loader_tick(struct loader *loader);
 const char *loader_check_arguments(struct loader *loader, const struct bytes *argv, size_t argc);
 /* Return the cluster's max-value-bytes, or 512 MB if the user may not read it. */
 size_t loader_value_size_max(const struct loader *loader);
+/* Return true if a database has consistency = quorum, as far as the user may read the options. */
+bool loader_is_quorum_database(const struct loader *loader, uint64_t database);
+/* Return the cluster's quorum-collection-max-bytes. */
+size_t loader_collection_size_max(const struct loader *loader);
 /* Return the number of failures that were reported. */
 uint64_t loader_failures_count(const struct loader *loader);
 /* Return the progress line, which the loader clears before it prints. */

@@ -82,6 +82,29 @@ static uint64_t read_option(struct redis_client *client, const char *name, uint6
     return value;
 }
 
+/* Return the mask of the `quorum` databases, or 0 if the user may not read the options. */
+static uint16_t read_quorum_databases(struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "CONFIG GET *consistency");
+    unsigned inherited = 0, overridden = 0, own = 0, database;
+
+    for (size_t i = 0; reply != NULL && i + 1 < reply->elements; i += 2) {
+        const char *name = reply->element[i]->str, *level = reply->element[i + 1]->str;
+        if (name == NULL || level == NULL || strcmp(level, "default") == 0) {
+            continue;
+        }
+        unsigned mask = strcmp(level, "quorum") == 0 ? UINT16_MAX : 0;
+        if (strcmp(name, "consistency") == 0) {
+            inherited = mask;
+        } else if (sscanf(name, "db.%2u.", &database) == 1 && database < QUORUM_DATABASES) {
+            overridden |= 1U << database;
+            own |= mask & 1U << database;
+        }
+    }
+    freeReplyObject(reply);
+    return (uint16_t)(own | (inherited & ~overridden));
+}
+
 /* Return whether the node has raised the limits of the connection. */
 static bool raise_limits(struct redis_client *client)
 {
@@ -112,6 +135,8 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
         nodes_fail(nodes, 0, reply->str);
     }
     nodes->value_size_max = read_option(client, "max-value-bytes", VALUE_SIZE_MAX);
+    nodes->quorum_databases = read_quorum_databases(client);
+    nodes->collection_size_max = read_option(client, "quorum-collection-max-bytes", SIZE_MAX);
     uint64_t partitions = read_option(client, "partitions", SLOTS_COUNT);
     nodes->partition_slots = SLOTS_COUNT / MIN(MAX(partitions, 1U), (uint64_t)SLOTS_COUNT);
     nodes->argument_size_max =

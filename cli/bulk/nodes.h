@@ -24,6 +24,8 @@ struct nodes {
     size_t value_size_max;         /* The cluster's max-value-bytes. */
     size_t argument_size_max;      /* The longest argument that the nodes accept. */
     size_t partition_slots;        /* The slots of one partition; 1 if that is unknown. */
+    uint16_t quorum_databases;     /* Bit i is set if database i has consistency = quorum. */
+    size_t collection_size_max;    /* The cluster's quorum-collection-max-bytes. */
     char error[NODES_ERROR_SIZE];  /* The cause of the last failure. */
 };
 

@@ -9,6 +9,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "redis/rdb/payload.h"
+#include "redis/types/generic/convergent.h"
 #include "redis/types/tree/tree.h"
 
 #include <errno.h>
@@ -253,8 +254,37 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
                                  {out->data + note_size, out->size - note_size},
                                  BYTES_LITERAL("REPLACE"),
                                  BYTES_LITERAL("ABSTTL")};
-    (void)loader_try(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
-                     (struct bytes){out->data, note_size}, &snapshot->refused);
+    if (loader_is_quorum_database(snapshot->loader, record->database)) { /* A refusal is final. */
+        (void)loader_send(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv));
+    } else {
+        (void)loader_try(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
+                         (struct bytes){out->data, note_size}, &snapshot->refused);
+    }
+}
+
+/* A collection in a `quorum` database is one record, and cannot be written in parts. */
+static void load_convergent(struct snapshot *snapshot, const struct rdb_record *record,
+                            struct bytes expiry)
+{
+    uint64_t overhead =
+        CONVERGENT_ELEMENT_OVERHEAD + (record->type == VALUE_ZSET ? ELEMENTS_SCORE_SIZE : 0U);
+    uint64_t size = record->decoded_size + record->elements_count * overhead;
+
+    if (record->type == VALUE_LIST || record->type == VALUE_STREAM) {
+        loader_report_key(snapshot->loader, record->database, record->key,
+                          "lists and streams need a database with consistency = linearizable");
+    } else if (size > CONVERGENT_RESTORE_MAX) {
+        loader_report_key(
+            snapshot->loader, record->database, record->key,
+            "a collection of more than 4 MB needs a database with consistency = linearizable");
+    } else {
+        if (size > loader_collection_size_max(snapshot->loader)) {
+            loader_warn_key(snapshot->loader, record->database, record->key,
+                            "warning: the collection exceeds quorum-collection-max-bytes, so "
+                            "clients can read and shrink it, but not grow it");
+        }
+        try_restore(snapshot, record, expiry);
+    }
 }
 
 /* Write a key with the cheapest ordinary command for its value. */
@@ -269,6 +299,8 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
         loader_report_key(loader, record->database, record->key, "the key is longer than 60 KB");
     } else if (record->type == VALUE_STRING) {
         load_string(snapshot, record, expiry);
+    } else if (loader_is_quorum_database(loader, record->database)) {
+        load_convergent(snapshot, record, expiry);
     } else if (record->elements_count > RESTORE_ELEMENTS_MAX ||
                MAX(record->decoded_size, record->body.size) >
                    MIN((size_t)RESTORE_SIZE_MAX,
@@ -431,7 +463,8 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
 static void add_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
 {
     snapshot->keys_count++;
-    if (fits_batch(record)) {
+    if (fits_batch(record) && (record->type == VALUE_STRING ||
+                               !loader_is_quorum_database(snapshot->loader, record->database))) {
         sort_key(snapshot, record, size);
     } else {
         load_key(snapshot, record);

@@ -70,6 +70,12 @@ static const char *error_of(const redisReply *reply)
     return reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;
 }
 
+/* Return a copy of error_of that is valid until the batch ends. */
+static const char *keep_error(struct follower *follower, const redisReply *reply)
+{
+    return error_of(reply) == NULL ? NULL : arena_printf(&follower->arena, "%s", reply->str);
+}
+
 /* Return "NAME: reason". The text is valid until the batch ends. */
 static const char *describe(struct follower *follower, const struct replicated *command,
                             const char *reason)
@@ -127,33 +133,92 @@ static void add_select(struct loader_batch *batch, uint64_t database)
     loader_batch_add(batch, argv, ARRAY_COUNT(argv));
 }
 
-/* Run writes as one transaction. Return false if several were refused as a whole. */
-static bool try_writes(struct follower *follower, const struct replicated *writes, size_t count)
+/* Run the writes to linearizable databases as one transaction, and set their `errors`. Return false
+ * if several were refused as a whole, or if the loader has stopped. */
+static bool try_transaction(struct follower *follower, const struct replicated *writes,
+                            size_t count, const char **errors)
 {
+    struct loader *loader = follower->options.loader;
+    size_t *taken = ARENA_ARRAY(&follower->arena, size_t, count), taken_count = 0;
     uint32_t *positions = ARENA_ARRAY(&follower->arena, uint32_t, count); /* Among the replies. */
-    struct expiries_span span = {.sent_ms = progress_unix_ms()};
     struct loader_batch batch;
 
-    loader_batch_init(&batch);
     for (size_t i = 0; i < count; i++) {
-        positions[i] = batch.count;
-        loader_batch_add(&batch, writes[i].argv, writes[i].argc);
-        if (writes[(i + 1) % count].database != writes[i].database) {
-            add_select(&batch, writes[(i + 1) % count].database);
+        if (!loader_is_quorum_database(loader, writes[i].database)) {
+            taken[taken_count++] = i;
         }
     }
-    redisReply *reply =
-        loader_transact(follower->options.loader, (unsigned)writes[0].database, &batch);
-    bool has_run = reply != NULL && (count == 1 || reply->elements == batch.count);
-    bool is_refused = reply != NULL && !has_run;
-    span.done_ms = progress_unix_ms();
-    for (size_t i = 0; has_run && i < count; i++) {
-        finish_write(follower, &writes[i],
-                     error_of(count == 1 ? reply : reply->element[positions[i]]), span);
+    if (taken_count == 0) {
+        return true;
+    }
+    loader_batch_init(&batch);
+    for (size_t i = 0; i < taken_count; i++) {
+        const struct replicated *write = &writes[taken[i]],
+                                *next = &writes[taken[(i + 1) % taken_count]];
+        positions[i] = batch.count;
+        loader_batch_add(&batch, write->argv, write->argc);
+        if (next->database != write->database) {
+            add_select(&batch, next->database);
+        }
+    }
+    redisReply *reply = loader_transact(loader, (unsigned)writes[taken[0]].database, &batch);
+    bool has_run = reply != NULL && (taken_count == 1 || reply->elements == batch.count);
+    for (size_t i = 0; has_run && i < taken_count; i++) {
+        errors[taken[i]] =
+            keep_error(follower, taken_count == 1 ? reply : reply->element[positions[i]]);
     }
     freeReplyObject(reply);
     loader_batch_release(&batch);
-    return !is_refused;
+    return has_run;
+}
+
+/* A `quorum` database has no idempotency tokens, and lacks many commands. A write to it therefore
+ * counts as refused, so that its keys are copied again, which is safe to repeat. Send the copies,
+ * whose keys differ, and set the `errors` of both. The result is that of try_transaction. */
+static bool try_copies(struct follower *follower, const struct replicated *writes, size_t count,
+                       const char **errors)
+{
+    struct loader *loader = follower->options.loader;
+    struct buf refused;
+
+    buf_init(&refused, SIZE_MAX);
+    for (size_t i = 0; i < count; i++) {
+        const struct replicated *write = &writes[i];
+        if (!loader_is_quorum_database(loader, write->database)) {
+            continue;
+        }
+        errors[i] =
+            write->offset == OFFSET_OF_COPY ? NULL : "the database has consistency = quorum";
+        if (errors[i] == NULL && count == 1) {
+            redisReply *reply =
+                loader_call(loader, (unsigned)write->database, write->argv, write->argc);
+            errors[i] = reply == NULL ? NULL : keep_error(follower, reply);
+            freeReplyObject(reply);
+        } else if (errors[i] == NULL) {
+            (void)loader_try(loader, (unsigned)write->database, write->argv, write->argc,
+                             write->argv[0], &refused);
+        }
+    }
+    bool has_run = loader_flush(loader) && refused.size == 0;
+    buf_release(&refused);
+    return has_run;
+}
+
+/* Apply writes. Return false if they must be tried one by one, or if the loader has stopped. */
+static bool try_writes(struct follower *follower, const struct replicated *writes, size_t count)
+{
+    const char **errors = ARENA_ARRAY(&follower->arena, const char *, count);
+    struct expiries_span span = {.sent_ms = progress_unix_ms()};
+
+    if (!try_copies(follower, writes, count, errors) ||
+        !try_transaction(follower, writes, count, errors)) {
+        return false;
+    }
+    span.done_ms = progress_unix_ms();
+    for (size_t i = 0; i < count; i++) {
+        finish_write(follower, &writes[i], errors[i], span);
+    }
+    return true;
 }
 
 static void apply_writes(struct follower *follower, const struct replicated *writes, size_t count)

@@ -1,11 +1,13 @@
 #include "redis/types/generic/export.h"
 
+#include "quorum/record/elements.h"
 #include "quorum/record/page.h"
 #include "quorum/snapshot/reader.h"
 #include "redis/rdb/scalar.h"
 #include "redis/types/generic/serialize.h"
 #include "redis/types/string_value.h"
 
+#include <math.h>
 #include <setjmp.h>
 
 enum { PART_SIZE = 2 << 20, ARENA_BLOCK_SIZE = 16 * 1024 };
@@ -149,6 +151,30 @@ static bool convert_collection(struct exporter *exporter, const struct data_key 
     return true;
 }
 
+/* A convergent collection is one record, so it is also one part. */
+static bool convert_elements(struct exporter *exporter, const struct version *value,
+                             struct export_sink sink)
+{
+    struct reader in = elements_reader(value->payload);
+    struct elements_item item;
+    uint64_t count = 0;
+
+    begin_part(exporter);
+    for (; elements_next(&in, &item); count++) {
+        in.failed |= value->type == VALUE_ZSET && isnan(elements_score(item.value));
+    }
+    if (in.failed) {
+        return false;
+    }
+    rdb_put_length(&exporter->part, count);
+    for (in = elements_reader(value->payload); elements_next(&in, &item);) {
+        rdb_object_put_element(
+            &exporter->part, value->type,
+            &(struct rdb_element){item.name, item.value, .score = elements_score(item.value)});
+    }
+    return sink.append(sink.context, buf_bytes(&exporter->part));
+}
+
 /* Pass the bytes of a paged string to `sink`, as they are or in LZF. */
 static bool convert_bytes(struct exporter *exporter, const struct data_key *key, bool compresses,
                           struct export_sink sink)
@@ -212,6 +238,9 @@ bool exporter_convert(struct exporter *exporter, const struct version *head,
                                  .value = {.type = head->type, .bytes = head->payload}};
 
     ASSERT(version_is_head(head));
+    if (value_is_elements(head->type, head->payload)) {
+        return convert_elements(exporter, head, sink);
+    }
     exporter->source = (struct data_pages){read_page, prefetch_page, exporter};
     if (setjmp(exporter->on_failure) != 0) {
         return false;

@@ -22,7 +22,8 @@ struct export_sink {
 struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect);
 /* Free an exporter. */
 void exporter_free(struct exporter *exporter);
-/* Pass the body of the collection or string with this `head` to `sink`. Return false if the sink
+/* Pass the body of the collection or string with this `head`, or of the convergent collection with
+ * these elements (quorum/record/elements.h), to `sink`. Return false if the sink
  * did, if the reader has failed, or if a page is missing or malformed. */
 MUST_CHECK bool exporter_convert(struct exporter *exporter, const struct version *head,
                                  struct export_sink sink);
