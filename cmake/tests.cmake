@@ -99,6 +99,8 @@ add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_S
 add_test(NAME partition_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/partition_model.py 70 110900)
 add_test(NAME catch_up_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py 200 1)
 add_test(NAME catch_up_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/catch_up_model.py --mutants)
+add_test(NAME region_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/region_model.py 500 1)
+add_test(NAME region_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/region_model.py --mutants)
 add_test(NAME silent_loss_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py 300 1)
 add_test(NAME silent_loss_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/silent_loss_model.py --mutants)
 add_test(NAME sibling_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/sibling_model.py)
