@@ -49,6 +49,14 @@
     X(slow_replica_selected, 15, "replica selection avoids slow and unresponsive replicas")        \
     X(bulk_acks_outranked, 2, "a replica acknowledges a batch only if it outranks all versions")   \
     X(bulk_overwrites_live_write, 1, "a batch reads its keys again if one of them has changed")    \
+    /* Regional quorums. */                                                                        \
+    X(region_counts_any_replica, 2, "a regional quorum counts only the replicas of its region")    \
+    X(region_of_coordinator, 2, "a forwarded request keeps the region of its client")              \
+    X(region_forwards_anywhere, 15, "a regional request is forwarded within its region")           \
+    X(region_flush_any_quorum, 5, "a flush reaches a majority of the client's region")             \
+    X(region_expiry_by_quorum, 11, "all regions are queried before expired counters go")           \
+    X(region_recovers_by_majority, 2, "after recover, a regional read asks all survivors")         \
+    X(region_ready_needs_global, 0, "a node with a regional quorum is ready")                      \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

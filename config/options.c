@@ -53,6 +53,7 @@ struct option {
 /* Enums and counts are stored as 32-bit numbers. */
 _Static_assert(sizeof(enum consistency) == 4 && sizeof(enum sync_mode) == 4, "enums have 32 bits");
 _Static_assert(sizeof(enum sloppy_option) == 4, "enums have 32 bits");
+_Static_assert(sizeof(enum scope) == 4 && sizeof(enum database_scope) == 4, "enums have 32 bits");
 _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
 
 /* clang-format off */
@@ -78,7 +79,9 @@ _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
     OVERRIDE(i, "consistency", databases[i], SET_NEVER, \
              KIND_CONSISTENCY, 0, 0, NAMES("default", "linearizable", "quorum")) \
     OVERRIDE(i, "sloppy-quorum", databases[i].sloppy, SET_AT_RUN_TIME, \
-             CHOICE("default", "yes", "no"))
+             CHOICE("default", "yes", "no")) \
+    OVERRIDE(i, "scope", databases[i].scope, SET_AT_RUN_TIME, \
+             CHOICE("default", "global", "region"))
 
 static const struct option OPTIONS[] = {
 #include "config/table.h"
@@ -686,6 +689,49 @@ bool options_database_sloppy(const struct options *options, unsigned index)
     return wanted && consistency == CONSISTENCY_QUORUM;
 }
 
+bool options_database_regional(const struct options *options, unsigned index)
+{
+    const struct options_database *database = &options->databases[index];
+    bool wanted = database->scope == DATABASE_SCOPE_DEFAULT
+                      ? options->scope == SCOPE_REGION
+                      : database->scope == DATABASE_SCOPE_REGION;
+
+    return wanted && options_is_quorum_database(options, index);
+}
+
+bool options_any_regional(const struct options *options)
+{
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (options_database_regional(options, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static enum err check_scope(const struct options *options, struct buf *error)
+{
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        bool is_regional = options_database_regional(options, i);
+        if (options->databases[i].scope == DATABASE_SCOPE_REGION && !is_regional) {
+            buf_printf(error,
+                       "db.%u.scope region needs consistency quorum, not linearizable: the quorums "
+                       "of two regions do not overlap; set db.%u.consistency quorum",
+                       i, i);
+            return ERR_INVALID;
+        }
+        if (is_regional && options_database_sloppy(options, i)) {
+            buf_printf(error,
+                       "database %u cannot have both scope region and sloppy-quorum yes: a read "
+                       "may miss a write that fallback nodes acknowledged; set db.%u.scope global "
+                       "or db.%u.sloppy-quorum no",
+                       i, i, i);
+            return ERR_INVALID;
+        }
+    }
+    return OK;
+}
+
 /* With a sloppy quorum, read and write quorums need not intersect, so it cannot be linearizable. */
 static enum err check_sloppy(const struct options *options, struct buf *error)
 {
@@ -830,9 +876,8 @@ enum err options_check(const struct options *options, struct buf *error)
             return err;
         }
     }
-    enum err sloppy = check_sloppy(options, error);
-    if (sloppy != OK) {
-        return sloppy;
+    if (check_sloppy(options, error) != OK || check_scope(options, error) != OK) {
+        return ERR_INVALID;
     }
     for (size_t i = 0; i < ARRAY_COUNT(rules); i++) {
         enum err err = check_listen(options, &rules[i], error);

@@ -23,6 +23,8 @@ enum {
 
 enum consistency { CONSISTENCY_LINEARIZABLE, CONSISTENCY_QUORUM };
 enum sloppy_option { SLOPPY_DEFAULT, SLOPPY_YES, SLOPPY_NO }; /* db.N.sloppy-quorum */
+enum scope { SCOPE_GLOBAL, SCOPE_REGION };
+enum database_scope { DATABASE_SCOPE_DEFAULT, DATABASE_SCOPE_GLOBAL, DATABASE_SCOPE_REGION };
 enum sync_mode { SYNC_ALWAYS, SYNC_INTERVAL, SYNC_OS };
 enum debug_command_option { DEBUG_COMMAND_NO, DEBUG_COMMAND_YES, DEBUG_COMMAND_LOCAL };
 /* Classes of notify-keyspace-events. Bit i is letter i of "g$lshzxetdnKEm", as in Redis. */
@@ -67,6 +69,7 @@ struct options_database {
     bool consistency_set; /* If false, the node's consistency applies. */
     enum consistency consistency;
     enum sloppy_option sloppy;
+    enum database_scope scope;
 };
 
 /* Largest value of the output limits. It stands for Redis's "no limit". */
@@ -157,6 +160,11 @@ bool options_has_password(const struct options *options);
 bool options_database_sloppy(const struct options *options, unsigned index);
 /* Return true if `database` has consistency = quorum. */
 bool options_is_quorum_database(const struct options *options, unsigned database);
+/* Return whether requests to database `index` use regional quorums. That requires consistency
+ * quorum, and the scope region for the database or else for the node. */
+bool options_database_regional(const struct options *options, unsigned index);
+/* Return whether any database uses regional quorums. */
+bool options_any_regional(const struct options *options);
 /* Return a mask with bit i set if database i has consistency = quorum. */
 uint16_t options_quorum_databases(const struct options *options);
 /* Give consistency = quorum to the databases in `mask`, and linearizable to all others. Return

@@ -83,6 +83,9 @@ OPTION("consistency", enum consistency, consistency, CHOICE("linearizable", "quo
 OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_AT_RUN_TIME,
     "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
     "(hinted handoff).")
+OPTION("scope", enum scope, scope, CHOICE("global", "region"), "global", SET_AT_RUN_TIME,
+    "With consistency quorum: the replicas that count toward R and W. With region, a request waits "
+    "only for replicas in the region of the client's node.")
 OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
     "Let replicas confirm an uncached value from a digest in memory, so that only one node reads "
     "its disk. With no, a read also detects at once a disk that returns a replaced value.")

@@ -25,7 +25,7 @@ enum cluster_query_kind {
     CLUSTER_QUERY_OPERATION,   /* `op`, on one key -> struct op_result */
     CLUSTER_QUERY_TRANSACTION, /* `transaction` -> struct txn_result */
     CLUSTER_QUERY_LIST,        /* `list`, for one page of keys -> struct list_result */
-    CLUSTER_QUERY_COUNT,       /* `timeout_ms`, to count all keys -> struct count_result */
+    CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
 
     /* The node answers these. */
     CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
@@ -39,7 +39,7 @@ struct cluster_query {
         const struct op *op;
         const struct txn_request *transaction;
         const struct list_query *list;
-        uint32_t timeout_ms;
+        struct count_query count;
         struct {
             uint64_t client;
             const struct snapshot_request *request;

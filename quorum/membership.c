@@ -198,6 +198,18 @@ void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t
     member_observe_clock(&quorum->env, member, sent_ns, clock_ns);
 }
 
+bool quorum_partition_served(const struct quorum *quorum, uint16_t partition)
+{
+    return vnode_is_served(&quorum->vnode.vnodes, partition);
+}
+
+unsigned quorum_partition_local_count(const struct quorum *quorum, uint16_t partition)
+{
+    const struct replica_list *list = &quorum->env.replicas[partition];
+
+    return replica_count(list->local & (list->old != 0 ? list->old : list->new));
+}
+
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);

@@ -79,6 +79,10 @@ void quorum_observe_member_clock(struct quorum *quorum, struct now now, uint16_t
 void quorum_effective(const struct quorum *quorum, uint8_t *n, uint8_t *r, uint8_t *w);
 /* Return true if enough replicas of a partition are live for default reads and writes. */
 bool quorum_partition_reachable(const struct quorum *quorum, uint16_t partition);
+/* Return true if the partition is reachable, or has a regional quorum that some database uses. */
+bool quorum_partition_served(const struct quorum *quorum, uint16_t partition);
+/* Return the number of a partition's complete replicas in this node's region. */
+unsigned quorum_partition_local_count(const struct quorum *quorum, uint16_t partition);
 /* Return true if this node is a replica of a partition and has not caught up
  * (vnode/readiness.h). */
 bool quorum_partition_behind(struct quorum *quorum, uint16_t partition);

@@ -192,7 +192,7 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
         key_scan_start(&quorum->key_scans, query->list, query->waiter);
         break;
     case CLUSTER_QUERY_COUNT:
-        dbsize_start(&quorum->dbsize, query->timeout_ms, query->waiter);
+        dbsize_start(&quorum->dbsize, query->count, query->waiter);
         break;
     default:
         ASSERT(false);

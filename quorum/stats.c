@@ -106,6 +106,13 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out)
     }
 }
 
+struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member)
+{
+    return member < quorum->env.options.members_count
+               ? region_lag_of(&quorum->anti_entropy.lag, member)
+               : (struct unconfirmed){0};
+}
+
 struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
                                               const bool *rebuilding)
 {

@@ -1,6 +1,7 @@
 /* quorum/stats.h - collects the statistics of all modules. */
 #pragma once
 
+#include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/counters.h"
 
 struct quorum;
@@ -27,6 +28,8 @@ void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
  * this node does not store, `rebuilding` says by member index which members are catching up. */
 struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,
                                               const bool *rebuilding);
+/* Return what the region of `member` has yet to confirm; see region_lag_of. */
+struct unconfirmed quorum_region_lag(const struct quorum *quorum, uint16_t member);
 /* Return the round trip of the last heartbeat to a member in microseconds, or 0 if there was none.
  */
 uint64_t quorum_member_ping_us(const struct quorum *quorum, uint16_t member);

@@ -95,6 +95,8 @@ static void fill_reachability(const struct view_cache *cache, uint16_t member,
     out->bootstrapping = !out->live && connection != NULL && peer->status.phase == PHASE_EMPTY &&
                          node_env_since_ms(env, received_ns) < env->options.peer_alive_ms;
     out->exited = peer->exited;
+    out->bytes_sent = peer->bytes_sent;
+    out->report_bytes_sent = peer->report_bytes_sent;
     out->duplicated = link_is_held(cache->links, member);
     out->refuses = env->now.ns < peer->refuses_until_ns;
     out->rebuilding = out->self ? cache->durability->rebuilding : peer->status.rebuilding;
@@ -233,19 +235,24 @@ static void fill_partitions(struct view_cache *cache)
     struct cluster_view *view = &cache->view;
 
     view->partitions_count = view->partitions_reachable = view->partitions_behind = view->lost = 0;
-    cache->catching_up = 0;
+    view->unserved = view->local_n = cache->catching_up = cache->served_count = 0;
+    view->is_regional = options_any_regional(&cache->env->options);
     cache->map = mem_resize(cache->map, count + 1);
     for (uint32_t p = 0; p < count; p++) {
         const struct replica_sets *replicas = quorum_replica_sets(quorum, (uint16_t)p);
         bool reachable = quorum_partition_reachable(quorum, (uint16_t)p);
+        bool is_served = reachable || quorum_partition_served(quorum, (uint16_t)p);
         bool in_handoff = replicas->old.count > 0 || replicas->leaving_count > 0;
         if (replica_set_index(&replicas->new, cache->members->self) >= 0) {
             view->partitions_count++;
             view->partitions_reachable += reachable;
+            cache->served_count += is_served;
         }
         bool is_behind = quorum_partition_behind(quorum, (uint16_t)p);
         view->partitions_behind += is_behind;
-        cache->catching_up += is_behind && reachable;
+        cache->catching_up += is_behind && is_served;
+        view->unserved += !is_served;
+        view->local_n = MAX(view->local_n, quorum_partition_local_count(quorum, (uint16_t)p));
         view->lost += !reachable;
         cache->map[p] = (char)(!reachable ? VIEW_LOST : in_handoff ? VIEW_MOVES : VIEW_QUORUM);
     }
@@ -315,8 +322,8 @@ static void rebuild(struct view_cache *cache)
     memcpy(view->cluster_name, env->options.cluster_name, sizeof(view->cluster_name));
     fill_partitions(cache);
     /* A node without partitions is useful if it can forward to any partition. */
-    bool has_quorum = view->partitions_count == 0 ? view->lost < env->options.partitions
-                                                  : view->partitions_reachable > 0;
+    bool has_quorum = view->partitions_count == 0 ? view->unserved < env->options.partitions
+                                                  : cache->served_count > 0;
     if (!cache->had_quorum && env->state == NODE_SERVING && has_quorum &&
         !awaits_announcement(cache)) {
         cache->had_quorum = true;

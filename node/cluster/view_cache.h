@@ -39,6 +39,7 @@ struct view_cache {
     bool had_quorum;             /* Some partition has had a live quorum since the start. */
     uint64_t had_quorum_ns;      /* When had_quorum was set. */
     unsigned catching_up;        /* Local partitions that have a quorum and are behind. */
+    unsigned served_count;       /* Local partitions in which some database has a quorum. */
     char *map;                   /* The memory of view.map. */
     struct view_member *entries; /* The memory of view.members. */
 };

@@ -157,6 +157,9 @@ void link_send_message(struct links *links, uint16_t member, const struct messag
     }
     connection->sent_ns = links->env->now.ns;
     links->stats.messages_sent++;
+    if (message->type == MESSAGE_REPORT) {
+        links->peers[member].report_bytes_sent += connection->out.size - before;
+    }
 }
 
 /* Emit and empty the output of a connection, without a copy. The connection keeps a buffer of up to
@@ -194,6 +197,9 @@ void link_flush(struct links *links)
         struct connection *connection = links->connections[i];
         if (connection->out.size > 0) {
             links->stats.bytes_sent += connection->out.size;
+            if (connection->state == CONNECTION_ESTABLISHED) {
+                links->peers[connection->member].bytes_sent += connection->out.size;
+            }
             emit_send(links, connection,
                       MIN((size_t)KEPT_MAX, KEPT_ALL_MAX / links->connections_count));
         }

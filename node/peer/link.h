@@ -34,6 +34,7 @@ struct link_peer {
     uint64_t acked_ns; /* When the last answered PING was sent; 0 if none on this connection. */
     uint64_t refuses_until_ns;  /* Until then the member refuses this node as a duplicate. */
     uint64_t expected_until_ns; /* Until then requests wait for this new member to connect. */
+    uint64_t bytes_sent, report_bytes_sent; /* In all, and in MESSAGE_REPORT. */
 
     bool dialing;
     bool dial_failed, failure_logged;

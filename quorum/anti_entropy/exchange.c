@@ -3,7 +3,10 @@
  *
  * In each round a node reports the durable dot sets that have changed to the other replicas. It
  * also sends a few members a digest of their last reports, so that a lost report is noticed within
- * DIGEST_ROUNDS rounds. An idle node therefore contacts only a few members per round. */
+ * DIGEST_ROUNDS rounds. An idle node therefore contacts only a few members per round.
+ *
+ * Traffic between regions is expensive, so those reports are packed, and a busy partition is in
+ * only some of them. That delays repair and garbage collection, but no request. */
 #include "quorum/anti_entropy/exchange.h"
 
 #include "base/mutant.h"
@@ -55,6 +58,7 @@ static void on_replicas(void *context, uint16_t partition)
 
     memset(pull->missing_since_ns, 0, sizeof(pull->missing_since_ns));
     pull->truncated_by = 0;
+    region_lag_on_replicas(&anti_entropy->lag, partition);
     anti_entropy->replicas_changed = anti_entropy->vnodes->round;
     anti_entropy_run_now(anti_entropy);
 }
@@ -70,8 +74,14 @@ static void on_replica_reset(void *context, uint16_t partition, unsigned replica
 static void on_caught_up(void *context, uint16_t partition)
 {
     struct anti_entropy *anti_entropy = context;
+    const struct replica_list *replicas = &anti_entropy->env->replicas[partition];
 
     anti_entropy->pulls[partition].truncated_by = 0;
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if ((replicas->local >> i & 1) == 0) { /* The new state must not wait for its turn. */
+            vnode_report_again(&anti_entropy->vnodes->partitions[partition], i);
+        }
+    }
 }
 
 static void on_rebuild(void *context)
@@ -99,6 +109,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
     };
     anti_entropy->pulls =
         mem_alloc_zero(anti_entropy->env->options.partitions_count, sizeof(struct pull_state));
+    region_lag_init(&anti_entropy->lag, anti_entropy->vnodes);
     anti_entropy->replicas_changed = 0U - 64U; /* Far in the past. */
     vnodes_observe(anti_entropy->vnodes,
                    (struct vnode_observer){.context = anti_entropy,
@@ -110,6 +121,7 @@ void anti_entropy_init(struct anti_entropy *anti_entropy, struct vnode_layer *la
 
 void anti_entropy_release(struct anti_entropy *anti_entropy)
 {
+    region_lag_release(&anti_entropy->lag);
     mem_free(anti_entropy->pulls);
 }
 
@@ -199,6 +211,25 @@ static void report_again(struct anti_entropy *anti_entropy, uint16_t partition, 
     }
 }
 
+static void send_report(struct env *env, uint16_t member, const struct message *message)
+{
+    struct message sent = *message;
+    struct actor_table table = {0};
+    struct buf packed;
+
+    buf_init(&packed, SIZE_MAX);
+    if (env->members[member].is_remote) {
+        for (uint32_t i = 0; i < message->report.vectors_count; i++) {
+            buf_put_varint(&packed, message->report.vectors[i].partition);
+            dotset_pack(&message->report.vectors[i].vector, &table, &packed);
+        }
+        sent.report.vectors_count = 0;
+        sent.report.packed = buf_bytes(&packed);
+    }
+    send_message(env, member, &sent);
+    buf_release(&packed);
+}
+
 /* Send a report whose dots have become durable. If the member is not live, its queue may drop the
  * report, so the dot sets are left for a later round. */
 static void on_report_durable(void *context, const struct durable_waiter *waiter)
@@ -207,7 +238,7 @@ static void on_report_durable(void *context, const struct durable_waiter *waiter
     const struct message *message = waiter->message;
 
     if (member_is_live(anti_entropy->env, waiter->member)) {
-        send_message(anti_entropy->env, waiter->member, waiter->message);
+        send_report(anti_entropy->env, waiter->member, message);
         return;
     }
     for (uint32_t i = 0; i < message->report.vectors_count; i++) {
@@ -228,7 +259,7 @@ static void flush_report(struct anti_entropy *anti_entropy, uint16_t member,
     ASSERT(message->report.vectors_count <= VECTORS_PER_MESSAGE);
     ASSERT(message->report.catching_up_count <= message->report.vectors_count);
     if (group_commit_may_reveal(anti_entropy->commit, sequence)) {
-        send_message(anti_entropy->env, member, message);
+        send_report(anti_entropy->env, member, message);
     } else {
         group_commit_wait_with_message(anti_entropy->commit, sequence, waiter, message);
     }
@@ -246,6 +277,23 @@ static struct message_catching_up catching_up_of(const struct vnodes *vnodes, ui
     return (struct message_catching_up){.partition = partition,
                                         .rebuilding = rebuilding,
                                         .behind = !rebuilding && reason == TRANSFER_TRUNCATED};
+}
+
+/* Return true if replica `theirs` is to get the dot set in this round. In another region, it gets a
+ * first change and the state of a transfer at once, and further changes in turns. The turns differ
+ * by partition and sender, which spreads the traffic. */
+static bool is_report_due(const struct vnodes *vnodes, uint16_t partition, unsigned theirs)
+{
+    const struct replica_list *replicas = &vnodes->env->replicas[partition];
+    const struct vnode *vnode = &vnodes->partitions[partition];
+    uint32_t turn = vnodes->round + partition + (uint8_t)replicas->self;
+
+    if (vnode->sent_version[theirs] == vnode->vector_version) {
+        return false;
+    }
+    return (replicas->local >> theirs & 1) != 0 || turn % VNODE_REMOTE_REPORT_ROUNDS == 0 ||
+           vnodes->round - vnode->sent_round[theirs] > VNODE_REMOTE_REPORT_ROUNDS ||
+           vnode->sent_version[theirs] == 0 || vnode_is_catching_up(vnodes, partition);
 }
 
 /* Send a member the dot sets that have changed since its last report. */
@@ -267,7 +315,7 @@ static void send_reports(struct anti_entropy *anti_entropy, uint16_t member)
         int theirs = replica_index(env, (uint16_t)p, member);
         int ours = replica_index(env, (uint16_t)p, env->options.self);
         if (theirs < 0 || ours < 0 ||
-            partition->sent_version[theirs] == partition->vector_version) {
+            !is_report_due(anti_entropy->vnodes, (uint16_t)p, (unsigned)theirs)) {
             continue;
         }
         bool full = message.report.vectors_count == VECTORS_PER_MESSAGE ||
@@ -313,30 +361,57 @@ static void apply_catching_up(struct anti_entropy *anti_entropy, uint16_t from,
     }
 }
 
+/* Record one dot set of a report that was sent in `epoch`. */
+static void take_vector(struct anti_entropy *anti_entropy, uint16_t from, uint64_t epoch,
+                        const struct message_vector *reported)
+{
+    struct env *env = anti_entropy->env;
+    uint16_t partition = reported->partition;
+
+    if (partition >= env->options.partitions_count) {
+        return;
+    }
+    int replica = replica_index(env, partition, from);
+    if (epoch > env->replicas[partition].epoch) {
+        report_newer_epoch(env, from, partition, epoch);
+        /* A report is valid for one epoch only. */
+    } else if (epoch == env->replicas[partition].epoch && replica >= 0) {
+        /* Check against the previous report first: under load, the new one is always ahead. */
+        readiness_update(anti_entropy->readiness, partition);
+        vnode_set_report(&anti_entropy->vnodes->partitions[partition], (unsigned)replica,
+                         &reported->vector, env->now.ns);
+        health_note_peer_excluded(anti_entropy->health, partition, from, false);
+        health_note_peer_behind(anti_entropy->health, partition, from, false);
+    }
+}
+
+/* Record the packed dot sets of a report, up to the first malformed one. */
+static void take_packed(struct anti_entropy *anti_entropy, uint16_t from,
+                        const struct message *message)
+{
+    struct reader in = reader_of(message->report.packed);
+    struct message_vector reported = {0};
+    struct actor_table table = {0};
+
+    while (reader_left(&in) > 0) {
+        uint64_t partition = reader_varint(&in);
+        if (partition > UINT16_MAX ||
+            dotset_unpack(&reported.vector, &table, &in, DOTSET_INTERVALS_MAX) != OK) {
+            break;
+        }
+        reported.partition = (uint16_t)partition;
+        take_vector(anti_entropy, from, message->epoch, &reported);
+    }
+    dotset_release(&reported.vector);
+}
+
 void anti_entropy_on_report(struct anti_entropy *anti_entropy, uint16_t from,
                             const struct message *message)
 {
-    struct env *env = anti_entropy->env;
-
     for (uint32_t i = 0; i < message->report.vectors_count; i++) {
-        const struct message_vector *reported = &message->report.vectors[i];
-        if (reported->partition >= env->options.partitions_count) {
-            continue;
-        }
-        int replica = replica_index(env, reported->partition, from);
-        uint64_t epoch = env->replicas[reported->partition].epoch;
-        if (message->epoch > epoch) {
-            report_newer_epoch(env, from, reported->partition, message->epoch);
-            /* A report is valid for one epoch only. */
-        } else if (message->epoch == epoch && replica >= 0) {
-            /* Check against the previous report first: under load, the new one is always ahead. */
-            readiness_update(anti_entropy->readiness, reported->partition);
-            vnode_set_report(&anti_entropy->vnodes->partitions[reported->partition],
-                             (unsigned)replica, &reported->vector, env->now.ns);
-            health_note_peer_excluded(anti_entropy->health, reported->partition, from, false);
-            health_note_peer_behind(anti_entropy->health, reported->partition, from, false);
-        }
+        take_vector(anti_entropy, from, message->epoch, &message->report.vectors[i]);
     }
+    take_packed(anti_entropy, from, message);
     apply_catching_up(anti_entropy, from, message);
     compare_digests(anti_entropy, from, message);
 }
@@ -372,6 +447,9 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
         round->tombstones_left -= tombstone_gc(anti_entropy->sweep, index, round->tombstones_left);
     }
     round->missing += pull_update_lag(anti_entropy, index);
+    if (replica_list_spans_regions(&env->replicas[index])) {
+        region_lag_update(&anti_entropy->lag, index);
+    }
     readiness_update(anti_entropy->readiness, index);
     if (partition->checkpoint_due && !MUTANT(checkpoint_missing)) {
         vnode_checkpoint(anti_entropy->vnodes, index);

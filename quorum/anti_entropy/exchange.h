@@ -10,6 +10,7 @@
  *   pull.h          fetches the missed writes; falls back to a partition transfer (transfer/)
  *   log_gc.h        truncates the dot log once all replicas have a write, or archives it
  *   tombstone_gc.h  removes tombstones once all replicas have them
+ *   region_lag.h    measures how far the other regions are behind
  *   orphan.h        finds stored versions whose dots are in no dot set
  *
  * Equal dot sets do not prove equal data on a faulty disk: scrub/compare.h compares checksums. Read
@@ -17,6 +18,7 @@
 #pragma once
 
 #include "base/timers.h"
+#include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/throttle.h"
 #include "quorum/gc/log_gc.h"
 #include "quorum/vnode/vnode.h"
@@ -82,6 +84,7 @@ struct anti_entropy {
 
     struct anti_entropy_round round; /* The round in progress. */
     struct log_gc log_gc;
+    struct region_lag lag;
     uint64_t next_round_ns;
     struct timer timer;
     uint32_t replicas_changed; /* The round in which some partition last got new replicas. */

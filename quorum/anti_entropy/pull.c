@@ -32,6 +32,7 @@ enum {
     PULLS_OPEN_BUSY_MAX = 8, /* The limit while the node is busy. */
     BUSY_REQUESTS = 64,      /* The node is busy with this many requests in flight. */
     PULL_TIMEOUT_MS = 3000,
+    ANY_REGION_ROUNDS = 11,  /* A prime above N, so that the rotation reaches every replica. */
     PACED_WRITES_MIN = 4096, /* A node that lacks fewer writes ignores the throttle. */
     GAPS_MAX = 256, /* Dots are taken ahead of the log while the dot set has fewer intervals. */
     LOGGED_BUCKETS = 1024,
@@ -196,26 +197,42 @@ static bool has_nearer_source(const struct anti_entropy *anti_entropy, uint16_t 
     return false;
 }
 
-/* Pull from one replica whose dots this vnode has lacked for longer than the grace period. */
+/* Return the live replicas whose dots this vnode has lacked for longer than the grace period. In
+ * most rounds, other regions are left out if this one can supply some dots. */
+static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_t index)
+{
+    const struct env *env = anti_entropy->env;
+    const struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+    const struct pull_state *pull = &anti_entropy->pulls[index];
+    const struct replica_list *replicas = &env->replicas[index];
+    uint32_t sources = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        uint64_t since_ns = pull->missing_since_ns[i];
+        if (since_ns != 0 && env->now.ns - since_ns >= (uint64_t)PULL_GRACE_MS * 1000000 &&
+            member_is_live(env, replicas->members[i]) &&
+            !dotset_covers(&partition->vector, &partition->reports[i])) {
+            sources |= 1U << i;
+        }
+    }
+    bool stays = (sources & replicas->local & ~(pull->truncated_by | pull->unverified)) != 0 &&
+                 anti_entropy->vnodes->round % ANY_REGION_ROUNDS != 0;
+    return stays ? sources & replicas->local : sources;
+}
+
+/* Pull from one of those replicas. */
 static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
 {
-    struct env *env = anti_entropy->env;
-    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
     struct pull_state *pull = &anti_entropy->pulls[index];
     unsigned count;
-    const uint16_t *replicas = replicas_of(env, index, &count);
+    const uint16_t *replicas = replicas_of(anti_entropy->env, index, &count);
+    uint32_t sources = takes_pulls(anti_entropy, index) ? overdue_sources(anti_entropy, index) : 0;
 
     ASSERT(pull->requested_ns == 0);
-    if (!takes_pulls(anti_entropy, index)) {
-        return;
-    }
-    for (unsigned step = 0; step < count; step++) {
+    for (unsigned step = 0; step < count && sources != 0; step++) {
         /* Rotate through the replicas, because one may be unable to read the records. */
         unsigned i = (unsigned)((step + anti_entropy->vnodes->round) % count);
-        uint64_t since_ns = pull->missing_since_ns[i];
-        if (since_ns == 0 || env->now.ns - since_ns < (uint64_t)PULL_GRACE_MS * 1000000 ||
-            !member_is_live(env, replicas[i]) ||
-            dotset_covers(&partition->vector, &partition->reports[i])) {
+        if ((sources >> i & 1) == 0) {
             continue;
         }
         if ((pull->truncated_by >> i & 1) != 0) {

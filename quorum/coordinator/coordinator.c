@@ -132,7 +132,7 @@ static bool handle_unreadable(struct coordinator *coordinator, struct request *r
         local->object = &EMPTY;
         return true;
     }
-    if (!unrecoverable && replica_count(round_ready(&request->round)) > 1) {
+    if (!unrecoverable && request_has_other_replica(request)) {
         coordinator_forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
     } else {
         request_fail(coordinator, request, OUTCOME_UNREADABLE, request->round.r.needed[0], 0);
@@ -212,7 +212,7 @@ void coordinator_start(struct coordinator *coordinator, const struct op *op, str
         callback_run(&waiter, &busy);
         return;
     }
-    struct request *request = request_new(coordinator, op);
+    struct request *request = request_new(coordinator, op, env->options.self);
     request->waiter = waiter;
     begin(coordinator, request);
 }
@@ -394,6 +394,7 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
         .plan = {.partition = request->partition,
                  .order = FORWARD_SPREAD,
                  .fullest = request_is_small(request) ? DISK_SPACE_LOW : DISK_SPACE_OK,
+                 .regional = request->round.options.scope == ROUND_REGIONAL,
                  .repeatable = !op_is_write(op->kind)},
     };
     forward_start(&request->forward, QUORUM_MEMBER_NONE, request->round.pending.deadline_ns);
@@ -431,7 +432,8 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
         forward_reply(coordinator->env, origin, &busy);
         return;
     }
-    struct request *request = request_new(coordinator, &op);
+    struct request *request = request_new(
+        coordinator, &op, MUTANT(region_of_coordinator) ? coordinator->env->options.self : from);
     request->origin = origin;
     if (op_is_write(op.kind)) {
         request->start_by_ns = forward_start_by_ns(coordinator->env, from, message,

@@ -88,7 +88,10 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
         health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_not_queried)) {
         return false;
     }
-    bool others = replica_count(round_ready(&request->round)) > 1;
+    if (request->op.regional && replica_count(tally_members(request->round.r)) == 1) {
+        return false; /* The only replica of a region trusts its disk, as that of a cluster does. */
+    }
+    bool others = request_has_other_replica(request);
     if (!others) {
         health_suspect_loss(coordinator->health, partition, false);
     }

@@ -121,7 +121,17 @@ static struct request *allocate(struct coordinator *coordinator)
     return request;
 }
 
-struct request *request_new(struct coordinator *coordinator, const struct op *op)
+/* Rule 4 of model/region_model.py: a flush is global, but regional reads must see it too. */
+static enum round_scope scope_of(const struct op *op)
+{
+    if (!op->regional || op->kind == OP_EXPLAIN || op->kind == OP_BULK_WRITE) {
+        return ROUND_GLOBAL;
+    }
+    return key_is_range_tombstone(op->key) ? ROUND_GLOBAL_AND_REGIONAL : ROUND_REGIONAL;
+}
+
+struct request *request_new(struct coordinator *coordinator, const struct op *op,
+                            uint16_t client_member)
 {
     struct env *env = coordinator->env;
     struct request *request = allocate(coordinator);
@@ -148,8 +158,10 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         .partition = request->partition,
         .r = op->r,
         .w = op->w,
-        .may_lower = op->one_round,
+        .may_lower = op->one_round && !op->regional,
         .w_includes_r = op->kind == OP_BULK_WRITE,
+        .scope = scope_of(op),
+        .client_member = client_member,
     };
     round_init(&request->round, coordinator->rounds, &options,
                env->now.ns + (uint64_t)op->timeout_ms * 1000000);
@@ -443,7 +455,8 @@ bool request_is_sloppy(const struct request *request)
 {
     bool updates = (request->op.kind == OP_EXPIRE || request->op.kind == OP_EDIT) &&
                    request->op.one_round; /* For its write phase. */
-    bool allowed = request->op.sloppy && (updates || request_is_single_phase(request));
+    bool allowed = request->op.sloppy && !request->op.regional &&
+                   (updates || request_is_single_phase(request));
 
     return request_writes(request) && (allowed || MUTANT(hint_counts_in_strict));
 }

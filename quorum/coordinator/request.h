@@ -89,8 +89,10 @@ struct request {
 
 /* -- Life cycle. */
 
-/* Return a request in state REQUEST_LOADING, with a copy of `op` and a new id. */
-struct request *request_new(struct coordinator *coordinator, const struct op *op);
+/* Return a request in state REQUEST_LOADING, with a copy of `op` and a new id. `client_member` is
+ * the node at which the operation began. */
+struct request *request_new(struct coordinator *coordinator, const struct op *op,
+                            uint16_t client_member);
 /* Change the state of a request. The transition must be in the table in request.c. */
 void request_move(struct coordinator *coordinator, struct request *request,
                   enum request_state state);
@@ -154,6 +156,14 @@ bool request_is_small(const struct request *request);
 
 /* Return the mask of the replicas that are ready and have enough free disk space. */
 uint32_t request_writable(const struct request *request);
+
+/* Return true if another replica in the request's scope is ready. */
+static inline bool request_has_other_replica(const struct request *request)
+{
+    const struct round *round = &request->round;
+
+    return replica_count(round_ready(round) & tally_members(round->r)) > 1;
+}
 
 /* Return the mask of the replicas whose record is known: this node, and those that responded. */
 static inline uint32_t request_responders(const struct request *request)

@@ -50,6 +50,9 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
         not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_LOW)) << i;
     }
     ready &= ~excluded;
+    if (plan->regional && (replicas->local & complete) != 0 && !MUTANT(region_forwards_anywhere)) {
+        ready &= replicas->local;
+    }
     ready = plan->takes_any ? prefer(prefer(ready, staying), complete) : ready & staying & complete;
     return prefer(prefer(ready, roomy), not_full);
 }

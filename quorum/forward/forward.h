@@ -44,6 +44,7 @@ struct forward_plan {
     uint32_t excluded;
     bool takes_any;    /* A replica that is joining or stopping is better than none. */
     bool pinned;       /* Only the member that is named at the start can serve the request. */
+    bool regional;     /* If this node's region has complete replicas, only they can serve it. */
     bool repeatable;   /* No harm is done if several members serve it. */
     uint64_t grace_ns; /* If not repeatable: how long the answer of a suspect member is awaited. */
     uint64_t patience_ns; /* If not 0: a member that takes this long for the request is slow. */

@@ -113,7 +113,10 @@ static bool has_value(const struct object *object)
 
 /* Delete the counters of an expired value with a quorum write. Only the first ready replica does
  * so. Every replica schedules another visit first, which repeats the attempt if it has failed, was
- * interrupted by a crash, or has become the task of another replica. */
+ * interrupted by a crash, or has become the task of another replica.
+ *
+ * Rule 5 of model/region_model.py: another region may have extended the TTL with a regional write,
+ * so all replicas are queried. While that cannot succeed, the key waits in the backlog. */
 static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes key)
 {
     struct op op = {.kind = OP_DELETE_EXPIRED, .timeout_ms = DELETE_TIMEOUT_MS, .key = key};
@@ -121,6 +124,14 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     unsigned self = (unsigned)replica_index(sweep->env, partition, sweep->env->options.self);
 
     ASSERT(sweep->env->replicas[partition].self >= 0);
+    if (replica_list_spans_regions(&sweep->env->replicas[partition]) &&
+        !MUTANT(region_expiry_by_quorum)) {
+        if (!vnode_has_all_replicas(sweep->vnodes, partition)) {
+            sweep_schedule_backlog(sweep->schedule, key);
+            return;
+        }
+        op.r = ROUND_ALL_REPLICAS;
+    }
     while (first < self && !replica_is_ready(sweep->vnodes, partition, first)) {
         first++;
     }

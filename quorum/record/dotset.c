@@ -330,7 +330,48 @@ uint64_t dotset_digest(const struct dotset *set)
     return digest;
 }
 
+static void remember_actor(struct actor_table *table, uint64_t actor)
+{
+    if (table != NULL && table->count < ARRAY_COUNT(table->actors)) {
+        table->actors[table->count++] = actor;
+    }
+}
+
+/* Here and below, `table` is NULL for the canonical encoding. */
+static void put_actor(struct actor_table *table, uint64_t actor, struct buf *out)
+{
+    if (table != NULL) {
+        for (uint8_t i = 0; i < table->count; i++) {
+            if (table->actors[i] == actor) {
+                buf_put_u8(out, (uint8_t)(i + 1));
+                return;
+            }
+        }
+        buf_put_u8(out, 0);
+    }
+    buf_put_be64(out, actor);
+    remember_actor(table, actor);
+}
+
+static uint64_t get_actor(struct actor_table *table, struct reader *in)
+{
+    uint8_t number = table != NULL ? reader_u8(in) : 0;
+
+    if (number > 0) {
+        in->failed = in->failed || number > table->count;
+        return in->failed ? 0 : table->actors[number - 1];
+    }
+    uint64_t actor = reader_be64(in);
+    remember_actor(table, actor);
+    return actor;
+}
+
 void dotset_encode(const struct dotset *set, struct buf *out)
+{
+    dotset_pack(set, NULL, out);
+}
+
+void dotset_pack(const struct dotset *set, struct actor_table *table, struct buf *out)
 {
     uint32_t actors = 0;
 
@@ -344,7 +385,7 @@ void dotset_encode(const struct dotset *set, struct buf *out)
         while (until < set->count && set->intervals[until].actor == actor) {
             until++;
         }
-        buf_put_be64(out, actor);
+        put_actor(table, actor, out);
         buf_put_varint(out, until - i);
         for (; i < until; i++) {
             ASSERT(set->intervals[i].first > end);
@@ -386,11 +427,17 @@ static bool dotset_decode_actor(struct dotset *set, struct reader *in, uint64_t 
 
 enum err dotset_decode(struct dotset *set, struct reader *in, uint32_t intervals_max)
 {
+    return dotset_unpack(set, NULL, in, intervals_max);
+}
+
+enum err dotset_unpack(struct dotset *set, struct actor_table *table, struct reader *in,
+                       uint32_t intervals_max)
+{
     uint64_t actors = reader_varint(in), actor_before = 0;
 
     set->count = 0;
     for (uint64_t i = 0; i < actors; i++) {
-        uint64_t actor = reader_be64(in);
+        uint64_t actor = get_actor(table, in);
         bool ordered = i == 0 || actor > actor_before;
         if (in->failed || !ordered || !dotset_decode_actor(set, in, actor, intervals_max)) {
             set->count = 0;

@@ -23,6 +23,8 @@ struct dot {
 
 #define DOT_COUNTER_MAX (UINT64_MAX - 1)
 
+enum { DOTSET_INTERVALS_MAX = 65536 }; /* In a message. */
+
 /* The dots (actor, first) .. (actor, last). */
 struct dotset_interval {
     uint64_t actor, first, last;
@@ -105,3 +107,17 @@ void dotset_encode(const struct dotset *set, struct buf *out);
 /* Replace the contents of an initialized set. Return ERR_MALFORMED, and leave the set empty, if the
  * input is not canonical or has more than `intervals_max` intervals. */
 MUST_CHECK enum err dotset_decode(struct dotset *set, struct reader *in, uint32_t intervals_max);
+
+/* The first distinct actors of a sequence of dot sets. Zero is the state before the first set. */
+struct actor_table {
+    uint64_t actors[127];
+    uint8_t count;
+};
+
+/* Append a dot set like dotset_encode, but write each actor as one byte: its position in `table`
+ * plus 1, or 0 followed by the actor (be64), which then joins the table if there is room. The dot
+ * sets of one node have mostly the same actors, so this takes a third of the space. */
+void dotset_pack(const struct dotset *set, struct actor_table *table, struct buf *out);
+/* Decode the result of dotset_pack like dotset_decode. */
+MUST_CHECK enum err dotset_unpack(struct dotset *set, struct actor_table *table, struct reader *in,
+                                  uint32_t intervals_max);

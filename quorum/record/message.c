@@ -7,8 +7,6 @@
 #include "quorum/record/replicas.h"
 #include "ring/slot.h"
 
-enum { DOTSET_INTERVALS_MAX = 65536 };
-
 /* -- The checks that the table names. */
 
 /* The slot and the hash of a stored key must match its name. */

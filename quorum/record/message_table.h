@@ -165,7 +165,8 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(16, bool, restores)
     FIELD_LIST(17, seen_dot, context)
     FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */
-    FIELD_NUMBER(19, bool, wants_state))
+    FIELD_NUMBER(19, bool, wants_state)
+    FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */
 FIELDS_OF(waits, true,
@@ -339,7 +340,10 @@ MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
         anti_entropy_on_report, &quorum->anti_entropy, true,
     FIELD_LIST(1, message_vector, vectors)
     FIELD_LIST(2, message_catching_up, catching_up) /* Those of them that are catching up. */
-    FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */)
+    FIELD_LIST(3, message_report_digest, digests) /* Of the receiver's last reports. */
+    /* To another region, in place of `vectors`: a partition (varint) and its dot set for each. The
+     * dot sets share one table of actors (dotset_pack). */
+    FIELD_BYTES(4, packed))
 
 /* Anti-entropy: asks for the writes that a dot set lacks. */
 MESSAGE(23, PULL, pull, NO_KEY, EPOCH_SAME,

@@ -9,6 +9,7 @@
 /* Requests one page of the keys of a database, in the order of slot and hash. */
 struct list_query {
     uint8_t database, r;
+    bool regional;         /* R counts only the replicas in this node's region. */
     uint64_t position;     /* The start: slot << 32 | hash. */
     uint64_t position_end; /* Exclusive; 16384 << 32 for all keys. */
     struct bytes after;    /* If not empty, skip the keys of `position` up to this stored key. */
@@ -36,6 +37,12 @@ struct list_result {
     /* Not empty if the first position has more keys than fit in a page (their hashes collide). The
      * result then has keys of that position only, and the next query passes this as `after`. */
     struct bytes after;
+};
+
+/* Requests the number of keys of all databases. */
+struct count_query {
+    uint32_t timeout_ms;
+    bool regional; /* Each partition needs a regional quorum instead of a global one. */
 };
 
 /* The result of DBSIZE, per database: all keys, and keys with a TTL. */

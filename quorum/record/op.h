@@ -46,6 +46,7 @@ struct op {
     enum op_kind kind;
     bool one_round;    /* consistency=quorum: writes do not query, reads do not wait for repair. */
     bool sloppy;       /* A one-round write may count hints on fallbacks toward W. */
+    bool regional;     /* R and W count only the replicas in the region of the client's node. */
     bool keep_expiry;  /* SET ... KEEPTTL: keep the expiry time of the replaced version. */
     bool want_old;     /* SET ... GET, GETEX: the result carries the old value. */
     bool string_only;  /* A write that fails with OUTCOME_WRONG_TYPE if it finds a collection. */

@@ -70,6 +70,19 @@ bool replica_sets_are_valid(const struct replica_sets *sets, unsigned members_co
 /* Return true if `member` is in the `leaving` list. */
 bool replica_sets_is_leaving(const struct replica_sets *sets, uint16_t member);
 
+/* Return true in the joint epoch that follows a forced reconfiguration (ring/forced_reconfig.h), in
+ * which an acknowledged write may remain on only one replica. */
+static inline bool replica_sets_are_recovering(const struct replica_sets *sets)
+{
+    return sets->old.w == 1 && sets->old.r == sets->old.count;
+}
+
+/* Return true if some replica is outside this node's region. */
+static inline bool replica_list_spans_regions(const struct replica_list *list)
+{
+    return ((list->new | list->old) & ~list->local) != 0;
+}
+
 /* Return the number of replicas in a bit mask. */
 static inline unsigned replica_count(uint32_t mask)
 {

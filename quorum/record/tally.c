@@ -1,6 +1,8 @@
 /* quorum/record/tally.c - decides whether a set of replicas is a quorum. */
 #include "quorum/record/tally.h"
 
+#include "base/mutant.h"
+
 struct tally tally_of_count(struct tally tally, unsigned count)
 {
     for (unsigned i = 0; i < 2; i++) {
@@ -15,6 +17,38 @@ struct tally tally_of_majority(struct tally tally)
         tally.needed[i] = (uint8_t)(tally.sets[i] != 0 ? replica_count(tally.sets[i]) / 2 + 1 : 0);
     }
     return tally;
+}
+
+struct tally tally_in_region(struct tally global, uint32_t region, unsigned count)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned size = replica_count(global.sets[i] & region);
+        if (size > 0) {
+            global.sets[i] &= MUTANT(region_counts_any_replica) ? UINT16_MAX : (uint16_t)region;
+            global.needed[i] = (uint8_t)(count == 0 ? size / 2 + 1 : MIN(count, size));
+        }
+    }
+    return global;
+}
+
+struct tally tally_of_regional_read(struct tally global, const struct replica_sets *sets,
+                                    uint32_t region, unsigned count)
+{
+    bool needs_all = replica_sets_are_recovering(sets) && !MUTANT(region_recovers_by_majority);
+
+    return tally_in_region(global, region, needs_all ? REPLICA_SET_MAX : count);
+}
+
+struct tally tally_with_region(struct tally global, uint32_t region)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        unsigned size = replica_count(global.sets[i] & region);
+        if (size > 0 && !MUTANT(region_flush_any_quorum)) {
+            unsigned needed = replica_count(global.sets[i]) - (size - 1) / 2;
+            global.needed[i] = (uint8_t)MAX(global.needed[i], needed);
+        }
+    }
+    return global;
 }
 
 struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare)
@@ -52,10 +86,10 @@ static unsigned sets_needing(struct tally tally, uint32_t chosen, uint32_t bit)
 
 uint32_t tally_choose(struct tally tally, uint32_t chosen, uint32_t candidates, unsigned start)
 {
-    unsigned count = replica_count((uint32_t)tally.sets[0] | tally.sets[1]);
     uint32_t added = 0;
 
-    ASSERT(start < count);
+    ASSERT(tally_members(tally) != 0);
+    unsigned count = 32 - (unsigned)__builtin_clz(tally_members(tally));
     candidates &= ~chosen;
     for (unsigned sets = tally.sets[1] != 0 ? 2 : 1; sets > 0; sets--) {
         for (unsigned i = 0; i < count; i++) {

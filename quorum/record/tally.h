@@ -25,6 +25,12 @@ static inline bool tally_is_met(struct tally tally, uint32_t mask)
            replica_count(mask & tally.sets[1]) >= tally.needed[1];
 }
 
+/* Return the mask of the replicas that count toward the quorum. */
+static inline uint32_t tally_members(struct tally tally)
+{
+    return (uint32_t)tally.sets[0] | tally.sets[1];
+}
+
 /* Return the quorum that is met when both `a` and `b` are. They must have the same sets. */
 static inline struct tally tally_max(struct tally a, struct tally b)
 {
@@ -51,6 +57,16 @@ static inline struct tally tally_of_r_and_w(const struct replica_list *list,
 struct tally tally_of_count(struct tally tally, unsigned count);
 /* Return the quorum of a majority in each set of `tally`. */
 struct tally tally_of_majority(struct tally tally);
+/* Return the regional quorum for the replicas in the mask `region`: `count` of them in each set, or
+ * all if they are fewer, or their majority if `count` is 0. A set that has none of them keeps the
+ * quorum of `global`. Rules 1 and 2 of model/region_model.py. */
+struct tally tally_in_region(struct tally global, uint32_t region, unsigned count);
+/* Return tally_in_region for a read of a partition with these sets. After a forced reconfiguration,
+ * that is all replicas in `region` (rule 7 of model/region_model.py). */
+struct tally tally_of_regional_read(struct tally global, const struct replica_sets *sets,
+                                    uint32_t region, unsigned count);
+/* Return `global`, raised until any replicas that meet it include a majority of `region`. */
+struct tally tally_with_region(struct tally global, uint32_t region);
 /* Count the replicas in `mask`, and up to `spare` fallbacks in place of the others. Return the
  * count of the first set that falls short, or of the last set if the quorum is met. */
 struct tally_count tally_count(struct tally tally, uint32_t mask, unsigned spare);

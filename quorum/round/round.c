@@ -74,6 +74,23 @@ static void set_quorum_sizes(struct round *round, unsigned index, const struct r
     }
 }
 
+/* The coordinator is in another region than the client only while that has no complete replica. */
+static void apply_scope(struct round *round)
+{
+    const struct round_options *options = &round->options;
+    uint32_t region =
+        placement_region_mask(round->rounds->env, options->partition, options->client_member);
+
+    if (options->scope == ROUND_REGIONAL) {
+        round->r = tally_of_regional_read(
+            round->r, &round->rounds->env->replica_sets[options->partition], region, options->r);
+        round->w = tally_in_region(round->w, region, options->w);
+    } else {
+        round->r = tally_with_region(round->r, region);
+        round->w = tally_with_region(round->w, region);
+    }
+}
+
 static void take_placement(struct round *round)
 {
     const struct env *env = round->rounds->env;
@@ -91,6 +108,9 @@ static void take_placement(struct round *round)
         set_quorum_sizes(round, 1, &sets->old);
         round->r.needed[0] = MUTANT(joint_reads_old) ? 0 : round->r.needed[0];
         round->w.needed[0] = MUTANT(joint_writes_old) ? 0 : round->w.needed[0];
+    }
+    if (round->options.scope != ROUND_GLOBAL) {
+        apply_scope(round);
     }
 }
 
@@ -379,7 +399,7 @@ static uint32_t awaited_regions(const struct round *round, uint32_t among)
 static uint32_t ask_more(struct round *round, unsigned extra)
 {
     const struct env *env = round->rounds->env;
-    uint32_t usable = round_ready(round) & ~round->failed;
+    uint32_t usable = round_ready(round) & ~round->failed & tally_members(round->need);
     uint32_t chosen = (round->sent & usable) | round->counted;
     uint32_t local = usable & env->replicas[round->options.partition].local;
     uint32_t slow = snitch_slow_replicas(env, round->options.partition, local);
@@ -389,7 +409,7 @@ static uint32_t ask_more(struct round *round, unsigned extra)
     wanted.needed[0] += (uint8_t)extra;
     wanted.needed[1] += (uint8_t)extra;
     chosen = ask_candidates(round, wanted, chosen, local & ~slow);
-    uint32_t remote = usable & ~local & (wanted.sets[0] | wanted.sets[1]);
+    uint32_t remote = usable & ~local;
     if (remote != 0) {
         slow |= snitch_slow_replicas(env, round->options.partition, remote) |
                 (remote & awaited_regions(round, remote));

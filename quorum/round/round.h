@@ -20,7 +20,7 @@
  *
  * The owner embeds one struct round for as long as it works on the key, and the struct is its entry
  * in the table of requests in flight. A function that "may call back" can free the owner.
- * model/quorum_model.py and model/move_model.py are the specification. */
+ * model/quorum_model.py, model/move_model.py and model/region_model.py are the specification. */
 #pragma once
 
 #include "base/stopwatch.h"
@@ -40,6 +40,13 @@ enum { ROUND_ALL_PARTITIONS = UINT16_MAX };
 
 /* The value of `round_options.r` that stands for every replica. */
 enum { ROUND_ALL_REPLICAS = UINT8_MAX };
+
+/* The replicas that count toward R and W. A write is sent to all replicas in any case. */
+enum round_scope {
+    ROUND_GLOBAL,
+    ROUND_REGIONAL,            /* Those in the region of the client's node. */
+    ROUND_GLOBAL_AND_REGIONAL, /* Enough of all replicas to include a majority of those. */
+};
 
 enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE, ROUND_WRITE_AND_QUERY };
 
@@ -83,6 +90,8 @@ struct round_options {
     uint8_t r, w;      /* 0: the defaults of each replica set. */
     bool may_lower;    /* `r` and `w` apply even if they are below the defaults. */
     bool w_includes_r; /* W is at least R in each replica set, for a write without a query. */
+    enum round_scope scope;
+    uint16_t client_member; /* The node of the client. Only a scope with a region needs it. */
 };
 
 struct round_query {

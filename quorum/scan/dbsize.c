@@ -20,6 +20,7 @@ enum {
 struct count_request {
     struct pending_request pending; /* Each attempt has its own id. */
     struct callback waiter;
+    bool is_regional;
     uint64_t intent_serial;      /* The newest local intent when the request arrived. */
     uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
     bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
@@ -57,19 +58,26 @@ static void finish(struct dbsize *dbsize, struct count_request *request, enum ou
     mem_free(request);
 }
 
-/* Return the mask of the replicas that may count a partition. A count uses one replica, so those
- * that are catching up after log truncation qualify only if no other does. */
-static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partition)
+static uint32_t prefer(uint32_t among, uint32_t better)
 {
+    return (among & better) != 0 ? among & better : among;
+}
+
+/* Return the mask of the replicas that may count a partition. A count uses one replica, so those
+ * that are catching up after log truncation qualify only if no other in its scope does. */
+static uint32_t counting_replicas(const struct dbsize *dbsize, uint16_t partition, bool is_regional)
+{
+    const struct replica_list *replicas = &dbsize->env->replicas[partition];
     uint32_t ready = 0, current = 0;
 
-    for (unsigned i = 0; i < dbsize->env->replicas[partition].count; i++) {
+    for (unsigned i = 0; i < replicas->count; i++) {
         if (!replica_is_joining(dbsize->env, partition, i)) {
             ready |= (uint32_t)replica_is_ready(dbsize->vnodes, partition, i) << i;
             current |= (uint32_t)replica_is_current(dbsize->vnodes, partition, i) << i;
         }
     }
-    return current != 0 ? current : ready;
+    return prefer(prefer(is_regional ? prefer(ready, replicas->local) : ready, current),
+                  replicas->local);
 }
 
 /* Start an attempt. The request ends at once if a partition has no quorum, or if all are local. */
@@ -86,9 +94,13 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     memset(request->awaited, 0, members * sizeof(request->awaited[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
-        if (!vnode_has_quorum(dbsize->vnodes, (uint16_t)p) ||
-            snitch_choose(env, (uint16_t)p, counting_replicas(dbsize, (uint16_t)p), 1, &target) !=
-                1) {
+        bool has_quorum = request->is_regional
+                              ? vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p)
+                              : vnode_has_quorum(dbsize->vnodes, (uint16_t)p);
+        if (!has_quorum ||
+            snitch_choose(env, (uint16_t)p,
+                          counting_replicas(dbsize, (uint16_t)p, request->is_regional), 1,
+                          &target) != 1) {
             reachable = false;
         } else if (target == env->options.self) {
             add_partition(dbsize, &request->result, (uint16_t)p);
@@ -123,12 +135,13 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
 
 /* -- The replica's side. */
 
-/* Return true if this node is an up-to-date replica of the partition. */
+/* Return true if this node is an up-to-date replica of the partition, for its region. */
 static bool can_count(const struct dbsize *dbsize, uint16_t partition)
 {
     int self = dbsize->env->replicas[partition].self;
 
-    return self >= 0 && (counting_replicas(dbsize, partition) >> self & 1) != 0;
+    return self >= 0 &&
+           (counting_replicas(dbsize, partition, true /* is_regional */) >> self & 1) != 0;
 }
 
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message)
@@ -221,16 +234,17 @@ static const struct pending_kind COUNT = {
     .on_member = on_member,
 };
 
-void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, struct callback waiter)
+void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callback waiter)
 {
     struct env *env = dbsize->env;
     struct count_request *request = mem_alloc_zero(1, sizeof(*request));
 
     request->waiter = waiter;
+    request->is_regional = query.regional;
     request->intent_serial = dbsize->intents->serial;
-    request->intent_deadline_ns = env->now.ns + (uint64_t)(timeout_ms / 2) * 1000000;
+    request->intent_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * 1000000;
     pending_add(env, &request->pending, &COUNT, dbsize,
-                env->now.ns + (uint64_t)timeout_ms * 1000000);
+                env->now.ns + (uint64_t)query.timeout_ms * 1000000);
     start_attempt(dbsize, request);
 }
 

@@ -8,6 +8,7 @@
 
 #include "base/base.h"
 #include "base/callback.h"
+#include "quorum/record/multikey_op.h"
 
 struct env;
 struct intent_index;
@@ -34,4 +35,4 @@ bool dbsize_is_idle(const struct dbsize *dbsize);
 void dbsize_on_request(struct dbsize *dbsize, uint16_t from, const struct message *message);
 /* Start a count. `waiter` receives a struct count_result, possibly before this function returns.
  * The outcome is OUTCOME_NO_QUORUM on a timeout, or if a partition has no quorum. */
-void dbsize_start(struct dbsize *dbsize, uint32_t timeout_ms, struct callback waiter);
+void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callback waiter);

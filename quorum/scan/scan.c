@@ -122,6 +122,21 @@ static unsigned read_quorum(const struct replica_set *set, unsigned r)
     return r == 0 ? set->r : MIN(r, (unsigned)set->count);
 }
 
+/* Return the replicas that must list a partition for `query`. */
+static struct tally quorum_of(const struct env *env, const struct list_query *query,
+                              uint16_t partition)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    const struct replica_sets *sets = &env->replica_sets[partition];
+    unsigned r = query->regional ? 0 : query->r;
+    const struct tally global = {
+        {replicas->new, replicas->old},
+        {(uint8_t)read_quorum(&sets->new, r), (uint8_t)read_quorum(&sets->old, r)}};
+
+    return query->regional ? tally_of_regional_read(global, sets, replicas->local, query->r)
+                           : global;
+}
+
 /* Return true if `member` has refused the partition, or was too slow. */
 static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16_t member)
 {
@@ -169,10 +184,9 @@ static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, 
 {
     struct env *env = scans->env;
     const struct replica_list *replicas = &env->replicas[partition];
-    const struct replica_sets *sets = &env->replica_sets[partition];
-    unsigned r_new = read_quorum(&sets->new, part->request->query.r),
-             r_old = read_quorum(&sets->old, part->request->query.r);
-    uint32_t usable = 0, old = replicas->old, new = replicas->new;
+    struct tally need = quorum_of(env, &part->request->query, partition);
+    unsigned r_new = need.needed[0], r_old = need.needed[1];
+    uint32_t usable = 0, old = need.sets[1], new = need.sets[0];
 
     ASSERT(partition < env->options.partitions_count);
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -182,7 +196,7 @@ static unsigned choose_targets(struct key_scans *scans, struct scan_part *part, 
     }
     part->joining = 0;
     if (old == 0) {
-        part->targets_count = choose_members(env, partition, usable, r_new, part->targets);
+        part->targets_count = choose_members(env, partition, usable & new, r_new, part->targets);
         return r_new - part->targets_count;
     }
     unsigned both =
@@ -203,9 +217,7 @@ static bool targets_cover(const struct key_scans *scans, const struct scan_part 
                           uint16_t partition)
 {
     const struct env *env = scans->env;
-    const struct replica_list *replicas = &env->replicas[partition];
-    const struct replica_sets *sets = &env->replica_sets[partition];
-    unsigned old = 0, new = 0;
+    uint32_t targets = 0;
 
     ASSERT(part->targets_count > 0);
     for (unsigned i = 0; i < part->targets_count; i++) {
@@ -214,11 +226,9 @@ static bool targets_cover(const struct key_scans *scans, const struct scan_part 
             replica_is_joining(env, partition, (unsigned)replica) != (part->joining >> i & 1)) {
             return false;
         }
-        old += replicas->old >> replica & 1;
-        new += replicas->new >> replica & 1;
+        targets |= 1U << replica;
     }
-    return old >= read_quorum(&sets->old, part->request->query.r) &&
-           new >= read_quorum(&sets->new, part->request->query.r);
+    return tally_is_met(quorum_of(env, &part->request->query, partition), targets);
 }
 
 /* -- Requests and their parts. */
@@ -595,6 +605,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         struct op op = {
             .kind = OP_GET,
             .key = key_encode(&env->step, request->query.database, candidate->user),
+            .regional = request->query.regional,
             .r = request->query.r,
             .timeout_ms = (uint32_t)MAX(left_ms, 1U),
         };

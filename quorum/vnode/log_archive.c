@@ -384,6 +384,17 @@ static void blocks_write(struct vnodes *vnodes, uint16_t index, size_t size, str
     buf_release(&block);
 }
 
+uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index)
+{
+    const struct partition_archive *archive = vnodes->archive.partitions[index];
+    uint64_t count = 0;
+
+    for (unsigned i = 0; archive != NULL && i < archive->runs_count; i++) {
+        count += archive->runs[i].entries;
+    }
+    return count;
+}
+
 void log_archive_add(struct vnodes *vnodes, uint16_t index)
 {
     struct vnode *vnode = &vnodes->partitions[index];

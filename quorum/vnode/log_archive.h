@@ -51,6 +51,9 @@ uint64_t log_tail_bytes_max(const struct vnodes *vnodes);
 /* Return the limit in bytes of the archive, which is small while the disk is nearly full. */
 uint64_t log_archive_bytes_max(const struct vnodes *vnodes);
 
+/* Return the number of a partition's entries in the archive. */
+uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index);
+
 /* Move the entries of a partition's tail into the archive, in the open batch. The caller
  * must checkpoint the dot set in the same batch. Nothing happens while the previous change of the
  * partition's archive is not durable. */

@@ -72,7 +72,7 @@ void readiness_update(struct readiness *readiness, uint16_t index)
         }
         covers_all = covers_all && (state->covered >> i & 1) != 0;
     }
-    state->behind = !covers_all || !vnode_has_quorum(readiness->vnodes, index);
+    state->behind = !covers_all || !vnode_is_served(readiness->vnodes, index);
 }
 
 void readiness_on_live(struct readiness *readiness, uint16_t member)

@@ -84,7 +84,8 @@ static bool has_writes_of(const struct vnodes *vnodes, uint16_t partition, unsig
     const struct env *env = vnodes->env;
     const struct vnode *vnode = &vnodes->partitions[partition];
     const struct member *member = &env->members[env->replicas[partition].members[replica]];
-    uint64_t steady_ns = STEADY_ROUNDS * (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
+    unsigned rounds = STEADY_ROUNDS + (member->is_remote ? VNODE_REMOTE_REPORT_ROUNDS : 0);
+    uint64_t steady_ns = rounds * (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
 
     if (!replica_is_ready(vnodes, partition, replica) || !vnode->report_valid[replica]) {
         return false;

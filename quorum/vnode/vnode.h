@@ -14,6 +14,9 @@
 
 enum { VNODE_REPLICAS_MAX = 14 }; /* The old and the new replicas of a joint epoch. */
 
+/* A dot set that keeps changing is reported to another region once in this many rounds. */
+enum { VNODE_REMOTE_REPORT_ROUNDS = 5 };
+
 /* The part of a partition transfer that reads and writes must take into account. */
 struct transfer_progress {
     enum transfer_reason reason;

@@ -498,7 +498,7 @@ bool vnodes_lost_data(const struct vnodes *vnodes)
     return vnodes->lost_data_count > 0;
 }
 
-static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
+static uint32_t ready_replicas(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
 {
     const struct env *env = vnodes->env;
     const struct replica_list *list = &env->replicas[partition];
@@ -510,7 +510,34 @@ static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool wit
                            (with_suspects && env->members[list->members[i]].silent))
                 << i;
     }
-    return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), mask);
+    return mask;
+}
+
+static struct tally default_quorum(const struct env *env, uint16_t partition)
+{
+    return tally_of_r_and_w(&env->replicas[partition], &env->replica_sets[partition]);
+}
+
+static bool has_quorum(const struct vnodes *vnodes, uint16_t partition, bool with_suspects)
+{
+    return tally_is_met(default_quorum(vnodes->env, partition),
+                        ready_replicas(vnodes, partition, with_suspects));
+}
+
+bool vnode_has_regional_quorum(const struct vnodes *vnodes, uint16_t partition)
+{
+    const struct env *env = vnodes->env;
+
+    return tally_is_met(
+        tally_in_region(default_quorum(env, partition), env->replicas[partition].local, 0),
+        ready_replicas(vnodes, partition, false /* with_suspects */));
+}
+
+bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition)
+{
+    return vnode_has_quorum(vnodes, partition) ||
+           (vnode_has_regional_quorum(vnodes, partition) &&
+            options_any_regional(vnodes->env->config) && !MUTANT(region_ready_needs_global));
 }
 
 bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition)

@@ -151,6 +151,10 @@ enum transfer_reason vnode_transfer_reason(const struct vnodes *vnodes, uint16_t
 bool vnode_has_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if all replicas are ready, the old and the new ones. */
 bool vnode_has_all_replicas(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if enough replicas are ready for the regional requests of this node's clients. */
+bool vnode_has_regional_quorum(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if some database has the quorum of its scope, global or regional. */
+bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition);
 /* As vnode_has_quorum, but suspect replicas count too. */
 bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition);
 /* Return true if the replica with this index is live and, as far as known, counts toward quorums.

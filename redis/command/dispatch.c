@@ -324,7 +324,8 @@ static enum session_block wait_reason(struct invocation *in)
         !pubsub_may_publish(session, published_size)) {
         return BLOCK_PEERS;
     }
-    if (command_accesses_data(in->command) && !admission_try(session)) {
+    if (command_accesses_data(in->command) &&
+        !admission_try(session, consistency_is_regional(session, &in->consistency))) {
         return BLOCK_ADMISSION;
     }
     return BLOCK_NONE;

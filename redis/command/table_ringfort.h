@@ -41,16 +41,17 @@
      "", PATH_HANDLER, NULL, 0},
     {"rf.consistency|get", 2, EXCLUSIVE, "noscript loading stale fast", "fast connection", 0, 0, 0,
      NULL, "", "0.1.0", "module",
-     "Returns N, R, W, the consistency level and whether the quorum is sloppy.",
+     "Returns N, R, W, the consistency level, whether the quorum is sloppy, and its scope.",
      "", PATH_HANDLER, run_rf_consistency_get, 0},
     {"rf.consistency|help", 2, 0, "loading stale", "slow", 0, 0, 0, NULL, "", "0.1.0", "module",
      "Lists the subcommands.",
      "", PATH_HANDLER, run_help, 0},
     {"rf.consistency|set", -3, EXCLUSIVE, "noscript loading stale fast", "fast connection", 0, 0, 0,
      NULL, "", "0.1.0", "module",
-     "Sets R, W or the consistency level. An R or W below the database's implies QUORUM. SLOPPY "
-     "is QUORUM with fallback nodes. DEFAULT restores the database's options.",
-     "[R=r:integer] [W=w:integer] [consistency<=linearizable:LINEARIZABLE|=quorum:QUORUM|"
+     "Sets R, W, the scope or the consistency level. An R or W below the database's implies "
+     "QUORUM. SLOPPY is QUORUM with fallback nodes. DEFAULT restores the database's options.",
+     "[R=r:integer] [W=w:integer] [SCOPE=scope<=region:REGION|=global:GLOBAL>] "
+     "[consistency<=linearizable:LINEARIZABLE|=quorum:QUORUM|"
      "=sloppy:SLOPPY|=default:DEFAULT>]", PATH_HANDLER, run_rf_consistency_set, 0},
     {"rf.del", -2, DELETE, "write", "keyspace write slow", 1, 1, 1, "RW delete", "", "0.1.0",
      "module",
@@ -168,10 +169,11 @@
      "Reports whether all replicas of a slot range hold the same data.",
      "[first-slot:integer] [last-slot:integer]", PATH_HANDLER, run_rf_verify, 0},
     {"rf.with", -2, COMMAND_WITH, "movablekeys", "slow", 0, 0, 0, NULL, "", "0.1.0", "module",
-     "Runs one command with its own R, W, consistency level, timeout or idempotency token, or "
-     "traces it.",
+     "Runs one command with its own R, W, consistency level, scope, timeout or idempotency token, "
+     "or traces it.",
      "[R=r:integer] [W=w:integer] [CONSISTENCY=consistency<=linearizable:LINEARIZABLE|"
-     "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] [TIMEOUT=milliseconds:integer] "
+     "=quorum:QUORUM>] [SLOPPY=sloppy<=yes:YES|=no:NO>] "
+     "[SCOPE=scope<=region:REGION|=global:GLOBAL>] [TIMEOUT=milliseconds:integer] "
      "[TOKEN=id:string] [trace(=trace:TRACE [=json:JSON])] [TRACEPARENT=traceparent:string] "
      "command:string arg:string...", PATH_HANDLER, NULL, 0},
     {"rf.xrestore", -6, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",

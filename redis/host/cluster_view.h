@@ -59,6 +59,8 @@ struct view_member {
     bool waits_for_pong; /* Nothing was received since the last PING. */
     bool has_pong;       /* Something was received at least once, so pong_ms_ago is valid. */
     uint64_t ping_ms_ago, pong_ms_ago;
+    uint64_t bytes_sent,
+        report_bytes_sent; /* To the member: in all, and in anti-entropy reports. */
     int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
     bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
 };
@@ -122,6 +124,9 @@ struct cluster_view {
     unsigned partitions_behind;    /* Local partitions that are catching up. */
     const char *map;      /* One VIEW_* character per partition of the cluster, NUL-terminated. */
     unsigned lost;        /* Partitions of the cluster that have no quorum. */
+    unsigned unserved;    /* Those of them that have no regional quorum in use either. */
+    bool is_regional;     /* Some database uses regional quorums. */
+    unsigned local_n;     /* The most replicas that any partition has in this node's region. */
     uint32_t copies_left; /* Partition replicas that handoff has yet to create. */
     uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
     uint64_t peer_writes_dropped, peer_publishes_dropped;

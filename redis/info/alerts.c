@@ -416,5 +416,6 @@ const char *alerts_why_no_traffic(struct clients *clients)
     if (!view->ready || !view->has_caught_up) {
         return alerts_why_not_ready(clients);
     }
-    return view->lost > 0 && view->lost == strlen(view->map) ? "no partition has a quorum" : NULL;
+    return view->unserved > 0 && view->unserved == strlen(view->map) ? "no partition has a quorum"
+                                                                     : NULL;
 }

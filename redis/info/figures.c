@@ -73,6 +73,46 @@ static void take_partitions(struct clients *clients, struct figures *figures)
     }
 }
 
+static const char *region_name(struct clients *clients, const char *rack)
+{
+    struct bytes name = region_of(rack);
+
+    return arena_printf(&clients->arena, "%.*s", (int)name.size, name.data);
+}
+
+static void take_regions(struct clients *clients, struct figures *figures)
+{
+    const struct cluster_view *view = figures->view;
+    const struct quorum *quorum = clients_quorum(clients);
+    struct region_figures *regions =
+        ARENA_ARRAY(&clients->arena, struct region_figures, view->members_count);
+
+    figures->regions = regions;
+    for (uint16_t i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        struct region_figures *region = regions, *end = regions + figures->regions_count;
+        if (member->status == MEMBER_GONE) {
+            continue;
+        }
+        while (region < end && !bytes_equal(bytes_of(region->name), region_of(member->rack))) {
+            region++;
+        }
+        if (region == end) {
+            struct unconfirmed lag =
+                quorum != NULL ? quorum_region_lag(quorum, i) : (struct unconfirmed){0};
+            *region = (struct region_figures){.name = region_name(clients, member->rack),
+                                              .lag_writes = lag.writes,
+                                              .lag_ms = lag.age_ms};
+            figures->regions_count++;
+        }
+        region->is_own = region->is_own || member->self;
+        region->members++;
+        region->members_live += member->live;
+        region->bytes_sent += member->bytes_sent;
+        region->report_bytes_sent += member->report_bytes_sent;
+    }
+}
+
 static void take_samples(struct clients *clients, struct figures *figures)
 {
     static const struct view_member NO_MEMBER = {.name = ""};
@@ -100,6 +140,7 @@ const struct figures *figures_take(struct clients *clients)
     clients->io.quorum_stats(clients->io.context, &figures->quorum);
     take_samples(clients, figures);
     take_partitions(clients, figures);
+    take_regions(clients, figures);
     return figures;
 }
 

@@ -265,6 +265,24 @@
         "Members that respond to this node, including itself.") \
     PER_MEMBER(member, SOURCE_MEMBER_STATE, RINGFORT, \
         "One field per member: its name, its state and the time in that state.") \
+    SAMPLED(region, region_name(clients, self->rack), TEXT, RINGFORT, NULL, \
+        "The region of this node.") \
+    PER_MEMBER(region, SOURCE_REGION_MEMBERS, RINGFORT, \
+        "One field per region: its name, its members, those that are live, the writes that it " \
+        "has yet to confirm and their age, and the bytes sent to it in all and in reports.") \
+    VARYING(members, SOURCE_REGION_MEMBERS, GAUGE, "ringfort_region_members", "region", \
+        "Members in the region.") \
+    VARYING(live, SOURCE_REGION_LIVE, GAUGE, "ringfort_region_members_live", "region", \
+        "Members in the region that respond to this node.") \
+    VARYING(lag_writes, SOURCE_REGION_LAG_WRITES, GAUGE, "ringfort_region_lag_writes", "region", \
+        "Writes in this node's partitions that the region has yet to confirm. Recent writes " \
+        "count until its next report.") \
+    VARYING(lag_ms, SOURCE_REGION_LAG_AGE, GAUGE, "ringfort_region_lag_seconds", "region", \
+        "Upper bound of the age of the oldest write that the region has yet to confirm.") \
+    VARYING(sent, SOURCE_REGION_BYTES, COUNTER, "ringfort_region_sent_bytes_total", "region", \
+        "Bytes sent to the members in the region.") \
+    VARYING(reports, SOURCE_REGION_REPORTS, COUNTER, "ringfort_region_report_bytes_total", \
+        "region", "Bytes of version vector reports sent to the members in the region.") \
     SAMPLED(can_change, view->can_agree, GAUGE, NONE, "ringfort_membership_can_change", \
         "1 if enough members can vote on a membership change.") \
     SAMPLED(configuration, view->configuration, GAUGE, RINGFORT, "ringfort_configuration_number", \
@@ -328,12 +346,23 @@
 #define FIGURE_TYPE_TEXT const char *
 #define FIGURE_FIELD(name, value, type, ...) FIGURE_TYPE_##type name;
 
+/* One region that has members, as this node sees it. */
+struct region_figures {
+    const char *name;
+    bool is_own;
+    uint64_t members, members_live;
+    uint64_t lag_writes, lag_ms; /* See quorum/anti_entropy/region_lag.h. */
+    uint64_t bytes_sent, report_bytes_sent;
+};
+
 struct figures {
     NODE_METRICS(FIGURE_FIELD, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP, METRIC_SKIP)
     const struct cluster_view *view;
     const struct alert *alert_list;
     const struct partition_state *partition_states; /* cluster_partitions entries. */
     uint64_t cluster_partitions, partitions_under_replicated, partitions_unavailable;
+    const struct region_figures *regions; /* In the order of their first members. */
+    unsigned regions_count;
     struct clients_stats clients;
     struct reply_errors errors;
     struct quorum_stats quorum;

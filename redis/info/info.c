@@ -88,9 +88,24 @@ static void put_members(const struct metric *metric, const struct cluster_view *
     }
 }
 
+static void put_regions(const struct figures *figures, struct buf *out)
+{
+    for (unsigned i = 0; i < figures->regions_count; i++) {
+        const struct region_figures *region = &figures->regions[i];
+        buf_printf(out,
+                   "region%u:name=%s,members=%llu,live=%llu,lag_writes=%llu,lag_ms=%llu,"
+                   "bytes_sent=%llu,report_bytes_sent=%llu\r\n",
+                   i, region->name, (ull)region->members, (ull)region->members_live,
+                   (ull)region->lag_writes, (ull)region->lag_ms, (ull)region->bytes_sent,
+                   (ull)region->report_bytes_sent);
+    }
+}
+
 static void put_field(const struct metric *metric, const struct figures *figures, struct buf *out)
 {
-    if (metric->source != SOURCE_FIGURE) {
+    if (metric->source == SOURCE_REGION_MEMBERS) {
+        put_regions(figures, out);
+    } else if (metric->source != SOURCE_FIGURE) {
         put_members(metric, figures->view, out);
     } else if (metric->type == METRIC_TEXT) {
         const char *const *text = metric_figure(metric, figures);

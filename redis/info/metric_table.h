@@ -28,6 +28,12 @@ enum metric_source {
     SOURCE_MEMBER_GOSSIP,
     SOURCE_MEMBER_CLOCK,
     SOURCE_MEMBER_PING,
+    SOURCE_REGION_MEMBERS,
+    SOURCE_REGION_LIVE,
+    SOURCE_REGION_LAG_WRITES,
+    SOURCE_REGION_LAG_AGE,
+    SOURCE_REGION_BYTES,
+    SOURCE_REGION_REPORTS,
 };
 
 /* One row. quorum/env/counters.h describes the columns. */

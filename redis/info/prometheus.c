@@ -222,6 +222,23 @@ static void put_members(const struct writer *writer)
     }
 }
 
+static void put_regions(const struct writer *writer)
+{
+    for (unsigned i = 0; i < writer->figures->regions_count; i++) {
+        const struct region_figures *region = &writer->figures->regions[i];
+        const uint64_t figures[] = {
+            [SOURCE_REGION_MEMBERS] = region->members,
+            [SOURCE_REGION_LIVE] = region->members_live,
+            [SOURCE_REGION_LAG_WRITES] = region->lag_writes,
+            [SOURCE_REGION_LAG_AGE] = region->lag_ms,
+            [SOURCE_REGION_BYTES] = region->bytes_sent,
+            [SOURCE_REGION_REPORTS] = region->report_bytes_sent,
+        };
+        put_sample(writer, (struct label_values){.first = region->name},
+                   figures[writer->metric->source]);
+    }
+}
+
 void prometheus_put(struct clients *clients, struct buf *out)
 {
     static void (*const SOURCES[])(const struct writer *) = {
@@ -240,6 +257,12 @@ void prometheus_put(struct clients *clients, struct buf *out)
         [SOURCE_MEMBER_GOSSIP] = put_members,
         [SOURCE_MEMBER_CLOCK] = put_members,
         [SOURCE_MEMBER_PING] = put_members,
+        [SOURCE_REGION_MEMBERS] = put_regions,
+        [SOURCE_REGION_LIVE] = put_regions,
+        [SOURCE_REGION_LAG_WRITES] = put_regions,
+        [SOURCE_REGION_LAG_AGE] = put_regions,
+        [SOURCE_REGION_BYTES] = put_regions,
+        [SOURCE_REGION_REPORTS] = put_regions,
     };
     struct writer writer = {.clients = clients, .figures = figures_take(clients), .out = out};
 

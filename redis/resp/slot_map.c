@@ -63,7 +63,9 @@ int slot_map_unreachable_primary(const struct cluster_view *view, unsigned slot)
     unsigned count = 0;
     int first = -1;
 
+    /* A client of a regional database would miss its own writes in another region. */
     if (place == NULL || view->lost == 0 ||
+        (view->is_regional && view->local_n > 0 && view->local_n < view->n) ||
         view->map[slot_partition((uint16_t)slot, place->partitions_count)] != VIEW_LOST) {
         return -1;
     }
@@ -115,7 +117,7 @@ bool slot_map_is_local(const struct cluster_view *view, uint32_t partition)
 
 bool slot_map_reply_if_down(struct reply *reply, const struct cluster_view *view)
 {
-    bool is_down = view->place != NULL && view->lost == view->place->partitions_count;
+    bool is_down = view->place != NULL && view->unserved == view->place->partitions_count;
 
     for (unsigned i = 0; i < view->members_count && is_down; i++) {
         is_down = view->members[i].self || view->members[i].cluster_port == 0;

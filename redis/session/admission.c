@@ -9,11 +9,13 @@ enum {
     RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
 };
 
-enum admission_queue { QUEUE_SINGLE, QUEUE_PIPELINED, QUEUE_LARGE, QUEUES_COUNT };
+/* Regional requests have a second set of these queues, from index QUEUE_KINDS on. */
+enum admission_queue { QUEUE_SINGLE, QUEUE_PIPELINED, QUEUE_LARGE, QUEUE_KINDS };
+enum { QUEUES_COUNT = 2 * QUEUE_KINDS };
 
 struct admission {
     struct list queues[QUEUES_COUNT];
-    enum admission_queue last_served;
+    unsigned last_served;
     uint32_t queued_count;
     uint32_t window;
     uint32_t fast_results; /* Since the last step. */
@@ -52,22 +54,23 @@ void admission_detach(struct session *session)
 
 /* ---- Queues ---- */
 
-static bool window_is_open(const struct clients *clients, bool large)
+static bool window_is_open(const struct clients *clients, bool is_regional, bool large)
 {
-    uint32_t used = large ? inflight_weight(clients) : inflight_running(clients);
+    struct inflight_load load = inflight_load(clients, is_regional);
 
-    return used < clients->admission->window + admission_stalled_count(clients);
+    return (large ? load.weight : load.running) <
+           clients->admission->window + admission_stalled_count(clients);
 }
 
-static bool has_competitors(const struct admission *admission, bool large)
+static bool has_competitors(const struct admission *admission, bool is_regional, bool large)
 {
-    const struct list *queues = admission->queues;
+    const struct list *queues = &admission->queues[is_regional ? QUEUE_KINDS : 0];
 
     return large ? !list_empty(&queues[QUEUE_LARGE])
                  : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
 }
 
-bool admission_try(struct session *session)
+bool admission_try(struct session *session, bool is_regional)
 {
     struct admission *admission = session->clients->admission;
     bool large = inflight_weight_of(session->input.request_size) > 1;
@@ -75,30 +78,34 @@ bool admission_try(struct session *session)
     if (!list_empty(&session->admission.link)) {
         return false; /* New input made a queued session parse its request again. */
     }
-    if ((session->admission.granted || !has_competitors(admission, large)) &&
-        window_is_open(session->clients, large)) {
+    if ((session->admission.granted || !has_competitors(admission, is_regional, large)) &&
+        window_is_open(session->clients, is_regional, large)) {
         session->admission.granted = false;
         return true;
     }
     enum admission_queue queue = large                     ? QUEUE_LARGE
                                  : session->input.has_more ? QUEUE_PIPELINED
                                                            : QUEUE_SINGLE;
-    list_push_back(&admission->queues[queue], &session->admission.link);
+    list_push_back(&admission->queues[(is_regional ? QUEUE_KINDS : 0) + queue],
+                   &session->admission.link);
     admission->queued_count++;
     return false;
 }
 
-static bool can_serve(const struct clients *clients, enum admission_queue queue)
+static bool can_serve(const struct clients *clients, unsigned queue)
 {
     return !list_empty(&clients->admission->queues[queue]) &&
-           window_is_open(clients, queue == QUEUE_LARGE);
+           window_is_open(clients, queue >= QUEUE_KINDS, queue % QUEUE_KINDS == QUEUE_LARGE);
 }
 
 bool admission_has_next(const struct clients *clients)
 {
-    return clients->admission->queued_count > 0 &&
-           (can_serve(clients, QUEUE_SINGLE) || can_serve(clients, QUEUE_PIPELINED) ||
-            can_serve(clients, QUEUE_LARGE));
+    for (unsigned i = 0; i < QUEUES_COUNT && clients->admission->queued_count > 0; i++) {
+        if (can_serve(clients, i)) {
+            return true;
+        }
+    }
+    return false;
 }
 
 struct session *admission_next(struct clients *clients)
@@ -133,7 +140,8 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
             admission->halved_ns = clients->now.ns;
         }
     } else if (elapsed_ms < timeout_ms / 2 && ++admission->fast_results >= RESULTS_PER_STEP) {
-        bool unused = inflight_weight(clients) < admission->window / 2;
+        bool unused = MAX(inflight_load(clients, false).weight,
+                          inflight_load(clients, true).weight) < admission->window / 2;
         if (admission->queued_count > 0 || admission->fanout_waits) {
             admission->window = MIN(admission->window + 1, window_max);
         } else if (unused && admission->window > WINDOW_INITIAL) {
@@ -152,11 +160,13 @@ void admission_on_options_changed(struct clients *clients)
     admission->window = MIN(window, clients->options->admitted_requests_max);
 }
 
-bool admission_has_spare(struct clients *clients)
+bool admission_has_spare(struct clients *clients, bool is_regional)
 {
     struct admission *admission = clients->admission;
-    bool spare = admission->queued_count == 0 &&
-                 inflight_weight(clients) < admission->window - admission->window / 4;
+    bool spare =
+        !has_competitors(admission, is_regional, false) &&
+        !has_competitors(admission, is_regional, true) &&
+        inflight_load(clients, is_regional).weight < admission->window - admission->window / 4;
 
     admission->fanout_waits = admission->fanout_waits || !spare;
     return spare;

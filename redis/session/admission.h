@@ -9,6 +9,9 @@
  * queues, served round-robin, so that light clients do not wait behind heavy ones. Large requests
  * are admitted by weight (inflight.h) instead of by number.
  *
+ * Regional requests have their own queues, and a window of the same size to themselves. They would
+ * otherwise queue behind requests that wait for another region.
+ *
  * The window adapts like TCP's congestion window (RFC 5681). It halves when an operation times out,
  * and grows up to admitted-requests-max while sessions wait and operations take less than half the
  * timeout. Latency alone is not a signal, because replicas may be far away. An unused window decays
@@ -37,7 +40,7 @@ void admission_detach(struct session *session);
 
 /* Return true if the session's current request may start. Otherwise queue the session and return
  * false. */
-bool admission_try(struct session *session);
+bool admission_try(struct session *session, bool is_regional);
 /* Return true if a queued session can be admitted now. */
 bool admission_has_next(const struct clients *clients);
 /* Dequeue and return the next session to admit, or NULL. The caller must run that session. */
@@ -49,7 +52,7 @@ void admission_on_options_changed(struct clients *clients);
 
 /* Return true if no session is queued and a quarter of the window is free, so that a multi-key
  * command may start extra operations. A false result counts as demand for a larger window. */
-bool admission_has_spare(struct clients *clients);
+bool admission_has_spare(struct clients *clients, bool is_regional);
 /* Return the number of operations that only wait for suspect replicas. These operations use no
  * resources, and do not count against the window. */
 uint32_t admission_stalled_count(const struct clients *clients);

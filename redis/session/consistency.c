@@ -22,6 +22,81 @@ static bool check_quorum_size(struct reply *reply, const char *name, int64_t val
     return true;
 }
 
+static enum requested_mode mode_of(const struct session *session,
+                                   const struct consistency_request *request)
+{
+    return request->mode != REQUESTED_DEFAULT ? request->mode : session->consistency.mode;
+}
+
+static enum consistency database_mode_of(const struct session *session)
+{
+    const struct options *node = session->clients->options;
+    const struct options_database *database = &node->databases[session->database];
+
+    return database->consistency_set ? database->consistency : node->consistency;
+}
+
+bool consistency_is_regional(const struct session *session,
+                             const struct consistency_request *request)
+{
+    if (database_mode_of(session) != CONSISTENCY_QUORUM ||
+        mode_of(session, request) == REQUESTED_LINEARIZABLE) {
+        return false;
+    }
+    uint32_t scope = first_set(request->scope, session->consistency.scope);
+    return scope == DATABASE_SCOPE_DEFAULT
+               ? options_database_regional(session->clients->options, session->database)
+               : scope == DATABASE_SCOPE_REGION;
+}
+
+unsigned consistency_quorum_size(const struct cluster_view *view,
+                                 const struct consistency_options *options, unsigned size)
+{
+    if (!options->regional) {
+        return size;
+    }
+    if (view->local_n == 0) {
+        return MAX(size, MAX(view->r, view->w));
+    }
+    return size == 0 ? view->local_n / 2 + 1 : MIN(size, view->local_n);
+}
+
+/* Apply the scope to `options`, which are otherwise complete. The R and W of a database or session
+ * serve regions of any size, and are reduced to fit. Those of a request must be attainable. */
+static bool resolve_scope(const struct session *session, const struct consistency_request *request,
+                          struct consistency_options *options, struct reply *reply)
+{
+    const struct options_database *database =
+        &session->clients->options->databases[session->database];
+    unsigned asked = MAX(request->r, request->w);
+
+    options->regional = consistency_is_regional(session, request);
+    if (!options->regional && request->scope == DATABASE_SCOPE_REGION) {
+        reply_error(reply, "ERR SCOPE region needs a quorum database and CONSISTENCY quorum: the "
+                           "quorums of two regions do not overlap");
+        return false;
+    }
+    if (!options->regional) {
+        return true;
+    }
+    if (options->sloppy) {
+        reply_error(reply, "ERR a sloppy quorum needs SCOPE global: the next read may miss a write "
+                           "that fallback nodes acknowledged");
+        return false;
+    }
+    unsigned local_n = asked > 0 ? clients_view(session->clients)->local_n : 0;
+    if (local_n > 0 && asked > local_n) {
+        reply_error_printf(reply,
+                           "ERR R and W must be from 1 to %u (the replicas in this region), not "
+                           "%u; use SCOPE global to count other regions",
+                           local_n, asked);
+        return false;
+    }
+    options->r = (uint8_t)first_set(request->r, first_set(session->consistency.r, database->r));
+    options->w = (uint8_t)first_set(request->w, first_set(session->consistency.w, database->w));
+    return true;
+}
+
 bool consistency_resolve(const struct session *session, const struct consistency_request *request,
                          struct consistency_options *options, struct reply *reply)
 {
@@ -32,10 +107,9 @@ bool consistency_resolve(const struct session *session, const struct consistency
     unsigned database_w = first_set(database->w, node->w);
     unsigned r = first_set(request->r, first_set(saved->r, database_r));
     unsigned w = first_set(request->w, first_set(saved->w, database_w));
-    enum requested_mode mode = request->mode != REQUESTED_DEFAULT ? request->mode : saved->mode;
+    enum requested_mode mode = mode_of(session, request);
     enum sloppy_option sloppy = request->sloppy != SLOPPY_DEFAULT ? request->sloppy : saved->sloppy;
-    enum consistency database_mode =
-        database->consistency_set ? database->consistency : node->consistency;
+    enum consistency database_mode = database_mode_of(session);
     bool lowered = r < database_r || w < database_w;
 
     if ((r > node->n && !check_quorum_size(reply, "R", r, node->n)) ||
@@ -72,7 +146,8 @@ bool consistency_resolve(const struct session *session, const struct consistency
         .timeout_ms =
             first_set(request->timeout_ms, first_set(saved->timeout_ms, node->request_timeout_ms)),
     };
-    return true;
+    return (!one_round && request->scope == DATABASE_SCOPE_DEFAULT) ||
+           resolve_scope(session, request, options, reply);
 }
 
 /* ---- Parsing ---- */
@@ -112,6 +187,14 @@ static enum sloppy_option sloppy_of(struct bytes text)
     return bytes_equal_nocase(text, "yes")  ? SLOPPY_YES
            : bytes_equal_nocase(text, "no") ? SLOPPY_NO
                                             : SLOPPY_DEFAULT;
+}
+
+static bool parse_scope(struct bytes text, struct consistency_request *request)
+{
+    bool is_region = bytes_equal_nocase(text, "region");
+
+    request->scope = is_region ? DATABASE_SCOPE_REGION : DATABASE_SCOPE_GLOBAL;
+    return is_region || bytes_equal_nocase(text, "global");
 }
 
 static bool parse_mode(struct bytes text, bool for_session, struct consistency_request *request)
@@ -162,6 +245,7 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
         bool is_w = bytes_equal_nocase(name, "W");
         bool is_timeout = bytes_equal_nocase(name, "TIMEOUT") && !for_session;
         bool is_mode = bytes_equal_nocase(name, "CONSISTENCY");
+        bool is_scope = bytes_equal_nocase(name, "SCOPE");
         /* For a session, "sloppy" is an option if yes or no follows, and a mode otherwise. */
         bool is_sloppy = bytes_equal_nocase(name, "SLOPPY") &&
                          (!for_session || sloppy_of(value) != SLOPPY_DEFAULT);
@@ -187,10 +271,11 @@ bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
             }
             continue;
         }
-        if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy) {
+        if (!is_r && !is_w && !is_timeout && !is_mode && !is_sloppy && !is_scope) {
             return true;
         }
         if (*at + 1 == in->argc || (is_mode && !parse_mode(value, false, request)) ||
+            (is_scope && !parse_scope(value, request)) ||
             (is_sloppy && sloppy_of(value) == SLOPPY_DEFAULT)) {
             invocation_syntax_error(in);
             return false;
@@ -213,5 +298,5 @@ bool consistency_is_default(const struct session *session)
     const struct consistency_request *saved = &session->consistency;
 
     return saved->r == 0 && saved->w == 0 && saved->mode == REQUESTED_DEFAULT &&
-           saved->sloppy == SLOPPY_DEFAULT;
+           saved->sloppy == SLOPPY_DEFAULT && saved->scope == DATABASE_SCOPE_DEFAULT;
 }

@@ -1,15 +1,18 @@
-/* redis/session/consistency.h - chooses R, W, the consistency mode and the timeout of a request.
+/* redis/session/consistency.h - chooses R, W, the mode, the scope and the timeout of a request.
  *
  * Each option comes from the first of these that sets it: the request (RF.WITH), the session
  * (RF.CONSISTENCY SET), the database, the node. A linearizable database relies on overlapping
  * quorums for all its clients, so a request may raise R and W but not lower them and stay
- * linearizable. A lower R or W selects the one-round `quorum` mode. Pure. */
+ * linearizable. A lower R or W selects the one-round `quorum` mode. With the scope
+ * `region`, R and W count the replicas of this node's region, and the node's own do not apply.
+ * Pure. */
 #pragma once
 
 #include "config/options.h"
 #include "redis/resp/reply.h"
 #include "redis/session/tracing.h"
 
+struct cluster_view;
 struct invocation;
 struct session;
 
@@ -20,6 +23,7 @@ struct consistency_request {
     uint8_t r, w;
     enum requested_mode mode;
     enum sloppy_option sloppy;
+    enum database_scope scope;
     uint32_t timeout_ms;
     struct bytes token; /* RF.WITH TOKEN, borrowed from the request; empty without it. */
     struct trace_options trace;
@@ -27,7 +31,8 @@ struct consistency_request {
 
 /* The options in effect for the operations of a call. */
 struct consistency_options {
-    uint8_t r, w;
+    uint8_t r, w; /* If regional, 0 stands for the majority of the region's replicas. */
+    bool regional;
     bool one_round;         /* The `quorum` mode; otherwise linearizable. */
     bool sloppy;            /* Fallback nodes may count towards W. */
     bool reports_fallbacks; /* The request asked for SLOPPY yes, so its reply counts fallbacks. */
@@ -37,15 +42,23 @@ struct consistency_options {
 
 /* Compute the options for `request` in the session's database. Return false, with an error in
  * `reply`, if R or W exceeds N, if a linearizable request has too low an R or W, or if the request
- * asks for a sloppy quorum outside the `quorum` mode. */
+ * asks for a sloppy quorum outside the `quorum` mode. The scope `region` is refused
+ * outside that mode too, and with a sloppy quorum. */
 bool consistency_resolve(const struct session *session, const struct consistency_request *request,
                          struct consistency_options *options, struct reply *reply);
+/* Return true if `request` uses regional quorums in the session's database, unless it is invalid.
+ */
+bool consistency_is_regional(const struct session *session,
+                             const struct consistency_request *request);
+/* Return how many replicas `size`, the R or W of `options`, stands for outside a handoff. */
+unsigned consistency_quorum_size(const struct cluster_view *view,
+                                 const struct consistency_options *options, unsigned size);
 /* Return true if RF.CONSISTENCY SET has changed nothing for the session. */
 bool consistency_is_default(const struct session *session);
-/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [TIMEOUT ms] [TOKEN id] [TRACE [JSON]]
- * [TRACEPARENT value] into `request`, from argument `*at` up to the first other argument, and
- * advance `*at`. With `for_session`, TIMEOUT and the options after it are not options, a mode needs
- * no keyword, and the mode "sloppy" means quorum with SLOPPY yes. Return false, with an error in
- * in->reply, if a value is missing or invalid. */
+/* Parse [R n] [W n] [CONSISTENCY mode] [SLOPPY yes|no] [SCOPE region|global] [TIMEOUT ms] [TOKEN
+ * id] [TRACE [JSON]] [TRACEPARENT value] into `request`, from argument `*at` up to the first other
+ * argument, and advance `*at`. With `for_session`, TIMEOUT and the options after it are not
+ * options, a mode needs no keyword, and the mode "sloppy" means quorum with SLOPPY yes. Return
+ * false, with an error in in->reply, if a value is missing or invalid. */
 bool consistency_parse(struct invocation *in, uint32_t *at, bool for_session,
                        struct consistency_request *request);

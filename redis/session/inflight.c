@@ -12,8 +12,7 @@ struct inflight {
     uint32_t capacity, count;
     uint32_t touched;    /* Entries from this index on were never used, so they take no memory. */
     uint32_t first_free; /* The head of the free list, which ends at `touched`. */
-    uint32_t weight;
-    uint32_t weightless_count;
+    struct inflight_load loads[2]; /* By `is_regional`. */
 };
 
 struct inflight *inflight_new(struct clients *clients)
@@ -55,10 +54,12 @@ struct inflight_entry *inflight_add(struct call *call, uint32_t part, size_t val
         .call = call,
         .part = part,
         .weight = inflight_weight_of(value_size),
+        .is_regional = call->consistency.regional,
         .generation = (entry->generation + 1) & GENERATION_MASK,
     };
     table->count++;
-    table->weight += entry->weight;
+    table->loads[entry->is_regional].weight += entry->weight;
+    table->loads[entry->is_regional].running++;
     call->pending++;
     *token = (uint64_t)entry->generation << 32 | index;
     return entry;
@@ -87,17 +88,17 @@ struct inflight_entry inflight_remove(struct clients *clients, struct inflight_e
     entry->next_free = table->first_free;
     table->first_free = (uint32_t)(entry - table->entries);
     table->count--;
-    table->weight -= removed.weight;
-    table->weightless_count -= removed.weight == 0;
+    table->loads[removed.is_regional].weight -= removed.weight;
+    table->loads[removed.is_regional].running -= removed.weight != 0;
     return removed;
 }
 
 void inflight_set_weight(struct clients *clients, struct inflight_entry *entry, uint32_t weight)
 {
-    struct inflight *table = clients->inflight;
+    struct inflight_load *load = &clients->inflight->loads[entry->is_regional];
 
-    table->weight += weight - entry->weight;
-    table->weightless_count += (uint32_t)(weight == 0) - (uint32_t)(entry->weight == 0);
+    load->weight += weight - entry->weight;
+    load->running += (uint32_t)(weight != 0) - (uint32_t)(entry->weight != 0);
     entry->weight = weight;
 }
 
@@ -106,19 +107,14 @@ uint32_t inflight_weight_of(size_t size)
     return 1 + (uint32_t)(size / WEIGHT_BYTES);
 }
 
-uint32_t inflight_weight(const struct clients *clients)
+struct inflight_load inflight_load(const struct clients *clients, bool is_regional)
 {
-    return clients->inflight->weight;
+    return clients->inflight->loads[is_regional];
 }
 
 uint32_t inflight_count(const struct clients *clients)
 {
     return clients->inflight->count;
-}
-
-uint32_t inflight_running(const struct clients *clients)
-{
-    return clients->inflight->count - clients->inflight->weightless_count;
 }
 
 uint32_t inflight_capacity(const struct clients *clients)

@@ -12,6 +12,7 @@ struct inflight_entry {
     uint32_t part;     /* Passed back to call->on_op. */
     uint32_t weight;   /* 0 while another entry's operation runs on behalf of this one. */
     uint32_t generation, next_free;
+    bool is_regional; /* The call uses regional quorums. */
     /* The handler of a query, or NULL for an operation on one key. */
     void (*on_result)(struct call *call, const void *result);
     /* The state of an operation on one key. The pointers are owned and may be NULL. */
@@ -22,6 +23,12 @@ struct inflight_entry {
         struct tracked_op *tracked;
         struct coalesce_group *group;
     } op;
+};
+
+/* The work that some entries stand for. */
+struct inflight_load {
+    uint32_t weight;  /* The sum of their weights. */
+    uint32_t running; /* Those with a positive weight, which is the number of operations. */
 };
 
 /* Return a new clients->inflight. */
@@ -43,12 +50,9 @@ void inflight_set_weight(struct clients *clients, struct inflight_entry *entry, 
 
 /* Return the weight of a write of `size` bytes: 1, plus 1 for each 8 KiB. */
 uint32_t inflight_weight_of(size_t size);
-/* Return the sum of the weights of all entries. */
-uint32_t inflight_weight(const struct clients *clients);
+/* Return the load of the regional entries, or that of the others. */
+struct inflight_load inflight_load(const struct clients *clients, bool is_regional);
 /* Return the number of entries in use. */
 uint32_t inflight_count(const struct clients *clients);
-/* Return the number of entries with a positive weight, which is the number of running operations.
- */
-uint32_t inflight_running(const struct clients *clients);
 /* Return the size of the table. */
 uint32_t inflight_capacity(const struct clients *clients);

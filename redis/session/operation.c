@@ -69,7 +69,7 @@ static unsigned replicas_to_query(const struct call *call, const struct op *op)
         break;
     }
     /* Also overlap the writes of other clients, if that needs no more replicas than W. */
-    return op->w > n / 2 && !op->sloppy ? n + 1 - op->w : 0;
+    return op->w > n / 2 && !op->sloppy && !op->regional ? n + 1 - op->w : 0;
 }
 
 /* A repeated read counts as weak if the first attempt was weak. */
@@ -85,7 +85,8 @@ static struct observation observation_of(const struct call *call, const struct g
     bool has_value = !absent && (op->kind == OP_GET || op->kind == OP_INCREMENT);
     bool plain = only_reads ? result->plain : op->kind == OP_SET || op->kind == OP_DEL;
     /* A linearizable read has waited for W replicas, even if an older node does not report that. */
-    bool on_majority = (result->held || (reads && !op->one_round)) && op->w > view->n / 2;
+    bool on_majority =
+        (result->held || (reads && !op->one_round)) && op->w > view->n / 2 && !op->regional;
     bool weak = op->one_round || call->consistency.one_round;
 
     return (struct observation){
@@ -99,17 +100,30 @@ static struct observation observation_of(const struct call *call, const struct g
                                   (on_majority ? OBSERVED_MAJORITY : 0U))},
         .on_all_replicas = only_reads && result->settled,
         .increments_only = only_reads && result->valueless,
-        .queried_half = op->r >= half_of(view->n),
-        .queried_all = op->r >= view->n,
+        .queried_half = op->r >= half_of(view->n) && !op->regional,
+        .queried_all = op->r >= view->n && !op->regional,
         .epoch = view->newest_epoch,
     };
+}
+
+/* A session may have come from another region, so the replicas that it needs can be anywhere. */
+static void make_global(const struct call *call, struct op *op)
+{
+    const struct cluster_view *view = clients_view(call->clients);
+
+    if (op->regional) {
+        op->regional = false;
+        op->r = (uint8_t)half_of(view->n);
+        op->w = (uint8_t)view->w;
+    }
 }
 
 static void widen_read(const struct call *call, struct op *op, enum read_action action)
 {
     unsigned n = clients_view(call->clients)->n;
 
-    op->r = (uint8_t)(action == READ_ONE_MORE          ? op->r + 1U
+    make_global(call, op);
+    op->r = (uint8_t)(action == READ_ONE_MORE          ? MIN(op->r + 1U, n)
                       : action == READ_HALF_AND_REPAIR ? MAX(op->r, half_of(n))
                                                        : n);
     if (action >= READ_HALF_AND_REPAIR) {
@@ -136,6 +150,7 @@ static struct guarded_op *guard_op(const struct call *call, struct op *op)
                     (op->kind == OP_SET && (op->want_old || op->keep_expiry));
     unsigned replicas = modifies ? replicas_to_query(call, op) : 0;
     if (replicas > op->r || (replicas > 0 && op->one_round)) {
+        make_global(call, op);
         op->r = (uint8_t)MAX(replicas, op->r);
         op->one_round = op->sloppy = false; /* A one-round write has no query phase. */
     }
@@ -410,6 +425,7 @@ struct op operation_for_key(const struct call *call, enum op_kind kind, struct b
         .kind = kind,
         .one_round = call->consistency.one_round,
         .sloppy = call->consistency.sloppy,
+        .regional = call->consistency.regional,
         .r = call->consistency.r,
         .w = call->consistency.w,
         .timeout_ms = call->consistency.timeout_ms,

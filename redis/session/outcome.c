@@ -224,6 +224,9 @@ void outcome_record_write(struct call *call, const struct op_result *result)
                         ? view->w
                         : MIN((unsigned)call->consistency.w, view->n);
     bool done = result->outcome == OUTCOME_DONE;
+    if (call->consistency.regional) {
+        acks = consistency_quorum_size(view, &call->consistency, call->consistency.w);
+    }
     if (done && result->fallbacks > call->fallbacks) {
         call->fallbacks = result->fallbacks;
     }

@@ -45,8 +45,10 @@ void sentinel_free(struct clients *clients)
 static bool is_ready(const struct cluster_view *view, const struct view_member *member)
 {
     bool serves = member->self ? view->ready : member->live && !member->rebuilding;
+    /* The region of a request is that of the node which the client uses. */
+    bool is_near = !view->is_regional || !member->is_off_map;
 
-    return serves && !member->stopping && member->status < MEMBER_REMOVED &&
+    return serves && is_near && !member->stopping && member->status < MEMBER_REMOVED &&
            member->client_port != 0;
 }
 
@@ -54,7 +56,7 @@ const struct view_member *sentinel_master(const struct cluster_view *view)
 {
     const struct view_member *other = NULL;
 
-    if (view->place == NULL || 2 * view->lost > view->place->partitions_count) {
+    if (view->place == NULL || 2 * view->unserved > view->place->partitions_count) {
         return NULL;
     }
     for (unsigned i = 0; i < view->members_count; i++) {

@@ -193,10 +193,11 @@ static struct tracked_key *entry_for(struct call *call, const struct tracked_rea
 }
 
 /* Prefixes cover the reads of a client with BCAST, unless a read asks fewer replicas than those of
- * its database do. */
+ * its database do. A prefix is announced when global reads see the write, which a regional read may
+ * not. */
 static bool needs_entry(const struct tracking_client *client, const struct call *call)
 {
-    return !client->options.bcast ||
+    return !client->options.bcast || call->consistency.regional ||
            (call->consistency.one_round &&
             options_has_transactions(call->clients->options, call->database));
 }

@@ -161,6 +161,13 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_region_counts_any_replica] = true,
+    [MUTANT_region_of_coordinator] = true,
+    [MUTANT_region_forwards_anywhere] = true,
+    [MUTANT_region_flush_any_quorum] = true,
+    [MUTANT_region_expiry_by_quorum] = true,
+    [MUTANT_region_recovers_by_majority] = true,
+    [MUTANT_region_ready_needs_global] = true,
     [MUTANT_scan_ahead_ignores_flush] = true,
     [MUTANT_scan_ahead_ignores_expiry] = true,
     [MUTANT_scan_trusts_one_replica] = true,

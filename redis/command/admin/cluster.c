@@ -125,7 +125,7 @@ enum run run_cluster_info(struct invocation *in)
     }
     buf_init(&text, 4096);
     unsigned slots = view->place == NULL ? 0 : SLOTS_COUNT;
-    unsigned lost = slots == 0 ? 0 : slots / view->place->partitions_count * view->lost;
+    unsigned lost = slots == 0 ? 0 : slots / view->place->partitions_count * view->unserved;
     bool ok = view->serving && lost < slots; /* This node can serve at least one slot. */
     buf_printf(&text, "cluster_state:%s\r\n", ok ? "ok" : "fail");
     buf_printf(&text, "cluster_slots_assigned:%u\r\ncluster_slots_ok:%u\r\n", slots, slots - lost);

@@ -13,18 +13,22 @@ enum run run_rf_consistency_get(struct invocation *in)
         return RUN_REPLIED;
     }
     /* A cluster with fewer members than N uses smaller quorums, whatever is requested. */
-    bool is_small = view->n < in->clients->options->n;
-    reply_map(&in->reply, 5);
+    bool is_small = view->n < in->clients->options->n && !options.regional;
+    reply_map(&in->reply, 6);
     reply_bulk_text(&in->reply, "n");
     reply_integer(&in->reply, view->n);
     reply_bulk_text(&in->reply, "r");
-    reply_integer(&in->reply, is_small ? view->r : options.r);
+    reply_integer(&in->reply,
+                  is_small ? view->r : consistency_quorum_size(view, &options, options.r));
     reply_bulk_text(&in->reply, "w");
-    reply_integer(&in->reply, is_small ? view->w : options.w);
+    reply_integer(&in->reply,
+                  is_small ? view->w : consistency_quorum_size(view, &options, options.w));
     reply_bulk_text(&in->reply, "consistency");
     reply_bulk_text(&in->reply, options.one_round ? "quorum" : "linearizable");
     reply_bulk_text(&in->reply, "sloppy");
     reply_bulk_text(&in->reply, options.sloppy ? "yes" : "no");
+    reply_bulk_text(&in->reply, "scope");
+    reply_bulk_text(&in->reply, options.regional ? "region" : "global");
     return RUN_REPLIED;
 }
 
@@ -43,8 +47,10 @@ enum run run_rf_consistency_set(struct invocation *in)
     }
     in->session->consistency = request;
     /* SLOPPY is repeated so that SLOPPY yes outside the quorum mode fails instead of being ignored.
-     */
-    struct consistency_request trial = {.sloppy = request.sloppy};
+     * The same goes for a new scope. */
+    struct consistency_request trial = {
+        .sloppy = request.sloppy,
+        .scope = request.scope != previous.scope ? request.scope : DATABASE_SCOPE_DEFAULT};
     if (consistency_resolve(in->session, &trial, &options, &in->reply)) {
         reply_ok(&in->reply);
     } else {

@@ -46,8 +46,10 @@ enum run run_info(struct invocation *in)
     }
     if ((sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
         *(unsigned *)call_set_state(call, mem_alloc(sizeof(sections)), NULL) = sections;
-        uint32_t timeout_ms = in->clients->options->request_timeout_ms;
-        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .timeout_ms = timeout_ms},
+        const struct count_query count = {in->clients->options->request_timeout_ms,
+                                          clients_view(in->clients)->lost > 0 &&
+                                              clients_view(in->clients)->is_regional};
+        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
                         on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
         return RUN_STARTED;
     }

@@ -234,9 +234,11 @@ static void on_rf_explain(struct call *call, uint32_t part, const struct op_resu
         reply_bulk_text(&reply, "n");
         reply_integer(&reply, view->n);
         reply_bulk_text(&reply, "r");
-        reply_integer(&reply, call->consistency.r);
+        reply_integer(&reply,
+                      consistency_quorum_size(view, &call->consistency, call->consistency.r));
         reply_bulk_text(&reply, "w");
-        reply_integer(&reply, call->consistency.w);
+        reply_integer(&reply,
+                      consistency_quorum_size(view, &call->consistency, call->consistency.w));
         reply_bulk_text(&reply, "consistency");
         reply_bulk_text(&reply, call->consistency.one_round ? "quorum" : "linearizable");
         reply_bulk_text(&reply, "replicas");

@@ -92,7 +92,8 @@ static bool may_start(const struct call *call)
     uint32_t stalled = fanout->try_all ? admission_stalled_count(call->clients) : 0;
 
     return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
-           (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call->clients));
+           (in_flight < FANOUT_CONCURRENCY_MAX &&
+            admission_has_spare(call->clients, call->consistency.regional));
 }
 
 void fanout_pump(struct call *call)

@@ -49,10 +49,14 @@ enum run run_flush(struct invocation *in)
         return invocation_syntax_error(in);
     }
     /* Use at least majority quorums, whatever the database's options are, so that the flush covers
-     * every write that a majority holds. */
+     * every write that a majority holds. With a regional scope, the coordinator raises them
+     * further, so that they include a majority of this region. */
     struct consistency_options *consistency = &in->call->consistency;
     unsigned majority = view->n / 2 + 1;
     consistency->one_round = consistency->sloppy = false;
+    if (database == KEY_DATABASE_ALL && in->consistency.scope == DATABASE_SCOPE_DEFAULT) {
+        consistency->regional = consistency->regional || view->is_regional;
+    }
     consistency->r = (uint8_t)MAX(consistency->r == 0 ? view->r : consistency->r, majority);
     consistency->w = (uint8_t)MAX(consistency->w == 0 ? view->w : consistency->w, majority);
     if (in->session->nested != NULL) {

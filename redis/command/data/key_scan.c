@@ -348,6 +348,7 @@ static bool next_page(struct call *call)
     scan->query = (struct list_query){
         .database = scan->database,
         .r = call->consistency.r,
+        .regional = call->consistency.regional,
         .position = scan->position,
         .position_end = scan->end,
         .after = buf_bytes(&scan->after),
@@ -626,8 +627,9 @@ enum run run_dbsize(struct invocation *in)
         key_scan_pump(in->call);
         return RUN_STARTED;
     }
-    uint32_t timeout_ms = in->call->consistency.timeout_ms;
-    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .timeout_ms = timeout_ms},
+    const struct count_query count = {in->call->consistency.timeout_ms,
+                                      in->call->consistency.regional};
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
                     on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
     return RUN_STARTED;
 }

@@ -622,7 +622,7 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         pending.query = *query->list;
         break;
     case CLUSTER_QUERY_COUNT:
-        ck_assert(query->timeout_ms > 0);
+        ck_assert(query->count.timeout_ms > 0);
         break;
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;

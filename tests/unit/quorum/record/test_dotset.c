@@ -530,8 +530,37 @@ TEST(a_dot_of_the_reserved_actor_closes_nothing)
 }
 END_TEST
 
-UNIT_MAIN(a_dot_of_the_reserved_actor_closes_nothing, a_closed_set_obeys_the_set_operations,
-          a_closed_set_survives_encoding, adding_dots_agrees_with_a_bitmap_whatever_the_order,
+/* There are more actors than the table holds. */
+TEST(packed_sets_share_their_actors)
+{
+    struct actor_table written = {0}, read = {0}, empty = {0};
+    struct dotset set = {0}, decoded = {0};
+    struct buf buf;
+
+    buf_init(&buf, SIZE_MAX);
+    for (uint64_t actor = 1; actor <= 200; actor++) {
+        (void)dotset_add(&set, (struct dot){actor << 40, actor});
+    }
+    dotset_pack(&set, &written, &buf);
+    size_t first_size = buf.size;
+    dotset_pack(&set, &written, &buf);
+    ck_assert_uint_eq(buf.size - first_size, first_size - 8 * ARRAY_COUNT(written.actors));
+    struct reader in = reader_of(buf_bytes(&buf));
+    for (int i = 0; i < 2; i++) {
+        ck_assert_int_eq(dotset_unpack(&decoded, &read, &in, 200), OK);
+        ck_assert(dotset_equal(&decoded, &set));
+    }
+    ck_assert(reader_done(&in));
+    in = reader_of((struct bytes){buf.data + first_size, buf.size - first_size});
+    ck_assert_int_eq(dotset_unpack(&decoded, &empty, &in, 200), ERR_MALFORMED);
+    dotset_release(&set);
+    dotset_release(&decoded);
+    buf_release(&buf);
+}
+
+UNIT_MAIN(packed_sets_share_their_actors, a_dot_of_the_reserved_actor_closes_nothing,
+          a_closed_set_obeys_the_set_operations, a_closed_set_survives_encoding,
+          adding_dots_agrees_with_a_bitmap_whatever_the_order,
           adding_an_interval_adds_each_of_its_dots, removing_a_dot_keeps_all_others,
           join_covers_and_missing_are_those_of_sets, join_is_idempotent_commutative_and_associative,
           random_histories_agree_with_a_bitmap,

@@ -141,6 +141,29 @@ TEST(a_mask_follows_its_members_to_a_new_placement)
     ck_assert_uint_eq(tally_translate(7 | NOT_A_REPLICA, &before, &now), 5);
 }
 
-UNIT_MAIN(a_quorum_is_needed_in_both_replica_sets, derived_quorums_apply_to_each_set,
+/* The new set is replicas 0 to 5, and the old one is 0, 2, 4 and 6. */
+TEST(a_region_counts_in_each_set_in_which_it_has_replicas)
+{
+    const struct tally global = {{0x3f, 0x55}, {4, 3}};
+    struct tally added = tally_in_region(global, 0x2a, 0), kept = tally_in_region(global, 0x55, 0);
+
+    ck_assert(tally_is_met(added, 0x0a | 0x15));
+    ck_assert(!tally_is_met(added, 0x2a | 0x05));
+    ck_assert(!tally_is_met(added, 0x02 | 0x55));
+    ck_assert(tally_is_met(kept, 0x45));
+    ck_assert(!tally_is_met(kept, 0x2a | 0x05));
+    ck_assert_uint_eq(tally_in_region(global, 0x2a, 9).needed[0], 3);
+    ck_assert_uint_eq(tally_with_region(global, 0x2a).needed[0], 5);
+    ck_assert_uint_eq(tally_with_region(global, 0x2a).needed[1], 3);
+    for (unsigned start = 0; start < 7; start++) {
+        uint32_t chosen =
+            tally_choose(tally_in_region((struct tally){{0x3f}, {4}}, 0x2a, 0), 0, 0x7f, start);
+        ck_assert_uint_eq(chosen & ~0x2aU, 0);
+        ck_assert_uint_eq(replica_count(chosen), 2);
+    }
+}
+
+UNIT_MAIN(a_region_counts_in_each_set_in_which_it_has_replicas,
+          a_quorum_is_needed_in_both_replica_sets, derived_quorums_apply_to_each_set,
           the_fewest_replicas_that_complete_the_quorum_are_chosen, the_start_breaks_ties,
           a_mask_follows_its_members_to_a_new_placement)

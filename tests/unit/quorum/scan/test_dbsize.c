@@ -72,7 +72,8 @@ static void fixture_init(struct fixture *f)
     dbsize_init(&f->dbsize, &f->layer);
     member_set_reach(&f->env, PEER, REACH_LIVE, true /* new connection */);
     env_set_now(&f->env, (struct now){1000000000, 1750000000000});
-    dbsize_start(&f->dbsize, TIMEOUT_MS, (struct callback){on_counted, f, 1});
+    dbsize_start(&f->dbsize, (struct count_query){.timeout_ms = TIMEOUT_MS},
+                 (struct callback){on_counted, f, 1});
 }
 
 static void fixture_release(struct fixture *f)
@@ -147,7 +148,8 @@ TEST(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one)
     list_push_back(&index->intents, &entry.link);
     index->intents_count++;
     f.request = 0;
-    dbsize_start(&f.dbsize, TIMEOUT_MS, (struct callback){on_counted, &f, 2});
+    dbsize_start(&f.dbsize, (struct count_query){.timeout_ms = TIMEOUT_MS},
+                 (struct callback){on_counted, &f, 2});
     run_next_timer(&f);
     ck_assert_uint_eq(f.request, 0);
     entry.serial = ++index->serial; /* The first intent is resolved, and another one arrives. */

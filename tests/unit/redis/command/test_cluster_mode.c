@@ -97,7 +97,7 @@ END_TEST
 TEST(slots_without_a_quorum_are_not_ok)
 {
     struct fake *fake = fake_ready(LISTENER_CLUSTER);
-    fake->view.lost = fake->place.partitions_count / 4;
+    fake->view.lost = fake->view.unserved = fake->place.partitions_count / 4;
     const char *info = fake_ask(fake, 1, "CLUSTER INFO");
     ck_assert_ptr_nonnull(strstr(info, "cluster_slots_assigned:16384\r\ncluster_slots_ok:12288\r\n"
                                        "cluster_slots_pfail:0\r\ncluster_slots_fail:4096\r\n"));
@@ -112,7 +112,7 @@ TEST(a_node_without_slots_reports_the_state_of_the_cluster)
 
     fake->view.partitions_count = fake->view.partitions_reachable = 0;
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER INFO"), "cluster_state:ok\r\n"));
-    fake->view.lost = fake->place.partitions_count;
+    fake->view.lost = fake->view.unserved = fake->place.partitions_count;
     ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "CLUSTER INFO"), "cluster_state:fail\r\n"));
     fake_free(fake);
 }

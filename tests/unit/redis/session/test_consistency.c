@@ -29,8 +29,8 @@ TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
     ck_assert_uint_eq(fake->last.timeout_ms, 50);
     fake->view.n = 2; /* A cluster of two members limits N, R and W. */
     expect(fake, "RF.CONSISTENCY GET",
-           "*10\r\n$1\r\nn\r\n:2\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
-           "$12\r\nlinearizable\r\n$6\r\nsloppy\r\n$2\r\nno\r\n");
+           "*12\r\n$1\r\nn\r\n:2\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
+           "$12\r\nlinearizable\r\n$6\r\nsloppy\r\n$2\r\nno\r\n$5\r\nscope\r\n$6\r\nglobal\r\n");
     fake->view.n = 3;
     expect(fake, "RF.CONSISTENCY SET R 1 W 1", "+OK\r\n");
     expect_options(fake, "GET k", 1, 1, true);
@@ -39,8 +39,8 @@ TEST(lower_r_or_w_means_quorum_and_higher_stays_linearizable)
     expect(fake, "RF.CONSISTENCY SET quorum", "+OK\r\n");
     expect_options(fake, "GET k", 2, 2, true);
     expect(fake, "RF.CONSISTENCY GET",
-           "*10\r\n$1\r\nn\r\n:3\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
-           "$6\r\nquorum\r\n$6\r\nsloppy\r\n$2\r\nno\r\n");
+           "*12\r\n$1\r\nn\r\n:3\r\n$1\r\nr\r\n:2\r\n$1\r\nw\r\n:2\r\n$11\r\nconsistency\r\n"
+           "$6\r\nquorum\r\n$6\r\nsloppy\r\n$2\r\nno\r\n$5\r\nscope\r\n$6\r\nglobal\r\n");
     expect(fake, "RESET", "+RESET\r\n");
     expect_options(fake, "GET k", 2, 2, false);
     fake_free(fake);

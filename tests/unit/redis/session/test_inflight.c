@@ -40,14 +40,14 @@ TEST(an_entry_without_weight_does_not_count_as_running)
     clients.inflight = inflight_new(&clients);
     struct inflight_entry *large = inflight_add(&call, 0, 16 * 1024, &token);
     struct inflight_entry *small = inflight_add(&call, 0, 1, &token);
-    ck_assert_uint_eq(inflight_weight(&clients), 4);
+    ck_assert_uint_eq(inflight_load(&clients, false).weight, 4);
     inflight_set_weight(&clients, small, 0);
     ck_assert_uint_eq(inflight_count(&clients), 2);
-    ck_assert_uint_eq(inflight_running(&clients), 1);
+    ck_assert_uint_eq(inflight_load(&clients, false).running, 1);
     inflight_remove(&clients, small);
-    ck_assert_uint_eq(inflight_running(&clients), 1);
+    ck_assert_uint_eq(inflight_load(&clients, false).running, 1);
     inflight_remove(&clients, large);
-    ck_assert_uint_eq(inflight_weight(&clients), 0);
+    ck_assert_uint_eq(inflight_load(&clients, false).weight, 0);
     inflight_free(&clients, count_abandoned);
     ck_assert_uint_eq(call.value_bytes, 0);
 }

@@ -380,7 +380,7 @@ TEST(no_slot_is_pushed_from_one_dead_node_to_another)
     }
     memset(map, VIEW_LOST, sizeof(map));
     fake->view.map = map;
-    fake->view.lost = sizeof(map);
+    fake->view.lost = fake->view.unserved = sizeof(map);
     pass_ms(fake, 100);
     const char *push = fake_read(fake, 1);
     ck_assert_msg(strstr(push, "\r\n$14\r\n127.0.0.1:7102\r\n") == NULL, "%s", push);
@@ -395,7 +395,7 @@ TEST(no_client_is_redirected_to_a_node_that_has_exited)
     char map[64];
     memset(map, VIEW_LOST, sizeof(map));
     fake->view.map = map;
-    fake->view.lost = sizeof(map);
+    fake->view.lost = fake->view.unserved = sizeof(map);
     fake->members[1].live = fake->members[2].live = false;
     expect_of(fake, 1, "SET foo 1", "-MOVED 12182 127.0.0.1:7102\r\n");
     ck_assert_ptr_null(strstr(fake_ask(fake, 1, "CLUSTER SLOTS"), ":7101\r\n"));

@@ -1,0 +1,120 @@
+/* quorum/anti_entropy/region_lag.c - measures how far the other regions are behind this node. */
+#include "quorum/anti_entropy/region_lag.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/vnode/vnodes.h"
+
+struct lag_mark {
+    struct dotset dots;
+    uint64_t taken_ns;     /* When `dots` was this vnode's dot set; 0: there is no mark. */
+    uint64_t confirmed_ns; /* The replica has every write that this vnode had at that time. */
+};
+
+struct lag_marks {
+    struct lag_mark by_replica[VNODE_REPLICAS_MAX];
+};
+
+void region_lag_init(struct region_lag *lag, const struct vnodes *vnodes)
+{
+    lag->vnodes = vnodes;
+    lag->by_partition =
+        mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(lag->by_partition[0]));
+}
+
+void region_lag_release(struct region_lag *lag)
+{
+    for (uint32_t p = 0; p < lag->vnodes->env->options.partitions_count; p++) {
+        region_lag_on_replicas(lag, (uint16_t)p);
+    }
+    mem_free(lag->by_partition);
+}
+
+void region_lag_on_replicas(struct region_lag *lag, uint16_t partition)
+{
+    struct lag_marks *marks = lag->by_partition[partition];
+
+    for (unsigned i = 0; i < VNODE_REPLICAS_MAX && marks != NULL; i++) {
+        dotset_release(&marks->by_replica[i].dots);
+    }
+    mem_free(marks);
+    lag->by_partition[partition] = NULL;
+}
+
+static void update_mark(struct lag_mark *mark, const struct vnode *vnode, unsigned replica,
+                        uint64_t now_ns)
+{
+    const struct dotset *report = &vnode->reports[replica];
+
+    if (mark->confirmed_ns == 0) {
+        mark->confirmed_ns = now_ns;
+    }
+    if (!vnode->report_valid[replica]) {
+        return;
+    }
+    if (dotset_covers(report, &vnode->vector)) {
+        mark->confirmed_ns = now_ns;
+        mark->taken_ns = 0;
+    } else if (mark->taken_ns == 0 || dotset_covers(report, &mark->dots)) {
+        mark->confirmed_ns = MAX(mark->confirmed_ns, mark->taken_ns);
+        mark->taken_ns = now_ns;
+        dotset_copy(&mark->dots, &vnode->vector);
+    }
+}
+
+void region_lag_update(struct region_lag *lag, uint16_t partition)
+{
+    const struct env *env = lag->vnodes->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+
+    ASSERT(replicas->self >= 0);
+    if (lag->by_partition[partition] == NULL) {
+        lag->by_partition[partition] = mem_alloc_zero(1, sizeof(struct lag_marks));
+    }
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if ((replicas->local >> i & 1) == 0) {
+            update_mark(&lag->by_partition[partition]->by_replica[i],
+                        &lag->vnodes->partitions[partition], i, env->now.ns);
+        }
+    }
+}
+
+/* Return what one replica has yet to confirm. Without a report, as after a restart during a split,
+ * that is the dot log, which keeps the writes that any replica lacks. */
+static struct unconfirmed lag_of_replica(const struct region_lag *lag, uint16_t partition,
+                                         unsigned replica)
+{
+    const struct vnode *vnode = &lag->vnodes->partitions[partition];
+    const struct lag_marks *marks = lag->by_partition[partition];
+    uint64_t confirmed_ns = marks != NULL ? marks->by_replica[replica].confirmed_ns : 0;
+    uint64_t writes = vnode->report_valid[replica]
+                          ? dotset_missing_count(&vnode->vector, &vnode->reports[replica])
+                          : vnode->log.count + log_archive_count(lag->vnodes, partition);
+    bool has_age = writes > 0 && confirmed_ns != 0;
+
+    return (struct unconfirmed){writes,
+                                has_age ? (lag->vnodes->env->now.ns - confirmed_ns) / 1000000 : 0};
+}
+
+struct unconfirmed region_lag_of(const struct region_lag *lag, uint16_t member)
+{
+    const struct env *env = lag->vnodes->env;
+    struct unconfirmed sum = {0};
+
+    for (uint32_t p = 0; p < env->options.partitions_count && env->members[member].is_remote; p++) {
+        uint32_t region =
+            env->replicas[p].self >= 0 ? placement_region_mask(env, (uint16_t)p, member) : 0;
+        struct unconfirmed least = {UINT64_MAX, UINT64_MAX};
+        for (unsigned i = 0; region >> i != 0; i++) {
+            if ((region >> i & 1) != 0) {
+                struct unconfirmed one = lag_of_replica(lag, (uint16_t)p, i);
+                least = (struct unconfirmed){MIN(least.writes, one.writes),
+                                             MIN(least.age_ms, one.age_ms)};
+            }
+        }
+        if (region != 0) {
+            sum = (struct unconfirmed){sum.writes + least.writes, MAX(sum.age_ms, least.age_ms)};
+        }
+    }
+    return sum;
+}
