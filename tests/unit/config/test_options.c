@@ -112,6 +112,7 @@ static const struct limits SIZES[] = {
     {"tracking-table-max-bytes", "256mb", 4 << 10, 64ULL << 30},
     {"script-max-memory-bytes", "64mb", 1 << 20, 1 << 30},
     {"txn-max-bytes", "256mb", 1 << 10, 16ULL << 30},
+    {"quorum-collection-max-bytes", "64kb", 1 << 10, 1 << 20},
     {"pubsub-output-max-bytes", "32mb", 4 << 10, 16ULL << 30},
     {"pubsub-output-soft-bytes", "8mb", 4 << 10, 16ULL << 30},
     {"hint-bytes-max", "256mb", 1 << 10, 1ULL << 40},
