@@ -60,6 +60,8 @@ void format_version(struct world *world, struct buf *out, const struct version *
     } else if (version->kind == VERSION_INTENT) {
         buf_printf(out, " an intent");
         return;
+    } else if (version->kind == VERSION_CONVERGENT) {
+        buf_printf(out, " a convergent collection");
     } else if (version->type != VALUE_STRING) {
         buf_printf(out, " the head of a collection");
     } else if (version->payload_absent) {
