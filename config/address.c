@@ -3,6 +3,7 @@
 #include "config/parse.h"
 
 #include <ctype.h>
+#include <stdio.h>
 #include <string.h>
 
 bool address_parse(const char *text, char host[128], uint16_t *port)
@@ -53,6 +54,26 @@ bool address_list_next(const char **list, char address[OPTIONS_TEXT_MAX])
     }
     bool more = (*list)[size] == ',' && (*list)[size + 1] != '\0';
     *list += size + more;
+    return true;
+}
+
+bool address_map(const char *map, const char *address, char out[OPTIONS_TEXT_MAX])
+{
+    char from[OPTIONS_TEXT_MAX], to[OPTIONS_TEXT_MAX], host[128];
+    uint16_t port;
+
+    snprintf(out, OPTIONS_TEXT_MAX, "%s", address);
+    while (*map != '\0') {
+        size_t size = strcspn(map, "=");
+        snprintf(from, sizeof(from), "%.*s", (int)size, map);
+        map += size + (map[size] == '=');
+        if (!address_parse(from, host, &port) || !address_list_next(&map, to)) {
+            return false;
+        }
+        if (strcmp(from, address) == 0) {
+            memcpy(out, to, strlen(to) + 1);
+        }
+    }
     return true;
 }
 

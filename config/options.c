@@ -34,6 +34,7 @@ enum kind {
     KIND_LISTEN,      /* host:port, or off. */
     KIND_ADDRESS,     /* host:port, or empty. */
     KIND_ADDRESSES,   /* Comma-separated host:port, or empty. */
+    KIND_ADDRESS_MAP, /* Comma-separated host:port=host:port, or empty. */
     KIND_MEMBERS,
     KIND_EVENTS, /* Letters of notify-keyspace-events. */
     KIND_PERCENTILES,
@@ -222,7 +223,7 @@ static bool are_addresses(const char *list)
 static enum err set_text(const struct option *option, char *field, const char *value,
                          struct buf *error)
 {
-    char host[128];
+    char host[128], mapped[OPTIONS_TEXT_MAX];
     uint16_t port;
     size_t size = strlen(value);
     if (option->kind == KIND_LISTEN && strcmp(value, "off") == 0) {
@@ -234,6 +235,8 @@ static enum err set_text(const struct option *option, char *field, const char *v
         return refuse(error, option->name, "host:port", value);
     } else if (option->kind == KIND_ADDRESSES && !are_addresses(value)) {
         return refuse(error, option->name, "host:port,host:port...", value);
+    } else if (option->kind == KIND_ADDRESS_MAP && !address_map(value, "", mapped)) {
+        return refuse(error, option->name, "host:port=host:port,host:port=host:port...", value);
     } else if (option->kind == KIND_NAME && !parse_is_name(value, "._-")) {
         return refuse(error, option->name, "1 to 63 letters, digits, '.', '_' and '-'", value);
     } else if (option->kind == KIND_RACK && size > 0 && !parse_is_name(value, "._-/")) {
@@ -354,6 +357,7 @@ static enum err set(struct options *options, const struct option *option, const 
     case KIND_LISTEN:
     case KIND_ADDRESS:
     case KIND_ADDRESSES:
+    case KIND_ADDRESS_MAP:
         break;
     }
     return set_text(option, field, value, error);
@@ -505,6 +509,7 @@ const char *options_get(const struct options *options, const char *key, struct a
     case KIND_RACK:
     case KIND_ADDRESS:
     case KIND_ADDRESSES:
+    case KIND_ADDRESS_MAP:
         break;
     }
     return field;
@@ -560,6 +565,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_LISTEN] = "host:port, or off",
         [KIND_ADDRESS] = "host:port",
         [KIND_ADDRESSES] = "list of host:port",
+        [KIND_ADDRESS_MAP] = "list of host:port=host:port",
         [KIND_MEMBERS] = "list of name@host:port",
         [KIND_EVENTS] = "event class letters",
         [KIND_PERCENTILES] = "list of percentiles",

@@ -46,6 +46,10 @@ OPTION("advertise-sentinel", char[OPTIONS_TEXT_MAX], advertise_sentinel, FORM(AD
     "Address at which others reach sentinel-listen, if it differs.")
 OPTION("advertise-peer", char[OPTIONS_TEXT_MAX], advertise_peer, FORM(ADDRESS), "", SET_AT_RESTART,
     "Address at which other nodes reach peer-listen, if it differs.")
+OPTION("peer-address-map", char[OPTIONS_TEXT_MAX], peer_address_map, FORM(ADDRESS_MAP), "",
+    SET_AT_RESTART,
+    "Peers that this node reaches at another address than they advertise, as through a tunnel. "
+    "Each entry is advertised=actual, and applies to TCP and UDP.")
 OPTION("initial-members", struct options_member[OPTIONS_MEMBERS_MAX], members, FORM(MEMBERS), "",
     SET_NEVER,
     "Members of a new cluster, separated by commas, each as name@host:port with optional "

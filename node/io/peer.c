@@ -1,5 +1,6 @@
 #include "node/io/peer.h"
 
+#include "config/address.h"
 #include "node/io/socket.h"
 #include "node/tls/context.h"
 #include "node/tls/psk.h"
@@ -290,7 +291,10 @@ static void on_connect(uv_connect_t *request, int status)
 
 static void dial_resolve(struct dial *dial)
 {
-    resolver_find(&dial->set->resolver, dial->address, RESOLVER_CONNECT, &dial->found);
+    char address[OPTIONS_TEXT_MAX];
+
+    (void)address_map(dial->set->options->peer_address_map, dial->address, address);
+    resolver_find(&dial->set->resolver, address, RESOLVER_CONNECT, &dial->found);
     if (dial->found.count > 0) {
         dial_next(dial, 0);
     } else if (dial->found.failure != NULL) {

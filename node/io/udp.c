@@ -1,5 +1,6 @@
 #include "node/io/udp.h"
 
+#include "config/address.h"
 #include "node/io/socket.h"
 #include "node/tls/psk.h"
 
@@ -82,6 +83,7 @@ enum err udp_listen(struct udp *udp, const char *address)
 void udp_send(struct udp *udp, const char *address, struct bytes bytes)
 {
     uint8_t sealed[UDP_SIZE_MAX];
+    char mapped[OPTIONS_TEXT_MAX];
     struct resolved found;
 
     if (!udp->is_open) {
@@ -92,7 +94,8 @@ void udp_send(struct udp *udp, const char *address, struct bytes bytes)
         bytes = psk_seal_datagram(udp->options, bytes, sealed);
     }
     uv_buf_t buffer = uv_buf_init((char *)bytes.data, (unsigned)bytes.size);
-    resolver_find(udp->resolver, address, RESOLVER_SEND, &found);
+    (void)address_map(udp->options->peer_address_map, address, mapped);
+    resolver_find(udp->resolver, mapped, RESOLVER_SEND, &found);
     for (unsigned i = 0; i < found.count; i++) {
         (void)uv_udp_try_send(&udp->socket, &buffer, 1,
                               (const struct sockaddr *)&found.addresses[i]);

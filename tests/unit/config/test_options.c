@@ -231,6 +231,7 @@ TEST(every_key_has_its_default)
         {"advertise-client", ""},
         {"advertise-cluster", ""},
         {"advertise-peer", ""},
+        {"peer-address-map", ""},
         {"initial-members", ""},
         {"join", ""},
         {"replace", ""},
@@ -268,6 +269,7 @@ TEST(every_key_has_its_default)
         {"latency-tracking-info-percentiles", "50 99 99.9"},
         {"notify-keyspace-events", ""},
         {"enable-debug-command", "no"},
+        {"scope", "global"},
         {"db.0.r", "default"},
         {"db.15.w", "default"},
         {"db.7.consistency", "default"},
@@ -283,7 +285,7 @@ TEST(every_key_has_its_default)
         databases += strncmp(options_key(count), "db.", 3) == 0 ? 1 : 0;
         ck_assert_ptr_nonnull(options_help(count));
     }
-    ck_assert_uint_eq(databases, 64);
+    ck_assert_uint_eq(databases, 80);
     ck_assert_uint_eq(count - databases,
                       ARRAY_COUNT(NUMBERS) + ARRAY_COUNT(SIZES) + ARRAY_COUNT(defaults) - 4);
     ck_assert_ptr_null(options_help(count));
@@ -370,6 +372,8 @@ static const struct refusal {
     {"initial-members", "@h:1",
      "initial-members: '' must be a name of letters, digits, '.', '_' and '-'"},
     {"initial-members", "n1@h:1,n1@h:2", "initial-members: 'n1' is named twice"},
+    {"peer-address-map", "a:1",
+     "peer-address-map must be host:port=host:port,host:port=host:port..., not 'a:1'"},
     {"initial-members", "n1@h:1,n2@h:1", "initial-members: 'h:1' is the address of two nodes"},
     {"initial-members", "n1@h:1 weight=-1",
      "initial-members: 'weight=-1' must be weight=NUMBER from 0 to 1000"},
@@ -631,6 +635,24 @@ TEST(an_address_list_accepts_only_addresses)
     }
 }
 
+TEST(an_address_map_replaces_only_whole_addresses)
+{
+    given();
+    static const char *const BAD[] = {"a:1", "a:1=", "=b:2", "a=b:2", "a:1=b:2,", "a:1=b:2=c:3"};
+    const char *map = "a:1=b:2,b:2=[::1]:3";
+    char out[OPTIONS_TEXT_MAX];
+
+    ck_assert(address_map(map, "a:1", out));
+    ck_assert_str_eq(out, "b:2");
+    ck_assert(address_map(map, "b:2", out));
+    ck_assert_str_eq(out, "[::1]:3");
+    ck_assert(address_map(map, "a:11", out));
+    ck_assert_str_eq(out, "a:11");
+    for (size_t i = 0; i < ARRAY_COUNT(BAD); i++) {
+        ck_assert(!address_map(BAD[i], "a:1", out));
+    }
+}
+
 TEST(addresses_are_split_at_the_last_colon)
 {
     given();
@@ -679,4 +701,5 @@ UNIT_MAIN(every_number_takes_its_limits_and_nothing_beyond,
           a_refused_value_is_shown_short_and_printable, members_are_limited_to_256,
           conflicting_options_are_refused, every_r_w_n_is_accepted_exactly_when_quorums_meet,
           counts_per_region_determine_n_r_and_w, an_address_list_accepts_only_addresses,
-          addresses_are_split_at_the_last_colon, many_connections_share_the_memory_of_clients)
+          an_address_map_replaces_only_whole_addresses, addresses_are_split_at_the_last_colon,
+          many_connections_share_the_memory_of_clients)
