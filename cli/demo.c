@@ -1,6 +1,7 @@
 #include "cli/demo.h"
 
 #include "cli/demo_config.h"
+#include "cli/demo_link.h"
 #include "cli/supervisor.h"
 #include "config/parse.h"
 #include "node/io/memory_budget.h"
@@ -19,7 +20,7 @@
 #include <unistd.h>
 
 enum {
-    DEMO_START_MS = 15000,
+    DEMO_START_MS = 15000, /* For each region. */
     DEMO_STOP_MS = 10000,
     PROBE_KEYS = 64, /* Enough to reach many partitions, and so to detect missing peers. */
     PROBE_RETRY_MS = 25,
@@ -58,8 +59,8 @@ static bool port_is_free(unsigned port)
 
 static bool ports_are_free(const struct demo *demo)
 {
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
-        unsigned port = demo->config.port + i;
+    for (unsigned i = 0; i < demo->config.layout.nodes_count; i++) {
+        unsigned port = demo->config.layout.port + i;
         if (!port_is_free(port) || !port_is_free(port + DEMO_CLUSTER_PORT) ||
             !port_is_free(port + DEMO_PEER_PORT) || !port_is_free(port + DEMO_HTTP_PORT)) {
             return false;
@@ -77,8 +78,21 @@ static bool make_directory(const char *path)
     return true;
 }
 
+/* Print the rack of the node with this index: each node of a region has its own. */
+static void print_rack(const struct demo_layout *layout, const char *before, unsigned node,
+                       FILE *file)
+{
+    unsigned region = demo_layout_region(layout, node);
+
+    if (layout->regions_count > 1) {
+        fprintf(file, "%s%s/%u", before, demo_region_name(region),
+                node - demo_layout_first(layout, region) + 1);
+    }
+}
+
 static bool write_configuration(const struct demo *demo, unsigned number)
 {
+    const struct demo_layout *layout = &demo->config.layout;
     char path[OPTIONS_TEXT_MAX * 4 + 64];
     snprintf(path, sizeof(path), "%s/n%u", demo->directory_full, number);
     if (!make_directory(path)) {
@@ -90,7 +104,7 @@ static bool write_configuration(const struct demo *demo, unsigned number)
         fprintf(stderr, "ringfort demo: %s cannot be written: %s\n", path, strerror(errno));
         return false;
     }
-    unsigned port = demo->config.port + number - 1;
+    unsigned port = demo->config.layout.port + number - 1;
     fprintf(file, "# ringfort demo rewrites this file at every start.\n");
     fprintf(file, "node-name = n%u\ndata-dir = %s/n%u\n", number, demo->directory_full, number);
     fprintf(file, "client-listen = 127.0.0.1:%u\n", port);
@@ -98,10 +112,13 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     fprintf(file, "peer-listen = 127.0.0.1:%u\n", port + DEMO_PEER_PORT);
     fprintf(file, "http-listen = 127.0.0.1:%u\n", port + DEMO_HTTP_PORT);
     fprintf(file, "initial-members = ");
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.layout.nodes_count; i++) {
         fprintf(file, "%sn%u@127.0.0.1:%u", i == 0 ? "" : ", ", i + 1,
-                demo->config.port + DEMO_PEER_PORT + i);
+                demo->config.layout.port + DEMO_PEER_PORT + i);
+        print_rack(layout, " rack=", i, file);
     }
+    print_rack(layout, "\nrack = ", number - 1, file);
+    demo_link_print_map(layout, number - 1, file);
     fprintf(file, "\nn = %u\nr = %u\nw = %u\n", demo->config.options->n, demo->config.options->r,
             demo->config.options->w);
     if (!demo_config_has(&demo->config, "enable-debug-command")) {
@@ -113,7 +130,8 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     if (demo->config.options->cache_bytes == OPTIONS_AUTO &&
         demo->config.options->memory_bytes == OPTIONS_AUTO) { /* The nodes share the memory. */
         fprintf(file, "cache-bytes = %llumb\n",
-                (unsigned long long)memory_budget_cache_bytes(demo->config.nodes_count) >> 20);
+                (unsigned long long)memory_budget_cache_bytes(demo->config.layout.nodes_count) >>
+                    20);
     }
     bool is_ok = ferror(file) == 0;
     if (fclose(file) != 0 || !is_ok) {
@@ -123,8 +141,9 @@ static bool write_configuration(const struct demo *demo, unsigned number)
     return true;
 }
 
-/* Return the number of nodes of an earlier demo whose data is in the directory, or 0. */
-static unsigned previous_nodes_count(const struct demo *demo)
+/* Return how often `text` occurs in initial-members of an earlier demo whose data is in the
+ * directory, or 0. */
+static unsigned count_in_previous(const struct demo *demo, const char *text)
 {
     char path[OPTIONS_TEXT_MAX * 4 + 64], line[DEMO_NODES_MAX * 32];
     unsigned count = 0;
@@ -138,7 +157,7 @@ static unsigned previous_nodes_count(const struct demo *demo)
         FILE *file = fopen(path, "re");
         while (file != NULL && fgets(line, sizeof(line), file) != NULL) {
             bool is_list = strncmp(line, "initial-members", 15) == 0;
-            for (const char *at = line; is_list && (at = strchr(at, '@')) != NULL; at++) {
+            for (const char *at = line; is_list && (at = strstr(at, text)) != NULL; at++) {
                 count++;
             }
         }
@@ -171,15 +190,15 @@ static bool prepare(struct demo *demo)
         return false;
     }
     snprintf(demo->directory_full, sizeof(demo->directory_full), "%s", full);
-    unsigned before = previous_nodes_count(demo);
-    if (before != 0 && before != demo->config.nodes_count) {
-        fprintf(stderr,
-                "ringfort demo: %s holds a demo of %u nodes: start it with --nodes %u, or name "
-                "another directory with --dir\n",
-                demo->config.directory, before, before);
-        return false;
+    unsigned nodes = count_in_previous(demo, "@"), regions = MAX(count_in_previous(demo, "/1"), 1U);
+    if (nodes != 0 && (nodes != demo->config.layout.nodes_count ||
+                       regions != demo->config.layout.regions_count)) {
+        return flags_refuse("demo",
+                            "%s holds a demo of %u nodes: start it with --nodes %u --regions %u, "
+                            "or name another directory with --dir",
+                            demo->config.directory, nodes, nodes, regions);
     }
-    for (unsigned number = 1; number <= demo->config.nodes_count; number++) {
+    for (unsigned number = 1; number <= demo->config.layout.nodes_count; number++) {
         if (!write_configuration(demo, number)) {
             return false;
         }
@@ -199,14 +218,15 @@ static bool nodes_start(struct demo *demo)
         .orphan_signal = SIGTERM,
     };
 
-    for (unsigned i = 0; i < demo->config.nodes_count; i++) {
+    for (unsigned i = 0; i < demo->config.layout.nodes_count; i++) {
         snprintf(path, sizeof(path), "%s/n%u/ringfort.conf", demo->directory_full, i + 1);
         snprintf(log_path, sizeof(log_path), "%s/n%u/log", demo->directory_full, i + 1);
         if (!supervisor_start(&demo->supervisor, i, &command)) {
             return false;
         }
     }
-    return true;
+    /* The thread starts after the last fork. Until then, the nodes repeat their dials. */
+    return demo->config.layout.regions_count == 1 || demo_link_start(&demo->config.layout);
 }
 
 /* --- Waiting until the nodes serve ------------------------------------------------------------ */
@@ -237,7 +257,7 @@ static bool probe(struct demo *demo, unsigned index)
     how.tls.is_insecure = true; /* The node is a child process on the loopback interface. */
     how.password = how.user != NULL || options->requirepass[0] != '\0' ? how.password : NULL;
     struct redis_client *redis =
-        redis_client_connect("127.0.0.1", (int)(demo->config.port + index), &how);
+        redis_client_connect("127.0.0.1", (int)(demo->config.layout.port + index), &how);
     for (unsigned i = 0; i < PROBE_KEYS; i++) {
         char line[64];
         snprintf(line, sizeof(line), "GET ringfort-demo-probe:%u\r\n", i);
@@ -299,9 +319,10 @@ static void report_early_exit(const struct demo *demo, unsigned number)
  * DEMO_START_MS pass, or with `*interrupted` set if a signal arrives. */
 static bool wait_until_serving(struct demo *demo, bool *interrupted)
 {
-    uint64_t until_ms = process_now_ms() + DEMO_START_MS;
+    unsigned limit_ms = DEMO_START_MS * demo->config.layout.regions_count;
+    uint64_t until_ms = process_now_ms() + limit_ms;
 
-    for (unsigned index = 0; index < demo->config.nodes_count && !*interrupted;) {
+    for (unsigned index = 0; index < demo->config.layout.nodes_count && !*interrupted;) {
         bool serves = probe(demo, index);
         int number = supervisor_wait(&demo->supervisor, -1, serves ? 0 : PROBE_RETRY_MS);
         *interrupted = number != 0 && number != SIGCHLD;
@@ -311,8 +332,8 @@ static bool wait_until_serving(struct demo *demo, bool *interrupted)
             return false;
         }
         if (!serves && process_now_ms() >= until_ms) {
-            fprintf(stderr, "ringfort demo: n%u is not ready after %d s: %s\n", index + 1,
-                    DEMO_START_MS / 1000, demo->reason);
+            fprintf(stderr, "ringfort demo: n%u is not ready after %u s: %s\n", index + 1,
+                    limit_ms / 1000, demo->reason);
             print_log_tail(demo, index + 1);
             return false;
         }
@@ -333,11 +354,45 @@ static const char *tls_flags(const struct options_tls *tls)
                                      : " --tls --cacert CA";
 }
 
+/* Print the commands that write on both sides of a cut. */
+static void print_regions_guide(const struct demo *demo, const char *auth)
+{
+    const struct demo_layout *layout = &demo->config.layout;
+    unsigned eu = layout->port, us = layout->port + demo_layout_first(layout, 1);
+    char port[24] = "";
+
+    if (eu != DEMO_PORT_DEFAULT) {
+        snprintf(port, sizeof(port), " --port %u", eu);
+    }
+    printf("\nA round trip between regions takes %u ms. Database 0 waits for it, and database 1\n"
+           "answers from the client's region. In another terminal:\n",
+           layout->round_trip_ms);
+    printf("  %s demo cut us%s\n", demo->program, port);
+    printf("  redis-cli -p %u%s -n 1 sadd cart milk\n", eu, auth);
+    printf("  redis-cli -p %u%s -n 1 sadd cart eggs\n", us, auth);
+    printf("  %s demo heal%s\n", demo->program, port);
+    printf("  redis-cli -p %u%s -n 1 smembers cart\n", eu, auth);
+}
+
+/* Print the commands that read a key after the loss of a node. */
+static void print_guide(const struct demo *demo, const char *auth)
+{
+    unsigned port = demo->config.layout.port, last = demo->config.layout.nodes_count;
+
+    printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", port, auth);
+    printf("  redis-cli -p %u%s get greeting\n", port + (last > 1), auth);
+    if (last > 1) {
+        printf("  kill -9 %d\n", (int)demo->supervisor.children[last - 1].pid);
+        printf("  redis-cli -p %u%s get greeting\n", port, auth);
+    }
+}
+
 static void print_banner(const struct demo *demo, uint64_t took_ms)
 {
     const struct options *options = demo->config.options;
-    bool is_alone = demo->config.nodes_count == 1;
-    unsigned last = demo->config.nodes_count;
+    const struct demo_layout *layout = &demo->config.layout;
+    bool is_alone = layout->nodes_count == 1, has_regions = layout->regions_count > 1;
+    unsigned last = demo->config.layout.nodes_count;
     bool has_password = options->requirepass[0] != '\0';
     const char *tls = tls_flags(&options->tls), *scheme = options->tls.http ? "https" : "http";
     char auth[64];
@@ -345,24 +400,22 @@ static void print_banner(const struct demo *demo, uint64_t took_ms)
     printf("%u node%s ready after %.1f s, with N=%u replicas per key, R=%u and W=%u. Data is in "
            "%s\n\n",
            last, is_alone ? " is" : "s are", (double)took_ms / 1000,
-           MIN(options->n, demo->config.nodes_count), options->r, options->w,
+           MIN(options->n, demo->config.layout.nodes_count), options->r, options->w,
            demo->config.directory);
-    printf("  node  pid      clients          cluster clients  peers            console\n");
+    printf("  node  pid      clients          cluster clients  peers            %s\n",
+           has_regions ? "region  console" : "console");
     for (unsigned i = 0; i < last; i++) {
-        unsigned port = demo->config.port + i;
-        printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %s://127.0.0.1:%u\n",
+        unsigned port = layout->port + i;
+        printf("  n%-4u %-8d 127.0.0.1:%-6u 127.0.0.1:%-6u 127.0.0.1:%-6u %-*s%s://127.0.0.1:%u\n",
                i + 1, (int)demo->supervisor.children[i].pid, port, port + DEMO_CLUSTER_PORT,
-               port + DEMO_PEER_PORT, scheme, port + DEMO_HTTP_PORT);
+               port + DEMO_PEER_PORT, has_regions ? 8 : 0,
+               has_regions ? demo_region_name(demo_layout_region(layout, i)) : "", scheme,
+               port + DEMO_HTTP_PORT);
     }
-    printf("\nIn another terminal:\n  redis-cli -p %u%s set greeting hello\n", demo->config.port,
-           auth);
-    printf("  redis-cli -p %u%s get greeting\n", demo->config.port + (is_alone ? 0 : 1), auth);
-    if (!is_alone) {
-        printf("  kill -9 %d\n", (int)demo->supervisor.children[last - 1].pid);
-        printf("  redis-cli -p %u%s get greeting\n", demo->config.port, auth);
-    }
+    (demo->config.has_regional_database ? print_regions_guide : print_guide)(demo, auth);
     printf("  %s%s status -p %u%s\n\nCtrl-C stops all nodes.\n",
-           has_password ? "REDISCLI_AUTH=PASSWORD " : "", demo->program, demo->config.port, tls);
+           has_password ? "REDISCLI_AUTH=PASSWORD " : "", demo->program, demo->config.layout.port,
+           tls);
 }
 
 /* Print `text`, quoted for a shell if necessary. */
@@ -413,7 +466,8 @@ static int watch(struct demo *demo)
 static int demo_run(struct demo *demo)
 {
     setvbuf(stdout, NULL, _IOLBF, 0);
-    if (!prepare(demo) || !supervisor_init(&demo->supervisor, "demo", demo->config.nodes_count)) {
+    if (!prepare(demo) ||
+        !supervisor_init(&demo->supervisor, "demo", demo->config.layout.nodes_count)) {
         return 1;
     }
     uint64_t begin_ms = process_now_ms();
@@ -432,6 +486,9 @@ static int demo_run(struct demo *demo)
 
 int demo_main(int count, char **arguments)
 {
+    if (count > 0 && (strcmp(arguments[0], "cut") == 0 || strcmp(arguments[0], "heal") == 0)) {
+        return demo_link_main(count, arguments);
+    }
     struct demo *demo = mem_alloc_zero(1, sizeof(*demo));
     demo->config.options = mem_alloc(sizeof(*demo->config.options));
     options_init(demo->config.options);

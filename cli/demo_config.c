@@ -5,12 +5,31 @@
 #include <stdio.h>
 #include <string.h>
 
+const char *demo_region_name(unsigned index)
+{
+    static const char *const NAMES[DEMO_REGIONS_MAX] = {"eu", "us", "tie"};
+
+    return NAMES[index];
+}
+
+unsigned demo_layout_first(const struct demo_layout *layout, unsigned region)
+{
+    unsigned size = (layout->nodes_count + layout->regions_count - 1) / layout->regions_count;
+
+    return MIN(region * size, layout->nodes_count);
+}
+
+unsigned demo_layout_region(const struct demo_layout *layout, unsigned node)
+{
+    return node / demo_layout_first(layout, 1);
+}
+
 static bool is_own_key(const char *key)
 {
     static const char *const KEYS[] = {
-        "data-dir",         "client-listen",     "cluster-listen", "peer-listen", "node-name",
-        "advertise-client", "advertise-cluster", "advertise-peer", "http-listen", "rack",
-        "weight",           "initial-members",   "instances"};
+        "data-dir",         "client-listen",     "cluster-listen", "peer-listen",     "node-name",
+        "advertise-client", "advertise-cluster", "advertise-peer", "http-listen",     "rack",
+        "weight",           "initial-members",   "instances",      "peer-address-map"};
     for (size_t i = 0; i < ARRAY_COUNT(KEYS); i++) {
         if (strcmp(KEYS[i], key) == 0) {
             return true;
@@ -69,24 +88,61 @@ bool demo_config_has(const struct demo_config *config, const char *key)
     return false;
 }
 
+/* Give each region up to three replicas, and database 1 regional quorums, unless the command line
+ * says otherwise. */
+static bool add_region_defaults(struct demo_config *config)
+{
+    const struct demo_layout *layout = &config->layout;
+    char *counts = config->replica_counts;
+
+    for (unsigned i = 0; i < layout->regions_count; i++) {
+        size_t at = strlen(counts);
+        snprintf(counts + at, sizeof(config->replica_counts) - at, "%s%s=%u", i == 0 ? "" : ",",
+                 demo_region_name(i),
+                 MIN(3, demo_layout_first(layout, i + 1) - demo_layout_first(layout, i)));
+    }
+    config->has_regional_database =
+        !demo_config_has(config, "db.1.consistency") && !demo_config_has(config, "db.1.scope");
+    return (demo_config_has(config, "n") || parse_passed(config, "n", counts)) &&
+           (!config->has_regional_database || (parse_passed(config, "db.1.consistency", "quorum") &&
+                                               parse_passed(config, "db.1.scope", "region")));
+}
+
 /* Take the demo's own flags, and leave the options of the nodes in `arguments`. */
 static bool parse_flags(struct demo_config *config, int *count, char **arguments)
 {
-    uint64_t nodes_count = 3, port = 7001;
+    static const struct {
+        unsigned nodes_count;
+        const char *directory;
+    } DEFAULTS[DEMO_REGIONS_MAX] = {
+        {3, "./ringfort-demo"}, {6, "./ringfort-demo-2-regions"}, {7, "./ringfort-demo-3-regions"}};
+    uint64_t nodes_count = 0, regions_count = 1, round_trip_ms = 100, port = DEMO_PORT_DEFAULT;
     const struct flag flags[] = {
         {"--nodes", .integer = &nodes_count, .min = 1, .max = DEMO_NODES_MAX},
         {"--port", .integer = &port, .min = 1, .max = UINT16_MAX - DEMO_HTTP_PORT - DEMO_NODES_MAX},
+        {"--regions", .integer = &regions_count, .min = 1, .max = DEMO_REGIONS_MAX},
+        {"--round-trip-ms", .integer = &round_trip_ms, .max = 500},
         {"--dir", .text = &config->directory},
         {0},
     };
 
-    config->directory = "./ringfort-demo";
     if (!target_parse(&config->target, &(struct syntax){"demo", flags, .takes_node_options = true},
                       count, arguments)) {
         return false;
     }
-    config->nodes_count = (unsigned)nodes_count;
-    config->port = (unsigned)port;
+    struct demo_layout *layout = &config->layout;
+    *layout = (struct demo_layout){
+        nodes_count != 0 ? (unsigned)nodes_count : DEFAULTS[regions_count - 1].nodes_count,
+        (unsigned)regions_count, (unsigned)port, (unsigned)round_trip_ms};
+    if (config->directory == NULL) {
+        config->directory = DEFAULTS[regions_count - 1].directory;
+    }
+    if (regions_count > 1 &&
+        (layout->nodes_count > DEMO_REGION_NODES_MAX ||
+         demo_layout_region(layout, layout->nodes_count - 1) + 1 < regions_count)) {
+        return flags_refuse("demo", "with --regions %u, --nodes must be %s", layout->regions_count,
+                            regions_count == 2 ? "2 to 9" : "3, or 5 to 9");
+    }
     return strlen(config->directory) < OPTIONS_TEXT_MAX - 16 ||
            flags_refuse("demo", "--dir must be a directory of at most %d characters",
                         OPTIONS_TEXT_MAX - 17);
@@ -124,11 +180,16 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
         fprintf(stderr, "ringfort demo: --tls needs --tls-cert-file and --tls-key-file\n");
         return false;
     }
+    if (config->layout.regions_count > 1 && !add_region_defaults(config)) {
+        return false;
+    }
     /* R and W default to a majority of the replicas. */
     struct options *options = config->options;
-    options->n = demo_config_has(config, "n") ? options->n : MIN(3, config->nodes_count);
-    options->r = demo_config_has(config, "r") ? options->r : options->n / 2 + 1;
-    options->w = demo_config_has(config, "w") ? options->w : options->n / 2 + 1;
+    options->n = demo_config_has(config, "n") ? options->n : MIN(3, config->layout.nodes_count);
+    unsigned quorum =
+        options->regions.count > 0 ? region_counts_quorum(&options->regions) : options->n / 2 + 1;
+    options->r = demo_config_has(config, "r") ? options->r : quorum;
+    options->w = demo_config_has(config, "w") ? options->w : quorum;
     struct buf error;
     buf_init(&error, 2048);
     bool is_ok =

@@ -38,13 +38,24 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Runs one node until it receives SIGTERM or SIGINT. FILE contains lines of the form `key = "
      "value`. Every option can also be given as --key value, which overrides the file. "
      "With the option instances, it runs several members on this host and supervises them."},
-    {"demo", demo_main, "demo [--nodes 3] [--dir DIR] [--port 7001] [--KEY VALUE ...]",
+    {"demo", demo_main,
+     "demo [cut [REGION] | heal] [--nodes 3] [--regions 1] [--dir DIR] [--port 7001] [--KEY VALUE "
+     "...]",
      "Run a cluster on this machine, with one process per node.",
      "Starts 1 to 64 nodes on 127.0.0.1. The nodes serve Redis clients on consecutive ports, "
      "starting at --port. Each node also serves Redis Cluster clients on its port + 100, other "
      "nodes on its port + 1000, and the console on its port + 2000.\n"
      "Data and logs are kept in DIR (default ./ringfort-demo) and reused by the next demo. All "
-     "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes."},
+     "other options are passed to every node; see `ringfort help server`. Ctrl-C stops all nodes.\n"
+     "--regions 2 starts three nodes each in the regions eu and us, and --regions 3 adds one in "
+     "the "
+     "region tie. --nodes divides up to 9 nodes among them instead. A round trip between two "
+     "regions "
+     "takes 100 ms, or --round-trip-ms (0 to 500). Database 1 has the consistency quorum and the "
+     "scope region. The default DIR then ends in -2-regions or -3-regions.\n"
+     "cut disconnects a REGION (default us) of the demo that runs on --port from the other "
+     "regions, "
+     "and heal reconnects all of them. Nodes that join later bypass the delay and the cut."},
     {"status", status_main,
      "status [-h HOST] [-p PORT] [--json] [--check traffic|restart] [--wait [SECONDS]]",
      "Show the state of the cluster as one node sees it.",

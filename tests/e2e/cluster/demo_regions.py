@@ -1,0 +1,80 @@
+#!/usr/bin/python3 -B
+"""Tests the link between the regions of a demo, with one node in each of two regions.
+
+    demo_regions.py RINGFORT
+"""
+
+import json
+import os
+import random
+import sys
+import time
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, run_claims, served, wait_until
+
+ROUND_TRIP_MS = 40
+
+
+def demo(cluster, *words):
+    return exit_of([cluster.binary, "demo", *words, "--port", str(cluster.base)], 60)
+
+
+def status(node):
+    with node.connect(60) as client:
+        return json.loads(client.call("RF.STATUS", "JSON"))
+
+
+def a_global_read_takes_a_round_trip(cluster):
+    with cluster[0].connect(60) as client:
+        for _ in range(3):
+            begin = time.monotonic()
+            served(client, "GET", "absent")
+            check(1000 * (time.monotonic() - begin) >= ROUND_TRIP_MS, "the read has waited for the other region")
+
+
+def a_value_above_the_window_arrives_intact(cluster):
+    value = random.randbytes(6 << 20)
+    with cluster[0].connect(60) as writer, cluster[1].connect(60) as reader:
+        served(writer, "SELECT", 1)
+        served(reader, "SELECT", 1)
+        served(writer, "SET", "large", value)
+        wait_until(lambda: reader.call("GET", "large") == value, "the other region has the value")
+
+
+def a_cut_stops_connections_and_gossip_until_it_is_healed(cluster):
+    def other():
+        return next((member["connected"], member["gossip"]) for member in status(cluster[0])["members"] if not member["self"])
+    check_equal(demo(cluster, "cut"), (0, "Region us is cut off.\n"), "cut")
+    wait_until(lambda: other() in ((False, "suspect"), (False, "dead")), lambda: f"n2 is unreachable, not {other()}")
+    check_equal(demo(cluster, "heal"), (0, "The regions are connected.\n"), "heal")
+    wait_until(lambda: other() == (True, "alive"), lambda: f"n2 is back, not {other()}")
+
+
+def a_restarted_node_is_behind_the_link_again(cluster):
+    cluster[1].kill()
+    cluster[1].start()
+    cluster.wait_all_live()
+    a_global_read_takes_a_round_trip(cluster)
+
+
+def mistakes_are_explained(cluster):
+    def refused(words, expected_status, message):
+        exit_status, output = demo(cluster, *words)
+        check(exit_status == expected_status and message in output, f"{words}: status {exit_status}, {output}")
+    refused(["cut", "tie"], 1, "the region must be eu or us")
+    refused(["heal", "us"], 2, "us")
+    refused(["--regions", "3", "--nodes", "4"], 2, "--nodes must be 3, or 5 to 9")
+    cluster.stop()
+    refused(["heal"], 1, "no demo with --regions answers")
+    refused(["--nodes", "2", "--dir", cluster.directory], 1, "start it with --nodes 2 --regions 2")
+
+
+def body():
+    with Cluster(arguments().ringfort, 2, {"regions": 2, "round-trip-ms": ROUND_TRIP_MS, "partitions": 16}) as cluster:
+        run_claims([a_global_read_takes_a_round_trip, a_value_above_the_window_arrives_intact,
+                    a_cut_stops_connections_and_gossip_until_it_is_healed, a_restarted_node_is_behind_the_link_again,
+                    mistakes_are_explained], cluster)
+
+
+main(body)
