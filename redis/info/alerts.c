@@ -16,6 +16,7 @@ static const struct {
     [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
     [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
     [ALERT_MEMBER_DOWN] = {"member_down", "down"},
+    [ALERT_REGION_DOWN] = {"region_down", "region"},
     [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
     [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
     [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
@@ -36,6 +37,7 @@ struct collector {
     const struct cluster_view *view;
     struct arena *arena;
     struct alert **tail;
+    unsigned live_regions; /* Bit i: item i of the counts per region has a live member. */
 };
 
 static void add(struct collector *to, enum alert_kind kind, const char *text)
@@ -64,8 +66,33 @@ static void check_quorum(struct collector *to)
         }
     }
     add(to, ALERT_NO_QUORUM,
-        arena_printf(to->arena, "%u of %u partitions have no quorum:%s%s", view->lost, all, numbers,
-                     view->lost > named ? " ..." : ""));
+        arena_printf(to->arena, "%u of %u partitions have no quorum:%s%s%s", view->lost, all,
+                     numbers, view->lost > named ? " ..." : "",
+                     view->unserved == 0 ? "; requests with the scope region still work here"
+                                         : ""));
+}
+
+static void check_region_reach(struct collector *to)
+{
+    const struct region_counts *regions = &to->view->agreed->regions;
+    unsigned present = 0;
+
+    for (unsigned i = 0; regions->count > 0 && i < to->view->members_count; i++) {
+        const struct view_member *member = &to->view->members[i];
+        int index =
+            member->status < MEMBER_REMOVED ? region_counts_find(regions, member->rack) : -1;
+        present |= index >= 0 ? 1U << index : 0;
+        to->live_regions |= index >= 0 && member->live ? 1U << index : 0;
+    }
+    for (unsigned i = 0; i < regions->count; i++) {
+        if ((present & ~to->live_regions & 1U << i) != 0) {
+            add(to, ALERT_REGION_DOWN,
+                arena_printf(to->arena,
+                             "no member of region %s is reachable: restore the link or start its "
+                             "members, and remove them only if they are permanently lost",
+                             regions->items[i].name));
+        }
+    }
 }
 
 static void check_placement(struct collector *to)
@@ -253,8 +280,8 @@ static bool host_is_live(const struct cluster_view *view, const char *name)
     return false;
 }
 
-/* `awaited` means that a handoff cannot finish without this member. A host that is down has one
- * alert, under its own name. */
+/* `awaited` means that a handoff cannot finish without this member. A host or a region that is
+ * down has one alert, under its own name. */
 static void check_down(struct collector *to, uint16_t index, bool awaited)
 {
     const struct view_member *member = &to->view->members[index];
@@ -271,7 +298,9 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
     const char *advice = is_partial
                              ? "other members of its host are live, so see the log of its service"
                              : advice_for_down(to, host);
-    if (is_partial || host_is_first(member->name)) {
+    int region = region_counts_find(&to->view->agreed->regions, member->rack);
+    if ((is_partial || host_is_first(member->name)) &&
+        (region < 0 || (to->live_regions & 1U << region) != 0)) {
         add(to, ALERT_MEMBER_DOWN,
             arena_printf(to->arena, "%s is not reachable: %s", member->name, advice));
     }
@@ -349,11 +378,12 @@ static void check_member(struct collector *to, uint16_t index)
 const struct alert *alerts_list(struct clients *clients)
 {
     struct alert *first = NULL;
-    struct collector to = {clients, clients_view(clients), &clients->arena, &first};
+    struct collector to = {clients, clients_view(clients), &clients->arena, &first, 0};
 
     check_quorum(&to);
     check_local_data(&to);
     check_membership(&to);
+    check_region_reach(&to);
     for (uint16_t i = 0; i < to.view->members_count; i++) {
         const struct view_member *member = &to.view->members[i];
         if (member->status < MEMBER_REMOVED && (member->live || member->weight > 0)) {

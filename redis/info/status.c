@@ -120,10 +120,10 @@ static void put_blocked(struct clients *clients, struct buf *out)
 }
 
 /* Append the readiness, one line per alert, and the work in progress. */
-static void put_health(struct clients *clients, const struct cluster_view *view, struct buf *out)
+static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
     const struct alert *alerts = alerts_list(clients);
-    const struct figures *figures = figures_take(clients);
+    const struct cluster_view *view = figures->view;
 
     put_check("ready", alerts_why_not_ready(clients), out);
     put_check("accepts_traffic", alerts_why_no_traffic(clients), out);
@@ -169,11 +169,12 @@ static void put_gossip(const struct verdict *verdict, struct buf *out)
 
 enum { COLUMNS_COUNT = 10, NUMERIC_COLUMNS_FIRST = 7 };
 enum { HOST_COLUMNS_COUNT = 7, HOST_NUMERIC_COLUMNS_FIRST = 5 };
+enum { REGION_COLUMNS_COUNT = 6, REGION_NUMERIC_COLUMNS_FIRST = 3 };
 
 /* One row of a table, without the column for gossip, whose width does not matter. */
 struct row {
     const char *cells[COLUMNS_COUNT];
-    const struct verdict *verdict; /* NULL in a heading, and for a host. */
+    const struct verdict *verdict; /* NULL unless the row is that of a member. */
 };
 
 static struct row member_row(struct clients *clients, const struct view_member *member,
@@ -314,9 +315,55 @@ static void put_tables(struct clients *clients, const struct cluster_view *view,
     put_table(rows, count + 1, COLUMNS_COUNT, NUMERIC_COLUMNS_FIRST, out);
 }
 
+static const char *region_state(const struct region_figures *region)
+{
+    return region->members_live == 0                ? "unreachable"
+           : region->members_live < region->members ? "degraded"
+                                                    : "reachable";
+}
+
+/* Return the configured replicas of a region, or UINT32_MAX if placement ignores regions. */
+static uint32_t region_replicas(struct clients *clients, const struct region_figures *region)
+{
+    const struct region_counts *counts = &clients_view(clients)->agreed->regions;
+    int index = region_counts_find(counts, arena_printf(&clients->arena, "%s/", region->name));
+
+    return counts->count == 0 ? UINT32_MAX : index < 0 ? 0 : counts->items[index].n;
+}
+
+/* Append one row per region if there are several. */
+static void put_regions(struct clients *clients, const struct figures *figures, struct buf *out)
+{
+    struct arena *arena = &clients->arena;
+
+    if (figures->regions_count < 2) {
+        return;
+    }
+    struct row *rows = arena_alloc(arena, sizeof(*rows) * (figures->regions_count + 1));
+    rows[0] = (struct row){
+        .cells = {"region", "state", "live", "replicas", "writes behind", "time behind"}};
+    for (unsigned i = 0; i < figures->regions_count; i++) {
+        const struct region_figures *region = &figures->regions[i];
+        uint32_t replicas = region_replicas(clients, region);
+        char *age = arena_alloc(arena, FORMAT_DURATION_SIZE);
+        format_duration(region->lag_ms, age);
+        rows[i + 1] = (struct row){
+            .cells = {region->name, region->is_own ? "local" : region_state(region),
+                      arena_printf(arena, "%llu of %llu", (ull)region->members_live,
+                                   (ull)region->members),
+                      replicas == UINT32_MAX ? "-" : arena_printf(arena, "%u", replicas),
+                      region->is_own ? "-" : arena_printf(arena, "%llu", (ull)region->lag_writes),
+                      region->is_own ? "-" : age}};
+    }
+    put_table(rows, figures->regions_count + 1, REGION_COLUMNS_COUNT, REGION_NUMERIC_COLUMNS_FIRST,
+              out);
+    buf_put_u8(out, '\n');
+}
+
 void status_put_text(struct clients *clients, struct buf *out)
 {
-    const struct cluster_view *view = clients_view(clients);
+    const struct figures *figures = figures_take(clients);
+    const struct cluster_view *view = figures->view;
     const struct options *options = clients->options;
     char age[FORMAT_DURATION_SIZE];
 
@@ -333,8 +380,9 @@ void status_put_text(struct clients *clients, struct buf *out)
     buf_printf(out, "members:%u, %u live\n", view->present_count, format_live_count(view));
     buf_printf(out, "partitions:%u on this node, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
-    put_health(clients, view, out);
+    put_health(clients, figures, out);
     buf_put_u8(out, '\n');
+    put_regions(clients, figures, out);
     put_tables(clients, view, out);
 }
 
@@ -426,6 +474,36 @@ static void put_json_partitions(struct clients *clients, const struct figures *f
     json_put_text(out, "map", map);
 }
 
+static void put_json_regions(struct clients *clients, const struct figures *figures,
+                             struct buf *out)
+{
+    const struct cluster_view *view = figures->view;
+
+    json_put_u64(out, "partitions_unserved", view->unserved);
+    json_begin_array(out, "regions");
+    for (unsigned i = 0; i < figures->regions_count; i++) {
+        const struct region_figures *region = &figures->regions[i];
+        json_begin_object(out, NULL);
+        json_put_text(out, "name", region->name);
+        json_put_text(out, "state", region_state(region));
+        json_put_bool(out, "local", region->is_own);
+        json_put_optional(out, "replicas", region_replicas(clients, region), UINT32_MAX);
+        json_put_u64(out, "members_live", region->members_live);
+        json_put_u64(out, "lag_writes", region->lag_writes);
+        json_put_u64(out, "lag_ms", region->lag_ms);
+        json_begin_array(out, "members");
+        for (unsigned m = 0; m < view->members_count; m++) {
+            if (view->members[m].status != MEMBER_GONE &&
+                bytes_equal(region_of(view->members[m].rack), bytes_of(region->name))) {
+                json_put_text(out, NULL, view->members[m].name);
+            }
+        }
+        json_end_array(out);
+        json_end_object(out);
+    }
+    json_end_array(out);
+}
+
 void status_put_json(struct clients *clients, struct buf *out)
 {
     const struct figures *figures = figures_take(clients);
@@ -456,6 +534,9 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_put_u64(out, "partitions_syncing", catching_up_count(&figures->quorum));
     put_json_health(clients, view, out);
     put_json_partitions(clients, figures, out);
+    if (figures->regions_count > 1) {
+        put_json_regions(clients, figures, out);
+    }
     json_begin_array(out, "members");
     member_loads(clients, view, &partitions, &primaries);
     for (unsigned i = 0; i < view->members_count; i++) {
