@@ -41,6 +41,24 @@ groups:
           summary: "Member {{ $labels.member }} does not respond to some of its peers."
           runbook: docs/operating/monitor.md#ringfortmemberunreachable
 
+      - alert: RingfortRegionUnreachable
+        expr: min by (job, region) (ringfort_region_members_live) == 0
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "Some nodes of {{ $labels.job }} reach no member of region {{ $labels.region }}."
+          runbook: docs/operating/monitor.md#ringfortregionunreachable
+
+      - alert: RingfortRegionBehind
+        expr: max by (job, region) (ringfort_region_lag_seconds) > 60
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "Region {{ $labels.region }} of {{ $labels.job }} is more than a minute behind another region."
+          runbook: docs/operating/monitor.md#ringfortregionbehind
+
       - alert: RingfortNodeNotReady
         expr: ringfort_ready == 0
         for: 15m

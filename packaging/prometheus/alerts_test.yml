@@ -66,6 +66,36 @@ tests:
               summary: "Member n3 does not respond to some of its peers."
               runbook: docs/operating/monitor.md#ringfortmemberunreachable
 
+  - name: RingfortRegionUnreachable
+    interval: 1m
+    input_series:
+      - series: 'ringfort_region_members_live{job="ringfort",instance="n1",region="us"}'
+        values: 3x20 0x80
+    alert_rule_test:
+      - {alertname: RingfortRegionUnreachable, eval_time: 21m, exp_alerts: []}
+      - alertname: RingfortRegionUnreachable
+        eval_time: 36m
+        exp_alerts:
+          - exp_labels: {severity: critical, job: ringfort, region: us}
+            exp_annotations:
+              summary: "Some nodes of ringfort reach no member of region us."
+              runbook: docs/operating/monitor.md#ringfortregionunreachable
+
+  - name: RingfortRegionBehind
+    interval: 1m
+    input_series:
+      - series: 'ringfort_region_lag_seconds{job="ringfort",instance="n1",region="us"}'
+        values: 5x20 90x80
+    alert_rule_test:
+      - {alertname: RingfortRegionBehind, eval_time: 25m, exp_alerts: []}
+      - alertname: RingfortRegionBehind
+        eval_time: 40m
+        exp_alerts:
+          - exp_labels: {severity: warning, job: ringfort, region: us}
+            exp_annotations:
+              summary: "Region us of ringfort is more than a minute behind another region."
+              runbook: docs/operating/monitor.md#ringfortregionbehind
+
   - name: RingfortNodeNotReady
     interval: 1m
     input_series:

@@ -31,6 +31,7 @@ def an_idle_cluster_is_healthy(cluster, browser):
     browser.wait_for("#health", "Healthy")
     browser.wait_for("#tiles", "3 of 3")
     wait_until(lambda: browser.text(".tile:nth-child(4) strong") == "0", "the request rate is 0")
+    check_equal(browser.text("#regions"), "", "the regions of a cluster that has one")
     browser.screenshot(SHOTS / "idle.png")
 
 
@@ -177,6 +178,28 @@ def a_password_requires_a_login(cluster, browser):
     browser.wait_for("#tiles", "1 of 1")
 
 
+def regions_show_a_cut_and_their_lag(cluster, browser):
+    def link(word):
+        run([cluster.binary, "demo", word, "--port", str(cluster.base)])
+    browser.call("Page.navigate", url=origin(cluster))
+    browser.wait_for("#health", "Healthy")
+    browser.wait_for("#regions > :first-child", "The region of n1")
+    cluster.load = spawn(bench(cluster, "--rate", "600", "--reads", "75", "--distribution", "zipf", "--duration", "900"),
+                         os.path.join(cluster.root, "bench.log"))
+    browser.wait_for("#hot-keys", "user:")
+    browser.screenshot(SHOTS / "regions.png")
+    link("cut")
+    browser.wait_for("#health", "Regional only")
+    browser.wait_for("#regions > :last-child", "unreachable")
+    browser.wait_for("#regions > :last-child", "behind")
+    browser.screenshot(SHOTS / "regions-cut.png")
+    browser.screenshot(SHOTS / "regions-narrow.png", width=390, theme="dark")
+    stop(cluster.load)
+    link("heal")
+    browser.wait_for("#regions > :last-child", "Up to date")
+    browser.wait_for("#health", "Healthy")
+
+
 def test(cluster, claims):
     cluster.load = None
     with cluster, Browser(os.path.join(cluster.root, "chromium")) as browser:
@@ -197,6 +220,8 @@ def body():
           the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, a_trace_is_a_timeline,
           load_appears_with_its_history, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
+    test(Cluster(binary, 6, {"regions": 2, "partitions": 256, "db.0.consistency": "quorum", "db.0.scope": "region"}),
+         [regions_show_a_cut_and_their_lag])
     print(f"The screenshots are in {SHOTS}.")
 
 

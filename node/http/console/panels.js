@@ -1,6 +1,6 @@
 // The panels that show /status.json (`status`) and the result of RF.ACTIVITY (`activity`).
 
-import { badge, bar, byId, element, fill, memberColor, swatch } from "./dom.js";
+import { badge, bar, byId, element, fill, legendItem, memberColor, swatch } from "./dom.js";
 import * as format from "./format.js";
 
 // These alerts concern only the node that raises them, so /status.json lacks those of other nodes.
@@ -22,6 +22,9 @@ function verdict(status, activity, alerts) {
 
   if (!status.serving) {
     return ["bad", "Not serving", `${status.node} is ${status.waiting}.`];
+  }
+  if (status.partitions_without_quorum > 0 && status.partitions_unserved === 0) {
+    return ["bad", "Regional only", `Requests with the scope region work here. Others fail for ${share(status.partitions_without_quorum)}.`];
   }
   if (status.partitions_without_quorum > 0) {
     return ["bad", "Unavailable", `Requests fail for the keys of ${share(status.partitions_without_quorum)}.`];
@@ -85,6 +88,24 @@ function drawTiles(status, activity) {
     tile("", "Latency, p99", format.latency(last.p99_us || null), `median ${format.latency(last.p50_us || null)}`),
     tile("", "Keys, estimated", format.compact(keys), `${format.bytes(sum(activity.nodes.map((node) => node.disk_used_bytes)))} on all disks`),
   ]);
+}
+
+// ---- Regions ----
+
+// The status lists the regions only if there are several.
+function drawRegions({ regions = [], members, node }) {
+  const indexes = new Map(members.map((member, i) => [member.name, i]));
+  const memberItem = (name) => legendItem(members[indexes.get(name)].live ? memberColor(indexes.get(name)) : "line", name);
+  const lag = ({ local, lag_writes: writes, lag_ms: ms }) => (local ? `The region of ${node}`
+    : writes === 0 ? "Up to date" : `${format.plural(writes, "write")} and ${format.duration(ms)} behind`);
+  const card = (region) => element("div.card",
+    element("header", element("h2", `Region ${region.name} `, element("small", region.replicas === null ? "" : format.plural(region.replicas, "replica"))),
+            badge({ reachable: "good", degraded: "warning" }[region.state] ?? "bad", region.state)),
+    element("p", lag(region)),
+    element("div.legend", `${region.members_live} of ${region.members.length} live`, ...region.members.map(memberItem)));
+
+  byId("regions").hidden = regions.length === 0;
+  fill(byId("regions"), regions.map(card));
 }
 
 // ---- Nodes ----
@@ -262,6 +283,7 @@ export function drawPanels(status, activity) {
   byId("identity").textContent = `Cluster ${status.cluster} · node ${status.node} · version ${status.version}`;
   drawHealth(status, activity);
   drawTiles(status, activity);
+  drawRegions(status);
   drawNodes(status, activity);
   drawTransfers(status, activity);
   drawHotKeys(activity);
