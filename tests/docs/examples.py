@@ -24,6 +24,7 @@ import tempfile
 import time
 
 DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
+DEV_RUN = "./dev run"
 RETRY_COMMENT = "# after a few seconds"
 PR_SET_CHILD_SUBREAPER = 36  # Orphaned descendants become children of this process.
 END_OF_OUTPUT = "-- end of output --"
@@ -76,6 +77,17 @@ class Shell:
         self.process = subprocess.Popen(["bash", "--norc"], cwd=directory, stdin=subprocess.PIPE, stdout=output,
                                         stderr=output, start_new_session=True)
         os.close(output)
+        self.demo_pid = None
+
+    def start_demo(self, arguments):
+        """Stop the running demo, wait for the background jobs to end, and start another demo."""
+        if self.demo_pid is not None:
+            os.kill(self.demo_pid, signal.SIGINT)
+            os.waitpid(self.demo_pid, 0)
+        # The subshell keeps the demo out of the job table, as if it ran in another terminal.
+        output = self.run(f"wait; : >demo.log; (build/release/ringfort demo {arguments} >demo.log 2>&1 & echo $!)")
+        self.demo_pid = int(output.split()[-1])
+        check(self, Example(0, f"cat demo.log {RETRY_COMMENT}", ["...", "Ctrl-C stops all nodes."]))
 
     def run(self, command):
         """Run a command and return its output, without Bash's own reports about killed jobs."""
@@ -113,14 +125,16 @@ def run_page(binary, examples):
         (directory / "build/release/ringfort").symlink_to(binary)
         shell = Shell(directory)
         try:
-            # The subshell keeps the demo out of the job table, as if it ran in another terminal.
-            shell.run("(build/release/ringfort demo >demo.log 2>&1 &)")
-            check(shell, Example(0, f"grep -c Ctrl-C demo.log {RETRY_COMMENT}", ["1"]))
             for example in examples:
+                if example.command.startswith(DEV_RUN):
+                    shell.start_demo(example.command.removeprefix(DEV_RUN).partition("#")[0])
+                    continue
+                if shell.demo_pid is None:
+                    shell.start_demo("")
                 check(shell, example)
         finally:
             shell.close()
-        for log in [*directory.glob("ringfort-demo/*/log"), *directory.glob("ringfort-demo/*.log")]:
+        for log in [*directory.glob("ringfort-demo*/*/log"), *directory.glob("ringfort-demo*/*.log"), directory / "demo.log"]:
             if LOG_ALARMS.search(text := log.read_text(errors="replace")):
                 raise Failed(f"{log.relative_to(directory)}:\n{text}")
 
