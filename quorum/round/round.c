@@ -55,17 +55,16 @@ static uint64_t enter_trace(const struct round *round)
 
 /* -- The replicas. */
 
-/* Set R and W for replica set `index`. The set's own values are the minimum for a linearizable
- * operation, because the size of the set may have changed since the operation was created. */
+/* Set R and W for replica set `index`. The set's own values are the minimum unless the operation
+ * asks for less than the defaults, because the set may have another size than the current N. */
 static void set_quorum_sizes(struct round *round, unsigned index, const struct replica_set *set)
 {
-    bool below_n = set->count < round->rounds->env->config->n;
+    const struct options *config = round->rounds->env->config;
+    bool below_n = set->count < config->n;
     uint8_t r = round->options.r, w = round->options.w;
 
-    if (!round->options.may_lower) {
-        r = MAX(r, set->r);
-        w = MAX(w, set->w);
-    }
+    r = round->options.may_lower && r < config->r ? r : MAX(r, set->r);
+    w = round->options.may_lower && w < config->w ? w : MAX(w, set->w);
     round->r.needed[index] =
         r == 0 || (below_n && r != ROUND_ALL_REPLICAS) ? set->r : MIN(r, set->count);
     round->w.needed[index] = w == 0 || below_n ? set->w : MIN(w, set->count);
