@@ -13,6 +13,7 @@ from audit import (Finding, check_linearizable, check_phases, disagreement, judg
 from client import OK, REFUSED
 from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from records import Members
+from regional import Request, check_elements, check_total
 from transactions import check_holds, check_ids, check_totals
 
 LIES = []
@@ -282,6 +283,32 @@ def a_set_loses_a_member(evidence):
 def pages_are_not_collected(evidence):
     """The nodes store as many pages after the last DEL as before it."""
     return is_rejected(check_no_pages, evidence.pages)
+
+
+def regional_read_is_rejected(removals, region, shown):
+    """Judge a read that follows the acknowledged add of x in the region eu."""
+    return is_rejected(lambda read, finding: check_elements({"x": Request("eu", 1, 2, 1)}, removals, [read], (), finding),
+                       Request(region, 5, 6, shown))
+
+
+@lie
+def a_regional_write_is_missed(_):
+    """An element is missing in its own region and at the end, where another region may miss it."""
+    return [regional_read_is_rejected({}, region, set()) for region in ("eu", None, "us")] == [True, True, False]
+
+
+@lie
+def a_removed_element_returns(_):
+    """An element is shown after its removal, in that region and at the end."""
+    removals = {"x": [Request("us", 3, 4, 1)]}
+    return [regional_read_is_rejected(removals, region, {"x"}) for region in ("us", None, "eu")] == [True, True, False]
+
+
+@lie
+def a_regional_increment_is_miscounted(_):
+    """The final total of one increment is 0 or 2."""
+    return [is_rejected(lambda read, finding: check_total([Request("eu", 1, 2, 1)], [read], (), finding),
+                        Request(None, 3, 4, total)) for total in (0, 1, 2)] == [True, False, True]
 
 
 def inject_all(run):

@@ -234,6 +234,31 @@ def audit_pages(records, nodes, program, finding):
     return before
 
 
+# --- regions
+
+
+def converge_regional(records, nodes, finding):
+    """Poll until all nodes return the same convergent collections. Return their values."""
+    deadline = time.monotonic() + CONVERGE_S
+    finding.looked += len(nodes)
+    while True:
+        values = [records.values_of([reply for _, _, reply in read_all(node, records.final_commands())]) for node in nodes]
+        different = [node.name for node, value in zip(nodes, values) if value != values[0]]
+        if different and time.monotonic() > deadline:
+            finding.object(f"{', '.join(different)} still differ from {nodes[0].name} after {CONVERGE_S} s")
+        if not different or finding.objections:
+            return values[0]
+        time.sleep(0.2)
+
+
+def check_regional_phases(chaos, rows, finding):
+    for phase in chaos.phases:
+        finding.looked += 2 * len(phase.regional)
+        for node, is_write in phase.unserved(rows, phase.end, phase.regional):
+            finding.object(f"'{phase.description}': {chaos.name(node)} did not complete any regional "
+                           f"{'write' if is_write else 'read'}")
+
+
 # --- histories and phases
 
 
@@ -305,6 +330,8 @@ class Audit:
             self.check_transactions(load.transactions, nodes)
         if load.collections:
             self.check_collections(load.collections, nodes)
+        if load.regional:
+            self.check_regional(load.regional, nodes)
         converge(nodes[-1], self.all_keys(), self.finding("replicas hold the same versions of every key (RF.EXPLAIN)"))
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
@@ -325,6 +352,13 @@ class Audit:
         audit_sets(records, nodes, records.set_finding)
         self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "list_pages"),
                                  self.finding("no page of a deleted collection is left (list_pages)"))
+
+    def check_regional(self, records, nodes):
+        check_regional_phases(self.chaos, records.rows(), self.finding("regions with a majority served regional requests"))
+        values = converge_regional(records, nodes, self.finding("convergent collections are equal on every node"))
+        records.check(values, time.monotonic_ns(),
+                      self.finding("convergent collections lost no element, and no removed one returned"),
+                      self.finding("every acknowledged HINCRBY counts exactly once"))
 
     def history_path(self):
         return os.path.join(self.chaos.cluster.directory, "history")

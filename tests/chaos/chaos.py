@@ -28,17 +28,19 @@ class Phase:
         self.end = begin       # When the next phase started.
         self.serves = ()       # Indexes of nodes that must complete reads and writes.
         self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
+        self.regional = ()     # Indexes of nodes that must complete regional reads and writes.
 
     def judged_from(self, end):
         """Return the time from which progress is measured if the phase ends at `end`."""
         return self.applied + min(int(GRACE_S * 1e9), (end - self.applied) // 2)
 
-    def unserved(self, rows, end):
-        """Return (node, is_write) for each required kind of request that has not succeeded by
-        `end`."""
+    def unserved(self, rows, end, nodes=None):
+        """Return (node, is_write) for each kind of request that has not succeeded by `end` on one
+        of `nodes`, which default to those that must serve."""
+        nodes = self.serves if nodes is None else nodes
         after = self.judged_from(end)
         done = {(row[2], row[3]) for row in rows if row[4] == OK and after <= row[1] <= end}
-        return [(node, is_write) for node in self.serves for is_write in (True, False) if (node, is_write) not in done]
+        return [(node, is_write) for node in nodes for is_write in (True, False) if (node, is_write) not in done]
 
 
 class Chaos:
@@ -80,6 +82,9 @@ class Chaos:
     def others(self, *indexes):
         return [index for index in self.everyone if index not in indexes]
 
+    def region(self, name):
+        return [index for index in self.everyone if self.nodes[index].region == name]
+
     def expectation(self, *groups):
         """Return (nodes that must serve, nodes that must refuse) for a partition into `groups`."""
         copies, need_most, need_least = self.cluster_quorum()
@@ -102,7 +107,7 @@ class Chaos:
     # --- phases
 
     @contextlib.contextmanager
-    def phase(self, description, serves=(), refuses=(), seconds=None):
+    def phase(self, description, serves=(), refuses=(), seconds=None, regional=()):
         """Run a phase. The `with` body injects the faults, and leaving it waits out the phase."""
         phase = Phase(description, time.monotonic_ns())
         if self.phases:
@@ -111,10 +116,15 @@ class Chaos:
         yield phase
         phase.applied = time.monotonic_ns()
         phase.serves, phase.refuses = tuple(serves), tuple(refuses)
+        phase.regional = tuple(regional) if self.load.regional else ()
         self.stay(self.phase_s if seconds is None else seconds)
-        while phase.unserved(self.load.rows(), end := time.monotonic_ns()) and end < phase.applied + PROGRESS_S * 1e9:
+        while self.is_waiting(phase, end := time.monotonic_ns()) and end < phase.applied + PROGRESS_S * 1e9:
             self.stay(0.1)
         phase.end = end
+
+    def is_waiting(self, phase, now):
+        return phase.unserved(self.load.rows(), now) or (
+            phase.regional and phase.unserved(self.load.regional.rows(), now, phase.regional))
 
     def stay(self, seconds):
         """Wait for `seconds`. Raise Failed if a node exits unexpectedly."""
@@ -137,7 +147,8 @@ class Chaos:
                 took = time.monotonic() - begin
                 self.healed_s = max(self.healed_s, took)
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
-        with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds):
+        with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds,
+                        regional=self.everyone):
             pass
 
     # --- faults
@@ -208,7 +219,10 @@ class Chaos:
         self.say(f"{self.name(index)} starts to leave (requested through {by.name})")
 
     def _start_leave(self, index, by):
-        return subprocess.Popen([self.cluster.binary, "leave", "--force", "-h", by.host, "-p", str(by.port), self.name(index)],
+        return self._start_command(by, "leave", "--force", self.name(index))
+
+    def _start_command(self, by, name, *words):
+        return subprocess.Popen([self.cluster.binary, name, "-h", by.host, "-p", str(by.port), *words],
                                 stdout=subprocess.PIPE, stderr=subprocess.STDOUT, text=True,
                                 env={**os.environ, "REDISCLI_AUTH": self.cluster.password})
 
@@ -229,6 +243,22 @@ class Chaos:
             self.nodes[index].wait_end(WHOLE_S)
             self.say(f"{self.name(index)} has left")
         self.leaving = {}
+
+    def remove_region(self, name):
+        """Remove the dead nodes of a region, all at the same time, and then its replica count."""
+        gone = self.region(name)
+        self.everyone = self.others(*gone)
+        self.load.regional.lost.add(name)
+        counts = ",".join(f"{other}={count}" for other, count in self.cluster.regions.items() if other != name)
+        by = self.nodes[self.everyone[0]]
+        for commands in ([("remove", "--force", self.name(index)) for index in gone], [("set-n", counts)]):
+            for words, process in [(words, self._start_command(by, *words)) for words in commands]:
+                output, _ = process.communicate(timeout=2 * WHOLE_S)
+                check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")
+                self.say(f"ringfort {' '.join(words)} has finished")
+        for index in gone:
+            self.nodes[index].is_member, self.nodes[index].has_left = False, True
+            self.dead.discard(index)
 
     def skew(self, index, seconds):
         self.nodes[index].set_clock(seconds)
@@ -262,8 +292,7 @@ class Chaos:
             self.cluster.apply_cuts({})
             self.say("all cuts are healed")
         if self.slowed:
-            for link in self.cluster.proxy.links:
-                self.cluster.proxy.tell(set=link)
+            self.cluster.proxy.restore()
             self.slowed = False
             self.say("all links are restored")
         for index in sorted(self.skewed):

@@ -19,11 +19,13 @@ from base import HERE, Node, check, read_text, tail, wait_until
 from client import Link
 from lab import CannotBuild, Lab
 from proxy import MARK
+from regional import OPTIONS as REGIONAL_OPTIONS
 
 CLIENT_PORT = 6379
 PEER_PORT = 8379
 PROXY_PORT = 9000
 START_S = 60
+WAN_DELAY_MS = 30  # One way, between regions.
 FREEZERS = ["/sys/fs/cgroup/unified", "/sys/fs/cgroup"]
 
 
@@ -66,6 +68,10 @@ class LabNode(ChaosNode):
         self.is_member = index < cluster.begins
         self.joins = None  # The member through which this node joins.
         self.has_left = False
+        self.region = cluster.region_of(index)
+
+    def rack(self):
+        return f"{self.region}/{self.name}"
 
     def command(self):
         options = {
@@ -74,12 +80,16 @@ class LabNode(ChaosNode):
             "secret-file": self.cluster.secret, "requirepass": self.cluster.password,
             **self.cluster.options,
         }
+        if self.region:
+            counts = ",".join(f"{name}={count}" for name, count in self.cluster.regions.items())
+            options = {"rack": self.rack(), "n": counts, **REGIONAL_OPTIONS, **options}
         if self.joins is not None:
             options["join"] = f"{self.joins.host}:{CLIENT_PORT}"
         # A single node needs no member list, and others can still join it.
         elif self.cluster.begins > 1:
-            options["initial-members"] = ",".join(f"{node.name}@{node.host}:{PEER_PORT}"
-                                                  for node in self.cluster.nodes[:self.cluster.begins])
+            options["initial-members"] = ",".join(
+                f"{node.name}@{node.host}:{PEER_PORT}" + (f" rack={node.rack()}" if node.region else "")
+                for node in self.cluster.nodes[:self.cluster.begins])
         return [self.binary, "server",
                 *(text for key, value in options.items() for text in (f"--{key}", str(value)))]
 
@@ -162,6 +172,7 @@ class Proxy:
     def __init__(self, names, log_path):
         self.names = names
         self.links = []
+        self.delays_ms = {}  # The permanent delay of each link between regions.
         with open(log_path, "ab") as log:
             self.process = subprocess.Popen(
                 ["setpriv", "--pdeathsig", "KILL", sys.executable, "-B",
@@ -181,6 +192,11 @@ class Proxy:
         check(answer.startswith("done "), f"the proxy answers {answer!r}:\n{tail(self.log)}")
         return int(answer.split()[1])
 
+    def restore(self):
+        """Remove the faults of all links."""
+        for link in self.links:
+            self.tell(set=link, delay_ms=self.delays_ms.get(link, 0))
+
     def close(self):
         self.process.stdin.close()
         self.process.wait(10)
@@ -191,13 +207,15 @@ class Cluster:
 
     is_users = False
 
-    def __init__(self, binary, count, options=None, has_proxy=False, skew_library=None, spares=0):
-        """`spares` is the number of additional nodes, which are started only when they join."""
+    def __init__(self, binary, count, options=None, has_proxy=False, skew_library=None, spares=0, regions=None):
+        """`spares` is the number of additional nodes, which are started only when they join. `regions` maps the name
+        of each region to its number of nodes, and needs the proxy."""
         check(count + spares < 10, "at most 9 nodes are supported, because node names must sort numerically")
         self.binary = binary
         self.begins = count
         self.count = count + spares
         self.options = options or {}
+        self.regions = regions or {}
         self.has_proxy = has_proxy
         self.skew_library = skew_library
         self.has_clocks = skew_library is not None
@@ -207,19 +225,26 @@ class Cluster:
         self.lab = self.proxy = None
         self.nodes = []
 
+    def region_of(self, index):
+        return [name for name, count in self.regions.items() for _ in range(count)][index] if self.regions else None
+
     def add_links(self):
         """Redirect peer connections to the proxy. NAT is needed because nodes gossip their real
         addresses."""
         for dialer in range(self.count):
             rules = [f"meta mark {MARK} accept"]
             for acceptor in range(dialer + 1, self.count):
+                if self.regions and self.region_of(dialer) == self.region_of(acceptor):
+                    continue  # The proxy would slow down the regional requests.
                 name, host = self.proxy.name(dialer, acceptor), self.lab.address(dialer)
                 to, port = self.lab.address(acceptor), PROXY_PORT + acceptor
                 self.proxy.tell(link=name, listen=[host, port], to=[to, PEER_PORT],
                                 namespace=self.lab.spaces[dialer].path())
                 rules.append(f"ip daddr {to} tcp dport {PEER_PORT} dnat ip to {host}:{port}")
                 self.proxy.links.append(name)
+                self.proxy.delays_ms[name] = WAN_DELAY_MS if self.regions else 0
             self.lab.lead(dialer, rules)
+        self.proxy.restore()
 
     def members(self):
         return [node for node in self.nodes if node.is_member]

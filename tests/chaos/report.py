@@ -93,6 +93,10 @@ def report(script, run, again):
     yield "Client requests"
     yield from phase_table(chaos, rows)
     yield ""
+    if run.load.regional:
+        yield "Regional requests"
+        yield from phase_table(chaos, run.load.regional.rows())
+        yield ""
     yield "Throughput per node"
     yield from timeline(chaos, rows)
     yield ""

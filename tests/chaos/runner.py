@@ -33,14 +33,14 @@ class Run:
             yield f"{self.script.name}: FAILED: {self.failure}; replay: {self.again}"
 
 
-def own_cluster(binary, count, needs, options, checker, spares=0):
+def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
     """Return a new Cluster that supports the faults in `needs`. skew.so must be next to `checker`.
     """
     library = os.path.join(os.path.dirname(checker), "skew.so")
     if "plaintext" in needs:
         options = {**options, "secret-file": "", "allow-open": "yes"}
     return Cluster(binary, count, options, has_proxy="proxy" in needs,
-                   skew_library=library if "clocks" in needs else None, spares=spares)
+                   skew_library=library if "clocks" in needs else None, spares=spares, regions=regions)
 
 
 def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None, transactions=True,
@@ -51,7 +51,8 @@ def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None,
     run.again = again
     timeout = 3.0
     run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
-                    transactions=transactions, collections=collections, pace_s=pace_s)
+                    transactions=transactions, collections=collections, pace_s=pace_s,
+                    regional=bool(script.regions))
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
     run.audit = Audit(chaos, run.load, checker)

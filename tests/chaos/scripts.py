@@ -5,6 +5,8 @@ The first line of a script's docstring is its description in --list. `needs` nam
 fault that the script injects: "cut" (packet filter rules), "proxy" (all peer connections pass
 through the proxy), "plaintext" (the nodes have no cluster secret, so the proxy can read frames),
 "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes join and leave).
+`regions` gives the nodes of each region. Such a cluster has as many replicas in each, a delay between
+them, and the further clients of regional.py.
 """
 
 SCRIPTS = {}
@@ -13,19 +15,20 @@ SCRIPTS = {}
 class Script:
     """A fault script and its requirements."""
 
-    def __init__(self, name, function, nodes_min, needs, begins, spares):
+    def __init__(self, name, function, nodes_min, needs, begins, spares, regions):
         self.name = name
         self.function = function
         self.nodes_min = nodes_min
         self.needs = frozenset(needs)
         self.begins = begins  # Initial number of nodes, overriding --size; None uses --size.
         self.spares = spares  # Number of additional nodes that can join.
+        self.regions = regions  # {name: number of nodes}, or None.
         self.description = function.__doc__.strip().splitlines()[0]
 
 
-def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0):
+def script(name, nodes_min=3, needs=("cut",), begins=None, spares=0, regions=None):
     def register(function):
-        SCRIPTS[name] = Script(name, function, nodes_min, needs, begins, spares)
+        SCRIPTS[name] = Script(name, function, nodes_min, needs, begins, spares, regions)
         return function
     return register
 
@@ -416,6 +419,44 @@ def members_and_everything(chaos):
                 left -= interval
         chaos.calm("no faults", seconds=1.0)
     chaos.calm()
+
+
+# --- regions
+
+REGIONS = {"eu": 3, "us": 3, "tie": 1}
+
+
+@script("split-regions", needs=("cut", "proxy", "kill"), begins=7, regions=REGIONS)
+def split_regions(chaos):
+    """Cut off one of three regions, kill one of its nodes, and then cut all regions apart."""
+    chaos.calm()
+    name = chaos.random.choice(["eu", "us"])
+    inside = chaos.region(name)
+    rest = chaos.others(*inside)
+    with chaos.phase(f"{name} is cut off", rest, inside, regional=chaos.everyone):
+        chaos.split(inside, rest)
+    victim = chaos.random.choice(inside)
+    with chaos.phase(f"{name} is cut off, and {chaos.name(victim)} is dead", rest, inside, regional=chaos.others(victim)):
+        chaos.kill(victim)
+    chaos.calm()
+    with chaos.phase("all regions are cut off", refuses=chaos.everyone, regional=chaos.everyone):
+        chaos.split(*map(chaos.region, REGIONS), how=chaos.random.choice(["drop", "reset"]))
+    chaos.calm()
+
+
+@script("lose-region", needs=("proxy", "kill", "members"), begins=7, regions=REGIONS)
+def lose_region(chaos):
+    """Kill all nodes of a region and restart them, then lose another region for good and remove it."""
+    chaos.calm()
+    for name, is_final in zip(chaos.random.sample(list(REGIONS), 2), (False, True)):
+        rest = chaos.others(*chaos.region(name))
+        with chaos.phase(f"{name} is dead", rest, regional=rest):
+            for index in chaos.region(name):
+                chaos.kill(index)
+        if is_final:
+            with chaos.phase(f"{name} is removed", rest, regional=rest):
+                chaos.remove_region(name)
+        chaos.calm()
 
 
 # --- combined faults

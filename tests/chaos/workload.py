@@ -13,6 +13,7 @@ from base import Failed, fields
 from client import OK, UNCERTAIN, UNREACHED, Session
 from collection_load import Collections
 from records import Causal, Counter, Members, Registers, Sequence
+from regional import Regional
 from transactions import Transactions, total_of
 
 HOMES_PER_NODE = 2
@@ -211,7 +212,7 @@ class Load:
     """All clients of a run."""
 
     def __init__(self, nodes, seed, password="", timeout=3.0, prefix="", transactions=True, collections=False,
-                 pace_s=PACE_S):
+                 pace_s=PACE_S, regional=False):
         self.nodes = nodes
         self.pace_s = pace_s
         self.seed = seed
@@ -229,6 +230,8 @@ class Load:
         self.clients = [Client(self, number, home) for number, home in enumerate(homes)]
         self.collections = Collections(self, len(homes)) if collections else None
         self.threads = self.clients + (self.collections.clients if collections else [])
+        self.regional = Regional(self) if regional else None
+        self.threads += self.regional.clients if regional else []
 
     def start(self):
         for client in self.threads:
