@@ -57,6 +57,13 @@
     X(region_expiry_by_quorum, 11, "all regions are queried before expired counters go")           \
     X(region_recovers_by_majority, 2, "after recover, a regional read asks all survivors")         \
     X(region_ready_needs_global, 0, "a node with a regional quorum is ready")                      \
+    X(region_not_preferred, 15, "a request is forwarded to a replica of the client's region")      \
+    X(region_quorum_too_large, 0, "any two of three regions have a global quorum")                 \
+    X(catch_up_refuses_reads, 0, "a replica whose missed writes were truncated still serves")      \
+    /* Convergent collections; see also MUTANT_CONVERGENT_LIST. */                                 \
+    X(convergent_empty_is_tombstone, 1, "removing the last element spares concurrent adds")        \
+    X(convergent_empty_kept, 0, "a compaction removes an empty collection")                        \
+    X(convergent_ttl_series_forgotten, 1, "an extended TTL does not end at its former time")       \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

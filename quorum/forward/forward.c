@@ -72,7 +72,7 @@ static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, u
     if (plan->order == FORWARD_SELF_OR_FIRST && (among & self) != 0) {
         return env->options.self;
     }
-    if (plan->order != FORWARD_FIRST) {
+    if (plan->order != FORWARD_FIRST && !MUTANT(region_not_preferred)) {
         among = prefer(among, replicas->local);
     }
     if (spreads) {

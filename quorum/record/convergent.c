@@ -532,7 +532,8 @@ bool convergent_needs_compaction(const struct object *object, int64_t wall_ms, s
         return false;
     }
     const struct convergent *joined = convergent_join(object, wall_ms, arena);
-    return joined->type == VALUE_STRING || joined->floor > object_floor(object);
+    return (joined->type == VALUE_STRING && !MUTANT(convergent_empty_kept)) ||
+           joined->floor > object_floor(object);
 }
 
 uint64_t convergent_timestamp(const struct convergent *joined)
@@ -717,7 +718,9 @@ static void set_ttl(struct convergent *joined, const struct writer *writer, int6
         .timestamp = writer->last,
         .actor = writer->actor,
         .expiry_ms = expiry_ms,
-        .since_ms = joined->ttl.timestamp != 0 ? MIN(joined->ttl.since_ms, now_ms) : now_ms,
+        .since_ms = joined->ttl.timestamp != 0 && !MUTANT(convergent_ttl_series_forgotten)
+                        ? MIN(joined->ttl.since_ms, now_ms)
+                        : now_ms,
     };
 }
 

@@ -142,6 +142,14 @@
     X(COLLECTION_COMMITTED, "transaction on collections committed")                                \
     X(TREE_DEEP, "collection has inner pages")                                                     \
     X(PAGES_COLLECTED, "pages of a deleted collection collected")                                  \
+    X(REGIONS_SPLIT, "a region was cut off")                                                       \
+    X(REGION_DOWN, "all nodes of a region stopped")                                                \
+    X(REGION_LOST, "a region failed permanently")                                                  \
+    X(LAYOUT_CHANGED, "the replica counts of the regions changed")                                 \
+    X(REGIONAL_TIMED, "regional request timed")                                                    \
+    X(ROUND_TRIPS_TIMED, "round trips of a linearizable command counted")                          \
+    X(SERVED_AFTER_FAULT, "linearizable command checked right after a fault of a region")          \
+    X(CONVERGENT_DONE, "command on a convergent key answered")                                     \
     X(TOKEN_REPEATED, "token returned its first reply again")
 
 enum mark {

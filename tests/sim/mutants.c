@@ -36,9 +36,10 @@ enum mutant mutant_on = MUTANT_none;
 
 enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 20, FIRST_PERCENT = 40, PROGRESS_S = 10 };
 
-/* The tables end with the last mutant of the commit protocol. Rows of other lists have no name. */
+/* The tables end with the last mutant of convergent collections. Rows of other lists have no name.
+ */
 #define X(mutant, guarantee, guard) [MUTANT_##mutant] = 1,
-enum { TABLE_ROWS = sizeof((char[]){MUTANT_TXN_LIST(X)}) };
+enum { TABLE_ROWS = sizeof((char[]){MUTANT_CONVERGENT_LIST(X)}) };
 #undef X
 #define TABLE_SIZE (TABLE_ROWS + 0U)
 
@@ -46,13 +47,26 @@ static const struct {
     const char *name, *guard;
 } MUTANTS[TABLE_SIZE] = {[MUTANT_none] = {"none", "no mutant"},
 #define X(mutant, guarantee, guard) [MUTANT_##mutant] = {#mutant, guard},
-                         MUTANT_LIST(X) MUTANT_TXN_LIST(X)
+                         MUTANT_LIST(X) MUTANT_TXN_LIST(X) MUTANT_CONVERGENT_LIST(X)
 #undef X
 };
 
 /* The fault profile of each mutant that random runs expose too rarely. */
 static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_no_gap] = PROFILE_SETTLING,
+    [MUTANT_region_counts_any_replica] = PROFILE_REGIONS,
+    [MUTANT_region_not_preferred] = PROFILE_REGIONS,
+    [MUTANT_region_quorum_too_large] = PROFILE_REGIONS,
+    [MUTANT_catch_up_refuses_reads] = PROFILE_REGIONS,
+    [MUTANT_convergent_empty_is_tombstone] = PROFILE_REGIONS,
+    [MUTANT_convergent_ttl_series_forgotten] = PROFILE_REGIONS,
+    [MUTANT_convergent_removal_forgotten] = PROFILE_REGIONS,
+    [MUTANT_convergent_not_trimmed] = PROFILE_REGIONS,
+    [MUTANT_convergent_sum_from_any_version] = PROFILE_REGIONS,
+    [MUTANT_convergent_sum_new_timestamp] = PROFILE_REGIONS,
+    [MUTANT_convergent_latest_ttl_wins] = PROFILE_REGIONS,
+    [MUTANT_convergent_compact_early] = PROFILE_REGIONS,
+    [MUTANT_convergent_empty_kept] = PROFILE_CONVERGENT,
     [MUTANT_tracking_forgets_recent] = PROFILE_CACHES,
     [MUTANT_tracking_ignores_loss] = PROFILE_CACHES,
     [MUTANT_tracking_announces_early] = PROFILE_CACHES,
@@ -470,7 +484,7 @@ static bool choose(struct mutants *mutants, const char *names)
     char guard[1024];
     (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
     for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
-        /* Unit tests kill the mutants of the commit protocol that have no profile. */
+        /* Unit tests kill the mutants of the other lists that have no profile. */
         mutants->wanted[mutant] =
             names == NULL && (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM);
     }

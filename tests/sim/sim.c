@@ -131,6 +131,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     workload_init(sim);
     transactions_init(sim);
     collections_init(sim);
+    convergent_init(sim);
     clients_init(sim);
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         node_init(sim, i);
@@ -143,6 +144,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     caches_begin(sim);
     scans_begin(sim);
     faults_begin(sim);
+    regions_begin(sim);
     replica_moves_begin(sim);
 }
 
@@ -160,6 +162,8 @@ static void end(struct sim *sim)
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);
+    convergent_release(sim);
+    regions_release(sim);
     hints_sim_release(sim);
     replica_moves_release(sim);
     invariants_release(sim);
@@ -316,6 +320,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         drain(sim);
         converge(sim);
         caches_check(sim);
+        convergent_check(sim);
     }
     if (sim->failed == CHECK_NONE) {
         check_run(sim);

@@ -11,11 +11,13 @@
 #include "base/map.h"
 #include "node/node.h"
 #include "tests/sim/check/collections.h"
+#include "tests/sim/check/convergent.h"
 #include "tests/sim/check/hints.h"
 #include "tests/sim/check/invariants.h"
 #include "tests/sim/check/transactions.h"
 #include "tests/sim/faults/clone.h"
 #include "tests/sim/faults/members.h"
+#include "tests/sim/faults/regions.h"
 #include "tests/sim/faults/replica_moves.h"
 #include "tests/sim/faults/swarm.h"
 #include "tests/sim/marks.h"
@@ -45,6 +47,11 @@ struct sim_event {
     X(COUNTER, "increments count once")                                                            \
     X(CACHE, "no stale cache entry stays")                                                         \
     X(SCAN, "scans return the keys that exist")                                                    \
+    X(ELEMENT_LOST, "no acknowledged element is lost")                                             \
+    X(ELEMENT_RETURNS, "no removed element returns")                                               \
+    X(COLLECTED, "empty collections are collected")                                                \
+    X(AVAILABLE, "regions stay available")                                                         \
+    X(ROUND_TRIPS, "WAN round trips")                                                              \
     X(REPLY, "one reply per command, in order")                                                    \
     X(DATA_LOSS, "no false report of data loss")                                                   \
     X(DOT, "dot issued twice")                                                                     \
@@ -102,8 +109,10 @@ struct sim {
     struct sim_workload workload;
     struct sim_transactions transactions;
     struct sim_collections collections;
-    struct sim_caches *caches; /* NULL if the run has none. */
-    struct sim_scans *scans;   /* NULL if the run has none. */
+    struct sim_caches *caches;         /* NULL if the run has none. */
+    struct sim_scans *scans;           /* NULL if the run has none. */
+    struct sim_convergent *convergent; /* Likewise. */
+    struct sim_regions *regions;       /* Likewise. */
     struct sim_invariants invariants;
     struct sim_hints hints;
     struct {
@@ -111,7 +120,8 @@ struct sim {
         unsigned of;               /* Index of the original node. */
         uint64_t boots, committed; /* The original's counters when it was cloned. */
     } clone;
-    unsigned data_losses; /* Number of disks that have lost synced data. */
+    unsigned slow_transactions; /* In a row; see tests/sim/check/latency.c. */
+    unsigned data_losses;       /* Number of disks that have lost synced data. */
     /* Per partition, bit i: node i has had a corrupt record. */
     uint16_t corrupt[SIM_PARTITIONS_MAX];
     /* A record became corrupt while another replica of the partition was damaged. */
@@ -124,6 +134,7 @@ struct sim {
         struct sim_event event;
         /* Next node to join, next node to leave, number of nodes that left. */
         unsigned next, leaver, left;
+        unsigned first_leaver;
         unsigned returned; /* The node that has left and joined again; 0 if none. */
         struct map chosen; /* Configuration number -> nonzero hash. */
         bool leaving;      /* A leave or remove is in progress. */

@@ -187,7 +187,7 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
             first->payload_hash = now.payload_hash;
             first->is_tombstone = false;
         }
-    } else {
+    } else if (version->kind != VERSION_CONVERGENT) { /* A delete trims such a version. */
         same = same && first->payload_hash == now.payload_hash;
     }
     if (!same) {
@@ -263,6 +263,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
         check_version(sim, node, effect->key, &object.versions[i]);
         *applied_max = MAX(*applied_max, object.versions[i].timestamp);
     }
+    sim->invariants.timestamp_max = MAX(sim->invariants.timestamp_max, *applied_max);
     tombstones_on_change(sim, node, effect->key, &object);
 }
 

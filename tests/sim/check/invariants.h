@@ -40,6 +40,7 @@ struct sim_invariants {
     struct place *place;
     uint64_t *timestamps; /* Indexed by value id. */
     uint64_t timestamps_count;
+    uint64_t timestamp_max;    /* The highest that any node has stored. */
     bool verified_by_transfer; /* A replica has found no trace of a write that it had missed. */
     struct arena arena;
     struct arena scratch;

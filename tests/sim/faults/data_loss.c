@@ -17,6 +17,9 @@ static unsigned effective(const struct sim *sim, unsigned count)
 static unsigned damaged_max(const struct sim *sim)
 {
     unsigned r = effective(sim, sim->swarm.shape.r), w = effective(sim, sim->swarm.shape.w);
+    if (sim->swarm.layout.count > 0) {
+        return 1; /* A regional write is on two disks. */
+    }
     return w < 2 ? 0 : MAX(MIN(w, r), 2U) - 1;
 }
 
@@ -48,8 +51,8 @@ static bool peers_detect_rollback(const struct sim *sim, unsigned index,
                                   const struct peer_record *copy)
 {
     const bool *faults = sim->swarm.faults;
-    if (effective(sim, sim->swarm.shape.r) < 2 || faults[FAULT_POWER] || faults[FAULT_POWER_ALL] ||
-        faults[FAULT_DISK_COMMIT]) {
+    if (effective(sim, sim->swarm.shape.r) < 2 || sim->swarm.layout.count > 0 ||
+        faults[FAULT_POWER] || faults[FAULT_POWER_ALL] || faults[FAULT_DISK_COMMIT]) {
         return false;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -80,7 +83,8 @@ void data_loss_inject(struct sim *sim)
     bool serves = node->core != NULL && node->state == MACHINE_UP &&
                   node->core->env.state == NODE_SERVING && !node->core->durability.rebuilding;
 
-    if (node->damaged || !serves || !members_can_lose_one(sim) || !data_loss_is_tolerable(sim)) {
+    if (node->damaged || !serves || !regions_can_lose(sim, index) || !members_can_lose_one(sim) ||
+        !data_loss_is_tolerable(sim)) {
         return;
     }
     node->damaged = true;

@@ -123,7 +123,8 @@ static void damage_record(struct sim *sim, bool silent)
     if (!silent) {
         node = &sim->nodes[hash_seeded(key, sim->swarm.seed) % sim->swarm.shape.nodes];
     }
-    if (!memory_corrupt(node->storage, STORAGE_DATA, key,
+    if (!regions_can_lose(sim, node->index) ||
+        !memory_corrupt(node->storage, STORAGE_DATA, key,
                         silent ? MEMORY_CORRUPT_LOST : MEMORY_CORRUPT_BIT, random >> 20)) {
         return;
     }
@@ -280,6 +281,7 @@ void faults_end(struct sim *sim)
     }
     sim_cancel(sim, &sim->fault);
     net_partition_end(sim);
+    regions_end_faults(sim);
     net_heal(sim);
     net_settle(sim);
     set_clocks(sim);

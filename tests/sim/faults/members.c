@@ -7,6 +7,7 @@
 #include "base/hash.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
+#include "ring/region.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
@@ -44,7 +45,8 @@ bool member_has_left(const struct sim *sim, unsigned index)
             return true;
         }
     }
-    return sim->nodes[index].left || (index > 0 && index < sim->members.leaver);
+    return sim->nodes[index].left ||
+           (index >= sim->members.first_leaver && index < sim->members.leaver);
 }
 
 bool member_may_run(const struct sim *sim, unsigned index)
@@ -91,6 +93,7 @@ static bool submit(struct sim *sim, struct change_request *change, unsigned abou
                    sim->nodes[about].name);
     (void)snprintf(change->member.address, sizeof(change->member.address), "%s",
                    sim->nodes[about].address);
+    regions_rack(sim, about, change->member.ring.rack, sizeof(change->member.ring.rack));
     change->member.ring.weight = 1;
     if (!serves(sim, index)) {
         return false;
@@ -157,7 +160,7 @@ static bool survives_two_faults(const struct sim *sim)
 {
     unsigned first = first_late(sim), w = sim->swarm.shape.w;
 
-    return (first < sim->swarm.shape.n ? first / 2 + 1 : w) > 2;
+    return (first < sim->swarm.shape.n ? first / 2 + 1 : w) > 2 && sim->swarm.layout.count == 0;
 }
 
 /* Return whether the leaving node fails permanently instead of leaving gracefully. No node fails
@@ -298,6 +301,21 @@ static struct configured_replication other_shape(const struct shape *shape)
         .w = (uint8_t)(shape->w + more)};
 }
 
+static bool removes_region(const struct sim *sim)
+{
+    return sim->swarm.layout.change >= LAYOUT_REMOVES_REGION;
+}
+
+/* Return the replica counts at the end of the run. With `other`, the first region has two. */
+static struct configured_replication layout_replication(const struct sim *sim, bool other)
+{
+    struct region_counts counts;
+
+    regions_counts(sim, sim->swarm.layout.count - removes_region(sim), &counts);
+    counts.items[0].n = other ? MIN(counts.items[0].n, 2) : counts.items[0].n;
+    return configured_replication_of(&counts);
+}
+
 static struct change_request next_change(const struct sim *sim)
 {
     const struct shape *shape = &sim->swarm.shape;
@@ -305,6 +323,8 @@ static struct change_request next_change(const struct sim *sim)
 
     if (change.kind == CHANGE_WEIGHTS) {
         change.weights[0] = 2; /* n1 never leaves. */
+    } else if (change.kind == CHANGE_REPLICATION && sim->swarm.layout.count > 0) {
+        change.replication = layout_replication(sim, CHANGES[sim->members.turn].other);
     } else if (change.kind == CHANGE_REPLICATION) {
         change.replication = CHANGES[sim->members.turn].other
                                  ? other_shape(shape)
@@ -334,11 +354,36 @@ static void change_step(struct sim *sim)
     membership_change(&core->membership, &change, &result);
     bool last = sim->members.turn + 1 == ARRAY_COUNT(CHANGES);
     if (result.agreed && (!last || result.done)) {
+        if (last && sim->swarm.layout.count > 0) {
+            sim_mark(sim, MARK_LAYOUT_CHANGED);
+        }
         trace_line(&sim->trace, sim->now_ns, "members: change of kind %d committed",
                    (int)change.kind);
         sim->members.turn++;
         if (change.kind == CHANGE_CANCEL) {
             sim_mark(sim, MARK_CHANGE_CANCELLED);
+        }
+    }
+}
+
+/* Fail the last region, and remove all its nodes at once, because each removal waits for the
+ * others. */
+static void lose_region_step(struct sim *sim)
+{
+    struct change_request change = {.kind = CHANGE_REMOVE, .force = true};
+    struct change_result result;
+
+    if (!sim->nodes[sim->members.first_leaver].left) {
+        if (!all_are_registered(sim)) {
+            return;
+        }
+        regions_lose_last(sim);
+    }
+    for (unsigned i = sim->members.leaver; i < sim->swarm.shape.nodes; i++) {
+        if (submit(sim, &change, i, &result) && result.done && i == sim->members.leaver) {
+            trace_line(&sim->trace, sim->now_ns, "%s: is removed", sim->nodes[i].name);
+            sim->members.left++;
+            sim->members.leaver++;
         }
     }
 }
@@ -390,6 +435,12 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if (!joins && !leaves && sim->members.turn == ARRAY_COUNT(CHANGES)) {
         return;
     }
+    if (removes_region(sim) && sim->members.turn < ARRAY_COUNT(CHANGES)) {
+        (leaves && sim->swarm.layout.change == LAYOUT_LOSES_REGION ? lose_region_step
+                                                                   : change_step)(sim);
+        sim_after(sim, event, RETRY_MS * MILLI);
+        return;
+    }
     if (joins) {
         join_step(sim, sim->members.next);
     }
@@ -435,12 +486,19 @@ void members_begin(struct sim *sim)
     map_init(&sim->members.chosen);
     sim->members.event.run = members_run;
     sim->members.next = first_late(sim);
-    sim->members.leaver = 1;
+    sim->members.first_leaver =
+        removes_region(sim) ? sim->swarm.shape.nodes - sim->swarm.leavers : 1;
+    sim->members.leaver = sim->members.first_leaver;
+    if (sim->swarm.layout.change > LAYOUT_REPLACES_NODE) {
+        sim->members.turn = ARRAY_COUNT(CHANGES) - 1;
+    }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         buf_init(&sim->nodes[i].configuration, SIZE_MAX);
     }
     if (sim->swarm.late + sim->swarm.leavers > 0) {
-        sim_after(sim, &sim->members.event, 500 * MILLI);
+        /* A region should have writes of its own before it goes. */
+        sim_after(sim, &sim->members.event,
+                  removes_region(sim) ? sim->swarm.load_ns / 2 : 500 * MILLI);
     }
 }
 

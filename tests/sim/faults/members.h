@@ -7,7 +7,10 @@
  *
  * Finally the operator changes a weight, pauses and resumes rebalancing, raises N, and cancels that
  * change. With `swarm.at_once`, the changes overlap. All changes must finish before the run
- * ends. */
+ * ends.
+ *
+ * To add a region, its nodes join, and the operator then sets the replica counts. To remove one,
+ * the operator sets the counts first, unless the region has failed permanently. */
 #pragma once
 
 #include "base/bytes.h"

@@ -757,6 +757,116 @@ static void profile_caches(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->client_net = (struct delay){20 * US, 100 * US, 1, 1000};
 }
 
+/* Few other commands run, and the clocks often agree well enough for TTLs. See draw_convergent. */
+static void profile_convergent(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_transactions(swarm, prng, any_shape);
+    only_keys(swarm, KEY_PLAIN, 1);
+    swarm->one_slot = prng_chance(prng, 2);
+    swarm->cluster_mode_percent = 0;
+    swarm->ops_max = 20;
+    if (!prng_chance(prng, 3)) {
+        swarm->faults[FAULT_CLOCK] = false;
+        swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)5);
+        swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
+    }
+}
+
+/* Choose the regions and their nodes. In some runs, a region has more nodes than replicas. */
+static void draw_layout(struct swarm *swarm, struct prng *prng)
+{
+    static const unsigned REPLICAS[][SIM_REGIONS_MAX] = {{1, 1, 1}, {3, 3, 0}, {3, 3, 0},
+                                                         {3, 3, 1}, {3, 3, 1}, {3, 3, 3}};
+    struct layout *layout = &swarm->layout;
+    unsigned nodes = 0, n = 0, largest = 0;
+
+    memcpy(layout->replicas, REPLICAS[prng_below(prng, ARRAY_COUNT(REPLICAS))],
+           sizeof(REPLICAS[0]));
+    layout->count = layout->replicas[2] == 0 ? 2 : 3;
+    layout->change =
+        prng_chance(prng, 2) ? LAYOUT_FIXED : (enum layout_change)(1 + prng_below(prng, 4));
+    if ((layout->change == LAYOUT_LOSES_REGION && layout->count == 2) ||
+        (layout->change == LAYOUT_REPLACES_NODE && layout->replicas[0] == 1)) {
+        layout->change = LAYOUT_ADDS_REGION;
+    }
+    bool shrinks = layout->change >= LAYOUT_REMOVES_REGION;
+    for (unsigned r = 0; r < layout->count; r++) {
+        unsigned size = layout->replicas[r] + (r < 2 && prng_chance(prng, 4));
+        bool is_last = r + 1 == layout->count;
+        for (unsigned i = 0; i < size; i++) {
+            layout->region_of[nodes++] = r;
+        }
+        swarm->late = is_last && layout->change == LAYOUT_ADDS_REGION ? size : 0;
+        swarm->leavers = is_last && shrinks ? size : 0;
+        n += is_last && shrinks ? 0 : layout->replicas[r];
+        largest = MAX(largest, layout->replicas[r]);
+    }
+    if (layout->change == LAYOUT_REPLACES_NODE) {
+        swarm->late = swarm->leavers = 1;
+        nodes++;
+    }
+    unsigned quorum = MAX(n / 2, n > largest ? largest : 0) + 1;
+    swarm->shape = (struct shape){nodes, n, quorum, quorum};
+}
+
+/* Leave only the faults of whole regions, and make everything within a region fast. */
+static void calm_regions(struct swarm *swarm)
+{
+    only_faults(swarm, 0);
+    swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
+    swarm->client_net = (struct delay){20 * US, 200 * US, 1, 0};
+    swarm->disk_sync = swarm->disk_read = (struct delay){50 * US, MS, 1, 0};
+    swarm->slow_reads = false;
+    swarm->requests_max = 1000;
+    swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)5);
+    swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
+}
+
+/* See tests/sim/faults/regions.h. The layout replaces any other shape. Half of the runs also have
+ * the faults that the seed generates. */
+static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    struct layout *layout = &swarm->layout;
+    bool is_uniform = prng_chance(prng, 2);
+    uint64_t delay_ns = 0;
+
+    (void)any_shape;
+    draw_layout(swarm, prng);
+    for (unsigned a = 0; a < layout->count; a++) {
+        for (unsigned b = 0; b < a; b++) {
+            if (delay_ns == 0 || !is_uniform) { /* Round trips take 60 to 200 ms. */
+                delay_ns = SIM_WAN_DELAY_MIN_NS + prng_below(prng, 70 * MS);
+            }
+            layout->delay_ns[a][b] = layout->delay_ns[b][a] = delay_ns;
+        }
+    }
+    layout->is_calm = prng_chance(prng, 2);
+    if (layout->is_calm) {
+        calm_regions(swarm);
+    }
+    swarm->faults_any = true;
+    if (layout->change > LAYOUT_REPLACES_NODE) {
+        swarm->faults[FAULT_DATA_LOSS] = swarm->faults[FAULT_CORRUPTION] = false;
+    }
+    swarm->keys[KEY_LIST] = 2 + (unsigned)prng_below(prng, 3);
+    swarm->keys[KEY_ACCOUNT] = prng_chance(prng, 2) ? 3 : 0;
+    swarm->keys[KEY_COUNTER] = prng_chance(prng, 4);
+    swarm->once_max = 24;
+    swarm->raised_percent = layout->change == LAYOUT_FIXED ? swarm->raised_percent : 0;
+    swarm->clients_count = 4;
+    swarm->ops_max = 200;
+    swarm->load_ns = (8000 + prng_below(prng, 10000)) * MS;
+    swarm->think_ns = 100 * MS;
+    swarm->faults_gap_ns = MAX(swarm->faults_gap_ns, 500 * MS);
+    swarm->request_timeout_ms = swarm->peer_alive_ms = 1000;
+    swarm->anti_entropy_interval_ms = MAX(swarm->anti_entropy_interval_ms, 200U);
+    swarm->peer_queue_max_bytes =
+        MAX(swarm->peer_queue_max_bytes, layout->is_calm ? 1U << 20 : 64U << 10);
+    swarm->transfer_chunk_keys = MAX(swarm->transfer_chunk_keys, 5U);
+    swarm->log_small = prng_chance(prng, 2);
+    swarm->log_bytes = swarm->log_small ? 256 : 16 << 20;
+}
+
 static const struct {
     const char *name;
     void (*apply)(struct swarm *swarm, struct prng *prng, bool any_shape);
@@ -798,6 +908,8 @@ static const struct {
     [PROFILE_RECOVERY] = {"recovery", profile_recovery},
     [PROFILE_COLLECTIONS] = {"collections", profile_transactions}, /* See draw_collections. */
     [PROFILE_CACHES] = {"caches", profile_caches},
+    [PROFILE_CONVERGENT] = {"convergent", profile_convergent},
+    [PROFILE_REGIONS] = {"regions", profile_regions},
     [PROFILE_SCANS] = {"scans", profile_transactions},
 };
 

@@ -3,6 +3,7 @@
 #include <string.h>
 
 enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
+enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8 };
 
 static const uint64_t US = 1000, MS = 1000 * 1000, SECOND = 1000 * 1000 * 1000;
 
@@ -281,7 +282,7 @@ static void limit_silent_loss(struct swarm *swarm)
     swarm->faults[FAULT_SILENT_LOSS] = swarm->faults[FAULT_SILENT_LOSS] && replicas % 2 == 1 &&
                                        replicas > 1 && swarm->late + swarm->leavers == 0 &&
                                        !swarm->faults[FAULT_DATA_LOSS] &&
-                                       !swarm->faults[FAULT_CORRUPTION];
+                                       !swarm->faults[FAULT_CORRUPTION] && swarm->layout.count == 0;
 }
 
 /* Allow a clone only in runs without other data loss and without membership changes. */
@@ -294,7 +295,8 @@ static void draw_clone(struct swarm *swarm, enum profile profile)
         swarm->faults_any && (drawn || swarm->faults[FAULT_CLONE]) &&
         swarm->shape.nodes < SIM_NODES_MAX && MIN(swarm->shape.r, swarm->shape.nodes) > 1 &&
         swarm->late + swarm->leavers == 0 && !swarm->faults[FAULT_DATA_LOSS] &&
-        !swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_SILENT_LOSS];
+        !swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_SILENT_LOSS] &&
+        swarm->layout.count == 0;
 }
 
 /* Choose how nodes leave. */
@@ -306,6 +308,12 @@ static void draw_leaving(struct swarm *swarm)
     swarm->leaver_replaced = prng_chance(&prng, 2);
     swarm->at_once = prng_chance(&prng, 2);
     swarm->leaver_returns = prng_chance(&prng, 2);
+    if (swarm->layout.count > 0) {
+        bool replaces = swarm->layout.change == LAYOUT_REPLACES_NODE;
+        swarm->leaver_dies &= replaces;
+        swarm->leaver_replaced &= replaces;
+        swarm->at_once = swarm->leaver_returns = false;
+    }
 }
 
 static void draw_moves(struct swarm *swarm, enum profile profile)
@@ -368,6 +376,32 @@ static bool draw_members(const struct swarm_options *options)
     return options->profile == PROFILE_RANDOM && prng_chance(&prng, MEMBERS_ONE_IN);
 }
 
+/* Return whether the cluster has regions in this run. */
+static bool draw_regions(const struct swarm_options *options)
+{
+    struct prng prng;
+    prng_init(&prng, options->seed ^ 0x524547494f4e53ULL);
+    return options->profile == PROFILE_RANDOM && options->shape.nodes == 0 &&
+           prng_chance(&prng, REGIONS_ONE_IN);
+}
+
+/* Add the clients of convergent collections to all runs with regions, and to some others. */
+static void draw_convergent(struct swarm *swarm, enum profile profile)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x43524454ULL);
+    if (swarm->layout.count > 0) {
+        swarm->convergent_clients = 6;
+        swarm->timed_clients =
+            swarm->layout.is_calm && swarm->layout.change == LAYOUT_FIXED ? 2 : 0;
+    } else if (profile == PROFILE_CONVERGENT ||
+               (profile == PROFILE_RANDOM && prng_chance(&prng, CONVERGENT_ONE_IN))) {
+        swarm->convergent_clients = 4;
+    }
+    swarm->convergent_database = swarm->database == 5 ? 4 : 5;
+    swarm->timed_database = swarm->database == 6 ? 7 : 6;
+}
+
 /* Choose a low threshold for actor GC. Actor GC needs configurations, so it is off when the
  * simulator moves partitions directly. */
 static void draw_actor_gc(struct swarm *swarm, enum profile profile)
@@ -377,6 +411,20 @@ static void draw_actor_gc(struct swarm *swarm, enum profile profile)
     uint32_t actors = (uint32_t)PICK(&prng, 0, 1, 1, 3);
     actors = profile == PROFILE_ACTOR_GC ? 1 : actors;
     swarm->actor_gc_threshold = swarm->moves_gap_ns > 0 ? 0 : actors;
+}
+
+/* Choose the faults that damage disks. Two kinds could damage too many replicas of one write. */
+static void draw_damage(struct swarm *swarm)
+{
+    struct prng prng;
+    prng_init(&prng, swarm->seed ^ 0x464f52474554ULL);
+    swarm->faults[FAULT_DATA_LOSS] = swarm->faults_any && prng_chance(&prng, 4);
+    prng_init(&prng, swarm->seed ^ 0x524f54ULL);
+    swarm->faults[FAULT_CORRUPTION] =
+        swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] && prng_chance(&prng, 4);
+    prng_init(&prng, swarm->seed ^ 0x56414e495348ULL);
+    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] &&
+                                       !swarm->faults[FAULT_CORRUPTION] && prng_chance(&prng, 8);
 }
 
 void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
@@ -394,22 +442,14 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_faults(swarm, &prng);
     draw_delays(swarm, &prng);
     draw_limits(swarm, &prng);
-    struct prng separate; /* Separate, so that other random choices are unaffected. */
-    prng_init(&separate, options->seed ^ 0x464f52474554ULL);
-    swarm->faults[FAULT_DATA_LOSS] = swarm->faults_any && prng_chance(&separate, 4);
-    /* Corruption and data loss together could damage too many replicas of one write. */
-    prng_init(&separate, options->seed ^ 0x524f54ULL);
-    swarm->faults[FAULT_CORRUPTION] =
-        swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] && prng_chance(&separate, 4);
-    prng_init(&separate, options->seed ^ 0x56414e495348ULL);
-    swarm->faults[FAULT_SILENT_LOSS] = swarm->faults_any && !swarm->faults[FAULT_DATA_LOSS] &&
-                                       !swarm->faults[FAULT_CORRUPTION] &&
-                                       prng_chance(&separate, 8);
+    draw_damage(swarm);
     if (!swarm->faults_any) {
         calm(swarm);
     }
     enum profile profile = options->profile;
-    if (profile == PROFILE_RANDOM && prng_chance(&prng, PROFILE_ONE_IN)) {
+    if (draw_regions(options)) {
+        profile = PROFILE_REGIONS;
+    } else if (profile == PROFILE_RANDOM && prng_chance(&prng, PROFILE_ONE_IN)) {
         profile = (enum profile)(1 + prng_below(&prng, PROFILE_MEMBERS - 1));
     } else if (draw_members(options)) {
         profile = PROFILE_MEMBERS;
@@ -425,8 +465,10 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     draw_transactions(swarm, profile);
     draw_flush(swarm, profile);
     draw_collections(swarm, profile);
+    draw_convergent(swarm, profile);
     swarm->has_caches =
-        profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM && options->seed % 5 == 2);
+        profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM &&
+                                      profile != PROFILE_REGIONS && options->seed % 5 == 2);
     swarm->has_scans = profile == PROFILE_SCANS;
     limit_silent_loss(swarm);
     draw_leaving(swarm);

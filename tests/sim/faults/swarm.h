@@ -11,6 +11,10 @@
 /* Upper bound on any network or disk delay, so that every run ends. */
 #define DELAY_MAX_NS ((uint64_t)3000 * 1000 * 1000)
 
+/* The shortest one-way delay between two regions. */
+#define SIM_WAN_DELAY_MIN_NS ((uint64_t)30 * 1000 * 1000)
+
+enum { SIM_REGIONS_MAX = 3 };
 enum { SIM_NODES_MAX = 12, SIM_CLIENTS_MAX = 12, SIM_KEYS_MAX = 12, SIM_PARTITIONS_MAX = 16 };
 
 /* Each fault kind with its name for --with and --without. */
@@ -62,6 +66,25 @@ struct shape {
     unsigned nodes, n, r, w;
 };
 
+/* How the layout changes during a run. The region that comes or goes is the last one. */
+enum layout_change {
+    LAYOUT_FIXED,
+    LAYOUT_REPLACES_NODE, /* One node joins the first region, and n2 leaves it. */
+    LAYOUT_ADDS_REGION,
+    LAYOUT_REMOVES_REGION,
+    LAYOUT_LOSES_REGION, /* The region fails permanently, and is then removed. */
+};
+
+/* The regions of a run. Its shape has the N, R and W that apply at the end. */
+struct layout {
+    unsigned count; /* 0: the run has no regions. */
+    unsigned replicas[SIM_REGIONS_MAX];
+    unsigned region_of[SIM_NODES_MAX];
+    uint64_t delay_ns[SIM_REGIONS_MAX][SIM_REGIONS_MAX]; /* One way, on top of `net`. */
+    enum layout_change change;
+    bool is_calm; /* Only whole regions and the links between them fail. */
+};
+
 /* A delay in ns, uniform from `low` to `high`. One delay in `spike_one_in` is multiplied by
  * `spike`. */
 struct delay {
@@ -72,6 +95,7 @@ struct delay {
 struct swarm {
     uint64_t seed;
     struct shape shape;
+    struct layout layout;
     unsigned late, leavers; /* Number of nodes that join later, and that leave. */
     bool leaver_dies;       /* A leaving node fails permanently and is removed. */
     bool leaver_returns;    /* An empty node joins under the name of the last leaving node. */
@@ -98,6 +122,9 @@ struct swarm {
     bool has_caches;                    /* Further clients use CLIENT TRACKING: check/caches.h. */
     bool has_scans;                     /* A further client scans its keys: check/scans.h. */
     bool locality;                      /* Each client prefers one node. */
+    /* The clients after the first `clients_count`: check/convergent.h, then check/latency.h. */
+    unsigned convergent_clients, timed_clients;
+    unsigned convergent_database, timed_database;
     /* Faults. */
     bool faults[FAULTS_COUNT];
     bool faults_any;

@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "tests/sim/check/caches.h"
+#include "tests/sim/check/latency.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/sim.h"
 
@@ -20,15 +21,38 @@ static bool is_audit(const struct sim_client *client)
     return client->index >= CLIENTS_AUDIT;
 }
 
+static bool is_convergent(const struct sim *sim, const struct sim_client *client)
+{
+    return client->index - sim->swarm.clients_count < sim->swarm.convergent_clients;
+}
+
+static bool is_timed(const struct sim *sim, const struct sim_client *client)
+{
+    return client->index >= sim->swarm.clients_count + sim->swarm.convergent_clients &&
+           !is_audit(client);
+}
+
+/* Return a random node. A client of convergent collections stays in one region. */
+static unsigned pick_node(struct sim *sim, const struct sim_client *client)
+{
+    unsigned regions = is_convergent(sim, client) ? sim->swarm.layout.count : 0, node;
+
+    do {
+        node = (unsigned)prng_below(&sim->prng, sim->swarm.shape.nodes);
+    } while (regions > 0 && regions_of(sim, node) != client->index % regions);
+    return node;
+}
+
 static void connect(struct sim *sim, struct sim_client *client)
 {
     unsigned nodes = sim->swarm.shape.nodes;
+    bool is_workload = client->index < sim->swarm.clients_count;
     client->node = is_audit(client) ? client->index - CLIENTS_AUDIT : client->index % nodes;
-    if (!is_audit(client) && (!sim->swarm.locality || prng_chance(&sim->prng, 4))) {
-        client->node = (unsigned)prng_below(&sim->prng, nodes);
+    if (!is_audit(client) && (!is_workload || !sim->swarm.locality || prng_chance(&sim->prng, 4))) {
+        client->node = pick_node(sim, client);
     }
     client->listener_mode = LISTENER_STANDALONE;
-    if (!is_audit(client) && percent(&sim->prng, sim->swarm.cluster_mode_percent)) {
+    if (is_workload && percent(&sim->prng, sim->swarm.cluster_mode_percent)) {
         client->listener_mode = LISTENER_CLUSTER;
     }
     client->resp3 = percent(&sim->prng, sim->swarm.resp3_percent);
@@ -51,7 +75,11 @@ static void wake_run(struct sim *sim, struct sim_event *event)
 {
     unsigned index = CONTAINER_OF(event, struct sim_client_events, wake)->index;
     struct sim_client *client = &sim->clients.items[index];
-    if (client->open) {
+    if (client->open && is_convergent(sim, client)) {
+        convergent_on_wake(sim, client);
+    } else if (client->open && is_timed(sim, client)) {
+        latency_on_wake(sim, client);
+    } else if (client->open) {
         workload_on_wake(sim, client);
     } else if (!client->connecting && (is_audit(client) || !sim->faults_ended)) {
         connect(sim, client);
@@ -177,6 +205,7 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
     client->count--;
     client->done++;
     watch(sim, client);
+    latency_check(sim, client, &command, reply);
     workload_on_reply(sim, client, &command, reply);
 }
 
@@ -211,10 +240,15 @@ void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct byte
 /* Reset the client after its connection ended. Commands in flight keep an unknown outcome. */
 static void reset_client(struct sim *sim, struct sim_client *client)
 {
+    if (client->count > 0) {
+        latency_check(sim, client, &client->commands[client->first], NULL);
+    }
     client->open = client->connecting = false;
     client->first = client->count = 0;
     watch(sim, client);
-    client_wake(sim, client->index, around(&sim->prng, 20 * MILLI));
+    /* In a long run, the clients that move between nodes would connect all the time. */
+    bool moves = is_convergent(sim, client) || is_timed(sim, client);
+    client_wake(sim, client->index, around(&sim->prng, moves ? sim->swarm.think_ns : 20 * MILLI));
 }
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
@@ -287,7 +321,11 @@ void clients_release(struct sim *sim)
 
 void clients_begin(struct sim *sim)
 {
-    for (unsigned i = 0; i < sim->swarm.clients_count; i++) {
+    const struct swarm *swarm = &sim->swarm;
+    unsigned count = swarm->clients_count + swarm->convergent_clients + swarm->timed_clients;
+
+    ASSERT(count <= SIM_CLIENTS_MAX);
+    for (unsigned i = 0; i < count; i++) {
         client_wake(sim, i, prng_below(&sim->prng, 100 * MILLI));
     }
 }

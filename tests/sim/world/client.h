@@ -2,7 +2,8 @@
  *
  * A client has one connection at a time. Each reply must match its oldest command in flight, and an
  * extra, malformed or impossible reply fails the run. The first `swarm.clients_count` clients run
- * the workload. Client CLIENTS_AUDIT + i audits node i after the faults end. */
+ * the workload, and the next ones those of check/convergent.h and check/latency.h. Client
+ * CLIENTS_AUDIT + i audits node i after the faults end. */
 #pragma once
 
 #include "base/arena.h"
@@ -42,10 +43,12 @@ enum command_kind {
     COMMAND_MDEL, /* DEL of several keys. */
     COMMAND_FLUSH,
     COMMAND_DBSIZE,
-    COMMAND_KEYS,      /* KEYS * */
-    COMMAND_OPERATOR,  /* See tests/sim/faults/recover.h. */
-    COMMAND_FALLBACKS, /* RF.FALLBACKS for the preceding DEL. */
-    COMMAND_QUEUED,    /* This kind and those up to COMMAND_BALANCE: check/transactions.h. */
+    COMMAND_KEYS,       /* KEYS * */
+    COMMAND_OPERATOR,   /* See tests/sim/faults/recover.h. */
+    COMMAND_FALLBACKS,  /* RF.FALLBACKS for the preceding DEL. */
+    COMMAND_CONVERGENT, /* See tests/sim/check/convergent.h. */
+    COMMAND_TIMED,      /* See tests/sim/check/latency.h. */
+    COMMAND_QUEUED,     /* This kind and those up to COMMAND_BALANCE: check/transactions.h. */
     COMMAND_WATCH,
     COMMAND_WATCHED_MGET,
     COMMAND_LIST_ONE,  /* GET, APPEND or SET outside MULTI. */
@@ -72,6 +75,7 @@ struct command {
     uint64_t marker;                 /* The number to echo, or the kind of a TTL command. */
     bool must_fail;                  /* An -ERR reply is expected. */
     bool has_token;                  /* The request may be repeated. */
+    bool is_regional;                /* The request must not wait for another region. */
     uint64_t sent_ns;
 };
 

@@ -18,12 +18,19 @@ struct sim_end {
     struct sim_event open_event, gone, unblock;
 };
 
+/* The time at which one write has crossed the WAN. */
+struct arrival {
+    uint64_t at_ns;
+    size_t size; /* The bytes that are not yet delivered. */
+};
+
 struct sim_stream { /* Stream i runs from ends[i] to ends[1 - i]. */
     struct buf bytes;
     size_t head;  /* Offset of the first undelivered byte. */
     bool end;     /* The receiver gets end-of-stream after the remaining bytes. */
     bool swallow; /* Further bytes are discarded. */
     uint64_t stalled_until_ns;
+    struct buf arrivals; /* Between regions: a struct arrival for each undelivered write. */
     struct sim_event deliver, give_up;
 };
 
@@ -77,10 +84,78 @@ static uint64_t conn_latency(struct sim *sim, const struct sim_conn *conn)
     return MIN(slow ? at * sim->net.slow_factor : at, DELAY_MAX_NS);
 }
 
+/* Return the delay that the WAN adds to the connection in each direction. */
+static uint64_t conn_wan_ns(const struct sim *sim, const struct sim_conn *conn)
+{
+    return conn->ends[0].is_client
+               ? 0
+               : regions_delay_ns(sim, conn->ends[0].index, conn->ends[1].index);
+}
+
+static struct arrival *stream_arrivals(const struct sim_stream *stream, size_t *count)
+{
+    *count = stream->arrivals.size / sizeof(struct arrival);
+    return (struct arrival *)(void *)stream->arrivals.data;
+}
+
+/* Note that `size` bytes, or the end of the stream if that is 0, begin to cross the WAN. */
+static void stream_depart(struct sim *sim, struct sim_conn *conn, unsigned from, size_t size)
+{
+    struct arrival arrival = {sim->now_ns + conn_wan_ns(sim, conn), size};
+
+    if (arrival.at_ns > sim->now_ns) {
+        buf_put(&conn->streams[from].arrivals, &arrival, sizeof(arrival));
+    }
+}
+
 /* Return the number of undelivered bytes. */
 static size_t stream_left(const struct sim_stream *stream)
 {
     return stream->bytes.size - stream->head;
+}
+
+/* Return the number of undelivered bytes that are not still crossing the WAN. */
+static size_t stream_arrived(const struct sim *sim, const struct sim_stream *stream)
+{
+    size_t count, size = 0;
+    const struct arrival *arrivals = stream_arrivals(stream, &count);
+
+    for (size_t i = 0; i < count && arrivals[i].at_ns <= sim->now_ns; i++) {
+        size += arrivals[i].size;
+    }
+    return count == 0 ? stream_left(stream) : MIN(size, stream_left(stream));
+}
+
+/* Mark the next `size` bytes as delivered. */
+static void stream_advance(struct sim_stream *stream, size_t size)
+{
+    size_t count, done = 0;
+    struct arrival *arrivals = stream_arrivals(stream, &count);
+
+    stream->head += size;
+    for (; done < count && size > 0 && size >= arrivals[done].size; done++) {
+        size -= arrivals[done].size;
+    }
+    if (done < count) {
+        arrivals[done].size -= size;
+    }
+    if (done > 0) {
+        buf_consume(&stream->arrivals, done * sizeof(*arrivals));
+    }
+    if (stream_left(stream) == 0) {
+        stream->head = 0;
+        buf_clear(&stream->bytes);
+    }
+}
+
+/* Return when the next byte, or else the end of the stream, has crossed the WAN. */
+static uint64_t stream_next_ns(const struct sim *sim, const struct sim_stream *stream)
+{
+    size_t count;
+    const struct arrival *arrivals = stream_arrivals(stream, &count);
+
+    return count == 0 ? sim->now_ns
+                      : MAX(sim->now_ns, arrivals[stream_left(stream) > 0 ? 0 : count - 1].at_ns);
 }
 
 /* Schedule a delivery from end `from` if there is something to deliver and none is scheduled. */
@@ -88,7 +163,7 @@ static void stream_kick(struct sim *sim, struct sim_conn *conn, unsigned from)
 {
     struct sim_stream *stream = &conn->streams[from];
     if (!sim_is_pending(&stream->deliver) && (stream_left(stream) > 0 || stream->end)) {
-        sim_after(sim, &stream->deliver, conn_latency(sim, conn));
+        sim_at(sim, &stream->deliver, stream_next_ns(sim, stream) + conn_latency(sim, conn));
     }
 }
 
@@ -96,6 +171,7 @@ static void stream_drop(struct sim_stream *stream)
 {
     stream->head = 0;
     buf_release(&stream->bytes);
+    buf_release(&stream->arrivals);
 }
 
 /* Discard a random tail of the undelivered bytes, and all bytes sent from now on. */
@@ -269,8 +345,9 @@ static bool stream_waits(struct sim *sim, struct sim_conn *conn, unsigned from)
     if (to->opening || to->paused || end_defer_if_paused(sim, to, &stream->deliver)) {
         return true;
     }
-    if (stream->stalled_until_ns > sim->now_ns) {
-        sim_at(sim, &stream->deliver, stream->stalled_until_ns);
+    uint64_t next_ns = MAX(stream->stalled_until_ns, stream_next_ns(sim, stream));
+    if (next_ns > sim->now_ns) {
+        sim_at(sim, &stream->deliver, next_ns);
         return true;
     }
     return false;
@@ -283,7 +360,7 @@ static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
         return;
     }
     ASSERT(conn->ends[1 - from].open);
-    size_t size = stream_left(stream);
+    size_t size = stream_arrived(sim, stream);
     if (size == 0) {
         if (stream->end) {
             end_gone(sim, conn, 1 - from);
@@ -298,11 +375,7 @@ static void deliver_run(struct sim *sim, struct sim_conn *conn, unsigned from)
     if (!conn->ends[1 - from].open) {
         return; /* The receiver closed the connection or exited. */
     }
-    stream->head += size;
-    if (stream_left(stream) == 0) {
-        stream->head = 0;
-        buf_clear(&stream->bytes);
-    }
+    stream_advance(stream, size);
     stream_measure(sim, conn, from);
     stream_kick(sim, conn, from);
 }
@@ -327,6 +400,7 @@ static void stream_init(struct sim_conn *conn, unsigned from)
     stream->deliver.run = from == 0 ? deliver_run_0 : deliver_run_1;
     stream->give_up.run = from == 0 ? give_up_run_0 : give_up_run_1;
     buf_init(&stream->bytes, STREAM_BYTES_MAX);
+    buf_init(&stream->arrivals, SIZE_MAX);
 }
 
 enum { DIAL_MAX_MS = 1000 }; /* PEER_CONNECT_MS in node/io/peer.h. */
@@ -449,7 +523,7 @@ static void dial_run(struct sim *sim, struct sim_event *event)
     conn->ends[0].member = member;
     conn->ends[1].index = to;
     sim_after(sim, &conn->ends[0].open_event, 0);
-    sim_after(sim, &conn->ends[1].open_event, conn_latency(sim, conn));
+    sim_after(sim, &conn->ends[1].open_event, conn_wan_ns(sim, conn) + conn_latency(sim, conn));
 }
 
 void net_dial(struct sim *sim, unsigned from, uint16_t member, const char *address)
@@ -468,8 +542,10 @@ void net_dial(struct sim *sim, unsigned from, uint16_t member, const char *addre
         }
     }
     list_push_back(&sim->net.dials, &dial->link);
+    uint64_t wan_ns = dial->to == NO_NODE ? 0 : regions_delay_ns(sim, from, dial->to);
     sim_after(sim, &dial->event,
-              delay_draw(&sim->swarm.net, &sim->prng) + delay_draw(&sim->swarm.net, &sim->prng));
+              2 * wan_ns + delay_draw(&sim->swarm.net, &sim->prng) +
+                  delay_draw(&sim->swarm.net, &sim->prng));
 }
 
 void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
@@ -482,7 +558,7 @@ void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
     struct sim_end *to = &conn->ends[1 - end];
     if (!to->open && !to->opening) { /* The other end is closed, so a reset comes back. */
         if (!conn->silent && !sim_is_pending(&conn->ends[end].gone)) {
-            end_notice(sim, conn, end, conn_latency(sim, conn));
+            end_notice(sim, conn, end, 2 * conn_wan_ns(sim, conn) + conn_latency(sim, conn));
         }
         return;
     }
@@ -490,6 +566,7 @@ void net_send(struct sim *sim, uint64_t id, struct bytes bytes)
         return;
     }
     buf_put_bytes(&conn->streams[end].bytes, bytes);
+    stream_depart(sim, conn, end, bytes.size);
     stream_kick(sim, conn, end);
     stream_measure(sim, conn, end);
 }
@@ -505,6 +582,7 @@ void net_close(struct sim *sim, uint64_t id)
     struct sim_end *other = &conn->ends[1 - end];
     if (other->open || other->opening) { /* Deliver the remaining bytes, then end-of-stream. */
         conn->streams[end].end = true;
+        stream_depart(sim, conn, end, 0);
         stream_kick(sim, conn, end);
     }
 }
@@ -542,7 +620,7 @@ void net_release(struct sim *sim)
             sim_cancel(sim, &conn->ends[i].unblock);
             sim_cancel(sim, &conn->streams[i].deliver);
             sim_cancel(sim, &conn->streams[i].give_up);
-            buf_release(&conn->streams[i].bytes);
+            stream_drop(&conn->streams[i]);
         }
         list_remove(&conn->link);
         mem_free(conn);
@@ -598,7 +676,7 @@ static void datagram_post(struct sim *sim, unsigned from, unsigned to, struct by
     datagram->size = bytes.size;
     memcpy(datagram->data, bytes.data, bytes.size);
     list_push_back(&sim->net.datagrams, &datagram->link);
-    sim_after(sim, &datagram->event, delay_ns);
+    sim_after(sim, &datagram->event, regions_delay_ns(sim, from, to) + delay_ns);
 }
 
 void net_datagram(struct sim *sim, unsigned from, const char *address, struct bytes bytes)
@@ -659,6 +737,7 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
                                              : around(&sim->prng, 2 * sim->swarm.outage_ns));
             } else {
                 conn->streams[i].end = true;
+                stream_depart(sim, conn, i, 0);
                 stream_kick(sim, conn, i);
             }
         }
@@ -668,8 +747,8 @@ void net_node_gone(struct sim *sim, unsigned node, bool silent)
 void net_block(struct sim *sim, unsigned from, unsigned to, bool on)
 {
     ASSERT(from != to);
-    sim->net.blocked[from][to] = on;
-    if (on) {
+    sim->net.blocked[from][to] = on || regions_are_split(sim, from, to);
+    if (sim->net.blocked[from][to]) {
         return;
     }
     LIST_FOR (item, &sim->net.conns) {

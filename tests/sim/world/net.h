@@ -2,7 +2,8 @@
  *
  * A connection has two streams. Each stream delivers its bytes in order, with random delays and
  * splits. A blocked direction stalls until it is unblocked or the connection times out. An end may
- * notice a lost connection at once, much later, or only when it sends.
+ * notice a lost connection at once, much later, or only when it sends. Between regions, every write
+ * and every datagram first takes the fixed delay of that pair of regions.
  *
  *   end 0 (dialed) --- streams[0] ---> end 1 (accepted)
  *                  <-- streams[1] ---- */
@@ -61,7 +62,8 @@ uint64_t net_connect(struct sim *sim, unsigned client, unsigned node,
  * reset. */
 void net_node_gone(struct sim *sim, unsigned node, bool silent);
 
-/* Block (`on`) or unblock the traffic from node `from` to node `to`. */
+/* Block (`on`) or unblock the traffic from node `from` to node `to`. A split of the regions keeps
+ * its links blocked. */
 void net_block(struct sim *sim, unsigned from, unsigned to, bool on);
 
 /* Unblock all links and end any latency spike. */

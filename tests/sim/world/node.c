@@ -3,6 +3,7 @@
 #include "base/mutant.h"
 #include "node/wiring.h"
 #include "quorum/quorum.h"
+#include "ring/region.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/sim/check/catch_up.h"
@@ -39,6 +40,11 @@ int64_t node_wall_ms(const struct sim *sim, unsigned index)
     int64_t passed_ms = (at_us + at_us * node->wall_ppm / 1000000) / 1000;
     passed_ms -= passed_ms % sim->swarm.wall_step_ms;
     return WALL_START_MS + passed_ms + node->wall_offset_ms;
+}
+
+int64_t wall_lowest_ms(const struct sim *sim, uint64_t at_ns)
+{
+    return WALL_START_MS + (int64_t)(at_ns / 1000000) + sim->wall_low_ms;
 }
 
 /* Track the range of wall clock errors, which bounds the allowed inaccuracy of expiry. */
@@ -82,6 +88,20 @@ static void set_log_limits(const struct swarm *swarm, struct options *options)
 
 /* -- Node options. */
 
+static void set_regions(const struct sim *sim, const struct sim_node *node, struct options *options)
+{
+    const struct layout *layout = &sim->swarm.layout;
+
+    regions_rack(sim, node->index, options->rack, sizeof(options->rack));
+    for (unsigned i = 0; i < options->members_count; i++) {
+        regions_rack(sim, i, options->members[i].rack, sizeof(options->members[i].rack));
+    }
+    regions_counts(sim, layout->count - (layout->change == LAYOUT_ADDS_REGION), &options->regions);
+    options->n = region_counts_total(&options->regions);
+    options->r = options->w = region_counts_quorum(&options->regions);
+    options->databases[sim->swarm.convergent_database].scope = DATABASE_SCOPE_REGION;
+}
+
 static void options_of(const struct sim *sim, const struct sim_node *node, struct options *options)
 {
     const struct swarm *swarm = &sim->swarm;
@@ -111,6 +131,12 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     options->w = swarm->shape.w;
     options->databases[swarm->quorum_database].consistency_set = true;
     options->databases[swarm->quorum_database].consistency = CONSISTENCY_QUORUM;
+    if (swarm->convergent_clients > 0) {
+        options->databases[swarm->convergent_database] = options->databases[swarm->quorum_database];
+    }
+    if (swarm->layout.count > 0) {
+        set_regions(sim, node, options);
+    }
     options->request_timeout_ms = swarm->request_timeout_ms;
     options->anti_entropy_interval_ms = swarm->anti_entropy_interval_ms;
     options->hedge_ms = swarm->hedge_ms;

@@ -105,6 +105,10 @@ uint64_t node_ready_ns(const struct sim *sim, unsigned index);
 /* Return the node's wall clock in Unix milliseconds. */
 int64_t node_wall_ms(const struct sim *sim, unsigned index);
 
+/* Return a lower bound, in Unix milliseconds, of all wall clocks from virtual time `at_ns` until
+ * now. */
+int64_t wall_lowest_ms(const struct sim *sim, uint64_t at_ns);
+
 /* End the process after a failed commit or sync, as the I/O layer does, and schedule a restart. */
 void node_disk_failed(struct sim *sim, unsigned index);
 

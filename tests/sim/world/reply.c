@@ -115,6 +115,9 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         causal_on_error(sim, command, refused);
         return;
     }
+    if (command->kind == COMMAND_CONVERGENT && refused) {
+        convergent_on_refused(sim, command);
+    }
     if (is_about_collections(command)) {
         if (refused) {
             collections_on_refused(sim, command);
@@ -368,6 +371,10 @@ static bool on_success(struct sim *sim, struct sim_client *client, const struct 
         return audit_on_size(sim, client, reply);
     case COMMAND_KEYS:
         return audit_on_keys(sim, client, reply);
+    case COMMAND_CONVERGENT:
+        return convergent_on_reply(sim, command, reply);
+    case COMMAND_TIMED:
+        return true;
     case COMMAND_OPERATOR:
         return recover_on_reply(sim, reply);
     case COMMAND_CAUSAL_GET:
@@ -384,7 +391,8 @@ static void take(struct sim *sim, struct sim_client *client, const struct comman
                  const struct resp_value *reply)
 {
     bool of_collections = is_about_collections(command);
-    if (reply->type != RESP_ERROR || (of_collections && collections_is_result(sim, reply))) {
+    if (reply->type != RESP_ERROR || (of_collections && collections_is_result(sim, reply)) ||
+        (command->kind == COMMAND_CONVERGENT && resp_is_error(reply, "WRONGTYPE"))) {
         if (of_collections ? !collections_on_reply(sim, command, reply)
                            : !on_success(sim, client, command, reply)) {
             fail_invalid_reply(sim, client, command, reply);
@@ -418,7 +426,8 @@ void workload_on_reply(struct sim *sim, struct sim_client *client, const struct 
     if (command->kind == COMMAND_OPERATOR) {
         return; /* tests/sim/faults/recover.c retries by itself. */
     }
-    if (client->index >= CLIENTS_AUDIT && command->kind > COMMAND_OK) {
+    if (client->index >= CLIENTS_AUDIT && command->kind > COMMAND_OK &&
+        command->kind != COMMAND_CONVERGENT) {
         audit_on_reply(sim, client, command, reply);
     } else if (client->index >= CLIENTS_AUDIT && client->open) {
         client_wake(sim, client->index, 0);
