@@ -11,7 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, run_claims, served, wait_until
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run_claims, served, wait_until
 
 ROUND_TRIP_MS = 40
 
@@ -38,7 +38,7 @@ def a_value_above_the_window_arrives_intact(cluster):
     with cluster[0].connect(60) as writer, cluster[1].connect(60) as reader:
         served(writer, "SELECT", 1)
         served(reader, "SELECT", 1)
-        served(writer, "SET", "large", value)
+        wait_until(lambda: writer.call("SET", "large", value) == "OK", "the value is written")
         wait_until(lambda: reader.call("GET", "large") == value, "the other region has the value")
 
 
@@ -66,6 +66,7 @@ def mistakes_are_explained(cluster):
     refused(["heal", "us"], 2, "us")
     refused(["--regions", "3", "--nodes", "4"], 2, "--nodes must be 3, or 5 to 9")
     cluster.stop()
+    check_equal(cluster.process.returncode, 0, f"{read_text(cluster.output)}\nthe exit status of the demo")
     refused(["heal"], 1, "no demo with --regions answers")
     refused(["--nodes", "2", "--dir", cluster.directory], 1, "start it with --nodes 2 --regions 2")
 
