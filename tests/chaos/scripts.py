@@ -15,7 +15,7 @@ SCRIPTS = {}
 class Script:
     """A fault script and its requirements."""
 
-    def __init__(self, name, function, nodes_min, needs, begins, spares, regions):
+    def __init__(self, name, function, nodes_min, needs, begins, spares, regions=None):
         self.name = name
         self.function = function
         self.nodes_min = nodes_min
