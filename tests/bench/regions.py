@@ -25,6 +25,7 @@ REGIONAL_DATABASE = 1
 VALUE = "v" * 100
 PAUSE_S = 0.005  # Between two requests of the client that measures the latency.
 WRITES_PER_SECOND = 1000
+WRITERS_PER_NODE = 4
 TRIES = 5
 # The name, the documented round trips, and the commands. x, y and z stand for new keys.
 LINEARIZABLE = [
@@ -93,17 +94,18 @@ def wan_bytes(system):
 
 def write_at_rate(system, seconds):
     """Write through all nodes, at WRITES_PER_SECOND in total. Return the number of writes."""
-    rate = WRITES_PER_SECOND / len(system.ports)
+    ports = system.ports * WRITERS_PER_NODE
+    rate = WRITES_PER_SECOND / len(ports)
     start = time.monotonic()
 
-    def write(port):
+    def write(writer, port):
         with regional_client(port) as client:
             for number in range(int(rate * seconds)):
-                time.sleep(max(0, start + number / rate - time.monotonic()))
-                check_equal(client.call("SET", f"rate:{port}:{start}:{number}", VALUE), "OK", "SET")
+                time.sleep(max(0, start + (number + writer / len(ports)) / rate - time.monotonic()))
+                check_equal(client.call("SET", f"rate:{writer}:{start}:{number}", VALUE), "OK", "SET")
         return int(rate * seconds)
-    with concurrent.futures.ThreadPoolExecutor(len(system.ports)) as pool:
-        return sum(pool.map(write, system.ports))
+    with concurrent.futures.ThreadPoolExecutor(len(ports)) as pool:
+        return sum(pool.map(write, range(len(ports)), ports))
 
 
 def measure_reports(system, seconds):
@@ -115,6 +117,7 @@ def measure_reports(system, seconds):
     sent, reports = (now - then for now, then in zip(wan_bytes(system), before))
     print(f"\n{writes / took:.0f} writes per second send {sent / took / 1000:.0f} kB/s over the WAN: "
           f"{(sent - reports) / writes:.0f} bytes per write, and {reports / took / 1000:.0f} kB/s of reports")
+    check(writes / took > 0.9 * WRITES_PER_SECOND, f"this machine does not reach {WRITES_PER_SECOND} writes per second")
     return reports / sent
 
 
