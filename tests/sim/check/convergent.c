@@ -29,7 +29,8 @@ enum style {
     STYLE_DELETED,
     STYLE_MIXED, /* Commands of all types. Only convergence is checked. */
     STYLE_EXPIRING,
-    STYLE_SESSION,
+    STYLE_WINDOW,  /* It expires in its home region, and the others then give it a long TTL. */
+    STYLE_SESSION, /* Its home region keeps extending the TTL. */
 };
 
 /* The words are a command, in which K, E and N stand for the key, the element and the number. */
@@ -47,8 +48,9 @@ struct key {
     char name[16];
     enum type type;
     enum style style;
-    unsigned home;  /* The only region that writes a session. */
-    unsigned first; /* The first of the elements in use. */
+    unsigned home;    /* A region. */
+    uint64_t ends_ns; /* When the TTL of a window ends; 0 if it has none yet. */
+    unsigned first;   /* The first of the elements in use. */
     unsigned writes[ELEMENTS_MAX];
     struct convergent_history history;
     bool exists; /* In the audit. */
@@ -68,8 +70,8 @@ static bool has_good_clocks(const struct sim *sim)
 
 void convergent_init(struct sim *sim)
 {
-    static const enum style STYLES[] = {STYLE_PLAIN,    STYLE_DELETED,  STYLE_DELETED,
-                                        STYLE_EXPIRING, STYLE_EXPIRING, STYLE_MIXED};
+    static const enum style STYLES[] = {STYLE_PLAIN,    STYLE_DELETED, STYLE_DELETED,
+                                        STYLE_EXPIRING, STYLE_WINDOW,  STYLE_MIXED};
 
     if (sim->swarm.convergent_clients == 0) {
         return;
@@ -180,12 +182,34 @@ static void send_flush(struct sim *sim, struct sim_client *client)
     send_words(sim, client, &command, "FLUSHDB", &op);
 }
 
-static enum verb choose_verb(struct sim *sim, const struct key *key, enum type type,
-                             unsigned region)
+/* A write that finds the key expired deletes its elements, which would hide their loss. The other
+ * regions therefore write a session only at the beginning of a split. */
+static bool may_write(const struct sim *sim, const struct key *key, bool is_home)
+{
+    return key->style == STYLE_SESSION
+               ? is_home || regions_fault_is_new(sim, TTL_MIN_MS * MILLI)
+               : key->style != STYLE_WINDOW || !is_home || key->ends_ns == 0;
+}
+
+static unsigned expire_percent(const struct sim *sim, const struct key *key, bool is_home)
+{
+    switch (key->style) {
+    case STYLE_EXPIRING:
+        return 7;
+    case STYLE_WINDOW:
+        return is_home || (key->ends_ns != 0 && sim->now_ns > key->ends_ns + 100 * MILLI) ? 25 : 0;
+    case STYLE_SESSION:
+        return is_home ? 40 : 0;
+    default:
+        return 0;
+    }
+}
+
+static enum verb choose_verb(struct sim *sim, const struct key *key, enum type type, bool is_home)
 {
     uint64_t dice = prng_below(&sim->prng, 100);
 
-    if (dice < 30 || (key->style == STYLE_SESSION && region != key->home)) {
+    if (dice < 30 || !may_write(sim, key, is_home)) {
         return VERB_READ;
     }
     if (type >= TYPE_STRING) {
@@ -194,10 +218,24 @@ static enum verb choose_verb(struct sim *sim, const struct key *key, enum type t
     if (dice < 36 && (key->style == STYLE_DELETED || key->style == STYLE_MIXED)) {
         return VERB_DELETE;
     }
-    if (dice < (key->style == STYLE_SESSION ? 70 : key->style == STYLE_EXPIRING ? 37 : 0)) {
+    if (dice < 30 + expire_percent(sim, key, is_home)) {
         return VERB_EXPIRE;
     }
     return dice >= 80 ? VERB_REMOVE : dice % 2 == 0 && type != TYPE_SET ? VERB_INCREMENT : VERB_PUT;
+}
+
+static uint64_t choose_ttl_ms(struct sim *sim, struct key *key, bool is_home)
+{
+    if (key->style == STYLE_SESSION) { /* The last extensions make it last until the audit. */
+        return sim->now_ns + TTL_MAX_MS * MILLI < sim->swarm.load_ns ? TTL_MAX_MS : TTL_LONG_MS;
+    }
+    if (key->style == STYLE_WINDOW && is_home) {
+        key->ends_ns = sim->now_ns + TTL_MIN_MS * MILLI;
+        return TTL_MIN_MS;
+    }
+    return key->style == STYLE_WINDOW || prng_chance(&sim->prng, 3)
+               ? TTL_LONG_MS
+               : TTL_MIN_MS + prng_below(&sim->prng, TTL_MAX_MS - TTL_MIN_MS);
 }
 
 static void send_one(struct sim *sim, struct sim_client *client, unsigned index)
@@ -205,7 +243,8 @@ static void send_one(struct sim *sim, struct sim_client *client, unsigned index)
     struct key *key = &sim->convergent->keys[index];
     enum type type =
         key->style == STYLE_MIXED ? (enum type)prng_below(&sim->prng, TYPES_COUNT) : key->type;
-    struct convergent_op op = {.verb = choose_verb(sim, key, type, regions_of(sim, client->node))};
+    bool is_home = regions_of(sim, client->node) == key->home;
+    struct convergent_op op = {.verb = choose_verb(sim, key, type, is_home)};
 
     if (type < TYPE_STRING) {
         unsigned in_use = sim->convergent->elements_in_use;
@@ -216,11 +255,7 @@ static void send_one(struct sim *sim, struct sim_client *client, unsigned index)
         op.element = (unsigned)prng_below(&sim->prng, op.element + 1);
     }
     if (op.verb == VERB_EXPIRE) {
-        op.amount = key->style == STYLE_SESSION
-                        ? TTL_MAX_MS
-                        : TTL_MIN_MS + prng_below(&sim->prng, TTL_MAX_MS - TTL_MIN_MS);
-        op.amount =
-            key->style == STYLE_EXPIRING && prng_chance(&sim->prng, 3) ? TTL_LONG_MS : op.amount;
+        op.amount = choose_ttl_ms(sim, key, is_home);
     } else if (op.verb == VERB_PUT || op.verb == VERB_INCREMENT || op.verb == VERB_SET) {
         if (key->writes[op.element] == ELEMENT_WRITES_MAX) {
             op.verb = VERB_READ;
@@ -365,7 +400,9 @@ static bool on_listed(struct sim *sim, const struct resp_value *reply)
             found += key->exists && bytes_equal(reply->items[j].text, bytes_of(key->name));
         }
     }
-    if (found != expected || reply->items_count != expected) {
+    /* A scan may miss a record that a disk has silently lost. */
+    if ((found != expected || reply->items_count != expected) &&
+        sim->marks.counts[MARK_SILENT_LOSS] == 0) {
         sim_fail(sim, CHECK_CONVERGENCE, "KEYS lists %u keys, and %u of the %u that have a value",
                  reply->items_count, found, expected);
     }
@@ -517,6 +554,11 @@ void convergent_check(struct sim *sim)
     bool is_guaranteed = !sim->clone.made && sim->marks.counts[MARK_SILENT_LOSS] == 0;
 
     if (sim->convergent == NULL || sim->failed != CHECK_NONE) {
+        return;
+    }
+    /* A flush misses a record that is lost from the disk but still cached, so the key can return.
+     */
+    if (sim->marks.counts[MARK_SILENT_LOSS] > 0 && sim->convergent->has_flushes) {
         return;
     }
     sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * MILLI);

@@ -59,6 +59,11 @@ static uint64_t skew_ns(const struct sim *sim)
     return (uint64_t)(sim->wall_high_ms - sim->wall_low_ms + 2) * MILLI;
 }
 
+static bool may_set_ttl(const struct convergent_op *op)
+{
+    return op->verb == VERB_EXPIRE && (op->status == OP_STATUS_UNKNOWN || op->has_effect);
+}
+
 static bool may_have_expired(const struct sim *sim, const struct convergent_op *ttl, uint64_t at_ns)
 {
     return at_ns >= ttl->invoke_ns + ttl->amount * MILLI - skew_ns(sim);
@@ -93,7 +98,7 @@ static bool extends(const struct judge *judge, const struct convergent_op *next,
 /* Return whether `ttl` may have run out before the reply, without an extension. */
 static bool may_have_ended(const struct judge *judge, const struct convergent_op *ttl)
 {
-    if (ttl->verb != VERB_EXPIRE || !may_have_expired(judge->sim, ttl, judge->read->ret_ns)) {
+    if (!may_set_ttl(ttl) || !may_have_expired(judge->sim, ttl, judge->read->ret_ns)) {
         return false;
     }
     FOR_OPS (next, judge->history) {
@@ -129,8 +134,7 @@ static bool has_ended(const struct judge *judge, const struct convergent_op *add
         return false;
     }
     FOR_OPS (op, judge->history) {
-        bool is_void = op->status == OP_STATUS_DONE && !op->has_effect;
-        if (op->verb == VERB_EXPIRE && op != ttl && !is_void && may_see(sim, judge->read, op) &&
+        if (may_set_ttl(op) && op != ttl && may_see(sim, judge->read, op) &&
             !has_expired(sim, ttl, op->invoke_ns)) {
             return false;
         }

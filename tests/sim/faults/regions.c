@@ -272,6 +272,11 @@ bool regions_has_quorum(const struct sim *sim, unsigned region, uint64_t since_n
            sim->regions->lacked_ns[region] + SETTLE_NS <= since_ns;
 }
 
+bool regions_fault_is_new(const struct sim *sim, uint64_t ns)
+{
+    return sim->regions->is_faulty && sim->now_ns < sim->regions->changed_ns + ns;
+}
+
 bool regions_are_steady(const struct sim *sim, uint64_t since_ns)
 {
     return sim->regions->changed_ns + SETTLE_NS <= since_ns;

@@ -42,5 +42,7 @@ bool regions_is_healthy(const struct sim *sim, unsigned region, uint64_t since_n
 /* Return whether `region` has reached a global quorum from well before `since_ns`, and no fault has
  * begun or ended after that time. */
 bool regions_has_quorum(const struct sim *sim, unsigned region, uint64_t since_ns);
+/* Return whether a fault has begun within the last `ns`. */
+bool regions_fault_is_new(const struct sim *sim, uint64_t ns);
 /* Return whether no fault has begun or ended from well before `since_ns`. */
 bool regions_are_steady(const struct sim *sim, uint64_t since_ns);
