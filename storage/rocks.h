@@ -25,6 +25,9 @@ enum {
     ROCKS_WRITE_BUFFER_BYTES_MIN = 64 << 10,
 };
 
+/* Ends the message of an abort if the error of the failed write is no longer known. */
+#define ROCKS_CAUSE_UNKNOWN "cause unknown"
+
 /* A process-wide callback for when RocksDB aborts after a failed write instead of returning an
  * error (rocks_failure.c). It receives a log message, on any thread, and should end the process.
  * The process aborts if the callback returns or is NULL. */

@@ -117,7 +117,7 @@ static const char *reason_of_lost_write(int error)
     case ENXIO:
         return strerror(error);
     default:
-        return "cause unknown";
+        return ROCKS_CAUSE_UNKNOWN;
     }
 }
 

@@ -1,5 +1,6 @@
 #include "node/io/ballast.h"
 
+#include "storage/rocks.h"
 #include "storage/storage.h"
 
 #include <dirent.h>
@@ -32,6 +33,7 @@ enum {
 
 static const char NO_SPACE[] = "No space left";
 static atomic_bool is_stopping;
+static atomic_bool was_full; /* At some time since this process started. */
 
 static void path_of(const struct options *options, char path[PATH_SIZE])
 {
@@ -91,11 +93,19 @@ uint64_t ballast_write_buffer_max(const struct options *options)
     return total == 0 ? UINT64_MAX : total / BUFFER_DIVISOR / options->instances;
 }
 
+void ballast_note_full(void)
+{
+    atomic_store(&was_full, true);
+}
+
 void ballast_ensure(const struct options *options, uint64_t free_bytes)
 {
     char path[PATH_SIZE];
     off_t size = (off_t)ballast_size(options);
 
+    if (free_bytes < (uint64_t)START_SIZE_MIN) {
+        ballast_note_full();
+    }
     path_of(options, path);
     if (size == 0 || free_bytes / 2 < options->disk_reserve_bytes || access(path, F_OK) == 0) {
         return;
@@ -215,8 +225,9 @@ void ballast_exit(const struct log *log, const struct options *options, const ch
                   const char *format, ...)
 {
     char text[LOG_LINE_MAX];
-    bool is_full =
-        strstr(why, NO_SPACE) != NULL || ballast_free_bytes(options) < (uint64_t)START_SIZE_MIN;
+    bool is_full = strstr(why, NO_SPACE) != NULL ||
+                   ballast_free_bytes(options) < (uint64_t)START_SIZE_MIN ||
+                   (strstr(why, ROCKS_CAUSE_UNKNOWN) != NULL && atomic_load(&was_full));
     bool restarts = is_full && options->disk_reserve_bytes > 0 && !atomic_load(&is_stopping);
     va_list arguments;
 

@@ -21,8 +21,11 @@ void ballast_fit_reserve(struct options *options);
 /* Return the largest write-buffer-bytes that leaves enough space for compactions, or UINT64_MAX if
  * the size of the file system is unknown. */
 uint64_t ballast_write_buffer_max(const struct options *options);
-/* Create the ballast file if it is missing and `free_bytes` is at least twice disk-reserve. Errors
- * are ignored, because the caller repeats the call periodically. */
+/* Record that the disk is full. RocksDB can abort over a failed write only after space has been
+ * freed, and without the cause; ballast_exit() then attributes the abort to the full disk. */
+void ballast_note_full(void);
+/* Create the ballast file if it is missing and `free_bytes` is at least twice disk-reserve, or note
+ * that the disk is full. Errors are ignored, because the caller repeats the call periodically. */
 void ballast_ensure(const struct options *options, uint64_t free_bytes);
 /* Return the free bytes on the file system of data-dir, which need not exist yet. Return 0 if the
  * file system is out of inodes, and UINT64_MAX if the free space is unknown. */

@@ -467,6 +467,9 @@ void disk_check(struct disk *disk, const struct storage_stats *stats)
         sync_or_die(disk);
     }
     uint64_t now_ns = uv_hrtime();
+    if (stats->compactions_failed > 0) {
+        ballast_note_full();
+    }
     if (stats->compactions_failed > disk->compactions_failed && now_ns >= disk->compaction_log_ns) {
         disk->compaction_log_ns = now_ns + COMPACTION_LOG_NS; /* It fails every second. */
         log_line(disk->log, LOG_WARNING,
