@@ -137,9 +137,10 @@ class Trial:
         if process.poll() is None:
             process.terminate()
         try:
-            process.wait(PATIENCE_S)
+            # A mutant that ignores a failed write can wait forever for a flush that RocksDB refuses.
+            process.wait(IDLE_S if must_stop and self.rig.mutant else PATIENCE_S)
         except subprocess.TimeoutExpired:
-            raise Failed(f"the node neither stops nor exits:\n{tail(machine.log)}") from None
+            raise Broken(f"the node neither stops nor exits:\n{tail(machine.log)}") from None
         errors = machine.log_lines("error")
         if process.returncode == 0:
             check_equal(errors, [], "errors in the log of a node that shut down gracefully")
