@@ -42,7 +42,10 @@ struct list_result {
 /* Requests the number of keys of all databases. */
 struct count_query {
     uint32_t timeout_ms;
-    bool regional; /* Each partition needs a regional quorum instead of a global one. */
+    /* Each partition needs a regional quorum instead of a global one, and the count does not wait
+     * for transactions, which need other regions. */
+    bool regional;
+    bool takes_global; /* With `regional`: a global quorum suffices too. */
 };
 
 /* The result of DBSIZE, per database: all keys, and keys with a TTL. */

@@ -20,7 +20,7 @@ enum {
 struct count_request {
     struct pending_request pending; /* Each attempt has its own id. */
     struct callback waiter;
-    bool is_regional;
+    struct count_query query;
     uint64_t intent_serial;      /* The newest local intent when the request arrived. */
     uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
     bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
@@ -86,7 +86,8 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     struct env *env = dbsize->env;
     unsigned members = env->options.members_count;
     struct buf *assigned = arena_alloc_zero(&env->step, sizeof(*assigned) * members);
-    bool reachable = true;
+    bool is_regional = request->query.regional, reachable = true;
+    bool takes_global = !is_regional || request->query.takes_global;
 
     pending_renumber(env, &request->pending);
     request->awaited_count = 0;
@@ -94,12 +95,10 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     memset(request->awaited, 0, members * sizeof(request->awaited[0]));
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         uint16_t target;
-        bool has_quorum = request->is_regional
-                              ? vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p)
-                              : vnode_has_quorum(dbsize->vnodes, (uint16_t)p);
+        bool has_quorum = (takes_global && vnode_has_quorum(dbsize->vnodes, (uint16_t)p)) ||
+                          (is_regional && vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p));
         if (!has_quorum ||
-            snitch_choose(env, (uint16_t)p,
-                          counting_replicas(dbsize, (uint16_t)p, request->is_regional), 1,
+            snitch_choose(env, (uint16_t)p, counting_replicas(dbsize, (uint16_t)p, is_regional), 1,
                           &target) != 1) {
             reachable = false;
         } else if (target == env->options.self) {
@@ -110,7 +109,7 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
         }
     }
     /* A transaction that has already replied may not have resolved its intents here yet. */
-    bool waits = env->now.ns < request->intent_deadline_ns &&
+    bool waits = !is_regional && env->now.ns < request->intent_deadline_ns &&
                  intent_index_has_older(dbsize->intents, request->intent_serial);
     pending_wake_at(env, &request->pending, waits ? env->now.ns + RETRY_DELAY_NS : UINT64_MAX);
     for (uint16_t m = 0; m < members; m++) {
@@ -240,7 +239,7 @@ void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callba
     struct count_request *request = mem_alloc_zero(1, sizeof(*request));
 
     request->waiter = waiter;
-    request->is_regional = query.regional;
+    request->query = query;
     request->intent_serial = dbsize->intents->serial;
     request->intent_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * 1000000;
     pending_add(env, &request->pending, &COUNT, dbsize,

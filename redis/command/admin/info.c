@@ -46,9 +46,10 @@ enum run run_info(struct invocation *in)
     }
     if ((sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
         *(unsigned *)call_set_state(call, mem_alloc(sizeof(sections)), NULL) = sections;
-        const struct count_query count = {in->clients->options->request_timeout_ms,
-                                          clients_view(in->clients)->lost > 0 &&
-                                              clients_view(in->clients)->is_regional};
+        /* Many clients send INFO when they connect, before they select a regional database. */
+        const struct count_query count = {.timeout_ms = in->clients->options->request_timeout_ms,
+                                          .regional = clients_view(in->clients)->is_regional,
+                                          .takes_global = true};
         operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
                         on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
         return RUN_STARTED;

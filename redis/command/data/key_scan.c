@@ -627,8 +627,8 @@ enum run run_dbsize(struct invocation *in)
         key_scan_pump(in->call);
         return RUN_STARTED;
     }
-    const struct count_query count = {in->call->consistency.timeout_ms,
-                                      in->call->consistency.regional};
+    const struct count_query count = {.timeout_ms = in->call->consistency.timeout_ms,
+                                      .regional = in->call->consistency.regional};
     operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
                     on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
     return RUN_STARTED;
