@@ -60,6 +60,21 @@ static bool is_recipient(const struct pubsub_bus *bus, uint16_t member)
     return member != bus->members->self && !member_table_has_left(bus->members, member);
 }
 
+/* A split of the regions may last for hours, and must not delay the clients on either side. */
+static bool is_cut_off(const struct pubsub_bus *bus, uint16_t member)
+{
+    const struct member_entry *items = bus->members->items;
+
+    return !link_is_up(bus->links, member) &&
+           !region_is_same(items[member].ring.rack, items[bus->members->self].ring.rack);
+}
+
+/* Return true if no publisher waits for this member. */
+static bool is_stalled(const struct pubsub_bus *bus, uint16_t member)
+{
+    return bus->streams[member].stalled || is_cut_off(bus, member);
+}
+
 static bool fits_window(const struct pubsub_bus *bus, uint16_t member, size_t size,
                         size_t overdraft)
 {
@@ -89,7 +104,7 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
         return false;
     }
     for (uint16_t i = 0; i < bus->members->count && !is_large; i++) {
-        if (is_recipient(bus, i) && connection_of(bus, i) != NULL && !bus->streams[i].stalled &&
+        if (is_recipient(bus, i) && connection_of(bus, i) != NULL && !is_stalled(bus, i) &&
             !fits_window(bus, i, size + BODY_OVERHEAD, 0)) {
             wait_for(bus, &bus->streams[i]);
             may = false;
@@ -174,7 +189,7 @@ static uint64_t begin_large(struct pubsub_bus *bus, const struct publication *pu
         if (!is_recipient(bus, i)) {
             continue;
         }
-        if (connection_of(bus, i) == NULL || bus->streams[i].stalled) {
+        if (connection_of(bus, i) == NULL || is_stalled(bus, i)) {
             bus->dropped++;
             continue;
         }
@@ -304,8 +319,8 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
             continue;
         }
         stream->full_since_ns = MIN(stream->full_since_ns + late_ns, env->now.ns);
-        if (node_env_since_ms(env, stream->full_since_ns) >=
-            (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
+        if (is_cut_off(bus, i) || node_env_since_ms(env, stream->full_since_ns) >=
+                                      (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
             node_env_log(env, LOG_WARNING,
                          "%s does not acknowledge pub/sub messages: some will be dropped",
                          member_table_name(bus->members, i));

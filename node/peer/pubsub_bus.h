@@ -3,7 +3,8 @@
  * Messages share the peer connections with data, and arrive in order and at most once. A sliding
  * window per connection limits the unacknowledged bytes, so that data never waits long behind
  * messages. A publisher waits while a window is full. A message is dropped only for a node that is
- * disconnected or has acknowledged nothing for three times peer-alive-ms.
+ * disconnected, has acknowledged nothing for three times peer-alive-ms, or is in another region and
+ * not live.
  *
  * A large message is stored once and sent in chunks at each node's pace. Small messages pass
  * between the chunks, and the next large message waits. */
