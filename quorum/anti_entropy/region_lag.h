@@ -3,7 +3,8 @@
  * A region confirms a write when one of its replicas reports the write's dot. Dots have no times,
  * so each vnode keeps a mark for each replica in another region: a copy of its own dot set, and
  * when that was taken. Once the replica's report covers the mark, the replica has all earlier
- * writes, and a new mark is taken. No work is done per write. Pure. */
+ * writes, and a new mark is taken. Reports are seconds apart, so while they confirm each mark in
+ * time, the age is the round trip of the connection instead. No work is done per write. Pure. */
 #pragma once
 
 #include "base/base.h"
@@ -16,10 +17,10 @@ struct region_lag {
     struct lag_marks **by_partition; /* NULL for a partition that has not been updated. Owned. */
 };
 
-/* The writes in this node's partitions that a region has yet to confirm. */
+/* The writes of other regions in this node's partitions that a region has yet to confirm. */
 struct unconfirmed {
     uint64_t writes;
-    uint64_t age_ms; /* None of them has been here for longer, unless it predates the process. */
+    uint64_t age_ms; /* Of the oldest that has not arrived there; at most the process's age. */
 };
 
 /* Initialize without marks. `vnodes` must outlive the module. */

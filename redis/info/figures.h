@@ -278,7 +278,8 @@
         "Writes in this node's partitions that the region has yet to confirm. Recent writes " \
         "count until its next report.") \
     VARYING(lag_ms, SOURCE_REGION_LAG_AGE, GAUGE, "ringfort_region_lag_seconds", "region", \
-        "Upper bound of the age of the oldest write that the region has yet to confirm.") \
+        "How far the region is behind: the round trip to it while it keeps up, and otherwise an " \
+        "upper bound of the age of the oldest write that it has yet to confirm.") \
     VARYING(sent, SOURCE_REGION_BYTES, COUNTER, "ringfort_region_sent_bytes_total", "region", \
         "Bytes sent to the members in the region.") \
     VARYING(reports, SOURCE_REGION_REPORTS, COUNTER, "ringfort_region_report_bytes_total", \

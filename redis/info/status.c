@@ -341,12 +341,15 @@ static void put_regions(struct clients *clients, const struct figures *figures, 
     }
     struct row *rows = arena_alloc(arena, sizeof(*rows) * (figures->regions_count + 1));
     rows[0] = (struct row){
-        .cells = {"region", "state", "live", "replicas", "writes behind", "time behind"}};
+        .cells = {"region", "state", "live", "replicas", "unconfirmed", "time behind"}};
     for (unsigned i = 0; i < figures->regions_count; i++) {
         const struct region_figures *region = &figures->regions[i];
         uint32_t replicas = region_replicas(clients, region);
         char *age = arena_alloc(arena, FORMAT_DURATION_SIZE);
         format_duration(region->lag_ms, age);
+        if (region->lag_ms > 0 && region->lag_ms < 1000) {
+            age = arena_printf(arena, "%llums", (ull)region->lag_ms);
+        }
         rows[i + 1] = (struct row){
             .cells = {region->name, region->is_own ? "local" : region_state(region),
                       arena_printf(arena, "%llu of %llu", (ull)region->members_live,

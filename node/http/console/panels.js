@@ -97,7 +97,7 @@ function drawRegions({ regions = [], members, node }) {
   const indexes = new Map(members.map((member, i) => [member.name, i]));
   const memberItem = (name) => legendItem(members[indexes.get(name)].live ? memberColor(indexes.get(name)) : "line", name);
   const lag = ({ local, lag_writes: writes, lag_ms: ms }) => (local ? `The region of ${node}`
-    : writes === 0 ? "Up to date" : `At most ${format.duration(ms)} behind · ${format.plural(writes, "write")} unconfirmed`);
+    : writes === 0 ? "Up to date" : `${ms < 1000 ? "Less than 1 s" : `At most ${format.duration(ms)}`} behind · ${format.plural(writes, "write")} unconfirmed`);
   const card = (region) => element("div.card",
     element("header", element("h2", `Region ${region.name} `, element("small", region.replicas === null ? "" : format.plural(region.replicas, "replica"))),
             badge({ reachable: "good", degraded: "warning" }[region.state] ?? "bad", region.state)),

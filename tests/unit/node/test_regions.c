@@ -129,6 +129,29 @@ TEST(the_lag_counts_the_writes_of_a_split_until_they_have_arrived)
     cluster_release(&cluster);
 }
 
+/* The split begins before the region has reported its last writes. */
+TEST(a_region_is_not_behind_by_its_own_writes)
+{
+    struct cluster cluster;
+
+    create(&cluster, 1);
+    start(&cluster);
+    for (unsigned i = 0; i < 6; i++) {
+        expect_local(&cluster, NODES - 1, "INCR k", 0);
+        cluster_run(&cluster, 400 * MS);
+    }
+    set_split(&cluster, true);
+    cluster_run(&cluster, 20 * SECOND);
+    ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 0);
+
+    expect_local(&cluster, 0, "INCR k", 0);
+    cluster_run(&cluster, 3 * SECOND);
+    ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 1);
+    ck_assert_uint_ge(figure(&cluster, 0, "lag_ms"), 3000);
+    ck_assert_uint_le(figure(&cluster, 0, "lag_ms"), 4100);
+    cluster_release(&cluster);
+}
+
 /* Write 100-byte values to new keys through all nodes, `rate` times a second. */
 static void write_steadily(struct cluster *cluster, unsigned rate, unsigned seconds)
 {
@@ -163,7 +186,10 @@ TEST(reports_are_at_most_a_quarter_of_the_traffic_between_regions)
     reports = sum_of(&cluster, "report_bytes_sent") - reports;
     ck_assert_uint_gt(reports, 0);
     ck_assert_uint_le(4 * reports, bytes);
-    ck_assert_uint_le(figure(&cluster, 0, "lag_ms"), 12000);
+    /* The reports are seconds old, but the writes have arrived. */
+    ck_assert_uint_gt(figure(&cluster, 0, "lag_writes"), 0);
+    ck_assert_uint_ge(figure(&cluster, 0, "lag_ms"), WAN_MS);
+    ck_assert_uint_le(figure(&cluster, 0, "lag_ms"), 3 * WAN_MS);
     cluster_release(&cluster);
 }
 
@@ -221,6 +247,7 @@ TEST(the_end_of_a_long_split_delays_no_request)
 }
 
 UNIT_MAIN(the_lag_counts_the_writes_of_a_split_until_they_have_arrived,
+          a_region_is_not_behind_by_its_own_writes,
           reports_are_at_most_a_quarter_of_the_traffic_between_regions,
           a_regional_request_does_not_queue_behind_global_ones,
           the_end_of_a_long_split_delays_no_request)
