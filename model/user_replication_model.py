@@ -16,7 +16,8 @@ The rules, with the mutant that removes each:
   6. A member that has lost its disk does not count toward that half until it is rebuilt (rebuilding_counts). The model
      assumes that a rebuild connects the member to half of the members.
 
-Checked: a member that may begin to serve has every change that got a definite reply.
+Checked: a member that may begin to serve has every change that got a definite reply. A region that is cut off and has
+regional databases gives up rule 5, and so this property, in order to stay available.
 
 Usage: user_replication_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """

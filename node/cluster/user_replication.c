@@ -1,6 +1,7 @@
 #include "node/cluster/user_replication.h"
 
 #include "base/list.h"
+#include "ring/host.h"
 
 enum { RESEND_MS = 1000 };
 
@@ -183,6 +184,32 @@ static bool has_users(const struct user_replication *sync)
     return sync->names_users || options_has_password(options) || options->users[0] != '\0';
 }
 
+/* Return true if this node may start with the users of its region alone. The wait lets the other
+ * regions report a change first, if they can be reached. */
+static bool is_confirmed_by_region(struct user_replication *sync)
+{
+    enum { OTHER_REGIONS_WAIT_MS = 2000 };
+    const struct options *options = &sync->env->options;
+    const struct member_entry *items = sync->members->items;
+    unsigned members_count = 0, intact_count = 0;
+
+    if (sync->regional_from_ns == 0) {
+        sync->regional_from_ns = node_env_after_ns(sync->env, OTHER_REGIONS_WAIT_MS);
+    }
+    if (sync->env->now.ns < sync->regional_from_ns || options->users_max_stale_ms != 0 ||
+        !options_any_regional(options)) {
+        return false;
+    }
+    for (uint16_t i = 0; i < sync->members->count; i++) {
+        if (member_table_stores(sync->members, i) && host_is_first(items[i].ring.name) &&
+            region_is_same(items[i].ring.rack, items[sync->members->self].ring.rack)) {
+            members_count++;
+            intact_count += link_is_up(sync->links, i) && is_intact(sync, i);
+        }
+    }
+    return 2 * intact_count > members_count;
+}
+
 enum users_state user_replication_state(struct user_replication *sync)
 {
     const struct node_env *env = sync->env;
@@ -200,7 +227,8 @@ enum users_state user_replication_state(struct user_replication *sync)
         return has_users(sync) || census.has_connected_ahead ? USERS_LOADING : USERS_CURRENT;
     }
     if (census.has_connected_ahead ||
-        (has_users(sync) && 2 * census.intact_count < census.members_count)) {
+        (has_users(sync) && 2 * census.intact_count < census.members_count &&
+         !is_confirmed_by_region(sync))) {
         return USERS_UNCONFIRMED;
     }
     sync->is_confirmed = true;

@@ -42,6 +42,7 @@ struct user_replication {
     bool names_users;          /* `catalog` has more than settings. */
     bool is_confirmed;         /* The node has had the current users since it started. */
     uint64_t confirmed_ns;     /* When enough intact members were last live. */
+    uint64_t regional_from_ns; /* From when its region suffices for a starting node; 0: unset. */
     struct list shares;        /* The changes that wait for a majority, oldest first. */
     uint64_t peer_versions[CONFIGURATION_MEMBERS_MAX]; /* Valid while the member is connected. */
 };
@@ -58,7 +59,9 @@ MUST_CHECK enum err user_replication_load(struct user_replication *sync, struct 
  * request-timeout-ms, and possibly before this function returns. */
 void user_replication_share(struct user_replication *sync, struct bytes catalog,
                             struct callback waiter);
-/* Return whether this node may rely on its users. */
+/* Return whether this node may rely on its users. With regional databases and without
+ * users-max-stale-ms, a starting node that is cut off from the other regions needs only a majority
+ * of its own. It then has the same users as the nodes of that region that kept running. */
 enum users_state user_replication_state(struct user_replication *sync);
 
 /* Handle a new connection to a member whose HELLO has reported `version`. */
