@@ -59,6 +59,9 @@
     X(region_ready_needs_global, 0, "a node with a regional quorum is ready")                      \
     X(region_not_preferred, 15, "a request is forwarded to a replica of the client's region")      \
     X(region_quorum_too_large, 0, "any two of three regions have a global quorum")                 \
+    X(region_quorum_too_small, 1, "no region has a global quorum by itself")                       \
+    X(region_counts_late, 2, "the replicas of a new region count from the start of the move")      \
+    X(recover_reads_majority, 1, "after recover, a global read asks all survivors")                \
     X(catch_up_refuses_reads, 0, "a replica whose missed writes were truncated still serves")      \
     /* Convergent collections; see also MUTANT_CONVERGENT_LIST. */                                 \
     X(convergent_empty_is_tombstone, 1, "removing the last element spares concurrent adds")        \
