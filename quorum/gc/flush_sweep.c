@@ -213,6 +213,8 @@ static void end_pass(struct flush_sweep *flush)
 {
     flush->in_pass = false;
     if (sweep_schedule_finish(flush->sweep->schedule, flush->partition)) {
+        store_invalidate_cache(flush->sweep->store, flush->partition,
+                               flush->databases & ((1U << QUORUM_DATABASES) - 1));
         summary_on_swept(flush->sweep->summary, flush->partition);
     }
 }

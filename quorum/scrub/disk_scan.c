@@ -314,6 +314,9 @@ static void check_slots(struct disk_scan *disk_scan, struct bytes last)
         env_log(env, 3, "records of partition %u are missing from the disk; there is no other copy",
                 partition);
     }
+    if (is_only_copy) { /* The lost keys no longer count, so a flush could pass over them. */
+        store_invalidate_cache(disk_scan->store, partition, UINT32_MAX);
+    }
     env->stats.scrub_slots_lost += lost;
     disk_scan->has_mismatch = true;
     health_on_mismatch(disk_scan->health, partition);

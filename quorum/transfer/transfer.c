@@ -573,6 +573,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
         buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
     } else if (err == OK && !transfer->retry) {
         store_drop_range_tombstones(transfers->store, partition);
+        store_invalidate_cache(transfers->store, partition, UINT32_MAX);
         summary_on_emptied(transfers->summary, partition);
         catchup_end(transfers, partition);
     } else {

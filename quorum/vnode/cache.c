@@ -221,7 +221,7 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
     if (record.size > 0) {
         memmove(entry->data + key.size, record.data, record.size);
     }
-    entry->record_size = record.size;
+    entry->record_size = (uint32_t)record.size;
     entry->sequence = MAX(entry->sequence, sequence);
     entry->is_decided = false;
     entry->referenced = true;

@@ -10,12 +10,13 @@
 struct cache_entry {
     uint64_t sequence; /* The batch of the last write; 0 if the record came from the disk. */
     uint32_t key_size;
-    uint32_t capacity;  /* The size of `data`. */
-    size_t record_size; /* 0: the key is known to be absent. */
-    uint32_t verified;  /* Set by store.c: when the record was last known to match its checksum. */
-    bool referenced;    /* Used since the hand last passed. */
-    bool is_decided;    /* See store_read_sequence. cache_put clears it. */
-    uint8_t data[];     /* Key, then record. */
+    uint32_t capacity;    /* The size of `data`. */
+    uint32_t record_size; /* 0: the key is known to be absent. */
+    uint32_t generation;  /* Set by store.c: see store_invalidate_cache. */
+    uint32_t verified; /* Set by store.c: when the record was last known to match its checksum. */
+    bool referenced;   /* Used since the hand last passed. */
+    bool is_decided;   /* See store_read_sequence. cache_put clears it. */
+    uint8_t data[];    /* Key, then record. */
 };
 
 /* The slot holds the hash, so that a probe does not touch other entries. */

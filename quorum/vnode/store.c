@@ -46,6 +46,7 @@ void store_release(struct store *store)
     map_release(&store->loads_by_key);
     preloads_release(&store->preloads);
     cache_release(&store->cache);
+    mem_free(store->generations);
     buf_release(&store->scratch);
 }
 
@@ -61,10 +62,41 @@ void store_init(struct store *store, struct health *health)
         .health = health,
     };
     cache_init(&store->cache, store->env->config->cache_bytes / 2, store->env->options.hash_seed);
+    store->generations =
+        mem_alloc_zero(store->env->options.partitions_count, sizeof(store->generations[0]));
     buf_init(&store->scratch, SIZE_MAX);
     map_init(&store->loads_by_id);
     map_init(&store->loads_by_key);
     preloads_init(&store->preloads);
+}
+
+static uint32_t generation_of(const struct store *store, struct bytes key)
+{
+    uint8_t database = key_database(key);
+
+    return store->generations[partition_of_key(store->env, key)][MIN(database, KEY_DATABASE_ALL)];
+}
+
+/* Return the cache entry of `key`, or NULL if there is none or it has been invalidated. */
+static struct cache_entry *find_entry(struct store *store, struct bytes key)
+{
+    struct cache_entry *entry = cache_find(&store->cache, key);
+
+    if (entry == NULL || entry->generation == generation_of(store, key)) {
+        return entry;
+    }
+    /* Neither an absent key nor a range tombstone can bring deleted data back. */
+    bool is_valid = entry->sequence > store->commit->durable || entry->record_size == 0 ||
+                    key_is_range_tombstone(key);
+    return is_valid ? entry : NULL;
+}
+
+void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t databases)
+{
+    ASSERT(partition < store->env->options.partitions_count);
+    for (unsigned i = 0; i <= KEY_DATABASE_ALL; i++) {
+        store->generations[partition][i] += databases >> i & 1;
+    }
 }
 
 static struct load *load_find(struct store *store, struct bytes key, uint64_t hash)
@@ -205,6 +237,7 @@ static struct cache_entry *put_entry(struct store *store, struct bytes key, stru
         cache_put(&store->cache, key, record, sequence, store->commit->durable);
 
     entry->verified = coarse_time(store);
+    entry->generation = generation_of(store, key);
     return entry;
 }
 
@@ -228,7 +261,7 @@ static void decode_entry(struct store *store, struct cache_entry *entry, struct 
 
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence)
 {
-    struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = find_entry(store, key);
 
     if (entry == NULL) {
         return false;
@@ -243,7 +276,7 @@ bool store_peek(struct store *store, struct bytes key, struct object *object, ui
 uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence)
 {
     const struct cache_entry *entry =
-        sequence > store->commit->durable ? cache_find(&store->cache, key) : NULL;
+        sequence > store->commit->durable ? find_entry(store, key) : NULL;
 
     return entry != NULL && entry->is_decided ? range_tombstone_sequence(store->vnodes, key)
                                               : sequence;
@@ -251,7 +284,7 @@ uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t seq
 
 bool store_is_stale(struct store *store, struct bytes key)
 {
-    struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = find_entry(store, key);
     struct object stored;
 
     if (store->vnodes->range_tombstones_count == 0 || entry == NULL) {
@@ -276,7 +309,7 @@ enum load_result store_load(struct store *store, struct bytes key, struct load_w
 
 bool store_start_load(struct store *store, struct bytes key, const struct load_waiter *waiter)
 {
-    if (cache_find(&store->cache, key) != NULL) {
+    if (find_entry(store, key) != NULL) {
         return false;
     }
     load_start(store, key, waiter);
@@ -375,7 +408,7 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
 static bool commits_durable_intent(struct store *store, struct bytes key,
                                    const struct object *object, const struct object *before)
 {
-    const struct cache_entry *entry = cache_find(&store->cache, key);
+    const struct cache_entry *entry = find_entry(store, key);
 
     return entry != NULL && entry->sequence <= store->commit->durable &&
            (intent_has_become_version(before, object) || MUTANT(unsynced_copy_read));
@@ -396,7 +429,7 @@ bool store_may_bypass_cache(struct store *store, struct bytes key)
     return store->vnodes->range_tombstones_count == 0 && !key_is_range_tombstone(key) &&
            (store->loads_count == 0 || !store_is_loading(store, key) ||
             MUTANT(transfer_overtakes_read)) &&
-           cache_find(&store->cache, key) == NULL;
+           find_entry(store, key) == NULL;
 }
 
 void store_save_uncached(struct store *store, struct bytes key, struct object *object,
@@ -452,7 +485,7 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
 struct object store_stored_object(struct store *store, struct bytes key,
                                   const struct object *fallback)
 {
-    struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = find_entry(store, key);
     struct object stored = *fallback;
 
     if (entry != NULL) {
@@ -471,7 +504,7 @@ void store_cache_scanned(struct store *store, struct bytes key, struct bytes rec
 bool store_is_unreadable(struct store *store, struct bytes key)
 {
     return store->quarantine->records.count > 0 && quarantine_has(store->quarantine, key) &&
-           cache_find(&store->cache, key) == NULL;
+           find_entry(store, key) == NULL;
 }
 
 bool store_is_unrecoverable(struct store *store, struct bytes key)
@@ -484,7 +517,7 @@ bool store_is_unrecoverable(struct store *store, struct bytes key)
 static void rewrite_or_delete(struct store *store, struct bytes key)
 {
     struct env *env = store->env;
-    struct cache_entry *entry = cache_find(&store->cache, key);
+    struct cache_entry *entry = find_entry(store, key);
     struct bytes record = {NULL, 0};
 
     ASSERT(key_has_slot(key));

@@ -14,6 +14,7 @@
 #include "base/err.h"
 #include "base/map.h"
 #include "quorum/env/io.h"
+#include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/vnode/cache.h"
 #include "quorum/vnode/preload.h"
@@ -60,6 +61,9 @@ struct store {
     struct health *health;
 
     struct cache cache;
+    /* By partition and database; the internal databases share the last column. A cache entry of an
+     * earlier generation counts as evicted. */
+    uint32_t (*generations)[KEY_DATABASE_ALL + 1];
     struct buf scratch; /* The record that is being encoded. */
     struct map loads_by_id, loads_by_key;
     uint64_t load_next;
@@ -117,6 +121,13 @@ struct object store_stored_object(struct store *store, struct bytes key,
 /* Put a valid record that a range scan returned into the cache. Empty means that the key is absent.
  * The caller guarantees that the key has not changed since the scan. */
 void store_cache_scanned(struct store *store, struct bytes key, struct bytes record);
+/* Evict the cached records of a partition, in constant time. Bit i of `databases` selects database
+ * i, and bit KEY_DATABASE_ALL the internal ones. A record that is not durable stays until it is.
+ *
+ * A scan misses a record that the disk has silently lost, so whoever deletes or counts the keys
+ * that a scan returns must call this function afterwards. The cached copy would otherwise live
+ * on. */
+void store_invalidate_cache(struct store *store, uint16_t partition, uint32_t databases);
 
 /* Discarding quarantined records, so that their keys can be written again. */
 

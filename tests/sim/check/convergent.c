@@ -556,11 +556,6 @@ void convergent_check(struct sim *sim)
     if (sim->convergent == NULL || sim->failed != CHECK_NONE) {
         return;
     }
-    /* A flush misses a record that is lost from the disk but still cached, so the key can return.
-     */
-    if (sim->marks.counts[MARK_SILENT_LOSS] > 0 && sim->convergent->has_flushes) {
-        return;
-    }
     sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * MILLI);
     audit(sim);
     for (unsigned i = 0; i < KEYS_COUNT && is_guaranteed; i++) {
