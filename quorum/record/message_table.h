@@ -435,9 +435,7 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     /* The sender wants the copy even if the receiver has lost data too. */
     FIELD_NUMBER(7, bool, recovering)
     /* The chunk should have at most this many keys, and about as many kilobytes. 0: any size. */
-    FIELD_NUMBER(8, uint32_t, units_max)
-    /* The sender relies on none of its records yet, so a slot may be checked while it is sent. */
-    FIELD_NUMBER(9, bool, is_first_copy))
+    FIELD_NUMBER(8, uint32_t, units_max))
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,

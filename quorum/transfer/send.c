@@ -42,7 +42,6 @@ struct send_job {
     struct dotset vector;     /* The chunk's dot set. It is never newer than what the scan sees. */
     struct send_check *check; /* Borrowed; NULL if the request is for digests. */
     bool clock_ready;
-    bool is_first_copy;   /* The requester can do without its own records. */
     bool rebuilding;      /* The requester has discarded its own dot set. */
     bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
     bool suspended;       /* The requester cannot be sent anything at the moment. */
@@ -86,8 +85,8 @@ static size_t transfer_chunk_end(const struct transfers *transfers,
  *
  * If a slot needs several chunks, a mismatch at its end comes too late for a receiver that has
  * already dropped its own copy of the record. The sender therefore reads such a slot to its end
- * before it sends any of it. That is needless for a receiver's first copy, which a refusal makes it
- * repeat from another source. */
+ * before it sends any of it. A new or wiped receiver is no exception: it holds the writes that it
+ * has received meanwhile, and accepts a version that it has dropped from no other source. */
 
 /* The check of what one member is sent of one partition. It lasts from one request for digests to
  * the next, or to the last chunk. */
@@ -203,8 +202,7 @@ static bool check_scan(const struct transfers *transfers, const struct send_job 
     uint32_t slot_end = end < count ? key_slot(entries[end].key) : more ? unread : job->slot_end;
     check_entries(transfers, check, entries, end, slot_end);
     uint32_t last_slot = end > 0 ? key_slot(entries[end - 1].key) : check->slot;
-    if (end > 0 && last_slot >= check->recount.checked_slot && !job->is_first_copy &&
-        check_has_passed(transfers, job)) {
+    if (end > 0 && last_slot >= check->recount.checked_slot && check_has_passed(transfers, job)) {
         check->ahead_end = last_slot + 1;
         return false;
     }
@@ -352,7 +350,6 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                              .request = request->request,
                              .slot_end = request->chunk_request.slot_end,
                              .units_max = units_max != 0 ? units_max : UINT32_MAX,
-                             .is_first_copy = request->chunk_request.is_first_copy,
                              .rebuilding = request->chunk_request.rebuilding,
                              .suspended = env->members[from].silent};
     buf_init(&job->from, SIZE_MAX);

@@ -2010,17 +2010,6 @@ static bool wants_keys(const struct transfers *transfers, const struct transfer 
     return transfer_next_slot(transfers, transfer->partition, cursor) < transfer->slot_end;
 }
 
-/* Return true if the vnode relies on none of its records yet, so that another source would restore
- * whatever a chunk has wrongly dropped. */
-static bool is_first_copy(const struct transfers *transfers, const struct transfer *transfer)
-{
-    bool is_new = transfer->progress.reason == TRANSFER_JOINING &&
-                  !placement_is_old_replica(transfers->env, transfer->partition);
-    bool is_lost = transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->merges_all;
-
-    return (is_new || is_lost) && transfer->merged_count == 0;
-}
-
 /* Ask the sender for the keys after `after`, or for digests if none are known to differ. */
 static void send_request(struct transfers *transfers, struct transfer *transfer, struct bytes after)
 {
@@ -2055,7 +2044,6 @@ static void send_request(struct transfers *transfers, struct transfer *transfer,
         env->stats.transfer_batches_retried += transfer->retry;
         transfer->retry = true;
         message.chunk_request.slot_end = transfer->slot_end;
-        message.chunk_request.is_first_copy = is_first_copy(transfers, transfer);
         /* The only replica wants all values, in case it cannot read its own. */
         message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
     }
