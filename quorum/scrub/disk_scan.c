@@ -456,8 +456,9 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
     return false;
 }
 
-/* Return true if the store may be discarded: all replicas are ready, every write has reached
- * another node, and the turn is this node's, so that no other node discards its store now. */
+/* Return true if the store may be discarded: all other replicas are ready, every write has reached
+ * another node, and the turn is this node's, so that no other node discards its store now. This
+ * node's own vnodes need not be ready, because the corrupt file can keep them from catching up. */
 static bool may_discard_store(const struct disk_scan *disk_scan)
 {
     const struct env *env = disk_scan->env;
@@ -469,9 +470,10 @@ static bool may_discard_store(const struct disk_scan *disk_scan)
         return false;
     }
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        (void)replicas_of(env, (uint16_t)p, &count);
+        const uint16_t *replicas = replicas_of(env, (uint16_t)p, &count);
         for (unsigned i = 0; i < count; i++) {
-            if (!replica_is_current(disk_scan->vnodes, (uint16_t)p, i)) {
+            if (replicas[i] != env->options.self &&
+                !replica_is_current(disk_scan->vnodes, (uint16_t)p, i)) {
                 return false;
             }
         }

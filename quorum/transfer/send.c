@@ -688,6 +688,11 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
         if (err != OK) {
             env_log(transfers->env, 3, "cannot read partition %u to send it to another replica: %s",
                     job->partition, err_text(err));
+            if (transfers->vnodes->handoffs[job->partition].keeps) { /* No scrub reads it. */
+                vnodes_notify_scan_failed(transfers->vnodes, err);
+            } else {
+                vnodes_notify_suspect(transfers->vnodes, job->partition);
+            }
             refuse(transfers, job->member, job->partition, job->request, REFUSE_UNREADABLE);
         } else if (count > 0 &&
                    range_tombstone_changed(transfers->vnodes, entries[0].key, job->sequence)) {

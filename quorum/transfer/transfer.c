@@ -2104,6 +2104,7 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
         env_log(transfers->env, 3,
                 "transfer of partition %u cannot read the local records, and will retry: %s",
                 transfer->partition, err_text(err));
+        vnodes_notify_suspect(transfers->vnodes, transfer->partition);
         transfer_retry_later(transfers, transfer);
         return;
     }
