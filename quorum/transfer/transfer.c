@@ -395,6 +395,8 @@ static void stop_push(struct transfers *transfers, uint16_t partition)
         transfer_begin(transfers, partition, was_suspect ? TRANSFER_SUSPECT : TRANSFER_TRUNCATED);
         dotset_join(&transfers->by_partition[partition]->goal, &missing);
         transfer_save(transfers, transfers->by_partition[partition]);
+    } else {
+        transfer_delete_record(transfers, partition); /* That of an interrupted handoff. */
     }
     dotset_release(&missing);
 }
