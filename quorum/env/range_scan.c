@@ -3,6 +3,7 @@
 #include "quorum/env/range_scan.h"
 
 #include "quorum/env/env.h"
+#include "quorum/record/key.h"
 
 struct scan {
     struct scan_waiter waiter;
@@ -62,4 +63,28 @@ void range_scan_on_result(struct env *env, uint64_t id, enum err err,
         tracer_leave(&env->tracer, outer);
         mem_free(scan);
     }
+}
+
+enum err range_scan_omit_malformed(struct env *env, enum err err,
+                                   const struct quorum_scanned **entries, size_t *count, bool more)
+{
+    size_t valid = 0;
+
+    while (err == OK && valid < *count && key_has_slot((*entries)[valid].key)) {
+        valid++;
+    }
+    if (err != OK || valid == *count) {
+        return err;
+    }
+    struct quorum_scanned *kept = arena_copy(&env->step, *entries, *count * sizeof(*kept));
+    for (size_t i = valid; i < *count; i++) {
+        kept[valid] = kept[i];
+        valid += key_has_slot(kept[i].key);
+    }
+    if (valid == 0 && more) {
+        return ERR_CORRUPT;
+    }
+    *entries = kept;
+    *count = valid;
+    return OK;
 }

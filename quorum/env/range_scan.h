@@ -34,3 +34,9 @@ void range_scan_family(struct env *env, int family, struct scan_waiter waiter,
 /* Pass the result of disk scan `id` to its waiter. An unknown id is ignored. */
 void range_scan_on_result(struct env *env, uint64_t id, enum err err,
                           const struct quorum_scanned *entries, size_t count, bool more);
+/* Remove the entries whose keys have no slot from the result of a scan of the data family. Only
+ * damage produces such keys. The new list is in the step's arena. Return `err`, or ERR_CORRUPT if
+ * no key remains after which the scan could continue. */
+MUST_CHECK enum err range_scan_omit_malformed(struct env *env, enum err err,
+                                              const struct quorum_scanned **entries, size_t *count,
+                                              bool more);

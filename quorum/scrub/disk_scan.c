@@ -273,9 +273,6 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
 {
     struct object object;
 
-    if (!key_has_slot(entry->key)) {
-        return;
-    }
     if (object_decode(entry->value, entry->key, &disk_scan->env->step, &object) == OK) {
         if (recount_record(&disk_scan->recount, entry->key, &object)) {
             check_object(disk_scan, entry->key, &object);
@@ -359,6 +356,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         return;
     }
     disk_scan->scan_id = 0;
+    err = range_scan_omit_malformed(env, err, &entries, &count, more);
     if (err != OK) {
         recount_cancel_scan(&disk_scan->recount);
         disk_scan_on_failure(disk_scan, err);
@@ -390,7 +388,7 @@ static void scan_next(struct disk_scan *disk_scan)
     struct env *env = disk_scan->env;
     uint32_t end = slot_partition_first(disk_scan->partition + 1U, env->options.partitions_count);
     struct bytes from = buf_bytes(&disk_scan->recount.next_key);
-    struct bytes to = end < SLOTS_COUNT ? key_at_slot(&env->step, end) : (struct bytes){NULL, 0};
+    struct bytes to = key_at_slot(&env->step, end);
 
     ASSERT(disk_scan->reading);
     ASSERT(disk_scan->scan_id == 0);

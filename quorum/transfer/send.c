@@ -676,6 +676,7 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
 {
     struct transfers *transfers = context;
 
+    err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
         if (job->scan_id != id) {

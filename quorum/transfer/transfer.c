@@ -178,9 +178,7 @@ struct scan_range transfer_range(struct transfers *transfers, uint16_t partition
     } else {
         range.from = key_at_slot(arena, transfer_next_slot(transfers, partition, cursor));
     }
-    if (slot_end < SLOTS_COUNT) {
-        range.to = key_at_slot(arena, slot_end);
-    }
+    range.to = key_at_slot(arena, slot_end);
     return range;
 }
 
@@ -563,6 +561,7 @@ static void cleanup_on_scan(void *context, uint64_t id, enum err err,
     uint16_t partition = transfer->partition;
     uint64_t bytes = 0;
 
+    err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
     transfer->scanning = false;
     transfers_step_by(transfers, 0);
     for (size_t i = 0; i < count && err == OK; i++) {
@@ -2102,6 +2101,7 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     if (transfer == NULL || transfer->merge.chunk == NULL || !transfer->scanning) {
         return;
     }
+    err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
     if (err != OK) {
         env_log(transfers->env, 3,
                 "transfer of partition %u cannot read the local records, and will retry: %s",
@@ -2164,13 +2164,14 @@ static void schedule_scan(struct transfers *transfers, struct transfer *transfer
 
 /* -- Steps. */
 
-/* Return true if the vnode has applied every dot whose value the chunk omits. */
+/* Return true if the chunk omits only the payloads of values whose dots the vnode has applied. */
 static bool holds_omitted_values(const struct vnode *vnode, const struct message_chunk *chunk)
 {
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
         for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
             const struct version *version = &chunk->keys[i].versions[j];
-            if (version->payload_absent && !dotset_has(&vnode->vector, version->dot)) {
+            if (version->payload_absent &&
+                (version->kind != VERSION_VALUE || !dotset_has(&vnode->vector, version->dot))) {
                 return false;
             }
         }

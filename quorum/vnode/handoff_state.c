@@ -99,6 +99,9 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
     state.log_floor = reader_be64(&in);
     struct dot issued = {reader_be64(&in), 0};
     issued.counter = reader_be64(&in);
+    for (unsigned i = 0; i < state.drained_count; i++) {
+        in.failed = in.failed || state.drained[i] >= env->options.members_count;
+    }
     if (!reader_done(&in) || !replica_sets_are_valid(&sets, env->options.members_count)) {
         return ERR_MALFORMED;
     }

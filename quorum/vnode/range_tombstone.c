@@ -174,7 +174,8 @@ bool range_tombstone_get(struct reader *in, struct range_tombstone *out)
     range.timestamp = reader_be64(in);
     range.database = reader_u8(in);
     if (dotset_decode(&range.gone, in, UINT32_MAX) != OK || range.dot.actor == 0 ||
-        range.dot.counter == 0 || range.database > KEY_DATABASE_ALL) {
+        range.dot.counter == 0 || range.dot.counter > DOT_COUNTER_MAX ||
+        range.database > KEY_DATABASE_ALL) {
         dotset_release(&range.gone);
         return false;
     }

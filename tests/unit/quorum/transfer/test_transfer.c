@@ -1,0 +1,112 @@
+/* tests/unit/quorum/transfer/test_transfer.c - transfers that meet malformed input from a peer or a
+ * disk. The transcripts cover the protocol. */
+#include "quorum/transfer/transfer.h"
+
+#include "quorum/dispatch.h"
+#include "quorum/env/placement.h"
+#include "quorum/quorum.h"
+#include "quorum/recovery.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "ring/slot.h"
+
+#include "tests/lib/unit.h"
+#include "tests/unit/quorum/txn/steps.h"
+
+static const struct dot DOT = {7ULL << 44, 1};
+
+static const struct message *parked_chunk;
+
+static enum fate park_keys(const struct txn_cluster *cluster, const struct envelope *envelope)
+{
+    (void)cluster;
+    if (envelope->message->type == MESSAGE_CHUNK && envelope->message->chunk.keys_count > 0) {
+        parked_chunk = envelope->message;
+        return FATE_PARK;
+    }
+    return FATE_DELIVER;
+}
+
+/* Return two nodes, of which only B has the key k, and A begins to rebuild. */
+static struct txn_cluster *begin_rebuild(void)
+{
+    struct txn_cluster *cluster = txn_cluster_new(2, 2, 2, 1);
+
+    cluster->config.transfer_chunk_keys = 4;
+    cluster->config.transfer_bytes_per_second = 1 << 30;
+    txn_cluster_filter(cluster, park_keys);
+    ck_assert(set(cluster, B, "k", "v")->ok);
+    txn_cluster_run(cluster, 10);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    summary_invalidate(&quorum->vnode.summary,
+                       partition_of_key(&quorum->env, txn_cluster_key(cluster, "k")));
+    quorum_on_data_loss(quorum, txn_cluster_now(cluster), 1);
+    return cluster;
+}
+
+/* Deliver `chunk` in place of the parked one, and check that the rebuild ends all the same. */
+static void finish_with(struct txn_cluster *cluster, const struct message *chunk)
+{
+    struct quorum *quorum = cluster->nodes[A].quorum;
+
+    quorum_on_message(quorum, txn_cluster_now(cluster), B, chunk);
+    txn_cluster_run(cluster, 10);
+    txn_cluster_filter(cluster, NULL);
+    txn_cluster_run(cluster, 3000);
+    ck_assert(!quorum_has_lost_data(quorum));
+    ck_assert_uint_eq(quorum->vnode.vnodes.range_tombstones_count, 0);
+    ck_assert(get(cluster, A, "k")->ok);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_chunk_may_omit_only_values)
+{
+    struct txn_cluster *cluster = begin_rebuild();
+
+    txn_cluster_run(cluster, 200);
+    struct message chunk = *parked_chunk;
+    const struct version version = {
+        .dot = DOT, .timestamp = 1, .kind = VERSION_RANGE_TOMBSTONE, .payload_absent = true};
+    uint32_t slot = slot_partition_first(chunk.partition, TXN_CLUSTER_PARTITIONS);
+    const struct message_key keys[] = {
+        {key_encode_range_tombstone(&cluster->arena, 0, (uint16_t)slot), &version, 1, NULL, 0},
+        chunk.chunk.keys[0]};
+    chunk.chunk.keys = keys;
+    chunk.chunk.keys_count = ARRAY_COUNT(keys);
+    ck_assert(dotset_add(&cluster->nodes[A].quorum->vnode.vnodes.partitions[chunk.partition].vector,
+                         DOT));
+    finish_with(cluster, &chunk);
+}
+
+TEST(a_range_tombstone_with_an_invalid_dot_is_not_stored)
+{
+    struct txn_cluster *cluster = begin_rebuild();
+    struct buf list;
+
+    txn_cluster_run(cluster, 200);
+    struct message chunk = *parked_chunk;
+    buf_init(&list, SIZE_MAX);
+    range_tombstone_put(&(struct range_tombstone){.dot = {DOT.actor, UINT64_MAX}, .timestamp = 1},
+                        &list);
+    chunk.chunk.range_tombstones = buf_bytes(&list);
+    finish_with(cluster, &chunk);
+    buf_release(&list);
+}
+
+TEST(stored_keys_without_a_slot_are_passed_over)
+{
+    struct txn_cluster *cluster = begin_rebuild();
+    const struct bytes value = BYTES_LITERAL("damaged");
+    const struct bytes keys[] = {{txn_cluster_key(cluster, "k").data, 3},
+                                 BYTES_LITERAL("\xff\xff beyond the last slot")};
+
+    for (unsigned i = 0; i < 2 * ARRAY_COUNT(keys); i++) {
+        const struct quorum_io *io = &cluster->nodes[i % 2].quorum->env.options.io;
+        io->put(io->context, QUORUM_FAMILY_DATA, keys[i / 2], &value);
+    }
+    summary_invalidate(&cluster->nodes[A].quorum->vnode.summary, TXN_CLUSTER_PARTITIONS - 1);
+    txn_cluster_run(cluster, 200);
+    finish_with(cluster, parked_chunk);
+}
+
+UNIT_MAIN(a_chunk_may_omit_only_values, a_range_tombstone_with_an_invalid_dot_is_not_stored,
+          stored_keys_without_a_slot_are_passed_over)
