@@ -371,7 +371,8 @@ static void send_sorted(struct snapshot *snapshot)
     while (loader_tick(loader) &&
            (err = sorter_take(snapshot->sorter, &order, &entry)) != ERR_NOT_FOUND) {
         if (err != OK) {
-            loader_stop(loader, "cannot read the temporary file: %s", strerror(errno));
+            loader_stop(loader, "cannot read the temporary file: %s",
+                        err == ERR_IO ? strerror(errno) : err_text(err));
             break;
         }
         loader_add_bulk(loader, (uint16_t)(order >> SLOT_SHIFT), entry);

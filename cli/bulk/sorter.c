@@ -3,11 +3,13 @@
  * A run is a sequence of records: a struct header, and then the item. */
 #include "cli/bulk/sorter.h"
 
+#include "base/hash.h"
 #include "base/heap.h"
 
 #include <errno.h>
 #include <fcntl.h>
 #include <limits.h>
+#include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/statvfs.h>
@@ -23,7 +25,10 @@ enum {
 struct header {
     uint64_t order;
     uint32_t size;
-    uint32_t offset; /* Of the item in `items`, while the run is in memory. */
+    union {
+        uint32_t offset;   /* In memory: of the item in `items`. */
+        uint32_t checksum; /* In the file: of the fields above and the item. */
+    };
 };
 
 /* A run in the file. */
@@ -39,6 +44,7 @@ struct sorter {
     struct sorter_options options;
     uint64_t count;
     bool is_merging;
+    enum err err; /* The first failure to read the file. */
     /* The last run, which stays in memory. */
     struct buf headers, items;
     size_t taken;
@@ -124,6 +130,13 @@ static void sort_memory(struct sorter *sorter)
     }
 }
 
+static uint32_t checksum_of(const struct header *header, const uint8_t *item)
+{
+    return (uint32_t)hash_xxh3_2(
+        (struct bytes){(const uint8_t *)header, offsetof(struct header, checksum)},
+        (struct bytes){item, header->size});
+}
+
 static bool open_file(struct sorter *sorter)
 {
     char path[PATH_MAX];
@@ -155,8 +168,11 @@ static bool write_run(struct sorter *sorter)
     sort_memory(sorter);
     buf_init(&out, SIZE_MAX);
     for (size_t i = 0; i < count && is_ok; i++) {
-        buf_put(&out, &headers[i], sizeof(headers[i]));
-        buf_put(&out, sorter->items.data + headers[i].offset, headers[i].size);
+        struct header header = headers[i];
+        const uint8_t *item = sorter->items.data + header.offset;
+        header.checksum = checksum_of(&header, item);
+        buf_put(&out, &header, sizeof(header));
+        buf_put(&out, item, header.size);
         if (out.size >= WRITE_SIZE || i + 1 == count) {
             is_ok = pwrite(sorter->file, out.data, out.size, (off_t)end) == (ssize_t)out.size;
             end += out.size;
@@ -176,7 +192,7 @@ static bool write_run(struct sorter *sorter)
 
 bool sorter_add(struct sorter *sorter, uint64_t order, struct bytes item)
 {
-    const struct header header = {order, (uint32_t)item.size, (uint32_t)sorter->items.size};
+    const struct header header = {order, (uint32_t)item.size, {(uint32_t)sorter->items.size}};
 
     ASSERT(!sorter->is_merging);
     ASSERT(item.size <= SORTER_ITEM_SIZE_MAX);
@@ -222,32 +238,36 @@ static bool refill(struct sorter *sorter, struct run *run)
     return true;
 }
 
-/* Put a run into the heap, unless it has ended. Return false if it cannot be read. */
-static bool enqueue(struct sorter *sorter, struct run *run)
+/* Put a run into the heap, unless it has ended. Return the errors of sorter_take. */
+static enum err enqueue(struct sorter *sorter, struct run *run)
 {
     struct header header;
 
     if (run->start == run->end && run->at == run->size) {
-        return true;
+        return OK;
     }
-    if (peek(run, &header) == 0 && (!refill(sorter, run) || peek(run, &header) == 0)) {
-        return false;
+    if (peek(run, &header) == 0 && !refill(sorter, run)) {
+        return ERR_IO;
+    }
+    if (peek(run, &header) == 0 ||
+        header.checksum != checksum_of(&header, run->buffer + run->at + sizeof(header))) {
+        return ERR_CORRUPT;
     }
     heap_insert(&sorter->heap, &run->first, header.order);
-    return true;
+    return OK;
 }
 
-static bool begin_merge(struct sorter *sorter)
+static enum err begin_merge(struct sorter *sorter)
 {
+    enum err err = OK;
+
     sorter->is_merging = true;
     sort_memory(sorter);
-    for (unsigned i = 0; i < sorter->runs_count; i++) {
+    for (unsigned i = 0; i < sorter->runs_count && err == OK; i++) {
         sorter->runs[i].buffer = mem_alloc(READ_SIZE);
-        if (!enqueue(sorter, &sorter->runs[i])) {
-            return false;
-        }
+        err = enqueue(sorter, &sorter->runs[i]);
     }
-    return true;
+    return err;
 }
 
 enum err sorter_take(struct sorter *sorter, uint64_t *order, struct bytes *item)
@@ -260,9 +280,13 @@ enum err sorter_take(struct sorter *sorter, uint64_t *order, struct bytes *item)
         clear(sorter);
         return ERR_NOT_FOUND;
     }
-    if ((!sorter->is_merging && !begin_merge(sorter)) ||
-        (sorter->used != NULL && !enqueue(sorter, sorter->used))) {
-        return ERR_IO;
+    if (sorter->err == OK && !sorter->is_merging) {
+        sorter->err = begin_merge(sorter);
+    } else if (sorter->err == OK && sorter->used != NULL) {
+        sorter->err = enqueue(sorter, sorter->used);
+    }
+    if (sorter->err != OK) {
+        return sorter->err;
     }
     struct heap_item *first = heap_first(&sorter->heap);
     if (first == NULL || (sorter->taken < count && headers[sorter->taken].order < first->key)) {

@@ -26,7 +26,8 @@ void sorter_free(struct sorter *sorter);
  * now full. After that, or after a call of sorter_take, no item may be added until it is empty. */
 MUST_CHECK bool sorter_add(struct sorter *sorter, uint64_t order, struct bytes item);
 /* Remove the item with the lowest order. `*item` is valid until the next call. Return OK,
- * ERR_NOT_FOUND if the sorter is empty, or ERR_IO with errno set if the file cannot be read. */
+ * ERR_NOT_FOUND if the sorter is empty, ERR_IO with errno set if the file cannot be read, or
+ * ERR_CORRUPT if an item fails its checksum. After these two errors, every call fails. */
 MUST_CHECK enum err sorter_take(struct sorter *sorter, uint64_t *order, struct bytes *item);
 /* Return the number of items. */
 uint64_t sorter_count(const struct sorter *sorter);

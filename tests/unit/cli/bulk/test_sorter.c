@@ -4,7 +4,9 @@
 #include "base/prng.h"
 #include "tests/lib/unit.h"
 
+#include <fcntl.h>
 #include <string.h>
+#include <unistd.h>
 
 enum { ITEMS_COUNT = 3000, RUN_SIZE = 100 * 1024 };
 
@@ -69,4 +71,34 @@ TEST(without_a_file_each_run_is_a_sequence)
     ck_assert_uint_gt(sort_items("/dev/null/directory"), 5);
 }
 
-UNIT_MAIN(many_runs_become_one_sequence, without_a_file_each_run_is_a_sequence)
+/* Each byte of a record in the middle of the first run is changed in turn. */
+TEST(a_damaged_file_yields_no_wrong_item)
+{
+    enum { RECORD_SIZE = 16 + 4, RECORDS_COUNT = 100, DAMAGED = 3 };
+
+    for (unsigned at = DAMAGED * RECORD_SIZE; at < (DAMAGED + 1) * RECORD_SIZE; at++) {
+        struct sorter *sorter = sorter_new((struct sorter_options){
+            "/tmp", SORTER_ITEM_SIZE_MAX + RECORDS_COUNT / 2 * RECORD_SIZE});
+        int file = open("/dev/null", O_RDONLY); /* The sorter gets this descriptor next. */
+        uint64_t order;
+        struct bytes item;
+        uint8_t byte;
+
+        ck_assert_int_eq(close(file), 0);
+        for (unsigned i = 0; i < RECORDS_COUNT; i++) {
+            ck_assert(sorter_add(sorter, i, BYTES_LITERAL("item")));
+        }
+        ck_assert_int_eq(pread(file, &byte, 1, at), 1);
+        byte ^= 1;
+        ck_assert_int_eq(pwrite(file, &byte, 1, at), 1);
+        for (unsigned i = 0; i < DAMAGED; i++) {
+            ck_assert_int_eq(sorter_take(sorter, &order, &item), OK);
+        }
+        ck_assert_int_eq(sorter_take(sorter, &order, &item), ERR_CORRUPT);
+        ck_assert_int_eq(sorter_take(sorter, &order, &item), ERR_CORRUPT);
+        sorter_free(sorter);
+    }
+}
+
+UNIT_MAIN(many_runs_become_one_sequence, without_a_file_each_run_is_a_sequence,
+          a_damaged_file_yields_no_wrong_item)
