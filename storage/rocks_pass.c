@@ -5,6 +5,8 @@
 #include <string.h>
 #include <unistd.h>
 
+#include "storage/rocks_wal.h"
+
 enum {
     MARGIN_DIVISOR = 4,   /* A pass begins when this part of the maximum age is left, */
     DURATION_DIVISOR = 5, /* and takes this part. */
@@ -18,6 +20,7 @@ enum {
 void rocks_pass_init(struct rocks_pass *pass, const char *directory, uint32_t age_s)
 {
     *pass = (struct rocks_pass){.age_s = age_s};
+    (void)snprintf(pass->directory, sizeof(pass->directory), "%s", directory);
     (void)snprintf(pass->path, sizeof(pass->path), "%s/compaction-pass", directory);
 }
 
@@ -96,6 +99,8 @@ size_t rocks_pass_count_due(struct rocks_pass *pass, struct storage *storage, ui
             return 0;
         }
         pass->began_s = now_s;
+        /* A more recent file reaches the maximum age only after the next pass has begun. */
+        rocks_wal_delete_dropped(pass->directory, now_s - MIN(now_s, pass->age_s / MARGIN_DIVISOR));
         begin_at(pass, storage, STORAGE_DATA, (struct bytes){0});
         save(pass);
     }

@@ -2,7 +2,8 @@
  *
  * A pass compacts one key range after another, from level 0 down to the last level, and leaves the
  * files alone that nothing newer overlaps. It begins every three quarters of the maximum age, and
- * its steps are spread over a fifth of that age, so no range waits for the whole of it.
+ * its steps are spread over a fifth of that age, so no range waits for the whole of it. It also
+ * deletes the write-ahead logs that a start has set aside (rocks_wal.h).
  *
  * RocksDB's `ttl` option does the same work without pauses, and all at once if the files have the
  * same age. Its rate limiter would also slow down the compactions that writes are waiting for.
@@ -18,6 +19,7 @@
 enum { ROCKS_PASS_PATH_SIZE = 512 };
 
 struct rocks_pass {
+    char directory[ROCKS_PASS_PATH_SIZE];
     char path[ROCKS_PASS_PATH_SIZE];
     uint32_t age_s;
     bool is_loaded;

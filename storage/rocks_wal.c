@@ -7,12 +7,16 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
+#include <sys/stat.h>
+#include <unistd.h>
 
 #include "storage/directory.h"
 #include "storage/rocks_log.h"
 #include "storage/rocks_manifest.h"
 
 enum { BATCH_HEADER_SIZE = 12 }; /* Sequence number u64, count u32; both little-endian. */
+
+static const char DROPPED_PREFIX[] = "after-gap.";
 
 /* The numbers of WAL files, in ascending order. */
 struct wal_files {
@@ -143,7 +147,7 @@ int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap)
     /* Any part of this work leaves either no gap or one that the next start finds. */
     for (size_t i = 0; i < files.count && error == 0; i++) {
         path_of(directory, files.numbers[i], path);
-        (void)snprintf(aside, sizeof(aside), "%s/after-gap.%zu", directory, i);
+        (void)snprintf(aside, sizeof(aside), "%s/%s%zu", directory, DROPPED_PREFIX, i);
         error = rename(path, aside) != 0 ? errno : 0;
     }
     mem_free(files.numbers);
@@ -152,4 +156,23 @@ int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap)
         error = rocks_manifest_truncate(path, gap.offset);
     }
     return error != 0 ? error : directory_sync_parent(path);
+}
+
+void rocks_wal_delete_dropped(const char *directory, uint64_t until_s)
+{
+    DIR *dir = opendir(directory);
+
+    if (dir == NULL) {
+        return;
+    }
+    for (struct dirent *entry; (entry = readdir(dir)) != NULL;) {
+        struct stat status;
+        /* The change time is that of the rename. */
+        if (strncmp(entry->d_name, DROPPED_PREFIX, strlen(DROPPED_PREFIX)) == 0 &&
+            fstatat(dirfd(dir), entry->d_name, &status, 0) == 0 &&
+            (uint64_t)status.st_ctime <= until_s) {
+            (void)unlinkat(dirfd(dir), entry->d_name, 0);
+        }
+    }
+    closedir(dir);
 }

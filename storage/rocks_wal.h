@@ -29,3 +29,6 @@ struct rocks_wal_gap rocks_wal_find_gap(const char *directory);
 /* Durably remove the commits behind `gap`. Whole files are renamed to `after-gap.N`, and replace
  * those of an earlier call. The caller must hold the store's lock. Return 0 or an errno value. */
 MUST_CHECK int rocks_wal_cut(const char *directory, struct rocks_wal_gap gap);
+/* Delete the files that rocks_wal_cut has set aside up to the Unix time `until_s`. They hold values
+ * that may have been deleted since. Errors are ignored, because a later call tries again. */
+void rocks_wal_delete_dropped(const char *directory, uint64_t until_s);

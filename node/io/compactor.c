@@ -1,5 +1,7 @@
 #include "node/io/compactor.h"
 
+#include "storage/rocks_wal.h"
+
 #include <errno.h>
 #include <time.h>
 
@@ -132,6 +134,7 @@ static void follow(struct compactor *compactor, bool has_space)
 static void start_requested(struct compactor *compactor, bool has_space)
 {
     compactor->is_requested = false;
+    rocks_wal_delete_dropped(compactor->pass.directory, UINT64_MAX);
     if (!has_space) {
         compactor->report.state = COMPACTION_NO_SPACE;
         return;

@@ -8,9 +8,11 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/stat.h>
+#include <time.h>
 #include <unistd.h>
 
 #include "storage/rocks.h"
+#include "storage/rocks_pass.h"
 #include "tests/lib/unit.h"
 
 enum { VALUE_SIZE = 20000, COMMITS_MAX = 1000 };
@@ -164,6 +166,36 @@ TEST(the_commits_behind_a_gap_are_dropped)
     }
 }
 
+/* Begin a pass at `now_s`, and return whether the dropped logs are still there. */
+static bool outlive_pass(struct storage *storage, uint32_t age_s, uint64_t now_s)
+{
+    struct rocks_pass pass;
+    char path[PATH_MAX];
+
+    rocks_pass_init(&pass, directory, age_s);
+    (void)unlink(pass.path);
+    ck_assert_uint_eq(rocks_pass_count_due(&pass, storage, now_s - age_s), 0);
+    ck_assert_uint_gt(rocks_pass_count_due(&pass, storage, now_s), 0);
+    rocks_pass_release(&pass);
+    return find_files("after-gap.*", 0, path) > 0;
+}
+
+TEST(dropped_logs_are_kept_for_a_part_of_the_maximum_age)
+{
+    enum { AGE_S = 7 * 24 * 3600 };
+    uint64_t now_s = (uint64_t)time(NULL);
+    struct storage *storage;
+
+    fill(STORAGE_DATA, true /* restarts */);
+    damage_file(".log", 0, HALVED);
+    ck_assert_int_eq(try_open(&storage), OK);
+    ck_assert(outlive_pass(storage, AGE_S, now_s + AGE_S / 5));
+    ck_assert(!outlive_pass(storage, AGE_S, now_s + AGE_S / 3));
+    storage_close(storage);
+    ck_assert_uint_gt(count_prefix(), 0);
+    end();
+}
+
 TEST(a_gap_before_flushed_data_is_corruption)
 {
     for (unsigned i = 0; i < 2 * DAMAGES_COUNT; i++) {
@@ -228,6 +260,7 @@ TEST(a_missing_or_truncated_table_file_is_corruption)
 }
 
 UNIT_MAIN(an_intact_store_keeps_all_commits, the_commits_behind_a_gap_are_dropped,
+          dropped_logs_are_kept_for_a_part_of_the_maximum_age,
           a_gap_before_flushed_data_is_corruption, a_log_that_only_one_family_needs_is_missed,
           a_power_failure_right_after_a_flush_is_no_corruption,
           a_missing_or_truncated_table_file_is_corruption)
