@@ -118,6 +118,9 @@ const char *force_recover_run(struct force_recover *recover, bool accept, struct
     if (latest->members[recover->members->self].status > MEMBER_LEAVING) {
         return "this node has been removed: use a node that is still a member";
     }
+    if (latest->members[recover->members->self].status == MEMBER_JOINING) {
+        return "this node has not finished joining: use a node that stores data";
+    }
     if (configured_member_is_router(&latest->members[recover->members->self])) {
         return "this node is a router: use a node that stores data";
     }
