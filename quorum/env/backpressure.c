@@ -3,6 +3,7 @@
 #include "quorum/env/backpressure.h"
 
 #include "quorum/env/env.h"
+#include "quorum/record/convergent.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
@@ -38,9 +39,12 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
         uint32_t count;
         const struct version *written = message_versions(message, &count);
         ASSERT(count > 0);
+        if (written->kind == VERSION_CONVERGENT) {
+            return !disk_space_here(env, false) && !disk_space_here(env, !convergent_adds(written));
+        }
         /* A transaction is admitted by the replica that issues its intent, and must then finish. */
-        bool small = (written->kind != VERSION_VALUE && written->kind != VERSION_CONVERGENT) ||
-                     (written->flags & VERSION_TRANSACTIONAL) != 0;
+        bool small =
+            written->kind != VERSION_VALUE || (written->flags & VERSION_TRANSACTIONAL) != 0;
         return !disk_space_here(env, small && !disk_space_is_new_page(message));
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);

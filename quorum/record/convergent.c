@@ -151,6 +151,18 @@ bool convergent_is_empty(const struct version *version)
     return reader_left(&header.entries) == 0;
 }
 
+bool convergent_adds(const struct version *version)
+{
+    struct header header = header_of(version);
+
+    for (struct stored_entry entry; next_entry(&header, &entry);) {
+        if (entry.timestamp == version->timestamp) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* -- Superseded versions (rules 3 and 4). */
 
 static bool is_committed(const struct version *version)

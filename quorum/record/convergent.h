@@ -29,6 +29,8 @@
 bool convergent_is_valid(const struct version *version);
 /* Return true if a VERSION_CONVERGENT has no entries. */
 bool convergent_is_empty(const struct version *version);
+/* Return true if the write of a VERSION_CONVERGENT has added or overwritten an entry. */
+bool convergent_adds(const struct version *version);
 /* Return true if `held` supersedes `version`. At least one of them must be a VERSION_CONVERGENT. */
 bool convergent_supersedes(const struct version *held, const struct version *version);
 

@@ -166,6 +166,7 @@ FIELDS_OF(op, accept_op(it),
     FIELD_LIST(17, seen_dot, context)
     FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */
     FIELD_NUMBER(19, bool, wants_state)
+    FIELD_NUMBER(20, bool, removes) /* An edit that is admitted like a delete. */
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */

@@ -55,6 +55,7 @@ struct op {
     bool restores;     /* OP_CAUSAL_SET: allow as many siblings as concurrent writes can leave. */
     bool no_digest;    /* OP_GET: every queried replica reads its record (replica/digest_read.h). */
     bool wants_state;  /* A read: the result carries `state`. */
+    bool removes;      /* OP_EDIT: the command only removes, so it may use the disk's reserve. */
     bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
