@@ -11,6 +11,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/types/generic/convergent.h"
 #include "redis/types/generic/digest.h"
 #include "redis/types/generic/object.h"
 #include "redis/types/program.h"
@@ -528,6 +529,51 @@ static void on_object_dump(struct call *call, const void *answer)
     }
 }
 
+/* Run a read on the convergent collection in `result`, and set `reply` to its bulk string, in the
+ * arena of the clients. Return false if the read has failed. */
+static bool read_convergent(struct call *call, const struct op_result *result,
+                            const struct bytes *argv, uint32_t argc, struct bytes *reply)
+{
+    struct clients *clients = call->clients;
+    const struct data_host host = {
+        .options = clients->options, .index = &clients->index, .runners = clients->runners};
+    struct program_output parsed;
+    struct reader results = {.failed = true};
+    struct buf program, output;
+
+    buf_init(&program, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&output, CLIENTS_BUF_SIZE_MAX);
+    program_begin(&program, &(struct program_header){.resp = 2});
+    program_add(&program, call->database, argv, argc);
+    const struct edit_input input = {.program = buf_bytes(&program),
+                                     .found = true,
+                                     .type = result->type,
+                                     .value = result->value};
+    convergent_execute(&host, &input, clients->seed, &output, NULL /* arena */, NULL /* edit */);
+    buf_release(&program);
+    if (program_output_parse(buf_bytes(&output), &parsed) && parsed.outcome == PROGRAM_RAN) {
+        results = reader_of(parsed.body);
+        *reply = arena_copy_bytes(&clients->arena, read_bulk(&results));
+    }
+    buf_release(&output);
+    return !results.failed && reply->size > 0;
+}
+
+static void reply_convergent_object(struct call *call, const struct op_result *result,
+                                    struct bytes name)
+{
+    const struct bytes encoding[] = {BYTES_LITERAL("OBJECT"), BYTES_LITERAL("ENCODING"), name};
+    const struct bytes dump[] = {BYTES_LITERAL("DUMP"), name};
+    struct debug_dump read;
+
+    if (read_convergent(call, result, encoding, ARRAY_COUNT(encoding), &read.encoding) &&
+        read_convergent(call, result, dump, ARRAY_COUNT(dump), &read.payload)) {
+        reply_object(call, read.encoding, 1, read.payload.size);
+    } else {
+        fail_object(call, ERROR_DEBUG_DUMP);
+    }
+}
+
 static size_t string_payload_size(struct bytes value)
 {
     struct buf payload;
@@ -560,8 +606,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
         reply_object(call, bytes_of(object_string_encoding(result->value)),
                      object_string_references(result->value), string_payload_size(result->value));
     } else if (value_is_elements(result->type, result->value)) {
-        fail_object(call,
-                    "ERR for a collection in a quorum database, use OBJECT ENCODING and DUMP");
+        reply_convergent_object(call, result, user);
     } else {
         debug_dump_start(call, call->database, user, on_object_dump);
     }
