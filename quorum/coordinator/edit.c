@@ -73,6 +73,9 @@ static enum decision edit_decide(struct coordinator *coordinator, struct request
         request->result.type = input.type = shown->type;
         input.value = shown->payload;
         input.expiry_ms = shown->expiry_ms;
+        for (uint32_t i = 0; i < merged->versions_count; i++) {
+            input.stored_size = MAX(input.stored_size, merged->versions[i].payload_size);
+        }
     }
     env->options.io.edit(env->options.io.context, &input, &env->step, &prepared->edit);
     request->result.value = arena_copy_bytes(&request->arena, edit->output);

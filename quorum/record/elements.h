@@ -38,6 +38,7 @@ struct edit_input {
     uint8_t type;         /* enum value_type. */
     struct bytes value;   /* A string or a list of elements. A faulty peer can also cause a head. */
     int64_t expiry_ms;    /* Unix ms; 0: never. */
+    uint64_t stored_size; /* Of the largest version, in bytes. Unlike `value`, it has all sums. */
 };
 
 enum edit_kind {

@@ -175,6 +175,18 @@ static void check_size(struct data_call *call, const struct merged_run *run, uin
     }
 }
 
+/* The record can grow although no command grows the value: an element keeps one sum for each actor,
+ * and concurrent writes can spend the same freed bytes on different elements. */
+static void check_stored_size(struct data_call *call, const struct merged_run *run)
+{
+    if (run->input->stored_size > VALUE_RECORD_MAX) {
+        data_abort(call->context,
+                   BYTES_LITERAL("ERR the collection takes more than 8 MB with its merged writes "
+                                 "and increments; remove elements or delete the key; nothing was "
+                                 "applied"));
+    }
+}
+
 static void add_change(struct merged_run *run, enum edit_kind kind, struct elements_item item)
 {
     run->changes[run->edit->changes_count++] = (struct edit_change){
@@ -214,6 +226,9 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
     }
     const struct data_written all = list_members(call, collection, &size);
     check_size(call, run, run->size - run->loaded_size + size);
+    if (written.count > 0) {
+        check_stored_size(call, run);
+    }
     written = edit->replaces ? all : written;
     size_t checked_count = (call->command->traits & COMMAND_DELETE) != 0 ? run->loaded_count : 0;
     edit->changes = run->changes =

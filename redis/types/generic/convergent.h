@@ -23,7 +23,8 @@ enum {
  *
  * For a read, `edit` is NULL and `arena` is unused. Otherwise the program may come from a peer, and
  * the zeroed `edit` receives its changes, in memory from `arena`. The output is PROGRAM_ABORTED,
- * without changes, if the collection would grow beyond its limit, if it would have another type or
- * field TTLs, if the reply is too large, or if the program or the value is malformed. */
+ * without changes, if the collection or its record would grow beyond their limits, if it would have
+ * another type or field TTLs, if the reply is too large, or if the program or the value is
+ * malformed. */
 void convergent_execute(const struct data_host *host, const struct edit_input *input, uint64_t seed,
                         struct buf *output, struct arena *arena, struct edit *edit);
