@@ -34,8 +34,9 @@ static bool payload_is_valid(const struct version *version)
     struct intent intent;
 
     if (version->payload_absent) {
-        return version->payload.size == 0 &&
-               (version->kind != VERSION_CONVERGENT || version->timestamp > 0);
+        /* With the flag of a TTL update, a collection would get another version's payload. */
+        return version->payload.size == 0 && (version->kind != VERSION_CONVERGENT ||
+                                              (version->timestamp > 0 && version->flags == 0));
     }
     return version->payload.size == version->payload_size &&
            (version->kind != VERSION_INTENT || intent_decode(version, &intent)) &&

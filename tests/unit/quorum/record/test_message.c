@@ -128,6 +128,10 @@ TEST(only_the_first_version_of_a_ttl_update_may_omit_its_payload)
     ck_assert(ACCEPTS(WRITE, .write = {versions, 2}));
     versions[1].payload_absent = true;
     ck_assert(!ACCEPTS(WRITE, .write = {versions, 2}));
+    versions[0].timestamp = 1;
+    ck_assert(ACCEPTS(WRITE, .write = {versions, 1}));
+    versions[0].kind = VERSION_CONVERGENT; /* A collection has no TTL updates. */
+    ck_assert(!ACCEPTS(WRITE, .write = {versions, 1}));
 }
 
 TEST(a_required_field_is_present)
