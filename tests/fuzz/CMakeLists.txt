@@ -56,7 +56,7 @@ fuzzer(resp rf_node)
 fuzzer(wire rf_node)
 fuzzer(context rf_node)
 fuzzer(record rf_node)
-fuzzer(convergent rf_node)
+fuzzer(convergent fuzz_node)
 fuzzer(gossip rf_node)
 fuzzer(rdb rf_node rf_cli_import_replication)
 

@@ -413,6 +413,7 @@ def seeds_convergent():
             seed("convergent", first, collection(2, 2, 4, [(b"a", 2, b"1")]), second)
             seed("convergent", first, second, version(3, 1, 0, b""))
             seed("convergent", version(3, 2, 1, b"string", expiry), first, collection(2, 6, kind, []))
+        seed("convergent", b"\x80", *(sized(name) + sized(value) for name in (b"a", b"1", b"b", b"a")))
     seed("convergent", collection(1, 3, 1, []))
 
 
