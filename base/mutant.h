@@ -353,14 +353,27 @@
     X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 
 /* Mutants of convergent collections, after those of model/convergent_model.py. The unit tests
- * test_convergent_replay and test_edit kill them. */
+ * test_convergent_replay and test_edit kill them, or a transcript does. */
 #define MUTANT_CONVERGENT_LIST(X)                                                                  \
     X(convergent_removal_forgotten, 0, "the join drops an entry that a version has removed")       \
     X(convergent_not_trimmed, 0, "a delete trims older entries out of concurrent versions")        \
     X(convergent_sum_from_any_version, 0, "the join takes a sum from its newest version")          \
     X(convergent_sum_new_timestamp, 0, "an increment keeps the timestamp of its sum")              \
     X(convergent_latest_ttl_wins, 0, "a later TTL does not revive what has expired before it")     \
-    X(convergent_compact_early, 0, "a compaction needs all replicas to hold the same versions")
+    X(convergent_flush_not_trimmed, 0, "a flush trims older entries like a DEL")                   \
+    X(convergent_floor_spares_strings, 0, "the floor of a collection deletes older strings")       \
+    X(convergent_floor_not_stored, 0, "a write stores the floor that an expiry has raised")        \
+    X(convergent_write_below_floor, 0, "a write is later than the end of an expired TTL")          \
+    X(convergent_only_winner_stored, 0, "a write keeps the values that a later one hides")         \
+    X(convergent_included_version_kept, 0, "a version replaces those that it includes")            \
+    X(convergent_writer_claims_all_past, 0, "a new writer claims no earlier write of its actor")   \
+    X(convergent_creation_keeps_ttl, 0, "an emptied collection loses its TTL")                     \
+    X(convergent_ttl_ends_by_wall_clock, 0, "a TTL ends the writes that knew it")                  \
+    X(convergent_series_begins_by_hlc, 0, "a series of TTLs begins by the wall clock")             \
+    X(convergent_series_ignores_skew, 0, "a slower clock moves the start of a series back")        \
+    X(convergent_replica_expires_version, 0, "a replica never expires a collection by itself")     \
+    X(convergent_compact_despite_differences, 0, "a compaction needs equal versions")              \
+    X(convergent_compact_early, 0, "a compaction queries all replicas")
 
 /* The guards of key notifications. tests/unit/quorum/notify/test_notify.c kills these mutants. */
 #define MUTANT_NOTIFY_LIST(X)                                                                      \

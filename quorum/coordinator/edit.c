@@ -119,7 +119,7 @@ static bool all_replicas_agree(const struct coordinator *coordinator, const stru
                                const struct merged *merged)
 {
     /* A former replica may still hand off a write. */
-    return merged->same &&
+    return (merged->same || MUTANT(convergent_compact_despite_differences)) &&
            replica_count(request_responders(request)) == request->round.replicas_count &&
            !handoff_keeps_tombstones(coordinator->vnodes, request->partition);
 }

@@ -184,7 +184,10 @@ static uint64_t object_floor(const struct object *object)
     uint64_t floor = 0;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        floor = MAX(floor, version_floor(&object->versions[i]));
+        const struct version *version = &object->versions[i];
+        if (!MUTANT(convergent_flush_not_trimmed) || (version->flags & VERSION_IMPLIED) == 0) {
+            floor = MAX(floor, version_floor(version));
+        }
     }
     return floor;
 }
@@ -212,9 +215,10 @@ bool convergent_supersedes(const struct version *held, const struct version *ver
 {
     if (held->kind == VERSION_CONVERGENT && version->kind == VERSION_CONVERGENT &&
         held->timestamp > version->timestamp && includes(held, version)) {
-        return true;
+        return !MUTANT(convergent_included_version_kept);
     }
-    return is_committed(version) && version->timestamp <= version_floor(held);
+    return is_committed(version) && version->timestamp <= version_floor(held) &&
+           (!MUTANT(convergent_floor_spares_strings) || version->kind == VERSION_CONVERGENT);
 }
 
 /* Remove the entries and the TTL at or below `floor`. The floor itself is not stored, so the result
@@ -377,7 +381,8 @@ static bool expire(struct convergent *joined, const struct ttl *ttl, int64_t wal
         return false;
     }
     uint64_t end = MIN((uint64_t)MAX(ttl->expiry_ms, (int64_t)0), TIMESTAMP_MAX >> 16) << 16;
-    joined->floor = MAX(joined->floor, MAX(end, ttl->carrier));
+    end = MUTANT(convergent_ttl_ends_by_wall_clock) ? end : MAX(end, ttl->carrier);
+    joined->floor = MAX(joined->floor, end);
     return true;
 }
 
@@ -550,7 +555,7 @@ bool convergent_needs_compaction(const struct object *object, int64_t wall_ms, s
 
 uint64_t convergent_timestamp(const struct convergent *joined)
 {
-    return MAX(joined->newest.timestamp, joined->floor);
+    return MAX(joined->newest.timestamp, MUTANT(convergent_write_below_floor) ? 0 : joined->floor);
 }
 
 /* -- The values of elements (rules 5 and 6). */
@@ -782,7 +787,8 @@ struct version convergent_write(struct convergent *joined, const struct edit *ed
     const struct writer *writer = extend_writer(joined, dot.actor, timestamp);
     if (edit->sets_expiry) {
         set_ttl(joined, writer, edit->expiry_ms);
-    } else if (joined->type == VALUE_STRING && joined->ttl.timestamp != 0) {
+    } else if (joined->type == VALUE_STRING && joined->ttl.timestamp != 0 &&
+               !MUTANT(convergent_creation_keeps_ttl)) {
         set_ttl(joined, writer, 0); /* The TTL belongs to a collection that has been emptied. */
     }
     joined->type = edit->type;

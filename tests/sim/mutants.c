@@ -67,6 +67,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_convergent_latest_ttl_wins] = PROFILE_REGIONS,
     [MUTANT_convergent_compact_early] = PROFILE_REGIONS,
     [MUTANT_convergent_empty_kept] = PROFILE_CONVERGENT,
+    [MUTANT_convergent_floor_not_stored] = PROFILE_CONVERGENT,
+    [MUTANT_convergent_included_version_kept] = PROFILE_CONVERGENT,
+    [MUTANT_convergent_replica_expires_version] = PROFILE_CONVERGENT,
     [MUTANT_tracking_forgets_recent] = PROFILE_CACHES,
     [MUTANT_tracking_ignores_loss] = PROFILE_CACHES,
     [MUTANT_tracking_announces_early] = PROFILE_CACHES,
@@ -185,6 +188,15 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_region_quorum_too_small] = true,
     [MUTANT_region_counts_late] = true,
     [MUTANT_recover_reads_majority] = true,
+    [MUTANT_convergent_not_trimmed] = true,
+    [MUTANT_convergent_flush_not_trimmed] = true,
+    [MUTANT_convergent_floor_spares_strings] = true,
+    [MUTANT_convergent_floor_not_stored] = true,
+    [MUTANT_convergent_only_winner_stored] = true,
+    [MUTANT_convergent_writer_claims_all_past] = true,
+    [MUTANT_convergent_creation_keeps_ttl] = true,
+    [MUTANT_convergent_ttl_ends_by_wall_clock] = true,
+    [MUTANT_convergent_series_begins_by_hlc] = true,
     [MUTANT_scan_ahead_ignores_flush] = true,
     [MUTANT_scan_ahead_ignores_expiry] = true,
     [MUTANT_scan_trusts_one_replica] = true,
@@ -487,9 +499,10 @@ static bool choose(struct mutants *mutants, const char *names)
     char guard[1024];
     (void)snprintf(guard, sizeof(guard), "%s", names == NULL ? "" : names);
     for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
-        /* Unit tests kill the mutants of the other lists that have no profile. */
+        /* Unit tests kill the mutants of the other lists that have no profile or transcript. */
         mutants->wanted[mutant] =
-            names == NULL && (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM);
+            names == NULL &&
+            (mutant < MUTANTS_END || PROFILES[mutant] != PROFILE_RANDOM || HAS_TRANSCRIPT[mutant]);
     }
     for (char *rest = names == NULL ? NULL : guard, *name; (name = strsep(&rest, ",")) != NULL;) {
         enum mutant mutant = MUTANT_none + 1;

@@ -259,6 +259,8 @@ TEST(a_delete_or_flush_removes_older_fields_from_a_concurrent_version)
         ck_assert(deleted_fields_stay_deleted(flushes));
         mutant_on = MUTANT_convergent_not_trimmed;
         ck_assert(!deleted_fields_stay_deleted(flushes));
+        mutant_on = MUTANT_convergent_flush_not_trimmed;
+        ck_assert(deleted_fields_stay_deleted(flushes) != flushes);
         mutant_on = MUTANT_none;
     }
 }
@@ -343,6 +345,35 @@ TEST(a_hash_survives_if_one_replica_has_extended_its_ttl)
     ck_assert(extended_hash_survives());
     mutant_on = MUTANT_convergent_compact_early;
     ck_assert(!extended_hash_survives());
+    mutant_on = MUTANT_convergent_replica_expires_version;
+    ck_assert(!extended_hash_survives());
+    mutant_on = MUTANT_none;
+}
+
+/* C reports an older version to each compaction, and then extends the TTL that it knows. */
+static bool lagging_replica_extends_hash(void)
+{
+    struct txn_cluster *cluster = cluster_new();
+
+    edit(cluster, A, "=a1");
+    expire_in(cluster, A, 10 * SETTLE_MS);
+    txn_cluster_filter(cluster, only_queries_of_c);
+    expire_in(cluster, A, 100);
+    txn_cluster_run(cluster, SETTLE_MS);
+    txn_cluster_filter(cluster, cut_off_c);
+    expire_in(cluster, C, 10 * SETTLE_MS);
+    heal(cluster);
+
+    bool survives = strcmp(fields(cluster, A), "a1 ") == 0;
+    txn_cluster_free(cluster);
+    return survives;
+}
+
+TEST(a_compaction_waits_until_every_replica_knows_the_ttl)
+{
+    ck_assert(lagging_replica_extends_hash());
+    mutant_on = MUTANT_convergent_compact_despite_differences;
+    ck_assert(!lagging_replica_extends_hash());
     mutant_on = MUTANT_none;
 }
 
@@ -376,4 +407,5 @@ UNIT_MAIN(both_sides_of_a_split_converge, successive_increments_give_the_results
           an_emptied_or_expired_hash_leaves_no_record,
           an_expired_hash_costs_nothing_while_a_replica_is_down,
           a_hash_survives_if_one_replica_has_extended_its_ttl,
+          a_compaction_waits_until_every_replica_knows_the_ttl,
           strings_and_hashes_replace_each_other)

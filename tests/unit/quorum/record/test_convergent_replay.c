@@ -228,8 +228,9 @@ static bool writes_alike(const json_t *step, struct arena *arena)
                               .sets_expiry = is(step, "verb", "expire"),
                               .expiry_ms = field(step, "expiry")};
     struct convergent *joined = convergent_join(&object, field(step, "wall"), arena);
+    uint64_t after = convergent_timestamp(joined);
 
-    if (wanted.timestamp <= convergent_timestamp(joined)) {
+    if (wanted.timestamp <= after || (!edit.replaces && after < (uint64_t)field(json, "floor"))) {
         return false;
     }
     struct version written = convergent_write(joined, &edit, wanted.dot, wanted.timestamp, arena);
@@ -247,9 +248,15 @@ static bool agrees(const json_t *step, enum mutant mutant, struct arena *arena)
 
 TEST(every_step_of_the_model_has_the_same_effect_here_and_kills_the_mutants)
 {
-    enum mutant alive[] = {MUTANT_convergent_removal_forgotten, MUTANT_convergent_not_trimmed,
-                           MUTANT_convergent_sum_from_any_version,
-                           MUTANT_convergent_sum_new_timestamp, MUTANT_convergent_latest_ttl_wins};
+    enum mutant alive[] = {
+        MUTANT_convergent_removal_forgotten,    MUTANT_convergent_not_trimmed,
+        MUTANT_convergent_sum_from_any_version, MUTANT_convergent_sum_new_timestamp,
+        MUTANT_convergent_latest_ttl_wins,      MUTANT_convergent_ttl_series_forgotten,
+        MUTANT_convergent_empty_kept,           MUTANT_convergent_floor_spares_strings,
+        MUTANT_convergent_floor_not_stored,     MUTANT_convergent_write_below_floor,
+        MUTANT_convergent_only_winner_stored,   MUTANT_convergent_included_version_kept,
+        MUTANT_convergent_creation_keeps_ttl,   MUTANT_convergent_ttl_ends_by_wall_clock,
+        MUTANT_convergent_series_begins_by_hlc, MUTANT_convergent_series_ignores_skew};
     char command[128], *text = NULL;
     size_t capacity = 0, steps = 0;
     struct arena arena;
