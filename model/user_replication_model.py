@@ -15,6 +15,8 @@ The rules, with the mutant that removes each:
      (ahead_ignored).
   6. A member that has lost its disk does not count toward that half until it is rebuilt (rebuilding_counts). The model
      assumes that a rebuild connects the member to half of the members.
+  7. With counts per region, members have weights, none more than half of the total. Rules 3 and 5 use the same weights
+     (start_unweighted).
 
 Checked: a member that may begin to serve has every change that got a definite reply. A region that is cut off and has
 regional databases gives up rule 5, and so this property, in order to stay available.
@@ -27,14 +29,14 @@ import sys
 import states
 
 MUTANTS = ("record_ignored", "older_adopted", "half_acknowledges", "unsynced_counts", "error_not_shared",
-           "starts_in_minority", "ahead_ignored", "rebuilding_counts")
+           "starts_in_minority", "ahead_ignored", "rebuilding_counts", "start_unweighted")
 CHANGES = "ab"
-SIZES = (2, 3, 4)
+WEIGHTS = ((1, 1), (1, 1, 1), (1, 1, 1, 1), (1, 1, 1, 3))
 
 # waiting: "" or the change whose reply waits for a majority. shared: the catalog that this majority must store.
-Member = collections.namedtuple("Member", "disk memory rebuilding waiting shared")
+Member = collections.namedtuple("Member", "weight disk memory rebuilding waiting shared")
 State = collections.namedtuple("State", "record answered members")  # The members are sorted, as they are symmetric.
-EMPTY = Member("", "", False, "", "")
+EMPTY = Member(1, "", "", False, "", "")
 
 
 def version(catalog):
@@ -43,22 +45,25 @@ def version(catalog):
 
 def may_serve(s, member, mutant):
     """Return whether some set of connections lets `member` begin to serve."""
-    count = sum((version(m.disk) <= version(member.memory) or mutant == "ahead_ignored")
-                and (not m.rebuilding or mutant == "rebuilding_counts") for m in s.members)
-    return 2 * count + (mutant == "starts_in_minority") >= len(s.members)
+    weights = [1 if mutant == "start_unweighted" else m.weight for m in s.members]
+    count = sum(weight for weight, m in zip(weights, s.members)
+                if (version(m.disk) <= version(member.memory) or mutant == "ahead_ignored")
+                and (not m.rebuilding or mutant == "rebuilding_counts"))
+    return 2 * count + (mutant == "starts_in_minority") >= sum(weights)
 
 
 def has_majority(s, catalog, mutant):
-    count = sum(version(m.memory if mutant == "unsynced_counts" else m.disk) >= version(catalog) for m in s.members)
-    return 2 * count + (mutant == "half_acknowledges") > len(s.members)
+    count = sum(m.weight for m in s.members
+                if version(m.memory if mutant == "unsynced_counts" else m.disk) >= version(catalog))
+    return 2 * count + (mutant == "half_acknowledges") > sum(m.weight for m in s.members)
 
 
 def steps(s, m, mutant):
     """Yield (state, new value of the member m) for each step of m."""
     yield s, m._replace(disk=m.memory)
-    yield s, EMPTY._replace(disk=m.disk, memory=m.disk, rebuilding=m.rebuilding)
+    yield s, m._replace(memory=m.disk, waiting="", shared="")
     if not any(other.rebuilding for other in s.members):
-        yield s, EMPTY._replace(rebuilding=True)
+        yield s, EMPTY._replace(weight=m.weight, rebuilding=True)
     if m.rebuilding and m.disk == m.memory and may_serve(s, m, None):
         yield s, m._replace(rebuilding=False)
     for other in s.members:
@@ -85,7 +90,8 @@ def successors(s, mutant):
 
 
 def run(mutant=None):
-    queue = collections.deque(State("", frozenset(), (EMPTY,) * size) for size in SIZES)
+    queue = collections.deque(State("", frozenset(), tuple(EMPTY._replace(weight=w) for w in weights))
+                              for weights in WEIGHTS)
     seen = set(queue)
     while queue:
         for s in successors(queue.popleft(), mutant):

@@ -203,6 +203,7 @@ static void wire_member_modules(struct node *node)
     node->user_replication = (struct user_replication){
         USES_PEERS(node),
         USES(node, durability),
+        .regions = &node->topology.latest.regions,
         .events = {.context = node, .install = on_users},
     };
     node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};

@@ -3,7 +3,10 @@
 #include "base/list.h"
 #include "ring/host.h"
 
-enum { RESEND_MS = 1000 };
+enum {
+    RESEND_MS = 1000,
+    REPLICA_WEIGHT = 720720, /* Divisible by every number up to 16. */
+};
 
 /* A change that waits for a majority. */
 struct share {
@@ -12,11 +15,17 @@ struct share {
     uint64_t version, deadline_ns;
 };
 
+/* Numbers of hosts by region. The first counts those that are in no region with replicas. */
+struct hosts {
+    unsigned counts[1 + REGION_REPLICAS_MAX];
+};
+
 /* How the members stand with respect to one version. */
 struct census {
-    unsigned members_count;   /* The members that count toward a majority. */
-    unsigned intact_count;    /* Those of them that are live and have not lost data. */
-    unsigned stored_count;    /* Those of them that have stored the version or a newer one. */
+    uint64_t all;             /* The weight of all members. */
+    uint64_t live;            /* That of the live members. */
+    uint64_t intact;          /* That of the live members that have not lost data. */
+    uint64_t stored;          /* That of the members that have stored the version or a newer one. */
     bool has_live_behind;     /* Some live member has not stored the version. */
     bool has_connected_ahead; /* Some connected member has a newer version. */
 };
@@ -52,25 +61,60 @@ static bool is_intact(const struct user_replication *sync, uint16_t member)
     return peer->acked_ns != 0 && !peer->status.rebuilding;
 }
 
+/* Return the weight of `some` of the hosts. The hosts of a region share the weight of its replicas,
+ * but none has more than that of one, so that no host is a majority by itself. The
+ * result is exact for all hosts, and otherwise rounded down, so majorities still intersect. */
+static uint64_t weigh(const struct region_counts *regions, const struct hosts *all,
+                      const struct hosts *some)
+{
+    uint64_t weight = 0;
+    bool has_regions = false;
+
+    for (unsigned i = 0; i < regions->count; i++) {
+        uint64_t hosts = all->counts[1 + i], replicas = MIN(hosts, (uint64_t)regions->items[i].n);
+        if (hosts > 0) {
+            weight += REPLICA_WEIGHT * replicas * some->counts[1 + i] / hosts;
+            has_regions = true;
+        }
+    }
+    return has_regions ? weight : some->counts[0];
+}
+
 static struct census take_census(const struct user_replication *sync, uint64_t version)
 {
-    struct census census = {.members_count = 0};
+    const struct region_counts *regions = sync->regions;
+    struct hosts all = {0}, live = {0}, intact = {0}, current = {0};
+    struct census census = {0};
 
     for (uint16_t i = 0; i < sync->members->count; i++) {
         const struct member_entry *member = &sync->members->items[i];
-        bool counts = member_confirms_users(member->ring.name, member->status, member->ring.weight);
+        bool counts = (member->status == MEMBER_ACTIVE || member->status == MEMBER_LEAVING) &&
+                      member->ring.weight > 0 && host_is_first(member->ring.name);
+        int region = 1 + region_counts_find(regions, member->ring.rack);
         bool is_live = link_is_up(sync->links, i);
         uint64_t stored = i == sync->members->self                   ? sync->stored
                           : sync->links->peers[i].connection != NULL ? sync->peer_versions[i]
                                                                      : 0;
-        census.members_count += counts;
-        census.intact_count += counts && is_live && is_intact(sync, i);
-        census.stored_count += counts && stored >= version;
+        all.counts[region] += counts;
+        live.counts[region] += counts && is_live;
+        intact.counts[region] += counts && is_live && is_intact(sync, i);
+        current.counts[region] += counts && stored >= version;
         census.has_live_behind |= is_live && stored < version;
         census.has_connected_ahead |= stored > version;
     }
-    ASSERT(census.stored_count <= census.members_count);
+    census.all = weigh(regions, &all, &all);
+    census.live = weigh(regions, &all, &live);
+    census.intact = weigh(regions, &all, &intact);
+    census.stored = weigh(regions, &all, &current);
+    ASSERT(census.stored <= census.all);
     return census;
+}
+
+bool user_replication_has_majority(const struct user_replication *sync)
+{
+    struct census census = take_census(sync, sync->version);
+
+    return 2 * census.live > census.all;
 }
 
 /* -- Storing and sending. */
@@ -148,7 +192,7 @@ static void finish_shares(struct user_replication *sync)
     while (!list_empty(&sync->shares)) {
         struct share *first = CONTAINER_OF(sync->shares.next, struct share, link);
         struct census census = take_census(sync, first->version);
-        bool has_majority = 2 * census.stored_count > census.members_count;
+        bool has_majority = 2 * census.stored > census.all;
         struct callback waiter = first->waiter;
         if ((!has_majority || census.has_live_behind) && sync->env->now.ns < first->deadline_ns) {
             return;
@@ -227,8 +271,7 @@ enum users_state user_replication_state(struct user_replication *sync)
         return has_users(sync) || census.has_connected_ahead ? USERS_LOADING : USERS_CURRENT;
     }
     if (census.has_connected_ahead ||
-        (has_users(sync) && 2 * census.intact_count < census.members_count &&
-         !is_confirmed_by_region(sync))) {
+        (has_users(sync) && 2 * census.intact < census.all && !is_confirmed_by_region(sync))) {
         return USERS_UNCONFIRMED;
     }
     sync->is_confirmed = true;
@@ -287,7 +330,7 @@ void user_replication_on_tick(struct user_replication *sync)
     finish_shares(sync);
     if (user_replication_state(sync) == USERS_CURRENT && sync->is_confirmed) {
         struct census census = take_census(sync, sync->version);
-        if (2 * census.intact_count >= census.members_count) {
+        if (2 * census.intact >= census.all) {
             sync->confirmed_ns = sync->env->now.ns;
         }
     }

@@ -10,7 +10,11 @@
  * two sets intersect, so the node knows every acknowledged change. A member that is rebuilding may
  * have forgotten a change, and does not count. A node that has neither a password nor any user does
  * not need that many members, so it may serve with outdated settings until a member that has the
- * current ones connects. model/user_replication_model.py is the specification. */
+ * current ones connects. model/user_replication_model.py is the specification.
+ *
+ * Each host counts once, and a router does not count. With counts per region, a region weighs as
+ * much as its replicas, however many hosts it has. Users are then available whenever the regions
+ * that remain have a majority of the replicas. */
 #pragma once
 
 #include "node/identity/durability_check.h"
@@ -32,6 +36,7 @@ struct user_replication {
     const struct member_table *members;
     struct links *links;
     const struct durability *durability;
+    const struct region_counts *regions; /* Those of the latest configuration. */
     struct user_replication_events events;
 
     struct buf catalog;
@@ -47,7 +52,7 @@ struct user_replication {
     uint64_t peer_versions[CONFIGURATION_MEMBERS_MAX]; /* Valid while the member is connected. */
 };
 
-/* Initialize the module. The caller has set the first five fields and zeroed the rest. */
+/* Initialize the module. The caller has set the first six fields and zeroed the rest. */
 void user_replication_init(struct user_replication *sync);
 /* Free the module's memory, without reporting the pending changes. */
 void user_replication_release(struct user_replication *sync);
@@ -59,6 +64,8 @@ MUST_CHECK enum err user_replication_load(struct user_replication *sync, struct 
  * request-timeout-ms, and possibly before this function returns. */
 void user_replication_share(struct user_replication *sync, struct bytes catalog,
                             struct callback waiter);
+/* Return whether enough members are live to store a change. */
+bool user_replication_has_majority(const struct user_replication *sync);
 /* Return whether this node may rely on its users. With regional databases and without
  * users-max-stale-ms, a starting node that is cut off from the other regions needs only a majority
  * of its own. It then has the same users as the nodes of that region that kept running. */

@@ -315,6 +315,7 @@ static void rebuild(struct view_cache *cache)
     view->copies_left = latest->copies;
     view->stuck = view->moving > 0 ? progress_count_stuck(cache->progress) : 0;
     view->can_agree = force_recover_has_majority(cache->force_recover);
+    view->cannot_change_users = !user_replication_has_majority(cache->user_replication);
     view->copies_eta_s = progress_eta_s(cache->progress);
     view->place = &cache->topology->place;
     view->agreed = latest;

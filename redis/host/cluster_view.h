@@ -75,15 +75,6 @@ enum users_state {
     USERS_UNCONFIRMED, /* The node has started, but reaches too few members to know. */
 };
 
-/* Return whether a member counts toward the majority that must store a change of users. Each host
- * counts once, so that no host is a majority by itself. */
-static inline bool member_confirms_users(const char *name, enum member_status status,
-                                         unsigned weight)
-{
-    return (status == MEMBER_ACTIVE || status == MEMBER_LEAVING) && weight > 0 &&
-           host_is_first(name);
-}
-
 /* A snapshot of the cluster as one node sees it. The node owns the snapshot and everything that it
  * points to; a caller must not keep it beyond the current step. */
 struct cluster_view {
@@ -101,9 +92,10 @@ struct cluster_view {
     uint64_t backup_ms;                 /* The latest backup, in Unix ms; 0 if none is known. */
     bool serving;
     enum users_state users;
-    bool rebuilding;     /* This node lost data and serves nothing until it has caught up. */
-    bool needs_recovery; /* This node lost data, and its peers cannot rebuild it. */
-    bool has_duplicate;  /* Another process uses this node's id. */
+    bool cannot_change_users; /* Too few members are live to store a change of users. */
+    bool rebuilding;          /* This node lost data and serves nothing until it has caught up. */
+    bool needs_recovery;      /* This node lost data, and its peers cannot rebuild it. */
+    bool has_duplicate;       /* Another process uses this node's id. */
     /* The node is serving, and some partition has had a live quorum since the start. Commands are
      * attempted before that, because some of them need no quorum. */
     bool ready;

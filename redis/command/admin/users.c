@@ -263,22 +263,15 @@ static void on_committed(struct call *call, const void *answer)
 bool users_check_cluster(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
-    unsigned members_count = 0, live_count = 0;
 
     if (!view->serving) {
         reply_error(&in->reply, "LOADING this node is not serving requests yet");
         return false;
     }
-    for (unsigned i = 0; i < view->members_count; i++) {
-        const struct view_member *member = &view->members[i];
-        bool counts = member_confirms_users(member->name, member->status, member->weight);
-        members_count += counts;
-        live_count += counts && member->live;
-    }
-    if (2 * live_count <= members_count) {
+    if (view->cannot_change_users) {
         reply_error_bytes(&in->reply, failure_text(in->call, OUTCOME_NO_QUORUM));
     }
-    return 2 * live_count > members_count;
+    return !view->cannot_change_users;
 }
 
 /* Return `rule`, but #hash for >password and !hash for <password. */
