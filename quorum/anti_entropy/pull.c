@@ -172,31 +172,6 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     send_message(anti_entropy->env, replica, &message);
 }
 
-/* Return true if `replica` is in another region, and the log of a replica in this one has more than
- * half as many of the missing writes. Every fourth rotation ignores regions, because that replica
- * may be unable to read its records. */
-static bool has_nearer_source(const struct anti_entropy *anti_entropy, uint16_t index,
-                              unsigned replica)
-{
-    const struct env *env = anti_entropy->env;
-    const struct replica_list *list = &env->replicas[index];
-    const struct vnode *vnode = &anti_entropy->vnodes->partitions[index];
-    uint32_t near = list->local & ~(anti_entropy->pulls[index].truncated_by | 1U << list->self);
-
-    if ((list->local >> replica & 1) != 0 || anti_entropy->vnodes->round / list->count % 4 == 3) {
-        return false;
-    }
-    uint64_t missing = dotset_missing_count(&vnode->reports[replica], &vnode->vector);
-    for (unsigned i = 0; i < list->count; i++) {
-        if ((near >> i & 1) != 0 && vnode->report_valid[i] &&
-            member_is_live(env, list->members[i]) &&
-            dotset_missing_count(&vnode->reports[i], &vnode->vector) > missing / 2) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Return the live replicas whose dots this vnode has lacked for longer than the grace period. In
  * most rounds, other regions are left out if this one can supply some dots. */
 static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_t index)
@@ -239,10 +214,8 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
             begin_transfer_if_needed(anti_entropy, index);
             continue; /* Another replica's log may still have the writes. */
         }
-        if (!has_nearer_source(anti_entropy, index, i)) {
-            send_pull(anti_entropy, index, replicas[i]);
-            return;
-        }
+        send_pull(anti_entropy, index, replicas[i]);
+        return;
     }
 }
 
