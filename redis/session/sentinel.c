@@ -54,7 +54,8 @@ static bool is_ready(const struct cluster_view *view, const struct view_member *
 
 const struct view_member *sentinel_master(const struct cluster_view *view)
 {
-    const struct view_member *other = NULL;
+    const struct view_member *best = NULL;
+    unsigned best_rank = 0;
 
     if (view->place == NULL || 2 * view->unserved > view->place->partitions_count) {
         return NULL;
@@ -65,12 +66,14 @@ const struct view_member *sentinel_master(const struct cluster_view *view)
             continue;
         }
         /* A router usually belongs to one application, and a leaving member is about to stop. */
-        if (member->weight > 0 && member->status == MEMBER_ACTIVE) {
-            return member;
+        bool is_storing = member->weight > 0 && member->status == MEMBER_ACTIVE;
+        unsigned rank = 1U + 2U * is_storing + !member->is_off_map;
+        if (rank > best_rank) {
+            best = member;
+            best_rank = rank;
         }
-        other = other != NULL ? other : member;
     }
-    return other;
+    return best;
 }
 
 uint16_t sentinel_client_port(const struct cluster_view *view, const struct view_member *member)

@@ -68,11 +68,13 @@ bool sentinel_admits(struct invocation *in)
 
 /* ---- The other Sentinels ---- */
 
-/* Return true if `member` stands for a host, other than this one, that stores data. */
+/* Return true if `member` stands for a host, other than this one, that stores data. Clients turn
+ * to the Sentinels that they learn of, so a regional database confines the list to its region. */
 static bool is_other_sentinel(const struct cluster_view *view, const struct view_member *member)
 {
     return member->status < MEMBER_REMOVED && member->weight > 0 && host_is_first(member->name) &&
-           !host_is_same(member->name, view->members[view->self].name);
+           !host_is_same(member->name, view->members[view->self].name) &&
+           !(view->is_regional && member->is_off_map);
 }
 
 /* Like Redis's Sentinels, this counts those that are down too. */
@@ -229,10 +231,11 @@ enum run run_sentinel_sentinels(struct invocation *in)
     struct instance listed[SENTINELS_MAX];
     unsigned count = 0;
 
-    for (unsigned i = 0; i < 2 * view->members_count && count < SENTINELS_MAX; i++) {
+    for (unsigned i = 0; i < 3 * view->members_count && count < SENTINELS_MAX; i++) {
         const struct view_member *member = &view->members[i % view->members_count];
-        bool wants_live = i < view->members_count;
-        if (member->live == wants_live && is_other_sentinel(view, member)) {
+        /* Those of this region come first, and those that are down last. */
+        unsigned pass = member->live ? member->is_off_map : 2;
+        if (pass == i / view->members_count && is_other_sentinel(view, member)) {
             listed[count] = (struct instance){
                 .name = bytes_of(member->id),
                 .member = member,
