@@ -121,3 +121,20 @@ uint8_t region_counts_quorum(const struct region_counts *counts)
     }
     return (uint8_t)quorum;
 }
+
+const char *region_counts_weakness(const struct region_counts *counts)
+{
+    unsigned total = region_counts_total(counts), quorum = region_counts_quorum(counts);
+
+    if (counts->count > 1 && quorum == total) {
+        return "a global quorum needs all replicas, so it is lost with any one node: give the "
+               "smaller region more replicas, or none, with `ringfort set-n`";
+    }
+    for (unsigned i = 0; i < counts->count && counts->count > 2; i++) {
+        if (total - counts->items[i].n < quorum) {
+            return "one region has at least half of the replicas, so the others have no global "
+                   "quorum without it: change the counts with `ringfort set-n`";
+        }
+    }
+    return NULL;
+}

@@ -44,3 +44,6 @@ uint8_t region_counts_total(const struct region_counts *counts);
 /* Return the global R and W: a majority of N or, with several regions, one more than the largest
  * count if that is more. Every acknowledged write is then stored in two regions. */
 uint8_t region_counts_quorum(const struct region_counts *counts);
+/* Return a static message if global quorums do not survive the loss of one node or, with three
+ * regions or more, of one region. Otherwise return NULL. */
+const char *region_counts_weakness(const struct region_counts *counts);

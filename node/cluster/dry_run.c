@@ -195,6 +195,9 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
     if (has_racks && conflicts > 0) {
         buf_printf(out, "violates:racks: %u partitions have two copies in one rack\n", conflicts);
     }
+    if (region_counts_weakness(&next->regions) != NULL) {
+        buf_printf(out, "violates:regions: %s\n", region_counts_weakness(&next->regions));
+    }
     if (forecast->active_count == 2) {
         buf_printf(out, "violates:majority: if either of two members loses its disk, no further "
                         "membership change can be agreed\n");

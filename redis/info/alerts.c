@@ -20,6 +20,7 @@ static const struct {
     [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
     [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
     [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
+    [ALERT_UNEQUAL_REGIONS] = {"unequal_regions", "counts"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
     [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
@@ -128,7 +129,11 @@ static void check_placement(struct collector *to)
 static void check_regions(struct collector *to)
 {
     const struct configuration *agreed = to->view->agreed;
+    const char *weakness = region_counts_weakness(&agreed->regions);
 
+    if (weakness != NULL) {
+        add(to, ALERT_UNEQUAL_REGIONS, weakness);
+    }
     for (unsigned i = 0; i < agreed->regions.count; i++) {
         const char *name = agreed->regions.items[i].name;
         unsigned n = agreed->regions.items[i].n;

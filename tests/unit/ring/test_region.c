@@ -168,6 +168,28 @@ TEST(a_global_quorum_is_a_majority_that_no_region_has_alone)
     }
 }
 
+TEST(counts_without_a_spare_replica_or_region_are_reported)
+{
+    static const struct {
+        const char *counts, *reason;
+    } CASES[] = {{"a=1", NULL},
+                 {"a=3,b=3", NULL},
+                 {"a=1,b=1,c=1", NULL},
+                 {"a=3,b=3,c=1", NULL},
+                 {"a=4,b=3,c=2", NULL},
+                 {"a=1,b=1", "all replicas"},
+                 {"a=3,b=1", "all replicas"},
+                 {"a=3,b=2,c=1", "at least half"},
+                 {"a=1,b=1,c=5", "at least half"}};
+
+    for (unsigned i = 0; i < ARRAY_COUNT(CASES); i++) {
+        const struct region_counts counts = counts_of(CASES[i].counts);
+        const char *weakness = region_counts_weakness(&counts);
+        ck_assert_int_eq(weakness != NULL, CASES[i].reason != NULL);
+        ck_assert(weakness == NULL || strstr(weakness, CASES[i].reason) != NULL);
+    }
+}
+
 TEST(naming_the_only_region_moves_nothing)
 {
     struct configuration now, before;
@@ -350,6 +372,7 @@ TEST(one_of_two_regions_recovers_alone_and_the_other_can_be_rebuilt)
 UNIT_MAIN(the_region_is_the_rack_up_to_its_first_slash,
           counts_are_sorted_and_malformed_ones_are_refused,
           a_global_quorum_is_a_majority_that_no_region_has_alone,
+          counts_without_a_spare_replica_or_region_are_reported,
           naming_the_only_region_moves_nothing, regions_are_added_resized_and_removed,
           a_join_moves_replicas_only_within_its_region,
           a_change_of_regions_is_not_done_early_and_can_be_cancelled,
