@@ -344,6 +344,37 @@ static bool check_quorum_options(struct invocation *in, struct configured_replic
     return fits;
 }
 
+/* New counts change the voters at once, and the quorums soon after. If a region were down, the
+ * cluster could lose both, and be unable to cancel. Return false after replying with an error,
+ * on which `ringfort set-n` waits. PLAN and FOLLOW change nothing, and are not checked. */
+static bool check_regions_are_live(struct invocation *in, const struct change_request *request)
+{
+    const struct cluster_view *view = clients_view(in->clients);
+    const struct region_counts *regions = &request->replication.regions;
+
+    if (in->argc > 2 || !view->serving || change_request_is_applied(view->agreed, request) ||
+        change_request_error(view->agreed, request) != NULL) {
+        return true;
+    }
+    for (unsigned i = 0; i < regions->count; i++) {
+        const struct region_count *region = &regions->items[i];
+        unsigned live = 0;
+        for (unsigned m = 0; m < view->members_count; m++) {
+            const struct view_member *member = &view->members[m];
+            live += member->live && member->status == MEMBER_ACTIVE && member->weight > 0 &&
+                    region_counts_find(regions, member->rack) == (int)i;
+        }
+        if (live < region->n) {
+            reply_error_printf(&in->reply,
+                               "TRYAGAIN region %s has %u reachable members for %u replicas: "
+                               "start or replace the others first, or lower its count",
+                               region->name, live, region->n);
+            return false;
+        }
+    }
+    return true;
+}
+
 static enum run set_region_counts(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
@@ -356,8 +387,9 @@ static enum run set_region_counts(struct invocation *in)
         return RUN_REPLIED;
     }
     request.replication = configured_replication_of(&regions);
-    return check_quorum_options(in, request.replication) ? submit_and_reply(in, &request, 2)
-                                                         : RUN_REPLIED;
+    return check_quorum_options(in, request.replication) && check_regions_are_live(in, &request)
+               ? submit_and_reply(in, &request, 2)
+               : RUN_REPLIED;
 }
 
 enum run run_rf_setn(struct invocation *in)
