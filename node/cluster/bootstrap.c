@@ -198,6 +198,13 @@ static void start_serving(struct bootstrap *bootstrap)
     node_env_log_change(env, LOG_INFO, "%s: member %u of %u, cluster %02x%02x%02x%02x",
                         bootstrap->durability->rebuilding ? "catching up" : "serving", position,
                         count, cluster_id[0], cluster_id[1], cluster_id[2], cluster_id[3]);
+    const char *rack = bootstrap->members->items[bootstrap->members->self].ring.rack;
+    if (env->options.rack[0] != '\0' && strcmp(env->options.rack, rack) != 0) {
+        node_env_log(env, LOG_WARNING,
+                     "the option rack = %s has no effect, because this node became a member with "
+                     "the rack '%s': to change its rack or region, let it leave and join again",
+                     env->options.rack, rack);
+    }
 }
 
 static void serve_if_safe(struct bootstrap *bootstrap)

@@ -10,7 +10,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, DemoNode, arguments, check, check_equal, exit_of, main, run, run_claims, wait_until
+from cluster import Cluster, DemoNode, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, wait_until
 from load import Load, audit
 
 REGIONS = {"n1": "default", "n2": "default", "n3": "default", "n4": "us", "n5": "us", "n6": "tie"}
@@ -82,8 +82,9 @@ def the_counts_survive_a_restart_and_the_loss_of_a_region(cluster):
         for node in cluster[3:5]:
             node.kill()
     for node in cluster[3:5]:
-        node.start()
+        node.start("--rack", "tie/a")
         node.wait_serving()
+    wait_until(lambda: "rack = tie/a has no effect" in read_text(cluster[3].log), "a node warns of another rack")
     with cluster[3].connect() as connection:
         check_equal(connection.call("CONFIG", "GET", "n"), [b"n", b"default=2,tie=1,us=2"], "n after a restart")
 
