@@ -32,6 +32,8 @@ KILLED_BY = {
     "region_expiry_by_quorum": "a_counter_survives_while_another_region_extends_its_ttl",
     "region_recovers_by_majority": "a_read_after_recover_asks_all_survivors",
     "region_ready_needs_global": "a_node_that_starts_during_a_split_is_ready",
+    "region_not_preferred": "a_request_is_forwarded_within_its_region",
+    "region_quorum_too_large": "linearizable_requests_survive_the_loss_of_any_region",
     "region_quorum_too_small": "no_region_has_a_global_quorum_by_itself",
     "region_counts_late": "a_new_region_counts_from_the_start_of_its_move",
     "recover_reads_majority": "a_global_read_after_recover_asks_all_survivors",
