@@ -49,6 +49,14 @@ static bool is_protected(struct exchange *exchange)
            !names_this_machine(exchange);
 }
 
+/* Return true if Redis clients need a certificate, which this client cannot have presented. */
+static bool lacks_certificate(const struct exchange *exchange)
+{
+    const struct options_tls *tls = &exchange->host->options->tls;
+
+    return tls->ca_cert_file[0] != '\0' && tls->auth_clients == TLS_AUTH_YES && !tls->http;
+}
+
 /* Decode "Basic base64(user:password)". Return false if the header has another form. */
 static bool parse_basic(struct arena *arena, const char *header, struct bytes *user,
                         struct bytes *password)
@@ -92,6 +100,10 @@ void access_authenticate(struct exchange *exchange)
 
     if (is_cross_origin(exchange)) {
         exchange_fail(exchange, 403, "DENIED", "requests from other web sites are not accepted");
+    } else if (lacks_certificate(exchange)) {
+        exchange_fail(exchange, 403, "DENIED",
+                      "this node requires client certificates, so it serves data only over HTTPS; "
+                      "set tls-http yes");
     } else if (is_protected(exchange)) {
         exchange_fail(exchange, 403, "DENIED",
                       "this node has no password, so it serves data only to its own machine, as "

@@ -5,7 +5,8 @@
  *
  * A browser sends requests on behalf of any web page, with remembered credentials. A request from
  * another origin is therefore refused. A node without a password serves only loopback clients, and
- * only under a host name that an attacker's DNS server cannot control, unless allow-open is yes. */
+ * only under a host name that an attacker's DNS server cannot control, unless allow-open is yes.
+ * A node that requires client certificates runs no commands for plain HTTP. */
 #pragma once
 
 #include "node/http/exchange.h"

@@ -162,6 +162,28 @@ def https_verifies_clients_and_serves_large_bodies(cluster):
     check(value in request(cluster.client, "GET", "/v1/keys/page")[1], "GET returns the value")
 
 
+def plain_http_does_not_bypass_client_certificates(cluster):
+    def status_of(path):
+        connection = http.client.HTTPConnection(HOST, port, timeout=START_S)
+        connection.request("GET", path)
+        status = connection.getresponse().status
+        connection.close()
+        return status
+    port = reserve_ports()
+    base, command = cluster.lone_node(*as_flags({**cluster.security, "http-listen": f"{HOST}:{port}", "partitions": "8"}))
+    log = os.path.join(cluster.root, "plain.log")
+    process = spawn(command, log)
+    try:
+        wait_logged(log, "serving")
+        check_equal([status_of(path) for path in ("/v1/keys/k", "/status.json", "/healthz", "/metrics")], [403, 403, 200, 200],
+                    "the statuses")
+        with cluster.connect(cluster.client, base) as connection:
+            check_equal(connection.call("CONFIG", "SET", "tls-auth-clients", "optional"), "OK", "CONFIG SET")
+        check_equal(status_of("/status.json"), 200, "the status once certificates are optional")
+    finally:
+        stop(process)
+
+
 def subcommands_connect_or_explain(cluster):
     status = [cluster.binary, "status", "-p", str(cluster[0].port)]
     run([*status, "--wait", *cluster.flags(cluster.client)])
@@ -271,6 +293,7 @@ def body():
             bad_client_certificates_are_refused,
             tls_auth_clients_takes_effect_at_once,
             https_verifies_clients_and_serves_large_bodies,
+            plain_http_does_not_bypass_client_certificates,
             subcommands_connect_or_explain,
             a_flood_of_handshakes_displaces_itself,
             certificates_reload_and_bad_ones_change_nothing,
