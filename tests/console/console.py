@@ -35,6 +35,13 @@ def an_idle_cluster_is_healthy(cluster, browser):
     browser.screenshot(SHOTS / "idle.png")
 
 
+def an_error_in_drawing_is_shown_and_polling_goes_on(cluster, browser):
+    browser.evaluate("ring.getContext = () => { throw new Error('No canvas.'); }; 0")
+    browser.wait_for("#problem", "No canvas.")
+    browser.evaluate("delete ring.getContext")
+    wait_until(lambda: browser.text("#problem") == "", "the page recovers")
+
+
 def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
     with cluster[1].connect(60) as client:
         client.pipeline([("RF.SET", HOSTILE_KEY, "<script>alert(1)</script>\u202e"), ("RF.SET", HOSTILE_KEY, b"\xfe" * 5000),
@@ -216,7 +223,8 @@ def body():
     binary = arguments("directory").ringfort
     SHOTS.mkdir(parents=True, exist_ok=True)
     test(Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
-         [an_idle_cluster_is_healthy, a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
+         [an_idle_cluster_is_healthy, an_error_in_drawing_is_shown_and_polling_goes_on,
+          a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
           the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, a_trace_is_a_timeline,
           load_appears_with_its_history, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])

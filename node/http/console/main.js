@@ -88,15 +88,15 @@ function showFailure(error) {
   }
 }
 
+// An error in drawing is shown too. It must not end the polling and leave "Healthy" on the screen.
 async function refresh() {
   try {
     await fetchState();
+    show("console");
+    draw();
   } catch (error) {
     showFailure(error);
-    return;
   }
-  show("console");
-  draw();
 }
 
 // A hidden tab does not poll, so the nodes exchange reports only while somebody is watching.

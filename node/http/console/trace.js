@@ -80,7 +80,10 @@ async function run(line) {
       throw new Error("This is not a complete line of a trace file.");
     }
   }
-  const response = await request("POST", `console/api/trace?db=${form.db.value}`, argumentsOf(line).map(format.toHex).join(","));
+  const response = await request("POST", `console/api/trace?db=${form.db.value}`, argumentsOf(line).map(format.toHex).join(","))
+    .catch((error) => {
+      throw error.status === 0 ? new Error("There was no reply in time. The command may have run.") : error;
+    });
   const result = await response.json();
   const reply = format.escapeBinary(format.bytesOfMember(result, "reply"));
   return [element("div.sibling", element("small", "Reply"), element("code", reply)), ...timeline(result.trace)];
