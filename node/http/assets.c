@@ -29,7 +29,8 @@ void assets_serve(struct exchange *exchange)
     }
     for (const struct asset *asset = ASSETS; asset < ASSETS + ARRAY_COUNT(ASSETS); asset++) {
         if (bytes_equal(name, bytes_of(asset->name))) {
-            buf_put(exchange_respond(exchange, 200, asset->content_type), asset->data, asset->size);
+            (void)exchange_respond(exchange, 200, asset->content_type);
+            exchange->constant_response = (struct bytes){(const uint8_t *)asset->data, asset->size};
             exchange_set_header(exchange, "Content-Security-Policy", CONTENT_SECURITY_POLICY);
             exchange_set_header(exchange, "Referrer-Policy", "no-referrer");
             return;

@@ -292,18 +292,20 @@ static struct bytes summary_of(struct arena *arena, const redisReply *reply)
 
 static void on_trace(struct exchange *exchange, redisReply *const *replies)
 {
-    if (!exchange_check(exchange, replies[0]) ||
-        !exchange_check(exchange, replies[0]->element[1])) {
+    if (!exchange_check(exchange, replies[0])) {
         return;
     }
-    if (replies[0]->element[1]->type != REDIS_REPLY_STRING) {
-        exchange_fail(exchange, 400, "ERR", "the command must not have the option TRACE");
+    const redisReply *trace = replies[0]->elements == 2 ? replies[0]->element[1] : NULL;
+    if (trace == NULL || trace->type != REDIS_REPLY_STRING) {
+        exchange_fail(exchange, 400, "ERR",
+                      "the command has run, but there is no trace to show: it has the option "
+                      "TRACE, or the node has too many traces in progress or is not serving");
         return;
     }
     struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
     json_begin_object(out, NULL);
     json_put_binary(out, "reply", summary_of(&exchange->arena, replies[0]->element[0]));
-    json_put_raw(out, "trace", exchange_reply_bytes(replies[0]->element[1]));
+    json_put_raw(out, "trace", exchange_reply_bytes(trace));
     json_end_object(out);
     buf_put_u8(out, '\n');
 }
@@ -328,6 +330,7 @@ static void run_traced(struct exchange *exchange)
             return;
         }
     }
+    exchange->runs_any_command = true;
     exchange_command(exchange, argc, argv);
     exchange_await(exchange, on_trace);
 }

@@ -70,10 +70,16 @@ void exchange_add_header(struct exchange *exchange, const char *name, const char
 
     for (unsigned i = 0; i < headers->count; i++) {
         struct exchange_field *header = &headers->items[i];
-        if (strcasecmp(header->name, name) == 0) {
-            header->value = arena_printf(arena, "%s, %s", header->value, value);
-            return;
+        if (strcasecmp(header->name, name) != 0) {
+            continue;
         }
+        exchange->joined_size += strlen(header->value) + strlen(value);
+        if (exchange->joined_size > EXCHANGE_JOINED_MAX) {
+            exchange_fail(exchange, 431, "ERR", "the request repeats a header too often");
+        } else {
+            header->value = arena_printf(arena, "%s, %s", header->value, value);
+        }
+        return;
     }
     if (headers->count == EXCHANGE_FIELDS_MAX) {
         exchange_fail(exchange, 431, "ERR", "the request has too many headers");
@@ -134,6 +140,7 @@ struct buf *exchange_respond(struct exchange *exchange, unsigned status, const c
     exchange->content_type = content_type;
     exchange->response_headers_count = 0;
     exchange->next = NULL;
+    exchange->constant_response = (struct bytes){NULL, 0};
     buf_clear(&exchange->response);
     return &exchange->response;
 }
@@ -234,7 +241,12 @@ bool exchange_feed(struct exchange *exchange, struct bytes bytes)
            redisReaderGetReply(exchange->reader, &reply) == REDIS_OK && reply != NULL) {
         exchange->replies[exchange->replies_count++] = reply;
     }
-    return exchange->next != NULL && exchange->replies_count == exchange->commands_count;
+    return exchange->reader->err == 0;
+}
+
+bool exchange_lacks_replies(const struct exchange *exchange)
+{
+    return exchange->next != NULL && exchange->replies_count < exchange->commands_count;
 }
 
 void exchange_continue(struct exchange *exchange)

@@ -19,9 +19,10 @@
 #define JSON_CONTENT_TYPE "application/json"
 
 enum {
-    EXCHANGE_FIELDS_MAX = 100,  /* Headers, or query parameters, of one request. */
-    EXCHANGE_HEADERS_MAX = 8,   /* Headers that a handler may add to the response. */
-    EXCHANGE_COMMANDS_MAX = 16, /* Commands in flight. */
+    EXCHANGE_FIELDS_MAX = 100,       /* Headers, or query parameters, of one request. */
+    EXCHANGE_HEADERS_MAX = 8,        /* Headers that a handler may add to the response. */
+    EXCHANGE_COMMANDS_MAX = 16,      /* Commands in flight. */
+    EXCHANGE_JOINED_MAX = 16 * 1024, /* Bytes that are copied to join repeated headers. */
 };
 
 struct exchange;
@@ -54,6 +55,7 @@ struct exchange {
     const char *address; /* The client's host:port. */
     struct bytes path;
     struct exchange_fields headers, parameters;
+    size_t joined_size; /* Counts against EXCHANGE_JOINED_MAX. */
     struct buf body;
 
     /* The response. */
@@ -62,6 +64,7 @@ struct exchange {
     struct exchange_field response_headers[EXCHANGE_HEADERS_MAX];
     unsigned response_headers_count;
     struct buf response;
+    struct bytes constant_response; /* Unless it is empty, it is sent instead of `response`. */
 
     /* The session. */
     struct buf commands; /* Encoded commands that have not been passed to the session. */
@@ -69,6 +72,8 @@ struct exchange {
     redisReader *reader;
     redisReply *replies[EXCHANGE_COMMANDS_MAX];
     unsigned commands_count, replies_count;
+    /* The awaited command is the user's own. It may block, and a write may have any reply. */
+    bool runs_any_command;
 
     void *state; /* For the handler; allocated from `arena`. */
 };
@@ -108,9 +113,11 @@ bool exchange_check(struct exchange *exchange, const redisReply *reply);
 void exchange_command(struct exchange *exchange, unsigned argc, const struct bytes *argv);
 /* Call `next` once all queued commands have their replies. */
 void exchange_await(struct exchange *exchange, exchange_next *next);
-/* Take output of the session. Return true if all awaited replies have now arrived. */
-bool exchange_feed(struct exchange *exchange, struct bytes bytes);
-/* Call the function of exchange_await. Requires that exchange_feed has returned true. */
+/* Take output of the session. Return false if it is nested too deeply for hiredis. */
+MUST_CHECK bool exchange_feed(struct exchange *exchange, struct bytes bytes);
+/* Return true if replies are awaited, and some have not arrived. */
+bool exchange_lacks_replies(const struct exchange *exchange);
+/* Call the function of exchange_await. Requires that all replies have arrived. */
 void exchange_continue(struct exchange *exchange);
 /* Return the bytes of a string, status or error reply. */
 struct bytes exchange_reply_bytes(const redisReply *reply);

@@ -4,6 +4,7 @@
 #include "node/io/socket.h"
 
 #include <microhttpd.h>
+#include <poll.h>
 #include <stdlib.h>
 #include <string.h>
 #include <sys/socket.h>
@@ -38,7 +39,7 @@ struct request {
     struct list link;     /* In http->waiting or http->ready, while the connection is suspended. */
     uint64_t session;     /* The id of the open session, or 0. */
     uint64_t deadline_ms; /* End of the wait for replies, in uv_now() time. */
-    size_t reply_bytes;   /* Size of the replies that are held. */
+    size_t reply_bytes;   /* Size of the replies that are held, or of the response to them. */
     bool has_body;        /* The headers have been processed, so the next calls deliver the body. */
     bool is_handled;      /* The handler has been called. */
 };
@@ -78,14 +79,20 @@ static void abandon(struct request *request, const char *reason)
     make_ready(request);
 }
 
+static void set_reply_bytes(struct request *request, size_t size)
+{
+    request->http->buffered_bytes -= request->reply_bytes;
+    request->http->buffered_bytes += size;
+    request->reply_bytes = size;
+}
+
 /* Pass the queued commands to the session, which the first call opens. */
 static void send_commands(struct request *request)
 {
     struct http *http = request->http;
     struct exchange *exchange = &request->exchange;
 
-    http->buffered_bytes -= request->reply_bytes;
-    request->reply_bytes = 0;
+    set_reply_bytes(request, 0);
     request->deadline_ms = uv_now(&http->loop->uv) + WAIT_MAX_MS;
     list_push_back(&http->waiting, &request->link);
     if (request->session == 0 && exchange->reader != NULL) {
@@ -112,44 +119,55 @@ static void fail_busy(struct exchange *exchange)
     exchange_fail(exchange, 503, "BUSY", "too many HTTP requests in flight; nothing was applied");
 }
 
-static bool may_buffer(const struct http *http, size_t size)
+/* Return true if a body or a reply of `held` bytes may grow by `more`. A small one always may. */
+static bool may_buffer(const struct http *http, size_t held, size_t more)
 {
     uint64_t share = http->host.options->clients_max_bytes / BUFFERED_DIVISOR;
     uint64_t limit = share == 0 ? BUFFERED_MAX : MIN(share, (uint64_t)BUFFERED_MAX);
 
-    return http->buffered_bytes + size <= MAX(limit, (uint64_t)2 * REPLY_MAX);
+    return held + more <= MEMORY_MAX ||
+           http->buffered_bytes + more <= MAX(limit, (uint64_t)2 * REPLY_MAX);
+}
+
+/* Respond to a request whose reply of `size` bytes cannot be kept. Among the commands that handlers
+ * choose themselves, only reads have such replies. */
+static void drop_reply(struct exchange *exchange, size_t size)
+{
+    if (exchange->runs_any_command) {
+        exchange_fail(exchange, 413, "TOOLARGE",
+                      "the command has run, but its reply is too large or nested too deeply to "
+                      "show; use a Redis client");
+    } else if (size > REPLY_MAX) {
+        exchange_fail(exchange, 413, "TOOLARGE", "the value exceeds 8 MB; use a Redis client");
+    } else {
+        fail_busy(exchange);
+    }
 }
 
 static void on_session_output(struct request *request, struct bytes bytes)
 {
-    struct http *http = request->http;
     struct exchange *exchange = &request->exchange;
-    bool is_value = request->reply_bytes + bytes.size > MEMORY_MAX; /* Only reads return values. */
+    size_t size = request->reply_bytes + bytes.size;
 
     if (exchange->status != 0) {
         return;
     }
-    if (request->reply_bytes + bytes.size > REPLY_MAX) {
-        exchange_fail(exchange, 413, "TOOLARGE", "the value exceeds 8 MB; use a Redis client");
-    } else if (is_value && !may_buffer(http, bytes.size)) {
-        fail_busy(exchange);
+    if (size > REPLY_MAX || !may_buffer(request->http, request->reply_bytes, bytes.size) ||
+        !exchange_feed(exchange, bytes)) {
+        drop_reply(exchange, size);
     } else {
-        request->reply_bytes += bytes.size;
-        http->buffered_bytes += bytes.size;
-        if (!exchange_feed(exchange, bytes)) {
-            return;
-        }
+        set_reply_bytes(request, size);
     }
-    make_ready(request);
+    if (!exchange_lacks_replies(exchange)) {
+        make_ready(request);
+    }
 }
 
 static void on_session_closed(struct request *request)
 {
-    struct exchange *exchange = &request->exchange;
-
     (void)map_remove(&request->http->sessions, request->session);
     request->session = 0;
-    if (exchange->next != NULL && exchange->replies_count < exchange->commands_count) {
+    if (exchange_lacks_replies(&request->exchange)) {
         abandon(request, "the node closed the session before it replied");
     }
 }
@@ -233,9 +251,11 @@ static void resume(struct request *request)
 static enum MHD_Result respond(struct request *request)
 {
     const struct exchange *exchange = &request->exchange;
-    /* The exchange outlives the transmission of its response. */
+    struct bytes body = exchange->constant_response.size > 0 ? exchange->constant_response
+                                                             : buf_bytes(&exchange->response);
+    /* The exchange outlives the transmission of its response, which libmicrohttpd only reads. */
     struct MHD_Response *response = MHD_create_response_from_buffer(
-        exchange->response.size, exchange->response.data, MHD_RESPMEM_PERSISTENT);
+        body.size, (void *)(uintptr_t)body.data, MHD_RESPMEM_PERSISTENT);
 
     close_session(request);
     if (response == NULL) {
@@ -246,6 +266,8 @@ static enum MHD_Result respond(struct request *request)
     }
     (void)MHD_add_response_header(response, "Cache-Control", "no-store");
     (void)MHD_add_response_header(response, "X-Content-Type-Options", "nosniff");
+    /* Over plain HTTP, a browser does not tell that it loads an image for another site. */
+    (void)MHD_add_response_header(response, "Cross-Origin-Resource-Policy", "same-origin");
     for (unsigned i = 0; i < exchange->response_headers_count; i++) {
         (void)MHD_add_response_header(response, exchange->response_headers[i].name,
                                       exchange->response_headers[i].value);
@@ -313,7 +335,7 @@ static void on_body(struct request *request, struct bytes bytes)
         !check_body_size(exchange, exchange->body.size + bytes.size)) {
         return;
     }
-    if (!may_buffer(request->http, bytes.size)) {
+    if (!may_buffer(request->http, exchange->body.size, bytes.size)) {
         fail_busy(exchange);
         return;
     }
@@ -431,6 +453,20 @@ static void run_daemon(struct http *http)
     loop_again(http->loop);
 }
 
+/* JSON can make a response six times as large as its value. Only the last response that is built
+ * can therefore take the sum above the limit. */
+static void continue_exchange(struct request *request)
+{
+    struct exchange *exchange = &request->exchange;
+
+    if (!may_buffer(request->http, request->reply_bytes, 0)) {
+        drop_reply(exchange, request->reply_bytes);
+        return;
+    }
+    exchange_continue(exchange);
+    set_reply_bytes(request, MAX(request->reply_bytes, exchange->response.size));
+}
+
 void http_flush(struct http *http)
 {
     struct list batch; /* Replies that arrive during this call wait for the next commit. */
@@ -444,7 +480,7 @@ void http_flush(struct http *http)
         struct request *request = CONTAINER_OF(batch.next, struct request, link);
         list_remove(&request->link);
         if (request->exchange.next != NULL) {
-            exchange_continue(&request->exchange);
+            continue_exchange(request);
         }
         if (request->exchange.next != NULL) {
             send_commands(request);
@@ -458,12 +494,22 @@ void http_flush(struct http *http)
     }
 }
 
+/* libmicrohttpd does not watch a suspended connection. */
+static bool has_client_left(const struct request *request)
+{
+    struct pollfd socket = {.fd = request->connection->fd, .events = POLLRDHUP};
+
+    return poll(&socket, 1, 0) > 0;
+}
+
 void http_tick(struct http *http)
 {
     LIST_FOR_SAFE (item, after, &http->waiting) {
         struct request *request = CONTAINER_OF(item, struct request, link);
         if (request->deadline_ms <= uv_now(&http->loop->uv)) {
             abandon(request, "the command got no reply in time");
+        } else if (request->exchange.runs_any_command && has_client_left(request)) {
+            abandon(request, "the client has left"); /* BLPOP would take an element for nobody. */
         }
     }
     http->has_work = http->daemon != NULL;

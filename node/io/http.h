@@ -56,7 +56,8 @@ bool http_execute(struct http *http, const struct effect *effect);
 /* Continue the requests whose replies have arrived. Call after the open batch is committed, and not
  * while effects are executed. */
 void http_flush(struct http *http);
-/* Close idle connections, and end requests that have waited too long. Call about once a second. */
+/* Close idle connections, and end requests that have waited too long, or that may block for a
+ * client that has left. Call about once a second. */
 void http_tick(struct http *http);
 /* Close the listener and all connections. Call before loop_release(). */
 void http_close(struct http *http);

@@ -104,7 +104,9 @@ def permissions_apply(node):
         expect(403, node, method, path, b"changed", user="app:a:b")
     expect(403, node, "PUT", "app:1", b"changed", Origin="http://evil.example")
     expect(403, node, "PUT", "app:1", b"changed", Sec_Fetch_Site="cross-site")
-    check_equal(expect(200, node, "GET", "app:1?raw", Origin=f"http://127.0.0.1:{node.port + 2000}").data, b"v", "the value")
+    response = expect(200, node, "GET", "app:1?raw", Origin=f"http://127.0.0.1:{node.port + 2000}")
+    check_equal(response.data, b"v", "the value")
+    check_equal(response.headers["Cross-Origin-Resource-Policy"], "same-origin", "the policy for other sites that embed it")
 
 
 def waiting_requests_do_not_block_the_health_probe(node):
@@ -132,6 +134,27 @@ def wrong_passwords_do_not_keep_other_clients_out(node):
         expect(204, node, "PUT", "admitted", b"v")
 
 
+def repeated_headers_do_not_multiply_memory(node):
+    with socket.create_connection(("127.0.0.1", node.port + 2000), 60) as connection:
+        connection.sendall(b"GET /healthz HTTP/1.0\r\nA: " + b"a" * 4000 + b"\r\n" + b"A: a\r\n" * 50 + b"\r\n")
+        check(b" 431 " in connection.recv(100), "the request is refused")
+
+
+def an_unread_response_counts_with_its_escapes(node):
+    expect(204, node, "PUT", "zeros", bytes(3 << 20))  # It has 18 MB as JSON, and the limit is 16 MB.
+    with connect(node) as client:
+        check_equal(client.call("CONFIG", "SET", "maxmemory-clients", "256mb"), "OK", "CONFIG SET")
+
+    def is_refused():
+        with socket.create_connection(("127.0.0.1", node.port + 2000), 60) as slow:
+            slow.sendall(b"GET /v1/keys/zeros HTTP/1.0\r\nAuthorization: Basic " + base64.b64encode(b":hunter2") + b"\r\n\r\n")
+            is_held = b" 200 " in slow.recv(100)
+            expect(204, node, "PUT", "small", b"v")
+            return is_held and request(node, "GET", "zeros?raw").status == 503
+    wait_until(is_refused, "another large value is refused meanwhile")
+    wait_until(lambda: request(node, "GET", "zeros?raw").status == 200, "the memory is available again")
+
+
 def a_node_without_a_password_refuses_foreign_host_names(node):
     with connect(node) as client:
         check_equal(client.call("CONFIG", "SET", "requirepass", ""), "OK", "the password is removed")
@@ -143,7 +166,8 @@ def body():
     with Cluster(arguments().ringfort, 1, {"requirepass": PASSWORD, "request-timeout-ms": 30000}) as cluster:
         run_claims([keys_and_values_are_binary_safe, invalid_requests_change_nothing, conditions_hold_for_small_and_large_values,
                     concurrent_compare_and_set_loses_no_update, permissions_apply, waiting_requests_do_not_block_the_health_probe,
-                    wrong_passwords_do_not_keep_other_clients_out, a_node_without_a_password_refuses_foreign_host_names], cluster[0])
+                    wrong_passwords_do_not_keep_other_clients_out, repeated_headers_do_not_multiply_memory,
+                    an_unread_response_counts_with_its_escapes, a_node_without_a_password_refuses_foreign_host_names], cluster[0])
 
 
 main(body)

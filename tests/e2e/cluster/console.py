@@ -103,15 +103,36 @@ def spans_of(otlp):
     return [span for resource in otlp["resourceSpans"] for scope in resource["scopeSpans"] for span in scope["spans"]]
 
 
+def hex_of(*words):
+    return ",".join(word.encode().hex() for word in words)
+
+
 def a_command_is_traced_with_the_permissions_of_the_user(cluster):
     def trace(words, user=ADMIN, headers=None):
-        return request(cluster[0], "trace?db=1", user, "POST", headers, ",".join(word.encode().hex() for word in words))
+        return request(cluster[0], "trace?db=1", user, "POST", headers, hex_of(*words))
     result = json.loads(trace(["INCRBY", "traced", "7"]).data)
     check_equal((result["reply"], spans_of(result["trace"])[0]["name"]), ("7", "INCRBY"), "the reply and the root")
     check_equal(trace(["GET", "public"], VIEWER).status, 403, "a trace without permission")
     check_equal(trace(["GET", "k"], ADMIN, {"Sec-Fetch-Site": "cross-site"}).status, 403, "a trace from another site")
     for words in [], ["SHUTDOWN"], ["TRACE", "GET", "k"], ["GET"], ["MGET"] + ["k"] * 300:
         check_equal(trace(words).status, 400, words[:3])
+
+
+def a_traced_write_whose_reply_cannot_be_shown_says_that_it_ran(cluster):
+    for reply in "string.rep('x', 9000000)", "{" * 20 + "1" + "}" * 20:
+        response = request(cluster[0], "trace", ADMIN, "POST", None, hex_of("EVAL", f"redis.call('INCR', KEYS[1]) return {reply}", "1", "ran"))
+        check(b"the command has run" in response.data or b"resourceSpans" in response.data, response.data[:200])
+
+
+def a_traced_command_stops_blocking_when_the_browser_leaves(cluster):
+    def is_blocked():
+        return b"blocked_clients:1" in call(cluster[0], ("INFO", "clients"))[0]
+    connection = http.client.HTTPConnection("127.0.0.1", cluster[0].port + 2000, timeout=60)
+    connection.request("POST", "/console/api/trace", hex_of("BLPOP", "jobs", "0"),
+                       {"Authorization": "Basic " + base64.b64encode(ADMIN.encode()).decode()})
+    wait_until(is_blocked, "the command waits")
+    connection.close()
+    wait_until(lambda: not is_blocked(), "the command ends, and so cannot take a job", 60)
 
 
 def a_sampled_trace_reaches_the_file(cluster):
@@ -143,7 +164,8 @@ def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
         run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
                     only_the_time_of_a_transaction_is_approximate, a_command_is_traced_with_the_permissions_of_the_user,
-                    a_sampled_trace_reaches_the_file,
+                    a_traced_write_whose_reply_cannot_be_shown_says_that_it_ran,
+                    a_traced_command_stops_blocking_when_the_browser_leaves, a_sampled_trace_reaches_the_file,
                     the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
 
 
