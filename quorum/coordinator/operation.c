@@ -462,29 +462,18 @@ static void causal_amend(struct coordinator *coordinator, struct request *reques
 
 /* -- RF.EXPLAIN: reports what each replica holds of a key. */
 
-/* Reconstruct the record of a replica from its response, which is relative to `local`. */
+/* The query has listed no dots, so a response has all versions of its replica. */
 static struct replica_view describe_replica(const struct coordinator *coordinator,
                                             struct request *request, const struct object *local,
                                             unsigned replica)
 {
     const struct response *response = &request->round.responses[replica];
     bool self = replica == request->round.self;
-    uint32_t capacity = local->versions_count + response->versions_count, count = 0;
-    struct version *versions = ARENA_ARRAY(&request->arena, struct version, capacity + 1);
+    uint32_t count = self ? local->versions_count : response->versions_count;
+    struct version *versions = ARENA_ARRAY(&request->arena, struct version, count + 1);
 
-    for (uint32_t i = 0; i < local->versions_count; i++) {
-        bool reported = false;
-        if (self || (response->answered &&
-                     response_status(response, local->versions[i].dot, &reported) == DOT_HELD)) {
-            versions[count++] = local->versions[i];
-        }
-    }
-    for (uint32_t i = 0; i < response->versions_count && !self; i++) {
-        if (object_find(local, response->versions[i].dot) == NULL) {
-            versions[count++] = response->versions[i];
-        }
-    }
     for (uint32_t i = 0; i < count; i++) {
+        versions[i] = self ? local->versions[i] : response->versions[i];
         versions[i].payload = (struct bytes){NULL, 0};
         versions[i].payload_absent = true;
     }

@@ -124,6 +124,7 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
 void query_start(struct coordinator *coordinator, struct request *request,
                  const struct local_record *local)
 {
+    static const struct object NO_VERSIONS;
     struct round *round = &request->round;
     const struct object *object = local->object;
     struct round_query query = {
@@ -151,7 +152,8 @@ void query_start(struct coordinator *coordinator, struct request *request,
         query.preferred = tally_max(round->r, tally_of_count(round->r, 2));
     }
     request_move(coordinator, request, REQUEST_QUERYING);
-    if (!round_query(round, object, &query)) {
+    /* RF.EXPLAIN could not describe a listed version that this node replaces during the query. */
+    if (!round_query(round, request->op.kind == OP_EXPLAIN ? &NO_VERSIONS : object, &query)) {
         return;
     }
     if (request_is_single_phase(request)) {
