@@ -19,6 +19,7 @@ install(FILES systemd/sysusers.conf DESTINATION lib/sysusers.d RENAME ringfort.c
 install(FILES ${generated}/ringfort.1.gz ${generated}/ringfort-chaos.1.gz DESTINATION share/man/man1)
 install(FILES ${generated}/ringfort.bash DESTINATION share/bash-completion/completions RENAME ringfort)
 install(FILES ${generated}/ringfort.zsh DESTINATION share/zsh/vendor-completions RENAME _ringfort)
+install(FILES ${generated}/ringfort.conf DESTINATION share/ringfort)
 install(FILES prometheus/alerts.yml DESTINATION share/ringfort/prometheus)
 install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 
@@ -46,7 +47,8 @@ quorum reads and writes, transactions and online membership changes.
 
 This package contains the server, its administration commands, and
 ringfort-chaos, which tests a cluster under network partitions and crashes.")
-set(CPACK_SET_DESTDIR ON) # The configuration file is outside the prefix.
+set(CPACK_SET_DESTDIR ON) # The unit names the final prefix.
+set(CPACK_CUSTOM_INSTALL_VARIABLES IS_PACKAGE=ON) # For install.cmake.
 set(CPACK_INSTALL_PREFIX /usr)
 set(CPACK_STRIP_FILES ON)
 set(CPACK_INSTALL_DEFAULT_DIRECTORY_PERMISSIONS OWNER_READ OWNER_WRITE OWNER_EXECUTE GROUP_READ GROUP_EXECUTE
@@ -56,7 +58,7 @@ set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
 set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "python3, iproute2, nftables, redis-tools") # For ringfort-chaos, and redis-cli.
-set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA conffiles postinst prerm postrm)
+set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)
 set(CPACK_VERBATIM_VARIABLES ON)

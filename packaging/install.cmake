@@ -18,7 +18,9 @@ configure_file(${SOURCE}/systemd/ringfort.service.in ${unit} @ONLY)
 file(INSTALL ${unit} DESTINATION ${PREFIX}/lib/systemd/system RENAME ringfort.service TYPE FILE)
 file(REMOVE ${unit})
 
-if(EXISTS $ENV{DESTDIR}${SYSCONFDIR}/ringfort/ringfort.conf)
+if(IS_PACKAGE)
+  # debian/postinst creates the configuration file.
+elseif(EXISTS $ENV{DESTDIR}${SYSCONFDIR}/ringfort/ringfort.conf)
   message(STATUS "Keeping: $ENV{DESTDIR}${SYSCONFDIR}/ringfort/ringfort.conf")
 else()
   file(INSTALL ${BUILD}/packaging/generated/ringfort.conf DESTINATION ${SYSCONFDIR}/ringfort)

@@ -44,7 +44,8 @@ class Roots:
         return root
 
 
-def package_installs_serves_and_purges_in_a_bare_root(roots):
+def package_installs_serves_upgrades_and_purges_in_a_bare_root(roots):
+    """The newer package has another default configuration, and nobody can answer a question."""
     roots.bare.child(roots.directory / "minimal").run(f"""
         apt-get install -y --no-install-recommends /opt/ringfort.deb
         set -x
@@ -55,11 +56,25 @@ def package_installs_serves_and_purges_in_a_bare_root(roots):
         ringfort bench -h $address -p 16379 --connections 2 --requests 200 --quiet
         kill $!
         wait $!
+        cp /etc/ringfort/ringfort.conf /opt/edited.conf
+        dpkg-deb --raw-extract /opt/ringfort.deb /opt/newer
+        sed -i 's/^Version: .*/&.1/' /opt/newer/DEBIAN/control
+        find /opt/newer -path '*/ringfort/ringfort.conf' -exec sed -i '$a #new-option = 1' {{}} +
+        dpkg-deb -Znone --build /opt/newer /opt/newer.deb
+        apt-get install -y --no-install-recommends /opt/newer.deb
+        apt-get remove -y ringfort
         dpkg --install /opt/ringfort.deb
-        grep 16379 /etc/ringfort/ringfort.conf
-        apt-get purge -y ringfort
+        dpkg --purge ringfort
         test -d /var/lib/ringfort/store
-        test -z "$(find /etc /usr -name '*ringfort*')"
+        dpkg --install /opt/ringfort.deb
+        mv /var/lib/ringfort /srv/data
+        echo "data-dir = /srv/data" | tee -a /opt/edited.conf >>/etc/ringfort/ringfort.conf
+        dpkg --purge ringfort
+        cmp /etc/ringfort/ringfort.conf /opt/edited.conf
+        rm -r /srv/data
+        dpkg --install /opt/ringfort.deb
+        apt-get purge -y ringfort
+        test -z "$(find /etc /usr /var/lib -name '*ringfort*')"
         """)
 
 
@@ -138,7 +153,7 @@ def container_files_work(roots):
     run_claims(containers.CLAIMS, image, roots.directory)
 
 
-CLAIMS = [package_installs_serves_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
+CLAIMS = [package_installs_serves_upgrades_and_purges_in_a_bare_root, unit_manual_and_completion_pass_the_checks_of_their_tools,
           chaos_scripts_run_without_the_source_tree, deployment_guide_works_with_apt_and_systemd, container_files_work]
 
 
