@@ -28,4 +28,6 @@ members_of() { ringfort status -h "$1" | grep -o '^n[0-9]' | xargs; }
 
 gossip_is_received() { redis-cli -h "$1" --tls --cacert ca.crt info everything | grep '^gossip_received:[1-9]'; }
 
+certified_name_of() { openssl s_client -connect "$1:6379" </dev/null 2>&1 | sed -n 's/^subject=CN *= *//p'; }
+
 power_off() { kill -KILL "$(cat "$MACHINES/$1")"; }
