@@ -50,6 +50,13 @@ IMPURE = set("""accept accept4 bind clock clock_gettime clock_nanosleep close co
 # base.c prints a failed assertion before it aborts, and counts the heap memory of the process.
 ALLOWED_IN_BASE = {"fprintf", "fputs", "fwrite", "stderr", "mem_live"}
 
+# Macros that evaluate an argument twice or not at all, and what such an argument must not contain:
+# an assignment, or a call that by its name changes a state or reads a changing one.
+UNSAFE_MACRO = re.compile(r"\b(MIN|MAX|MAYBE|COVERAGE_MARK|LIST_FOR|LIST_FOR_SAFE|MAP_FOR) ?\(")
+SIDE_EFFECT = re.compile(r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
+                         r"\b(?:prng_\w+|reader_(?!left)\w+|uv_hrtime|"
+                         r"\w+_(?:add|alloc|new|next|pop|push|put|remove|set|take))(?=\()")
+
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
 FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)
 
@@ -190,6 +197,18 @@ def check_lines(source):
             yield number, "a mutant belongs in a .c file"
 
 
+def check_macro_arguments(source):
+    for macro in UNSAFE_MACRO.finditer(source.code):
+        end, depth = macro.end(), 1
+        while depth and end < len(source.code):
+            depth += {"(": 1, ")": -1}.get(source.code[end], 0)
+            end += 1
+        effect = SIDE_EFFECT.search(source.code, macro.end(), end)
+        if effect:
+            yield (source.line_at(effect.start()),
+                   f"`{effect[0]}` in an argument of {macro[1]}, which is not evaluated exactly once")
+
+
 def check_product(source, layers):
     if os.path.dirname(source.path) not in layers.below:
         yield 1, "the folder is not listed in cmake/layers.txt"
@@ -236,7 +255,7 @@ def violations(sources, symbols, layers):
     """Yield (path, line, message)."""
     graph = call_graph(symbols)
     for path, source in sources.items():
-        found = [*check_includes(source, layers), *check_lines(source)]
+        found = [*check_includes(source, layers), *check_lines(source), *check_macro_arguments(source)]
         if source.is_product:
             found += check_product(source, layers)
         if source.is_product and path.endswith(".c"):

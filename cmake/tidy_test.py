@@ -29,6 +29,7 @@ CLEAN = {
     **calls("node/io/loop", "rand"),
     "node/io/disk.h": '#include "storage/storage.h"\n#include <uv.h>\n',
     "node/io/log.h": '/* strcpy(a, b) */\nstatic const char text[] = "malloc(1)";\n',
+    "base/limits.h": "int f(void) { return MIN(a == b, c <= d ? reader_left(in) : -e) + n++; }\n",
     "storage/rocks_open.h": "#include <rocksdb/c.h>\n",
 }
 
@@ -52,6 +53,9 @@ CASES = [
     ({"ring/e.h": "void f(void) { malloc (1); }"}, "ring/e.h:1: malloc is allowed only in base/"),
     ({"tests/a.h": "enum { NEVER = UINT32_MAX };"}, "tests/a.h:1: an enumerator beyond int"),
     ({"ring/f.h": "bool f(void) { return MUTANT(low_timestamp); }"}, "ring/f.h:1: a mutant belongs in a .c file"),
+    ({"ring/i.h": "int f(void) { return MAX(g(a) /\n ++n, b); }"}, "ring/i.h:2: `++` in an argument of MAX"),
+    ({"ring/j.h": "void f(void) { MAYBE(a += 1); }"}, "ring/j.h:1: `+=` in an argument of MAYBE"),
+    ({"tests/c.h": "int f(void) { return MIN(prng_next(p), 1); }"}, "tests/c.h:1: `prng_next` in an argument of MIN"),
     ({"tests/b.h": f"/* {'x' * 95} */"}, "tests/b.h:1: 101 columns"),
     ({"ring/g.h": "/* TO" "DO: later */"}, "ring/g.h:1: a note to do something later"),
     ({"ring/h.h": "int f(void)\n{\n" + "    g();\n" * 71 + "}\n"}, "ring/h.h:2: a function of 71 lines"),

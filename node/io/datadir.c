@@ -61,7 +61,8 @@ static uint64_t compaction_space(const struct options *options)
     char path[PATH_SIZE];
 
     (void)snprintf(path, sizeof(path), "%s/store", options->data_dir);
-    return MIN(store_bytes(path, most), most) + options->disk_reserve_bytes / 4;
+    uint64_t stored = store_bytes(path, most);
+    return MIN(stored, most) + options->disk_reserve_bytes / 4;
 }
 
 /* Return how many compactions may run at once: one for every two cores, if disk-reserve has space

@@ -147,7 +147,8 @@ void loop_slice(struct loop *loop)
     loop->callbacks.on_slice(loop->callbacks.context);
     loop->is_slicing = false;
     slice_end(loop, began_ns);
-    loop->on_slice_ns = MIN(uv_hrtime() - now_ns, SLICES_MAX * SLICE_NS);
+    uint64_t took_ns = uv_hrtime() - now_ns;
+    loop->on_slice_ns = MIN(took_ns, SLICES_MAX * SLICE_NS);
 }
 
 struct deferred_event *loop_defer_event(struct loop *loop, enum event_type type, size_t value_max)
