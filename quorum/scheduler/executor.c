@@ -14,6 +14,8 @@ enum {
     LOAD_BYTES = 512, /* A load counts once more for so many bytes. */
     PROGRAMS_PER_RUN = 512,
     VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
+    /* The keys and values that an attempt loads on a guess. They must not fill the view. */
+    LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
     OUTPUT_KEEP_SIZE = 64 * 1024,
     ALLOWANCE_PER_KEY_NS = 1000000,
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
@@ -226,9 +228,10 @@ static void note_likely_key(const struct txn_executor *executor, struct txn_job 
 {
     const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
 
-    if (index >= executor->declared && entry->read) {
+    if (index >= executor->declared && entry->read && job->likely_keys.size < LIKELY_SIZE_MAX) {
         buf_put_varint(&job->likely_keys, entry->base.key.size);
         buf_put_bytes(&job->likely_keys, entry->base.key);
+        buf_put_varint(&job->likely_keys, entry->base.value.size);
     }
 }
 
@@ -543,12 +546,22 @@ static void commit(struct txn_executor *executor)
 
 /* -- The attempt. */
 
-static void prefetch_likely_keys(struct txn_executor *executor, struct txn_job *job)
+static void prefetch_likely_keys(struct txn_executor *executor)
 {
-    for (struct reader in = reader_of(buf_bytes(&job->likely_keys)); reader_left(&in) > 0;) {
-        txn_view_prefetch(executor->view, reader_bytes(&in, reader_varint(&in)));
+    uint64_t size = 0;
+
+    LIST_FOR (item, executor->jobs) {
+        struct buf *likely = &CONTAINER_OF(item, struct txn_job, link)->likely_keys;
+        for (struct reader in = reader_of(buf_bytes(likely)); reader_left(&in) > 0;) {
+            struct bytes key = reader_bytes(&in, reader_varint(&in));
+            uint64_t more = key.size + reader_varint(&in);
+            if (size + more <= LIKELY_SIZE_MAX && txn_view_find(executor->view, key) == NULL) {
+                size += more;
+                txn_view_prefetch(executor->view, key);
+            }
+        }
+        buf_release(likely);
     }
-    buf_release(&job->likely_keys);
 }
 
 void txn_executor_init(struct txn_executor *executor, struct env *env,
@@ -586,9 +599,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         }
     }
     executor->declared = txn_view_count(executor->view);
-    LIST_FOR (item, jobs) {
-        prefetch_likely_keys(executor, CONTAINER_OF(item, struct txn_job, link));
-    }
+    prefetch_likely_keys(executor);
     ASSERT(executor->loads_in_flight == 0); /* The budget is 0, so the reads are only queued. */
 }
 

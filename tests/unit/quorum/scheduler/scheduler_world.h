@@ -83,6 +83,8 @@ static struct {
     unsigned started, finished;
     unsigned executions, commits, commits_in_flight, reads, reads_in_flight, reads_in_flight_max;
     unsigned wide_keys, commit_ms; /* WIDE_KEYS and COMMIT_MS unless a test changes them. */
+    size_t key_padding;            /* The zero bytes that follow the letter of a key. */
+    struct bytes letter_keys[256];
     bool slow_reads, loses_results;
     enum outcome failure; /* Of every commit that touches `failing_key`. */
     char failing_key;
@@ -91,7 +93,14 @@ static struct {
 
 static inline struct bytes letter_key(char letter)
 {
-    return key_encode(&world.arena, 0, (struct bytes){(const uint8_t *)&letter, 1});
+    struct bytes *key = &world.letter_keys[(uint8_t)letter];
+
+    if (key->size == 0) {
+        uint8_t *name = arena_alloc_zero(&world.arena, 1 + world.key_padding);
+        name[0] = (uint8_t)letter;
+        *key = key_encode(&world.arena, 0, (struct bytes){name, 1 + world.key_padding});
+    }
+    return *key;
 }
 
 static inline struct cell *cell_of(struct bytes key)

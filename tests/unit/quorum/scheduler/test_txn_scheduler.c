@@ -169,6 +169,22 @@ TEST(a_retry_loads_the_undeclared_keys_in_parallel)
     }
 }
 
+TEST(the_keys_that_a_retry_loads_in_advance_do_not_exceed_its_limits)
+{
+    world_init(3);
+    world.key_padding = KEY_USER_MAX - 1;
+    world.nodes[0].config.txn_bytes_max = 3 * KEY_USER_MAX;
+    world.commit_ms = 50;
+    start(0, "i\xff");
+    for (unsigned letter = 1; letter < 200; letter++) {
+        const char *program = arena_printf(&world.arena, "i\xff%c", letter);
+        start_request(0, (struct txn_request){.program = bytes_of(program)});
+    }
+    assert_all_done();
+    ck_assert_uint_eq(stored('\xff'), 200);
+    world_release();
+}
+
 TEST(a_stream_keeps_its_order_while_its_route_changes)
 {
     const struct outcome_of_request *results[200];
@@ -598,6 +614,7 @@ UNIT_MAIN(large_jobs_wait_for_memory_for_as_long_as_others_finish,
           a_stamp_is_never_read_from_an_uncommitted_write, a_hot_key_converges_on_one_node,
           transfers_among_hot_keys_share_batches, a_hot_key_that_nobody_declares_is_batched_too,
           a_retry_loads_the_undeclared_keys_in_parallel,
+          the_keys_that_a_retry_loads_in_advance_do_not_exceed_its_limits,
           a_stream_keeps_its_order_while_its_route_changes,
           a_transaction_commits_beside_a_stream_of_plain_writes,
           a_write_is_not_repeated_after_a_long_pause,
