@@ -17,6 +17,12 @@
 enum { WAITED_KEY_SIZE = 512 }; /* The queue entry and the subscription of a blocked client. */
 enum { WAITED_COPIES = 7 };     /* The measured copies of a blocked client's keys. */
 
+/* A guess that a command adds up to `count` elements to the declared key with this index. */
+struct push {
+    uint32_t key_index, count;
+    bool is_by_script;
+};
+
 struct transact {
     struct call *call;
     struct arena arena; /* The keys and the token. */
@@ -28,10 +34,11 @@ struct transact {
     struct bytes token;
     uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
     uint64_t stream;
-    uint64_t batch; /* Of the last result. */
+    uint64_t batch;    /* Of the last result. */
+    struct buf pushes; /* An array of struct push; empty unless this node has waiters. */
+    uint64_t scripts;  /* A hash of the scripts in `pushes`, or 0. */
     uint32_t commands_count;
-    uint32_t elements_count; /* A guess of the most elements that a command adds to a key. */
-    uint32_t checked_count;  /* The keys that have been checked for weak writes of the session. */
+    uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
     bool writes, has_script;
     bool has_scan;      /* A command needs a nested call, and therefore this node. */
     bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
@@ -61,6 +68,7 @@ static void free_state(struct call *call)
     splices_release(&transact->splices);
     buf_release(&transact->keys);
     buf_release(&transact->results);
+    buf_release(&transact->pushes);
 }
 
 static void add_key(struct transact *transact, uint8_t database, struct bytes name)
@@ -99,6 +107,7 @@ static struct transact *create(const struct invocation *in, struct bytes watches
     buf_init(&transact->program, CLIENTS_BUF_SIZE_MAX);
     buf_init(&transact->keys, CLIENTS_BUF_SIZE_MAX);
     buf_init(&transact->results, CLIENTS_BUF_SIZE_MAX);
+    buf_init(&transact->pushes, CLIENTS_BUF_SIZE_MAX);
     transact->is_restricted = !session->user->unrestricted;
     if (in->consistency.token.size > 0) {
         transact->token = arena_copy_bytes(&transact->arena, in->consistency.token);
@@ -129,6 +138,29 @@ struct transact *transact_new(const struct invocation *in, struct bytes watches)
     return create(in, watches, ATTEMPT_NONE);
 }
 
+/* Guess to which of its `count` keys, the next to be declared, a write adds elements. */
+static void guess_pushes(struct transact *transact, const struct invocation *in, uint32_t count)
+{
+    const struct command *command = in->command;
+    bool is_script = (command->traits & COMMAND_SCRIPT) != 0;
+
+    if (is_script) {
+        transact->scripts = hash_seeded(in->argv[1], transact->scripts);
+    } else if (!command_has_word(command->flags, BYTES_LITERAL("denyoom"))) {
+        return;
+    }
+    for (uint32_t i = 0; i < count; i++) {
+        const char *flags = i > 0 && command->other_key_flags != NULL ? command->other_key_flags
+                                                                      : command->key_flags;
+        if (is_script || (!command_has_word(flags, BYTES_LITERAL("RO")) &&
+                          !command_has_word(flags, BYTES_LITERAL("delete")))) {
+            const struct push push = {keys_count(transact) + i,
+                                      is_script ? 1 : MAX(in->argc - 1 - count, 1U), is_script};
+            buf_put(&transact->pushes, &push, sizeof(push));
+        }
+    }
+}
+
 void transact_add(struct transact *transact, const struct invocation *in, uint8_t database)
 {
     unsigned traits = in->command->traits;
@@ -143,9 +175,9 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
     }
     transact->commands_count++;
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
-    if ((traits & COMMAND_WRITE) != 0 && (traits & COMMAND_DELETE) == 0) {
-        uint32_t added = (traits & COMMAND_SCRIPT) != 0 ? 1 : MAX(in->argc - 1 - count, 1U);
-        transact->elements_count = MAX(transact->elements_count, added);
+    if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE &&
+        (traits & COMMAND_WRITE) != 0) {
+        guess_pushes(transact, in, count);
     }
     transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
     transact->has_scan =
@@ -267,7 +299,7 @@ static void on_result(struct call *call, const void *answer)
         result->replayed ? output.body : result_publish(call, output.body, &transact->results);
     transact->batch = result->batch;
     if (!is_retry) {
-        wait_queues_on_write(call, results, result->batch);
+        wait_queues_on_write(call, results, result->batch, transact->scripts);
     }
     transact->on_end(call, &results);
 }
@@ -296,17 +328,18 @@ static void submit(struct transact *transact)
 
     program_set_fingerprint(&transact->program, transact->fingerprint);
     struct txn_request request = request_of(transact);
-    request.reports_batch = transact->header.reports_writes && transact->elements_count > 0 &&
-                            transact->header.attempt == ATTEMPT_NONE;
+    request.reports_batch = transact->pushes.size > 0;
     operation_transact(call, &request, on_result);
 }
 
 void transact_on_batch(const struct call *call)
 {
     const struct transact *transact = call->state;
+    const struct push *pushes = (const void *)transact->pushes.data;
 
-    for (uint32_t i = 0; i < keys_count(transact); i++) {
-        wait_queues_expect_write(call->clients, keys_of(transact)[i], transact->elements_count);
+    for (size_t i = 0; i < transact->pushes.size / sizeof(*pushes); i++) {
+        wait_queues_expect_write(call->clients, keys_of(transact)[pushes[i].key_index],
+                                 pushes[i].count, pushes[i].is_by_script ? transact->scripts : 0);
     }
 }
 

@@ -18,6 +18,7 @@ enum {
     PART_KEYS = 256,                  /* Keys that are subscribed to, or tried, together. */
     PARTS_MAX = 64,                   /* A waiter with more changed keys tries larger parts. */
     PART_WAIT_NS = 200 * 1000 * 1000, /* The next part is subscribed to after this time at most. */
+    GUESSES_COUNT = 256,
 };
 
 struct wait_queues {
@@ -35,6 +36,9 @@ struct wait_queues {
     uint32_t part_left;
     uint64_t part_until_ns;
     struct timer part_timer;
+
+    /* Hashes of a script and a key that it was expected to write, and has not written since. */
+    uint64_t open_guesses[GUESSES_COUNT];
 };
 
 /* Changes are numbered from 1. A waiter is up to date once an attempt that began after the latest
@@ -401,8 +405,23 @@ static void count_write(struct clients *clients, struct bytes key, uint64_t batc
     }
 }
 
+/* Record whether `scripts` have yet to write `key`, and return the previous state. */
+static bool set_guess(struct clients *clients, struct bytes key, uint64_t scripts, bool is_open)
+{
+    if (scripts == 0) {
+        return false;
+    }
+    uint64_t hash = hash_seeded(key, scripts);
+    uint64_t *guess = &clients->wait_queues->open_guesses[hash % GUESSES_COUNT];
+    bool was_open = *guess == hash;
+    if (is_open != was_open) {
+        *guess = is_open ? hash : 0;
+    }
+    return was_open;
+}
+
 static void count_writes(struct clients *clients, struct bytes results, uint64_t batch,
-                         struct delay *delay)
+                         uint64_t scripts, struct delay *delay)
 {
     struct reader in = reader_of(results);
     struct program_result result;
@@ -412,6 +431,7 @@ static void count_writes(struct clients *clients, struct bytes results, uint64_t
         for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
             if (effect.kind == EFFECT_WRITTEN) {
                 count_write(clients, effect.first, batch, delay);
+                (void)set_guess(clients, effect.first, scripts, false /* is_open */);
             }
         }
     }
@@ -424,10 +444,15 @@ void wait_queues_on_change(struct clients *clients, struct bytes key)
 
 /* Readers that take nothing would gain no fsync, and all of them would have to be tried. An attempt
  * that is likely to be refused would hold up the write. */
-void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count)
+void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count,
+                              uint64_t scripts)
 {
-    for (struct wait_queue *queue = first_of(clients, key); queue != NULL;
-         queue = match(queue->next, key)) {
+    struct wait_queue *queue = first_of(clients, key);
+
+    if (queue == NULL || set_guess(clients, key, scripts, true /* is_open */)) {
+        return;
+    }
+    for (; queue != NULL; queue = match(queue->next, key)) {
         if (queue->attempts_count == 0 && !queue->is_independent && !queue->was_refused) {
             /* The last attempt shows that nothing is left. */
             queue->window = MAX(queue->window, MIN(elements_count, WINDOW_MAX - 1U) + 1);
@@ -436,7 +461,8 @@ void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_
     }
 }
 
-void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch)
+void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch,
+                          uint64_t scripts)
 {
     struct clients *clients = call->clients;
 
@@ -444,7 +470,7 @@ void wait_queues_on_write(const struct call *call, struct bytes results, uint64_
         return;
     }
     if (call->session == NULL) {
-        count_writes(clients, results, batch, NULL);
+        count_writes(clients, results, batch, scripts, NULL);
         return;
     }
     struct delay *delay = mem_alloc(sizeof(*delay));
@@ -454,7 +480,7 @@ void wait_queues_on_write(const struct call *call, struct bytes results, uint64_
         .since_ns = clients->now.ns,
         .timeout = {.fire = on_delay_timeout, .context = delay},
     };
-    count_writes(clients, results, batch, delay);
+    count_writes(clients, results, batch, scripts, delay);
     if (delay->holds_count == 0) {
         mem_free(delay);
         return;
@@ -469,7 +495,7 @@ void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *
 {
     const struct delay_hold *cause = oldest_hold(waiter->attempting);
 
-    count_writes(clients, results, batch, cause != NULL ? cause->delay : NULL);
+    count_writes(clients, results, batch, 0 /* scripts */, cause != NULL ? cause->delay : NULL);
 }
 
 /* ---- Rounds of attempts ---- */

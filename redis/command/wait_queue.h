@@ -68,12 +68,15 @@ void wait_queues_end_attempt(struct clients *clients, struct waiter *waiter,
 /* Record that the encoded key `key` may have changed. */
 void wait_queues_on_change(struct clients *clients, struct bytes key);
 /* Record that a transaction of this node has joined a batch, and may add up to `elements_count`
- * elements to the encoded key `key`. A wrong guess costs only time. */
-void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count);
+ * elements to the encoded key `key`. A wrong guess costs only time. If `scripts` is not 0, it
+ * identifies the transaction's scripts, and the guess is ignored if it was wrong the last time. */
+void wait_queues_expect_write(struct clients *clients, struct bytes key, uint32_t elements_count,
+                              uint64_t scripts);
 /* Record the changes that the validated `results` of `call` report. If they concern waiters, raise
  * the session's delays_count until those have had their attempts, or for a quarter of
- * request-timeout-ms. */
-void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch);
+ * request-timeout-ms. `scripts` is as for wait_queues_expect_write. */
+void wait_queues_on_write(const struct call *call, struct bytes results, uint64_t batch,
+                          uint64_t scripts);
 /* Record the changes that a waiter's attempt in flight has made, as BLMOVE does. The session that
  * has caused the attempt then waits for the waiters of those keys too. */
 void wait_queues_on_attempt_write(struct clients *clients, const struct waiter *waiter,

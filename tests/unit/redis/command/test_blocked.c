@@ -150,7 +150,11 @@ TEST(the_attempts_that_a_push_can_serve_start_right_behind_it)
     } CASES[] = {{"RPUSH k a\r\n", 2},
                  {"RPUSH k a b c\r\n", 4},
                  {"MULTI\r\nINCR n\r\nLPUSH k a\r\nEXEC\r\n", 2},
+                 {"MULTI\r\nRPUSH j x y z\r\nLPUSH k a\r\nEXEC\r\n", 2},
                  {"RPUSH j a\r\n", 0},
+                 {"EXPIRE k 10\r\n", 0},
+                 {"RPOPLPUSH k j\r\n", 0},
+                 {"MULTI\r\nLLEN k\r\nLPUSH j a\r\nEXEC\r\n", 0},
                  {"LPOP k\r\n", 0}};
 
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
@@ -166,6 +170,32 @@ TEST(the_attempts_that_a_push_can_serve_start_right_behind_it)
         ck_assert_str_eq(fake_read(fake, 2), CASES[i].attempts_count > 0 ? POPPED("a") : "");
         fake_free(fake);
     }
+}
+
+TEST(no_attempt_starts_behind_a_script_that_did_not_push_the_last_time)
+{
+    static const char SCRIPT[] = "ARGV[1]=='a'and(redis.call('rpush',KEYS[1],'a'))";
+    static const struct {
+        const char *argument;
+        unsigned attempts_count;
+    } STEPS[] = {{"no", 2}, {"no", 0}, {"a", 0}, {"a", 2}, {"a", 2}};
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    for (uint64_t client = 2; client < 10; client++) {
+        block(fake, client, "BLPOP k 0");
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(STEPS); i++) {
+        fake->later = true;
+        fake_send(
+            fake, 1,
+            arena_printf(&fake->kept, "EVAL \"return %s\" 1 k %s\r\n", SCRIPT, STEPS[i].argument));
+        ck_assert_uint_eq(fake->pending_count, 1 + STEPS[i].attempts_count);
+        fake_answer(fake, 0);
+        fake_answer_all(fake);
+    }
+    ck_assert_str_eq(fake_read(fake, 4), POPPED("a"));
+    ck_assert_str_eq(fake_read(fake, 5), "");
+    fake_free(fake);
 }
 
 TEST(an_empty_attempt_covers_only_the_changes_of_its_own_batch)
@@ -552,6 +582,7 @@ UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
           a_burst_is_served_in_order_and_in_growing_rounds,
           a_change_during_an_attempt_causes_another_attempt,
           the_attempts_that_a_push_can_serve_start_right_behind_it,
+          no_attempt_starts_behind_a_script_that_did_not_push_the_last_time,
           an_empty_attempt_covers_only_the_changes_of_its_own_batch,
           a_push_does_not_share_its_batch_with_an_attempt_that_was_refused,
           a_push_is_answered_at_once_and_the_next_request_follows_a_chain_of_waiters,
