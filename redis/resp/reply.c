@@ -88,10 +88,9 @@ static void count_error(struct reply_errors *errors, struct bytes text)
 
 void reply_error_bytes(struct reply *reply, struct bytes text)
 {
-    ASSERT(text.size > 0);
-    while (text.data[text.size - 1] == '\r' || text.data[text.size - 1] == '\n') {
+    while (text.size > 0 &&
+           (text.data[text.size - 1] == '\r' || text.data[text.size - 1] == '\n')) {
         text.size--; /* Redis drops line breaks at the end of a quoted argument. */
-        ASSERT(text.size > 0);
     }
     buf_put(reply->buf, "-", 1);
     uint8_t *to = buf_reserve(reply->buf, text.size);

@@ -1,4 +1,5 @@
 /* tests/unit/redis/command/test_transact.c - which commands are transactions, and their results. */
+#include "redis/types/program.h"
 #include "tests/lib/fakes/clients_fake.h"
 #include "tests/lib/unit.h"
 
@@ -105,6 +106,20 @@ TEST(a_malformed_output_is_uncertain)
 }
 END_TEST
 
+TEST(an_abort_without_a_text_is_an_empty_error)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const uint8_t output[] = {[8] = PROGRAM_ABORTED, '\n'};
+
+    fake->later = true;
+    fake_send(fake, 1, "INCR a\r\n");
+    callback_run(&fake->pending[0].waiter,
+                 &(struct txn_result){.output = {output, sizeof(output)}});
+    ck_assert_str_eq(fake_read(fake, 1), "-\r\n");
+    fake_free(fake);
+}
+END_TEST
+
 TEST(pipelined_transactions_on_one_key_start_together_and_keep_their_order)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -176,6 +191,7 @@ END_TEST
 UNIT_MAIN(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
           a_database_whose_quorums_miss_those_of_transactions_has_none,
           each_outcome_has_an_error_that_names_its_cause, a_malformed_output_is_uncertain,
+          an_abort_without_a_text_is_an_empty_error,
           pipelined_transactions_on_one_key_start_together_and_keep_their_order,
           a_token_repeats_the_reply_but_not_the_side_effects,
           a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it,
