@@ -7,6 +7,8 @@
 #include "cli/bulk/loader.h"
 #include "cli/import/replication/sync.h"
 #include "config/parse.h"
+#include "redis/rdb/object.h"
+#include "redis/rdb/payload.h"
 #include "redis/rdb/scalar.h"
 
 #include <hiredis/hiredis.h>
@@ -148,6 +150,19 @@ static void request(struct redis_client *client, struct replicated_key key)
     }
 }
 
+/* Valkey 9.1 can hold a hash without fields, as the COPY of one whose fields have all expired. No
+ * RESTORE accepts it, and the key counts as absent, as it does in a snapshot. */
+static bool is_empty_hash(const redisReply *dump)
+{
+    struct reader in;
+    enum value_type type;
+
+    return dump->len <= RDB_OVERHEAD_MAX &&
+           rdb_payload_open((struct bytes){(const uint8_t *)dump->str, dump->len}, &in) &&
+           rdb_object_type(reader_u8(&in), &type) && type == VALUE_HASH && reader_u8(&in) == 0 &&
+           reader_done(&in);
+}
+
 /* Store the reply of EXEC in `entry`. Return false if it is not from the expected history. */
 static bool store(struct recopy *recopy, struct entry *entry, const redisReply *exec,
                   const char *id)
@@ -167,7 +182,7 @@ static bool store(struct recopy *recopy, struct entry *entry, const redisReply *
         remove_entry(recopy, entry, "the source refused DUMP");
         return true;
     }
-    if (dump->type == REDIS_REPLY_STRING) {
+    if (dump->type == REDIS_REPLY_STRING && !is_empty_hash(dump)) {
         entry->payload =
             (struct bytes){memcpy(mem_alloc(dump->len), dump->str, dump->len), dump->len};
         entry->expiry_ms = ttl_ms < 0 ? 0 : progress_unix_ms() + ttl_ms;

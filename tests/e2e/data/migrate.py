@@ -294,25 +294,41 @@ def a_stream_that_cannot_be_followed_stops_the_import(world):
         check(text in read_text(world.log) and "Sanitizer" not in read_text(world.log), read_text(world.log))
 
 
-def acknowledged_by_import(world, snapshot, commands):
-    """Act as a source that sends `snapshot` and `commands`. Return the import's exit status, and whether it has
-    acknowledged any part of the commands."""
+def answer_dump(listener, payload, offset):
+    """Accept the import's second connection, and answer its request for the copy of one key."""
+    with listener.accept()[0] as link:
+        reader = Reader()
+        reader.file = link.makefile("rb")
+        while reader.read()[0] != b"EXEC":
+            link.sendall(b"+OK\r\n")
+        info = b"# Replication\r\nmaster_replid:%s\r\nmaster_repl_offset:%d\r\n" % (b"a" * 40, offset)
+        link.sendall(b"*3\r\n$%d\r\n%s\r\n$%d\r\n%s\r\n:-1\r\n" % (len(info), info, len(payload), payload))
+
+
+def acknowledged_by_import(world, snapshot, commands, dump=None, hangs_up=False):
+    """Act as a source that sends `snapshot` and `commands`, and answers one DUMP with `dump` if that is given. Return the
+    import's exit status, and whether it has acknowledged any part of the commands. An import that still needs a copy
+    ends only with its link, so the source then `hangs_up`."""
     with socket.create_server(("127.0.0.1", 0)) as listener:
         open(world.log, "wb").close()
         process = spawn(world.command("--follow", f"redis://127.0.0.1:{listener.getsockname()[1]}"), world.log)
         listener.settimeout(60)
         link = listener.accept()[0]
-    with link, world.cluster[1].connect(60) as client:
         reader = Reader()
         reader.file = link.makefile("rb")
         while reader.read()[0] != b"PSYNC":
             link.sendall(b"+OK\r\n")
-        link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(snapshot), snapshot)
-                     + b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)]))
+        stream = b"".join(encode(*command) for command in [*commands, ("SET", "last", 1)])
+        link.sendall(b"+FULLRESYNC %s 0\r\n$%d\r\n%s" % (b"a" * 40, len(snapshot), snapshot) + stream)
+        if dump is not None:
+            answer_dump(listener, dump, len(stream))
+    with link, world.cluster[1].connect(60) as client:
         wait_until(lambda: client.call("DEL", "last") == 1, lambda: f"the stream is applied: {read_text(world.log)}")
         link.sendall(encode("SET", "last", 2))  # The import sends its acknowledgement before it applies this.
         wait_until(lambda: client.call("DEL", "last") == 1, "the import goes on")
         process.send_signal(signal.SIGINT)
+        if hangs_up:
+            link.shutdown(socket.SHUT_WR)
         status = process.wait(120)
         return status, any(word.isdigit() and int(word) > 0 for word in reader.file.read().split())
 
@@ -357,8 +373,18 @@ def a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged(world):
     snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000, b"new", 7, FAR_MS])))
     for field, result in (("new", (0, True)), ("old", (1, False))):
         world.clear()
-        check_equal(acknowledged_by_import(world, snapshot, [("HINCRBY", "h", field, 1)]), result, f"HINCRBY of {field}")
+        found = acknowledged_by_import(world, snapshot, [("HINCRBY", "h", field, 1)], hangs_up=field == "old")
+        check_equal(found, result, f"HINCRBY of {field}")
     world.wait_for("HINCRBY: the TTL may have ended")
+
+
+def a_hash_that_the_source_has_left_without_fields_is_absent(world):
+    """The COPY of Valkey 9.1 leaves out expired fields, and can thus create a hash that no RESTORE accepts."""
+    snapshot = rdb.file(rdb.keyed(b"h", b"\x19" + bytes(8) + rdb.listpack([b"old", 7, 1000])))
+    world.clear()
+    status, _ = acknowledged_by_import(world, snapshot, [("HINCRBY", "h", "old", 1)], rdb.seal(b"\x04\x00"))
+    check_equal(status, 0, f"the import: {read_text(world.log)}")
+    check_equal(contents(world.cluster[1].port), {}, "the keys")
 
 
 def an_export_keeps_field_ttls_in_either_format(world):
@@ -426,6 +452,7 @@ def body():
                         the_stream_is_applied_once_across_faults, a_stream_that_cannot_be_followed_stops_the_import,
                         the_snapshots_and_streams_of_newer_servers_are_imported, hashes_with_templates_are_imported,
                         a_command_on_a_field_that_has_expired_meanwhile_is_not_acknowledged,
+                        a_hash_that_the_source_has_left_without_fields_is_absent,
                         an_export_keeps_field_ttls_in_either_format,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
                        + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
