@@ -29,6 +29,13 @@ static bool is_txn_key(struct bytes key)
     return key_decode(key, &parts) == OK && (parts.tag == KEY_TAG_STRING || key_is_page(key));
 }
 
+/* No actor issues this many dots. If a faulty peer named the receiver's own actor with such a
+ * counter, the receiver would run out of counters. */
+static bool counter_leaves_room(uint64_t counter)
+{
+    return counter <= DOT_COUNTER_MAX - (1ULL << 48);
+}
+
 static bool payload_is_valid(const struct version *version)
 {
     struct intent intent;
@@ -133,6 +140,9 @@ static bool decode_dotset(struct bytes bytes, struct arena *arena, void *value)
 
     dotset_init(&owned);
     bool is_valid = dotset_decode(&owned, &in, DOTSET_INTERVALS_MAX) == OK && reader_done(&in);
+    for (uint32_t i = 0; i < owned.count; i++) {
+        is_valid = is_valid && counter_leaves_room(owned.intervals[i].last);
+    }
     *set = owned;
     copy_dotset(set, arena);
     dotset_release(&owned);

@@ -32,7 +32,7 @@
 /* -- The parts of messages. */
 
 /* The identity of a write. */
-FIELDS_OF(dot, true,
+FIELDS_OF(dot, counter_leaves_room(it->counter),
     FIELD_NUMBER(1, uint64_t, actor)
     FIELD_NUMBER(2, uint64_t, counter, .min = 1, .max = DOT_COUNTER_MAX))
 

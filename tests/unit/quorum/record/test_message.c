@@ -76,7 +76,14 @@ TEST(a_key_must_match_its_slot_and_hash)
 
 TEST(the_counter_of_a_dot_is_in_range)
 {
-    ck_assert(ACCEPTS(READ, .read = {&(struct dot){0, DOT_COUNTER_MAX}, 1}));
+    struct dotset_interval interval = {5, 1, INT64_MAX};
+    const struct message_vector vector = {.vector = {&interval, 1, 1}};
+
+    ck_assert(ACCEPTS(PULL, .pull = {&vector}));
+    interval.last = DOT_COUNTER_MAX - 3;
+    ck_assert(!ACCEPTS(PULL, .pull = {&vector}));
+    ck_assert(ACCEPTS(READ, .read = {&(struct dot){0, INT64_MAX}, 1}));
+    ck_assert(!ACCEPTS(READ, .read = {&(struct dot){5, DOT_COUNTER_MAX - 3}, 1}));
     ck_assert(!ACCEPTS(READ, .read = {&(struct dot){5, 0}, 1}));
     ck_assert(!ACCEPTS(READ, .read = {&(struct dot){0, 0}, 1}));
     ck_assert(!ACCEPTS(READ, .read = {&(struct dot){5, UINT64_MAX}, 1}));
