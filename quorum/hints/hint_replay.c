@@ -253,6 +253,10 @@ static void window_send(struct hints *hints, struct hint_target *target,
         uint64_t size = entries[i].key.size + entries[i].value.size;
         struct hint hint;
         enum err err = hint_decode(entries[i].key, entries[i].value, &env->step, &hint);
+        if (entries[i].key.size != HINT_KEY_SIZE) { /* It is no hint, and was not counted. */
+            group_commit_put(hints->commit, QUORUM_FAMILY_HINT, entries[i].key, NULL);
+            continue;
+        }
         if (err != OK) {
             env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                     err_text(err));

@@ -257,12 +257,12 @@ void hint_drop(struct hints *hints, uint16_t index, uint64_t sequence, uint64_t 
     struct hint_target *target = &hints->targets[index];
     uint8_t key[HINT_KEY_SIZE];
 
-    ASSERT(target->count > 0);
-    ASSERT(target->bytes >= size);
     ASSERT(hints->count >= target->count);
-    target->count--;
+    /* A scan can return a record that differs from the one that was counted. */
+    size = target->count > 1 ? MIN(size, target->bytes) : target->bytes;
+    hints->count -= target->count > 0;
+    target->count -= target->count > 0;
     target->bytes -= size;
-    hints->count--;
     hints->bytes -= size;
     hints->full = false;
     env->stats.hints_delivered += end == HINT_DELIVERED;

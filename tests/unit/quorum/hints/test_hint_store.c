@@ -1,7 +1,9 @@
 /* tests/unit/quorum/hints/test_hint_store.c - the stored form of a hint. */
 #include "quorum/hints/hint_store.h"
 
+#include "quorum/env/env.h"
 #include "quorum/record/timestamp.h"
+#include "quorum/vnode/group_commit.h"
 #include "tests/lib/fakes/wire_fake.h"
 #include "tests/lib/unit.h"
 
@@ -107,4 +109,33 @@ TEST(a_corrupt_hint_is_refused)
 }
 END_TEST
 
-UNIT_MAIN(a_hint_survives_encoding, a_corrupt_hint_is_refused)
+static void count_delete(void *context, int family, struct bytes key, const struct bytes *value)
+{
+    (void)family, (void)key;
+    *(unsigned *)context += value == NULL;
+}
+
+TEST(a_corrupt_hint_may_have_another_size_than_was_counted)
+{
+    unsigned deletes = 0;
+    struct env env = {.options.io = {.context = &deletes, .put = count_delete}};
+    struct group_commit commit = {.env = &env};
+    struct hint_target target;
+    struct hints hints = {.env = &env, .commit = &commit, .targets = &target};
+
+    for (uint64_t size = 10; size <= 1000; size *= 100) {
+        target = (struct hint_target){.count = 2, .bytes = 200};
+        hints.count = 2;
+        hints.bytes = 200;
+        for (uint64_t sequence = 1; sequence <= 3; sequence++) { /* The last was never counted. */
+            hint_drop(&hints, 0, sequence, size, HINT_CORRUPT);
+        }
+        ck_assert_uint_eq(hints.count, 0);
+        ck_assert_uint_eq(hints.bytes, 0);
+    }
+    ck_assert_uint_eq(deletes, 6);
+}
+END_TEST
+
+UNIT_MAIN(a_hint_survives_encoding, a_corrupt_hint_is_refused,
+          a_corrupt_hint_may_have_another_size_than_was_counted)
