@@ -165,6 +165,13 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
     uint64_t sync_ns = cluster.hosts[0].sync_ns;
     cluster.hosts[0].sync_ns = 10 * sync_ns;
     join_last(&cluster);
+    /* The source checks the slot before it sends any of it. That is throttled too, and goes on when
+     * the request times out and is repeated. */
+    for (unsigned s = 0; stats_of(&cluster, JOINER).sync_keys == 0; s++) {
+        ck_assert_uint_le(s, KEYS / MIN_RATE + 3);
+        write_for(&cluster, 1);
+    }
+    uint64_t retried = stats_of(&cluster, JOINER).transfer_batches_retried;
     write_for(&cluster, SLOW_S);
     struct quorum_stats stats = stats_of(&cluster, JOINER);
     ck_assert_uint_gt(stats.background_slowdowns, 0);
@@ -175,7 +182,7 @@ TEST(a_join_yields_to_the_clients_of_another_node_and_still_ends)
     write_for(&cluster, 3);
     stats = stats_of(&cluster, JOINER);
     ck_assert(!is_moving(&cluster));
-    ck_assert_uint_eq(stats.transfer_batches_retried, 0);
+    ck_assert_uint_eq(stats.transfer_batches_retried, retried);
     ck_assert_uint_ge(stats.sync_keys, KEYS);
     ck_assert_uint_le(stats.sync_keys, 2 * KEYS + KEYS / 10); /* Once per source at most. */
     cluster_release(&cluster);
