@@ -13,7 +13,7 @@ import os
 import shutil
 import tempfile
 
-from rig import Broken, Rig  # rig adds the directory of cluster.py to the path.
+from rig import DELETE_SHARE, Broken, Rig  # rig adds the directory of cluster.py to the path.
 from cluster import Failed, check, count, main
 from campaign import Campaign, Record
 import cuts
@@ -55,6 +55,8 @@ def tries(rig, name, seed):
     """Run the attempts to detect one mutant."""
     how = MUTANTS[name]
     rig.mutant = name if name.startswith("disk_") else None
+    # DEL is a transaction, which is synced in every mode together with the writes before it.
+    rig.delete_share = 0 if name == "sync=os" else DELETE_SHARE
     for number in range(TRIES):
         if isinstance(how, dict):
             cuts.any_story(rig, seed + number, 10, **how)

@@ -25,6 +25,7 @@ CLASSES = ("write", "sync", "name")
 FAULTS = ("error", "short", "full", "stays")
 PATIENCE_S = 150  # Detects hangs only. This test does not check speed.
 CONNECTIONS = 4
+DELETE_SHARE = 0.1
 LARGE = 10**9  # Value numbers from here on can be large values, stored as pages.
 # Makes 4 KB values large.
 LARGE_OPTIONS = {"large-value-bytes": "4kb"}
@@ -243,6 +244,7 @@ class Rig:
         self.machines = []
         self.mutant = None
         self.set_command = "SET"  # GETSET makes every write a transaction.
+        self.delete_share = DELETE_SHARE
 
     def machine(self, options=None):
         self.number += 1
@@ -306,7 +308,7 @@ class Load:
         commands = []
         for key in keys:
             self.truth.number += 1
-            number = None if self.rng.random() < 0.1 else self.truth.number
+            number = None if self.rng.random() < self.machine.rig.delete_share else self.truth.number
             write = Write(number, self.machine.control.journal_size)
             self.truth.keys.setdefault(key, []).append(write)
             command = ("DEL", key) if number is None else (self.machine.rig.set_command, key, value_of(number))
