@@ -8,7 +8,18 @@ import { ask, clusterPorts as sentinelPorts, equal, late, plainPorts, run, until
 const addresses = (ports) => ports.map((port) => ({ host: "127.0.0.1", port }));
 const portOf = async (client) => Number(/tcp_port:(\d+)/.exec(await Promise.race([client.info("server"), late(2000)]))[1]);
 
-// Every client must follow the master: away from n1 when `fault` strikes it, and back after `cure`.
+async function namedMaster(sentinelPort) {
+  const sentinel = new Redis({ port: sentinelPort, enableReadyCheck: false, retryStrategy: null });
+  sentinel.on("error", () => {});
+  try {
+    return Number((await sentinel.call("SENTINEL", "GET-MASTER-ADDR-BY-NAME", "mymaster"))[1]);
+  } finally {
+    sentinel.disconnect();
+  }
+}
+
+// Every client must leave n1 when `fault` strikes it, and the Sentinels must name n1 again after `cure`. A client that asks
+// while they still disagree can stay where it is, because every node serves.
 async function follow(clients, fault, cure) {
   const allUse = (port) => Promise.all(clients.map((client) => until(30, async () => equal(await portOf(client), port, "the master"))));
   clients.forEach((client) => client.on("error", () => {})); // Connection errors are expected.
@@ -20,7 +31,12 @@ async function follow(clients, fault, cure) {
     equal(await until(30, () => client.get("key")), fault, "GET from the new master");
   }
   await ask(`${cure} 1`);
-  await allUse(plainPorts[0]);
+  for (const port of sentinelPorts) {
+    await until(30, async () => equal(await namedMaster(port), plainPorts[0], `the master according to ${port}`));
+  }
+  for (const client of clients) {
+    equal(await until(30, () => client.get("key")), fault, "GET after n1 has returned");
+  }
 }
 
 async function ioredis_and_node_redis_fail_over_when_the_master_is_killed() {
