@@ -434,15 +434,20 @@ bool txn_view_delete(struct txn_view *view, struct bytes key)
     return use(view, key, &index) && delete_entry(view, index);
 }
 
-bool txn_view_delete_absent(struct txn_view *view, struct bytes key)
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key, bool *was_expired)
 {
     uint32_t index = 0;
 
+    *was_expired = false;
     if (!use(view, key, &index)) {
         return false;
     }
     const struct txn_view_entry *entry = &view->entries[index];
-    return entry->written || !entry->base.needs_tombstone || txn_view_delete(view, key);
+    if (entry->written) {
+        return true;
+    }
+    *was_expired = !entry->base.live && entry->base.expiry_ms != 0;
+    return !(*was_expired || entry->base.needs_tombstone) || txn_view_delete(view, key);
 }
 
 bool txn_view_flush(struct txn_view *view, uint8_t database)

@@ -62,9 +62,10 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
 bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_value *value);
 /* Delete a key, which need not have been read. Return false if the transaction has failed. */
 bool txn_view_delete(struct txn_view *view, struct bytes key);
-/* Delete a key that txn_view_get has reported as absent. This writes nothing unless an unreachable
- * replica may hold a value (vnode/settling.h). Return false if the transaction has failed. */
-bool txn_view_delete_absent(struct txn_view *view, struct bytes key);
+/* Delete a key that txn_view_get has reported as absent. This writes nothing unless an expired
+ * value is still stored, which sets `*was_expired`, or an unreachable replica may hold a value
+ * (vnode/settling.h). Return false if the transaction has failed. */
+bool txn_view_delete_absent(struct txn_view *view, struct bytes key, bool *was_expired);
 /* Delete the keys of `database` that the program has used, and from now on each further one when it
  * is first used. The caller has deleted the keys that a scan shows. Return false if the transaction
  * has failed. */

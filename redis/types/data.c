@@ -501,12 +501,16 @@ void data_delete(struct data_call *call, const struct data_key *key)
 {
     struct txn_view *view = data_view(call->context);
     struct bytes encoded = encoded_key(call, key->database, key->name);
+    bool was_expired = false;
 
     if (key->has_ended) {
         report_ended(call, key);
     }
     (void)(key->found || key->has_ended ? txn_view_delete(view, encoded)
-                                        : txn_view_delete_absent(view, encoded));
+                                        : txn_view_delete_absent(view, encoded, &was_expired));
+    if (was_expired) { /* Otherwise the replica that deletes the value announces this. */
+        data_notify(call, NOTIFY_EXPIRED, "expired", key);
+    }
     data_charge(call, 4);
 }
 
