@@ -13,6 +13,9 @@ import subprocess
 import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
+sys.path.insert(0, str(ROOT / "cmake"))
+from select_tests import read_tests  # noqa: E402
+
 FOLDERS = ["base", "ring", "gossip", "quorum", "storage", "config", "redis", "node", "cli", "model", "tests", "cmake"]
 PATH = rf"(?<![\w-])((?:{'|'.join(FOLDERS)}|docs)/[\w/-]*\w(?:\.\w+)?)(?![\w*-])"
 TEST = r"`(?:ctest -R )?((?:e2e|test|chaos|gray)_\w+|crash|sessions|expiries)`"
@@ -58,8 +61,7 @@ class Checker:
         self.targets = {line.split(":")[0] for line in built.stdout.splitlines()}
         self.sources = read_sources()
         self.words = set(re.findall(r"[a-z][\w-]*", "\n".join(self.sources.values()).replace("\\n", " ")))
-        listed = subprocess.run(["ctest", "--test-dir", build, "-N"], capture_output=True, text=True, check=True)
-        self.tests = set(re.findall(r"^ +Test +#\d+: (\w+)$", listed.stdout, re.MULTILINE))
+        self.tests = set(read_tests(pathlib.Path(build)))  # `ctest -N` would replace the log of the running suite.
         self.dev = (ROOT / "dev").read_text()
         profiles = next(text for name, text in self.sources.items() if re.fullmatch(r"tests/sim/.*profile\.c", name))
         self.profiles = set(re.findall(r'= {"(\w+)"', profiles))
