@@ -30,6 +30,7 @@ from cluster import Cluster, Failed, check, main, run  # pylint: disable=wrong-i
 
 VERSION = "7.0.15"  # The Redis version that skipped.txt is based on.
 SKIPPED = os.path.join(HERE, "skipped.txt")
+IN_MEMORY = "/dev/shm"  # The tests run their transactions in sequence, and would mostly wait for fsync.
 UNIT_S = 3600
 TEST_S = 900  # One test runs 20,000 transactions in sequence.
 KINDS = ("unit/", "integration/redis-")  # Units that work with an external server.
@@ -157,6 +158,8 @@ def run_suite():
     source = fetch(given.directory)
     reword(source)
     skipped = read_skipped()
+    if os.access(IN_MEMORY, os.W_OK):
+        tempfile.tempdir = IN_MEMORY
     known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split()
              if name.startswith(KINDS)]
     units = [name if name.startswith(KINDS) else f"unit/{name}" for name in given.units]
