@@ -510,7 +510,9 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(7, bool, read_only)
     FIELD_NUMBER(8, bool, from_router)       /* The node of the client cannot commit. */
     FIELD_NUMBER(9, bool, has_script)
-    FIELD_NUMBER(10, uint64_t, sent_ms)      /* As in FORWARD. */)
+    FIELD_NUMBER(10, uint64_t, sent_ms)      /* As in FORWARD. */
+    FIELD_NUMBER(11, bool, has_own_token)    /* The token is from a node, and expires soon. */
+    FIELD_NUMBER(12, bool, is_repeat)        /* The token is stored even if nothing is written. */)
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,

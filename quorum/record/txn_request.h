@@ -37,6 +37,9 @@ struct txn_request {
     /* The program runs code from a client. If its node fails, that code may be the cause, so no
      * other node runs it, and the outcome is UNCERTAIN even if the program is read-only. */
     bool has_script;
+    /* The output holds data that the program has removed. A node that forwards the request gives it
+     * a token, and can thus recover the output if the peer fails. Ignored if `token` is set. */
+    bool needs_output;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
     bool reports_batch;

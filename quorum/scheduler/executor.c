@@ -17,6 +17,7 @@ enum {
     /* The keys and values that an attempt loads on a guess. They must not fill the view. */
     LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
     OUTPUT_KEEP_SIZE = 64 * 1024,
+    OWN_TOKEN_MARGIN_MS = 30000, /* How long a node's own token outlives the deadline of its job. */
     ALLOWANCE_PER_KEY_NS = 1000000,
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
 };
@@ -271,15 +272,15 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
 }
 
 /* Write the program's output to the record of its token. Return the outcome of the program. */
-static enum outcome store_token(struct txn_executor *executor, const struct txn_program *program,
-                                struct bytes output)
+static enum outcome store_token(struct txn_executor *executor, const struct txn_job *job)
 {
     const struct options *config = executor->env->config;
+    const struct txn_program *program = &job->programs[executor->program];
     struct txn_view *view = executor->view;
-    const struct txn_value value = {
-        .bytes = output,
-        .expiry_ms = txn_view_now_ms(view) + (int64_t)config->txn_token_ttl_s * 1000,
-    };
+    struct bytes output = txn_job_result(job, executor->program).output;
+    int64_t ttl_ms = job->has_own_token ? (int64_t)config->txn_time_max_ms + OWN_TOKEN_MARGIN_MS
+                                        : (int64_t)config->txn_token_ttl_s * 1000;
+    const struct txn_value value = {.bytes = output, .expiry_ms = txn_view_now_ms(view) + ttl_ms};
 
     ASSERT(!program->replayed);
     ASSERT(program->token.size > 0);
@@ -330,10 +331,10 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
     }
+    /* The token of a repeat also keeps the first attempt from being applied later. */
     if (program->outcome == OUTCOME_DONE && program->token.size > 0 && !program->replayed &&
-        !txn_view_is_provisional(executor->view)) {
-        program->outcome =
-            store_token(executor, program, txn_job_result(job, executor->program).output);
+        (job->is_repeat || !txn_view_is_provisional(executor->view))) {
+        program->outcome = store_token(executor, job);
     }
     if (program->outcome != OUTCOME_DONE) {
         program->partition = failed_partition(executor);

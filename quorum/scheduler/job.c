@@ -110,12 +110,30 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     job->read_only = job->read_only && request->read_only && request->token.size == 0;
     job->has_script = job->has_script || request->has_script;
     job->local = job->local || request->local;
+    job->needs_output = request->needs_output && request->token.size == 0;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
         splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;
+    }
+}
+
+void txn_job_add_token(struct txn_job *job, struct bytes token)
+{
+    ASSERT(job->programs_count == 1 && job->programs[0].token.size == 0);
+    job->programs[0].token = arena_copy_bytes(&job->arena, token);
+    txn_job_add_key(job, key_encode(&job->arena, KEY_DATABASE_TOKENS, token));
+    job->has_own_token = true;
+}
+
+void txn_job_remove_token(struct txn_job *job)
+{
+    if (job->has_own_token) {
+        job->programs[0].token = (struct bytes){NULL, 0};
+        job->keys_count--;
+        job->has_own_token = false;
     }
 }
 
@@ -223,7 +241,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 
     if (program->outcome == OUTCOME_DONE) {
         ASSERT(program->output_start + program->output_size <= job->output.size);
-        result.replayed = program->replayed;
+        result.replayed = program->replayed && !job->has_own_token;
         result.is_alone = program->is_alone;
         result.batch = job->batch;
         if (program->output_size > 0) {
@@ -262,7 +280,9 @@ struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_
                                         .started_ms = job->started_ms,
                                         .read_only = job->read_only,
                                         .from_router = job->from_router,
-                                        .has_script = job->has_script};
+                                        .has_script = job->has_script,
+                                        .has_own_token = job->has_own_token,
+                                        .is_repeat = job->is_repeat};
 }
 
 struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
@@ -275,6 +295,8 @@ struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
     job->read_only = body->read_only;
     job->from_router = body->from_router;
     job->has_script = body->has_script;
+    job->has_own_token = body->has_own_token;
+    job->is_repeat = body->is_repeat;
     for (uint32_t i = 0; i < body->keys_count; i++) {
         txn_job_add_key(job, body->keys[i]);
         job->size += body->keys[i].size;

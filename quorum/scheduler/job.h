@@ -56,7 +56,10 @@ struct txn_job {
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local, has_script;
-    bool from_router; /* The node of the client cannot commit, so the job must be forwarded. */
+    bool from_router;   /* The node of the client cannot commit, so the job must be forwarded. */
+    bool needs_output;  /* txn_request.needs_output of the last program. */
+    bool has_own_token; /* See txn_job_add_token. */
+    bool is_repeat;     /* A peer may have applied the job under that token, or may still do so. */
 
     uint64_t batch; /* txn_result.batch. */
     struct forward_origin origin;
@@ -89,6 +92,13 @@ void txn_job_free(struct txn_job *job);
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
+/* Give the only program of a job a copy of `token`, which is no client's. The record of such a
+ * token expires soon after the job, and its output does not count as replayed, because nobody has
+ * seen it.
+ */
+void txn_job_add_token(struct txn_job *job, struct bytes token);
+/* Undo txn_job_add_token, if it was called. The job must not have run on this node since. */
+void txn_job_remove_token(struct txn_job *job);
 /* Return true if the job may run at a second node while the first one has it, or after that node
  * has failed. A script may have caused the failure, and would then stop one node after the other.
  */

@@ -134,6 +134,9 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
                    struct message_txn_result reply)
 {
     ASSERT(job->origin.member != QUORUM_MEMBER_NONE || !reply.declined);
+    if (job->is_repeat && job->needs_output && job->programs[0].outcome != OUTCOME_DONE) {
+        txn_job_fail(job, OUTCOME_UNCERTAIN, job->programs[0].partition);
+    }
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
     unlink_job(scheduler, job);
@@ -286,13 +289,30 @@ static uint64_t answer_deadline_ns(const struct txn_job *job)
            ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS;
 }
 
-/* Run a job here that no peer has applied. */
+/* Return true if this node has given a forwarded job a token, and has not repeated the job yet. */
+static bool may_repeat(const struct txn_job *job)
+{
+    return job->needs_output && job->has_own_token && !job->is_repeat;
+}
+
+/* Run a job here that no peer has applied, or that is repeated under its token. */
 static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     ASSERT(job->state == TXN_JOB_FORWARDED);
     forward_cancel(&job->forward);
+    if (may_repeat(job)) {
+        txn_job_remove_token(job);
+    }
     job->local = true;
     submit(scheduler, job);
+}
+
+/* Run a job again whose outcome at a peer is unknown. If the peer has committed it, the token
+ * yields its output. */
+static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    job->is_repeat = true;
+    take_back(scheduler, job);
 }
 
 static void send_job(struct forward *forward, uint16_t member)
@@ -320,7 +340,9 @@ static void send_job(struct forward *forward, uint16_t member)
 
 static void on_forward_end(struct forward *forward, enum forward_end end)
 {
-    if (end == FORWARD_LOST && !forward->plan.repeatable) {
+    if (end == FORWARD_LOST && may_repeat(job_of(forward))) {
+        repeat(forward->owner, job_of(forward));
+    } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
         fail(forward->owner, job_of(forward), OUTCOME_UNCERTAIN);
     } else {
         take_back(forward->owner, job_of(forward));
@@ -360,6 +382,14 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
         return;
     }
     stopwatch_charge_parts(&job->stopwatch, scheduler->env->now.ns, &reply.waits, WAIT_REPLICA);
+    if (may_repeat(job) && !reply.declined) {
+        if (job->programs[0].outcome == OUTCOME_UNCERTAIN) {
+            repeat(scheduler, job);
+            return;
+        }
+        txn_job_remove_token(job);
+        reply.declined = job->programs[0].outcome != OUTCOME_DONE; /* Perhaps due to the token. */
+    }
     if (reply.declined || was_unable) {
         if (reply.declined || !reroutes(scheduler, job)) {
             take_back(scheduler, job);
@@ -383,6 +413,12 @@ static const struct forward_kind FORWARDED_JOB = {MESSAGE_TXN_RESULT, send_job, 
 static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target,
                         bool can_commit)
 {
+    if (job->needs_output && job->programs_count == 1 && !job->was_forwarded) {
+        uint8_t token[16];
+        be64_set(token, scheduler->env->options.actor);
+        be64_set(token + 8, env_next_id(scheduler->env));
+        txn_job_add_token(job, (struct bytes){token, sizeof(token)});
+    }
     txn_job_move(job, TXN_JOB_FORWARDED, scheduler->env->now.ns);
     job->sealed = job->was_forwarded = true;
     job->forward = (struct forward){.kind = &FORWARDED_JOB,
@@ -596,6 +632,7 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
             job->has_script == request->has_script) && /* See txn_job_is_repeatable. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX &&
            request->token.size == 0 &&
+           (request->local || !(job->needs_output || request->needs_output)) &&
            job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
            job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;
 }

@@ -5,7 +5,8 @@
  * one. docs/internals/transactions.md describes the design.
  *
  * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job
- * back only if the peer has answered that nothing was applied, or if the job cannot write.
+ * back only if the peer has answered that nothing was applied, if the job cannot write, or if the
+ * node has given it a token.
  *
  * Events only record their work, and a timer that is due at once performs it. All requests of one
  * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */

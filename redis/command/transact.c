@@ -319,6 +319,7 @@ static struct txn_request request_of(const struct transact *transact)
         .read_only = !transact->writes && transact->token.size == 0,
         .local = transact->has_scan || (transact->has_script && transact->is_restricted),
         .has_script = transact->has_script,
+        .needs_output = transact->header.attempt != ATTEMPT_NONE && transact->writes,
     };
 }
 
