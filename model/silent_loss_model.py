@@ -41,6 +41,8 @@ import os
 import random
 import sys
 
+import seeds
+
 CHECK_MUTANTS = "--mutants" in sys.argv
 argv, sys.argv = sys.argv, sys.argv[:1]
 from partition_model import Replica, counts, hidden, is_span, origin, tag  # noqa: E402
@@ -438,7 +440,5 @@ if __name__ == "__main__":
             if not found:
                 sys.exit(1)
         sys.exit(0)
-    runs, base = int(argv[1]) if len(argv) > 1 else 5000, int(argv[2]) if len(argv) > 2 else 1
-    failure = first_failure(runs, base)
-    print("seed %d: %s" % failure if failure else "%d passed" % runs)
-    sys.exit(1 if failure else 0)
+    sys.argv = argv
+    sys.exit(seeds.go(lambda seed: Sim(seed, None).run()))

@@ -5,6 +5,7 @@ failure scenarios. The remaining work is saved in a file, so the next run resume
 that violated a guarantee stays in the file until it passes.
 """
 
+import collections
 import json
 import multiprocessing
 import multiprocessing.connection
@@ -110,6 +111,7 @@ class Campaign:
         self.programs, self.record = programs, record
         self.lanes = {}  # Busy workers, by pipe.
         self.problems = []
+        self.counts = collections.Counter()  # Of this run. The record has those of the round.
         self.told = time.monotonic()
         self.begun = self.told - record["seconds"]
         self.end = self.told + 60 * minutes
@@ -138,6 +140,7 @@ class Campaign:
         what, argument = lane.job
         lane.job = None
         record = self.record
+        self.counts.update(counts)
         for name, number in counts.items():
             record["counts"][name] = record["counts"].get(name, 0) + number
         for (call, fault, outcome), how in outcomes.items():

@@ -119,7 +119,10 @@ def body():
     place = IN_MEMORY if os.access(IN_MEMORY, os.W_OK) else None
     programs = given.ringfort, given.shim, given.mutants
     if given.minutes:
-        problems = Campaign(programs, Record(given.record), given.minutes).run(given.lanes, place)
+        campaign = Campaign(programs, Record(given.record), given.minutes)
+        problems = campaign.run(given.lanes, place)
+        for name in ("power_cuts", "injections"):
+            count(f"crash_{name}", campaign.counts[name])
         check(not problems, f"{len(problems)} promises are broken: {', '.join(problems)}")
         return
     rig = Rig(*programs, tempfile.mkdtemp(prefix="ringfort-crash-", dir=place))

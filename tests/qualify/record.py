@@ -1,0 +1,72 @@
+"""What a qualification has run so far. The record is a JSON file, which is replaced after each run."""
+
+import dataclasses
+import json
+import os
+import re
+
+FAILURE_LINES_MAX = 12
+LINE_MAX = 200
+
+
+@dataclasses.dataclass
+class Failure:
+    number: int
+    text: str
+    explanation: str = ""
+
+
+@dataclasses.dataclass
+class Run:
+    """One execution of a step's command."""
+
+    step: str
+    commit: str
+    command: str
+    seconds: float
+    counts: dict
+    summary: str
+    failures: list
+
+
+@dataclasses.dataclass
+class Record:
+    commits: list  # The commit that is qualified, and then each fix of it: [hash, subject].
+    machine: str
+    date: str
+    runs: list = dataclasses.field(default_factory=list)
+
+    @staticmethod
+    def load(path):
+        record = Record(**json.loads(path.read_text()))
+        record.runs = [Run(**{**run, "failures": [Failure(**failure) for failure in run["failures"]]}) for run in record.runs]
+        return record
+
+    def save(self, path):
+        draft = path.with_suffix(".new")
+        draft.write_text(json.dumps(dataclasses.asdict(self), indent=1) + "\n")
+        os.replace(draft, path)
+
+    def runs_of(self, step, commit=None):
+        return [run for run in self.runs if run.step == step.name and commit in (None, run.commit)]
+
+    def failures(self):
+        return [(run, failure) for run in self.runs for failure in run.failures]
+
+    def add(self, step, commit, command, seconds, problem, output):
+        """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
+        counts = {unit: sum(map(int, re.findall(pattern, output, re.MULTILINE))) for unit, pattern in step.counts.items()}
+        summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
+        texts = [match[0] for match in re.finditer(step.failure, output, re.MULTILINE)] if problem else []
+        if problem and not texts:
+            texts = ["\n".join([problem, *output.splitlines()[1 - FAILURE_LINES_MAX:]])]
+        if not problem and step.counts and not any(counts.values()):
+            texts = ["The command has succeeded, but reports that it did nothing."]
+        first = len(self.failures()) + 1
+        failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
+        self.runs.append(Run(step.name, commit, command, round(seconds, 1), counts, "".join(summaries[-1:]), failures))
+        return self.runs[-1]
+
+
+def shortened(text):
+    return "\n".join(line[:LINE_MAX].rstrip() for line in text.splitlines()[:FAILURE_LINES_MAX])
