@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(ringfort VERSION 0.1.0 LANGUAGES C CXX)
+project(ringfort VERSION 1.0.0 LANGUAGES C CXX)
 
 # The program is C. C++ is enabled only to link RocksDB statically.
 set(CMAKE_C_STANDARD 11)

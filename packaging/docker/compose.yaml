@@ -2,7 +2,7 @@
 name: ringfort
 
 x-node: &node
-  image: ringfort:0.1.0
+  image: ringfort:1.0.0
   pull_policy: never
   depends_on:
     secrets: {condition: service_completed_successfully}
@@ -30,7 +30,7 @@ x-node: &node
 services:
   # This service builds the image, and creates the cluster secret and the client password on the first start.
   secrets:
-    image: ringfort:0.1.0
+    image: ringfort:1.0.0
     build: {context: ../.., dockerfile: packaging/docker/Dockerfile}
     entrypoint: [sh, -ec]
     command:
