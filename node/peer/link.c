@@ -24,12 +24,13 @@ enum {
     FRAME_SIZE_MAX = OBJECT_SIZE_MAX + 1024 * 1024,
 };
 
-/* The encoding of struct peer_status in the flags of a frame. */
+/* The encoding of struct peer_status in the flags of a frame. The other bits are ignored. */
 enum {
     FLAGS_PHASE = 0xff,
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
     FLAG_UNSYNCED = 0x400,
+    FLAGS_DISK = 0x3000,
     FLAGS_DISK_SHIFT = 12,
 };
 
@@ -272,7 +273,8 @@ struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t
         .rebuilding = (flags & FLAG_REBUILDING) != 0,
         .is_unsynced = (flags & FLAG_UNSYNCED) != 0,
         .stopping = (flags & FLAG_STOPPING) != 0,
-        .disk = (enum disk_space)MIN(flags >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
+        .disk =
+            (enum disk_space)MIN((flags & FLAGS_DISK) >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
     };
     return before;
 }
