@@ -60,9 +60,7 @@ static bool accept_version(struct version *version)
                (version->revision == 0 && (version->flags & VERSION_TRANSACTIONAL) == 0)) {
         return false;
     }
-    return (version->kind <= VERSION_CONVERGENT || version->kind == VERSION_RANGE_TOMBSTONE) &&
-           (version->flags & ~VERSION_FLAGS) == 0 && version_has_valid_type(version) &&
-           payload_is_valid(version);
+    return version_is_known(version) && payload_is_valid(version);
 }
 
 /* The timeout of a forwarded operation is the time that is left, so only a wait that has used up

@@ -57,11 +57,16 @@ uint8_t version_kind_byte(const struct version *version)
     return (uint8_t)(version->type << TYPE_SHIFT | version->kind);
 }
 
-bool version_has_valid_type(const struct version *version)
+bool version_is_known(const struct version *version)
 {
-    return !version_is_head(version) ||
-           (version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
-            (version->flags & VERSION_CAUSAL) == 0);
+    if ((version->flags & ~VERSION_FLAGS) != 0) {
+        return false;
+    }
+    if (version_is_head(version)) {
+        return version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
+               (version->flags & VERSION_CAUSAL) == 0;
+    }
+    return version->kind <= VERSION_CONVERGENT || version->kind == VERSION_RANGE_TOMBSTONE;
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)
@@ -485,7 +490,7 @@ void version_decode(struct reader *in, struct version *version)
     version->flags = reader_u8(in);
     version->kind = kind & ((1U << TYPE_SHIFT) - 1);
     version->type = kind >> TYPE_SHIFT;
-    in->failed = in->failed || !version_has_valid_type(version);
+    in->failed = in->failed || !version_is_known(version);
     if (version->flags & VERSION_TTL_UPDATE) {
         version->origin = dot_decode(in);
         version->revision = reader_varint(in);

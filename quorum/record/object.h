@@ -93,9 +93,9 @@ void version_make_tombstone(struct version *version);
 /* Return the byte that stands for the kind (bits 0 to 3) and the type (bits 4 to 7) of a version
  * on disk. */
 uint8_t version_kind_byte(const struct version *version);
-/* Return false for an unknown type, and for a head that is no plain value: causal, large, or of
- * another kind. */
-bool version_has_valid_type(const struct version *version);
+/* Return false for an unknown kind, type or flag, and for a head that is causal or of another kind
+ * than a value. */
+bool version_is_known(const struct version *version);
 /* Return true if the version is a delete or has expired at `wall_ms` (Unix ms). */
 bool version_is_gone(const struct version *version, int64_t wall_ms);
 /* Return true if a value expires, or a hash loses its last field, after `after_ms` and by

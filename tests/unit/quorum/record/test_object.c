@@ -529,7 +529,7 @@ TEST(a_record_with_a_timestamp_beyond_the_maximum_is_malformed)
     arena_release(&arena);
 }
 
-TEST(only_a_plain_value_can_have_a_type)
+TEST(kinds_and_flags_must_be_known_and_only_a_plain_value_has_a_type)
 {
     static const struct {
         uint8_t kind, flags, type;
@@ -540,6 +540,8 @@ TEST(only_a_plain_value_can_have_a_type)
         {VERSION_VALUE, VERSION_CAUSAL, VALUE_HASH, ERR_MALFORMED},
         {VERSION_COUNTER, 0, VALUE_HASH, ERR_MALFORMED},
         {VERSION_TOMBSTONE, 0, VALUE_HASH, ERR_MALFORMED},
+        {VERSION_RANGE_TOMBSTONE + 1, 0, VALUE_STRING, ERR_MALFORMED},
+        {VERSION_VALUE, 0x40, VALUE_STRING, ERR_MALFORMED},
     };
     struct arena arena;
 
@@ -573,7 +575,7 @@ TEST(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom)
 }
 
 UNIT_MAIN(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom,
-          only_a_plain_value_can_have_a_type,
+          kinds_and_flags_must_be_known_and_only_a_plain_value_has_a_type,
           a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
           the_order_of_inserts_and_replacements_does_not_matter,
           only_causal_values_and_the_highest_rank_stay,
