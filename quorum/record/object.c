@@ -527,7 +527,7 @@ enum err object_decode_verified(struct bytes record, struct arena *arena, struct
     for (; object.residual_count < residual; object.residual_count++) {
         object.residual[object.residual_count] = dot_decode(&in);
     }
-    if (!reader_done(&in)) {
+    if (in.failed) { /* Any bytes that are left are the extension. */
         return ERR_MALFORMED;
     }
     *out = object;

@@ -12,11 +12,13 @@
  * below every later or concurrent SET. The expiry time of a version never changes.
  *
  *     record   format u8 = 1 | checksum u64 | count varint | versions | count varint | dots
+ *              | extension
  *     version  dot | timestamp u64 | expiry i64 | type and kind u8 | flags u8
  *              | for a TTL update: origin dot, revision varint | payload length varint | payload
  *     dot      actor u64 | counter varint
  *
- * The checksum is XXH3-64 over the encoded key and the rest of the record.
+ * The checksum is XXH3-64 over the encoded key and the rest of the record. The extension is for the
+ * optional fields of later releases. This release writes none, and ignores any that it reads.
  *
  * Pure. Arrays are allocated from the given arena; payloads are borrowed. */
 #pragma once

@@ -118,7 +118,9 @@ static void check_record(struct bytes record)
     ASSERT(err == OK || object.versions_count == 12345);
     if (err == OK && !object_is_empty(&object)) {
         object_encode(&object, KEY, &again);
-        ASSERT(bytes_equal(buf_bytes(&again), record));
+        /* The extension is omitted, which changes the checksum too. */
+        ASSERT(again.size <= record.size);
+        ASSERT(memcmp(again.data + 9, record.data + 9, again.size - 9) == 0);
         check_damaged(record, &arena);
         if (fuzz_is_ours(&object)) {
             check_operations(&object, &arena);

@@ -514,6 +514,24 @@ TEST(a_malformed_record_with_a_valid_checksum_is_safe)
     arena_release(&arena);
 }
 
+TEST(the_extension_of_a_record_is_ignored_but_enters_the_checksum)
+{
+    struct arena arena;
+    struct prng prng;
+
+    arena_init(&arena, 4096);
+    prng_init(&prng, 3);
+    struct object object = some_object(&prng, 2, 1, &arena), back;
+    struct buf record = encoded(&object);
+    buf_put_bytes(&record, BYTES_LITERAL("a newer field"));
+    ck_assert_int_eq(object_decode(buf_bytes(&record), key, &arena, &back), ERR_CORRUPT);
+    be64_set(record.data + 1, hash_xxh3_2(key, (struct bytes){record.data + 9, record.size - 9}));
+    ck_assert_int_eq(object_decode(buf_bytes(&record), key, &arena, &back), OK);
+    ck_assert(object_equal(&object, &back));
+    buf_release(&record);
+    arena_release(&arena);
+}
+
 TEST(a_record_with_a_timestamp_beyond_the_maximum_is_malformed)
 {
     struct arena arena;
@@ -576,6 +594,7 @@ TEST(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom)
 
 UNIT_MAIN(the_time_of_a_write_includes_the_gap_and_is_unknown_at_the_bottom,
           kinds_and_flags_must_be_known_and_only_a_plain_value_has_a_type,
+          the_extension_of_a_record_is_ignored_but_enters_the_checksum,
           a_record_with_a_timestamp_beyond_the_maximum_is_malformed,
           the_order_of_inserts_and_replacements_does_not_matter,
           only_causal_values_and_the_highest_rank_stay,
