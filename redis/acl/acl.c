@@ -89,6 +89,7 @@ static void user_replace(struct acl_user *to, struct acl_user *from)
     to->on = from->on;
     to->nopass = from->nopass;
     to->sanitize = from->sanitize;
+    to->has_unknown_rule = from->has_unknown_rule;
     to->passwords = from->passwords;
     from->passwords = passwords;
     clear_selectors(to, true);
@@ -403,6 +404,13 @@ bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules,
         buf_printf(error, "at most %d rules can be applied at a time", ACL_RULES_PER_CHANGE_MAX);
         return false;
     }
+    /* The new definition would lack that rule, which may deny a command on the newer nodes. */
+    if (user != NULL && user->has_unknown_rule &&
+        (count == 0 || !bytes_equal_nocase(rules[0], "reset"))) {
+        buf_printf(error, "the user has a rule that this version of Ringfort does not know: change "
+                          "it through a newer node, or begin the rules with 'reset'");
+        return false;
+    }
     buf_init(&joined, SIZE_MAX);
     int open = join_selectors(rules, count, &joined);
     if (open >= 0) {
@@ -449,7 +457,10 @@ struct acl_user *acl_define_user(struct acl *acl, struct bytes name, struct byte
             end++;
         }
         struct bytes rule = {definition.data + at, end - at};
-        (void)(selector == NULL ? user_apply(defined, rule) : acl_selector_apply(selector, rule));
+        enum acl_error result =
+            selector == NULL ? user_apply(defined, rule) : acl_selector_apply(selector, rule);
+        defined->has_unknown_rule |=
+            rule.size > 0 && (result == ACL_ERROR_UNKNOWN_NAME || result == ACL_ERROR_SYNTAX);
         if (end < definition.size && definition.data[end] == '\n') {
             selector = acl_selector_new(defined->table);
             list_push_back(&defined->selectors, &selector->link);

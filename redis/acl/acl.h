@@ -31,6 +31,7 @@ struct acl_user {
     bool on, nopass;
     bool unrestricted;     /* The root selector allows every request. */
     bool loaded_from_file; /* The user was defined by acl_load. */
+    bool has_unknown_rule; /* acl_define_user has skipped a rule of a later release. */
     const char *sanitize;  /* "" or a *sanitize-payload flag, which is only displayed. */
     struct buf passwords;  /* The 32-byte SHA-256 hash of each password. */
     struct list selectors; /* The first element is the root selector. */
@@ -74,12 +75,13 @@ bool acl_is_open(const struct acl *acl);
 /* Return the named user if it is enabled and accepts the password, otherwise NULL. */
 struct acl_user *acl_authenticate(const struct acl *acl, struct bytes name, struct bytes password);
 
-/* Create or change a user, as ACL SETUSER does. If the name or a rule is invalid, or a limit is
- * exceeded, change nothing, append a message to `error` and return false. */
+/* Create or change a user, as ACL SETUSER does. If the name or a rule is invalid, a limit is
+ * exceeded, or the change would drop an unknown rule without `reset` as its first rule, change
+ * nothing, append a message to `error` and return false. */
 bool acl_set_user(struct acl *acl, struct bytes name, const struct bytes *rules, uint32_t count,
                   struct buf *error);
 /* Create a user, or replace all its rules, from the `definition` of a user on any node. Return the
- * user. A rule that this version does not know is skipped. */
+ * user. A rule that this version does not know is skipped, but stays in `definition`. */
 struct acl_user *acl_define_user(struct acl *acl, struct bytes name, struct bytes definition);
 /* Remove and free a user other than "default". No session may still refer to the user. */
 void acl_remove(struct acl *acl, struct acl_user *user);

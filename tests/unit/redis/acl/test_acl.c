@@ -190,6 +190,21 @@ TEST(a_description_recreates_the_user)
     }
 }
 
+TEST(a_change_never_drops_the_rule_of_a_later_release)
+{
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
+
+    (void)acl_define_user(acl, BYTES_LITERAL("app"), BYTES_LITERAL("on ~* +@all -newer.command"));
+    ck_assert_int_eq(denial(acl, "app", "get", "get k"), ACL_ALLOWED);
+    ck_assert(!set(acl, "app", ">password"));
+    ck_assert(set(acl, "app", "reset on ~* +get"));
+    ck_assert(set(acl, "app", "+select|0 (~a +set) (&b +publish) ()"));
+    struct bytes known = buf_bytes(&acl_find(acl, BYTES_LITERAL("app"))->definition);
+    (void)acl_define_user(acl, BYTES_LITERAL("copy"), known);
+    ck_assert(set(acl, "copy", ">password"));
+    acl_free(acl);
+}
+
 TEST(a_file_has_one_line_for_each_user)
 {
     struct acl *acl = acl_new(&COMMAND_TABLE, "");
@@ -208,4 +223,5 @@ TEST(a_file_has_one_line_for_each_user)
 
 UNIT_MAIN(a_request_is_allowed_if_one_selector_allows_it,
           an_enabled_user_authenticates_with_any_of_its_passwords, an_invalid_rule_changes_nothing,
-          a_description_recreates_the_user, a_file_has_one_line_for_each_user)
+          a_description_recreates_the_user, a_change_never_drops_the_rule_of_a_later_release,
+          a_file_has_one_line_for_each_user)
