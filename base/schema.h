@@ -3,7 +3,8 @@
  * The encoding is MessagePack, written and parsed by msgpack-c. A struct is a map from field
  * numbers, in ascending order, to values. A number is an unsigned integer, a byte string is a bin,
  * and a list is an array. A field that is zero, false or empty is omitted, and a reader skips the
- * fields that it does not know, so a struct at any depth can gain fields. Pure. */
+ * fields that it does not know, so a struct at any depth can gain fields. A reader refuses
+ * field 0, with which a later release can mark a struct whose fields must not be skipped. Pure. */
 #pragma once
 
 #include "base/arena.h"

@@ -1,19 +1,22 @@
 #!/usr/bin/python3 -B
-"""Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests."""
+"""Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
+
+The newer program is this build with newer.patch, which adds fields to messages and records.
+"""
 
 import argparse
+import contextlib
 import os
 import pathlib
 import random
-import shutil
+import re
 import subprocess
 import sys
-import tempfile
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/chaos"))
 
-from base import check, count, wait_until  # noqa: E402
+from base import check, count, read_text, wait_until  # noqa: E402
 from cluster import check_equal, main, run  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
 from nodes import Cluster  # noqa: E402
@@ -23,17 +26,18 @@ from workload import PACE_S  # noqa: E402
 
 NODES = 3
 QUICK_PACE_S = 0.1
+KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
 
 def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
-    parser.add_argument("ringfort", type=os.path.realpath, help=argparse.SUPPRESS)
-    parser.add_argument("checker", type=os.path.realpath, help=argparse.SUPPRESS)
+    for program in ("ringfort", "newer", "checker", "store_dump"):
+        parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
     parser.add_argument("--from", dest="old", metavar="COMMIT|PROGRAM",
-                        help="the older version (default: the commit in tests/upgrade/baseline)")
+                        help="the older version (default: the latest release in tests/upgrade/releases)")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument("--quick", action="store_true",
-                        help="use a light load, no crashes, and a copy of this build with another version number")
+                        help="use a light load, no crashes, and this build as the older version")
     return parser.parse_args()
 
 
@@ -53,20 +57,15 @@ def built(revision):
     return str(program)
 
 
-def version_of(program):
-    return run([program, "--version"]).split()[1]
+def baseline(ringfort):
+    """Return the program of the commit that recorded the latest release. It is `ringfort` if the sources are the same."""
+    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "--", "tests/upgrade/releases"]).strip()
+    changes = run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model", ":!*.md"])
+    print(f"The baseline is {commit}{'' if changes else ', which has the sources of this build'}", flush=True)
+    return built(commit) if changes else ringfort
 
 
-def copy_with_version_zero(program, directory):
-    version, copy = version_of(program).encode(), pathlib.Path(directory, "ringfort")
-    zero = version.translate(bytes.maketrans(b"123456789", b"0" * 9))
-    copy.write_bytes(pathlib.Path(program).read_bytes().replace(version + b"\0", zero + b"\0"))
-    shutil.copymode(program, copy)
-    check(version_of(copy) != version_of(program), "the copy reports another version")
-    return str(copy)
-
-
-def replace_program(chaos, index, program, action, stop):
+def replace_program(chaos, index, program, action, stop, verify):
     """Follow docs/operating/upgrade.md for one node. The other nodes must serve while it is down."""
     node = chaos.nodes[index]
     with chaos.phase(f"{node.name} is down to be {action}", chaos.others(index)):
@@ -75,37 +74,73 @@ def replace_program(chaos, index, program, action, stop):
     with chaos.phase(f"{node.name} is {action}", chaos.everyone):
         chaos.start(index)
         wait_until(lambda: node.check_alive() or (node.status() or {}).get("ready"), f"{node.name} is ready")
+        verify(node, chaos.nodes)
     check_equal(os.readlink(f"/proc/{node.pid}/exe"), program, f"the program of {node.name}")
 
 
+def wait_for_log(node, text):
+    wait_until(lambda: text in read_text(node.log), f"{node.name} logs '{text}'")
+
+
+def check_kept_keys(node, command, *arguments, reply):
+    """Run a command on each of the keys that the load leaves alone, with all replicas."""
+    with contextlib.closing(node.link(60)) as link:
+        for key in KEPT_KEYS:
+            wait_until(lambda key=key: link.call("RF.WITH", "R", NODES, "W", NODES, command, key, *arguments) == reply,
+                       f"{command} {key} through {node.name} returns {reply}")
+
+
 def rolling_script(old, new, has_crashes):
+    def check_upgraded(node, nodes):
+        check_kept_keys(node, "SET", "kept", reply="OK")
+        older = [other for other in nodes if other.binary == old]
+        for other in older:
+            wait_for_log(node, f"{other.name} has read the newer field and refused the newer type")
+        for other in [] if older else nodes:
+            wait_for_log(other, "received the newer field 4711")
+
+    def check_downgraded(node, _):
+        check_kept_keys(node, "GET", reply=b"kept")
+
     def upgrade_and_downgrade(chaos):
         """Replace the program of each node in turn, and then put the older one back."""
         chaos.calm("all nodes run the older program")
-        for program, action in ((new, "upgraded"), (old, "downgraded")):
+        for program, action, verify in ((new, "upgraded", check_upgraded), (old, "downgraded", check_downgraded)):
             for step, index in enumerate(chaos.pick(chaos.count)):
                 # After a crash, each version must also recover from the other's write-ahead log.
-                replace_program(chaos, index, program, action, chaos.kill if has_crashes and step == 1 else chaos.terminate)
+                stop = chaos.kill if has_crashes and step == 1 else chaos.terminate
+                replace_program(chaos, index, program, action, stop, verify)
     return Script("upgrade", upgrade_and_downgrade, NODES, ("kill",), None, 0)
+
+
+def check_stores(cluster, store_dump):
+    """Check that the records which the older program has just read do have the newer field."""
+    for node in cluster.nodes:
+        node.terminate()
+        check(not re.search(r"malformed|corrupt|unreadable|accepts no writes", log := read_text(node.log)), log)
+        lines = run([store_dump, f"{node.directory}/store", "the newer field"]).splitlines()
+        holders = {family: int(number) for family, _, number in map(str.split, lines)}
+        print(f"{node.name}: {holders['data']} records and {holders['meta']} name in the metadata have the newer field")
+        check(holders["data"] >= len(KEPT_KEYS) and holders["meta"] == 1, f"{node.name} has kept the newer fields")
+        count("upgrade_newer_records", holders["data"])
 
 
 def body():
     given = arguments()
     enter_user_namespace()
-    with tempfile.TemporaryDirectory(prefix="ringfort-upgrade-") as directory:
-        if given.quick:
-            old, again = copy_with_version_zero(given.ringfort, directory), "--quick"
-        else:
-            name = given.old or (ROOT / "tests/upgrade/baseline").read_text().split()[-1]
-            old, again = os.path.realpath(name) if os.path.isfile(name) else built(name), f"--from {name}"
-        with Cluster(old, NODES, {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}) as cluster:
-            result = run_script(rolling_script(old, given.ringfort, not given.quick), cluster, given.seed,
-                                0.2 if given.quick else 3, given.checker, f"from {old} to {given.ringfort}",
-                                f"./dev upgrade {again} --seed {given.seed}", collections=not given.quick,
-                                pace_s=QUICK_PACE_S if given.quick else PACE_S)
-            print("\n".join(result.lines()), flush=True)
-            check(result.is_passed(), "see the report above")
-            count("upgrade_operations", len(result.load.rows()))
+    if given.old is not None:
+        old, again = os.path.realpath(given.old) if os.path.isfile(given.old) else built(given.old), f"--from {given.old} "
+    else:
+        old, again = (given.ringfort, "--quick ") if given.quick else (baseline(given.ringfort), "")
+    with Cluster(old, NODES, {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}) as cluster:
+        result = run_script(rolling_script(old, given.newer, not given.quick), cluster, given.seed,
+                            0.2 if given.quick else 3, given.checker, f"from {old} to {given.newer}",
+                            f"./dev upgrade {again}--seed {given.seed}", collections=not given.quick,
+                            pace_s=QUICK_PACE_S if given.quick else PACE_S)
+        print("\n".join(result.lines()), flush=True)
+        check(result.is_passed(), "see the report above")
+        check_stores(cluster, given.store_dump)
+        count("upgrade_operations", len(result.load.rows()))
 
 
 if __name__ == "__main__":

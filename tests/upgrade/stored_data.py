@@ -1,12 +1,13 @@
 #!/usr/bin/python3 -B
-"""Starts three nodes on data directories that an earlier build wrote, and reads everything in them.
+"""Starts a cluster on the data directories that each release has recorded, reads everything, and restores its backup.
 
-    stored_data.py RINGFORT [--record]
+    stored_data.py RINGFORT [--record DIRECTORY]
 
---record replaces golden/cluster.tar.xz and golden/replies.txt with those of this build.
+--record writes the files of this build to DIRECTORY, for releases.py. Each recording lists its own reads.
 """
 
 import contextlib
+import json
 import os
 import pathlib
 import re
@@ -21,58 +22,99 @@ from cluster import check_equal, main, run  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
 from nodes import Cluster  # noqa: E402
 
-OPTIONS = {"partitions": 8, "disk-reserve": 0, "large-value-bytes": "4kb", "request-timeout-ms": 20000}
+# Database 1 is a regional `quorum` database. One node in us is always a fallback, and so can store a hint.
+REGIONS = {"eu": 2, "us": 2}
+OPTIONS = {"n": "eu=2,us=1", "partitions": 8, "disk-reserve": 0, "large-value-bytes": "4kb", "request-timeout-ms": 20000,
+           "cache-bytes": "16mb"}
 YEAR_2200_MS = 7258118400000
 ELEMENTS = [f"element-{number:04}-{'x' * 40}" for number in range(400)]  # Enough for several pages.
+PAIRS = [text for element in ELEMENTS for text in (element, "value")]
+HINTED = [f"hinted-{number}" for number in range(8)]
 LIBRARY = "#!lua name=golden\nredis.register_function('answer', function() return 42 end)"
 
 WRITES = [
     ("SET", "string", "value"), ("SET", "expiring", "value", "PXAT", YEAR_2200_MS), ("SET", "large", "0123456789" * 7000),
     ("SET", "deleted", "value"), ("DEL", "deleted"), ("INCRBY", "counter", 41), ("MSET", "first", 1, "second", 2),
-    ("RF.SET", "siblings", "a"), ("RF.SET", "siblings", "b"), ("HSET", "small-hash", "field", "value"),
-    ("HSET", "hash", *(text for element in ELEMENTS for text in (element, "value"))),
-    ("RPUSH", "list", *ELEMENTS), ("SADD", "set", *ELEMENTS),
+    ("SETBIT", "sparse", 1 << 24, 1), ("RF.SET", "siblings", "a"), ("RF.SET", "siblings", "b"), ("RF.SET", "causal", "a"),
+    ("HSET", "small-hash", "field", "value"), ("HSET", "hash", *PAIRS), ("HSET", "field-ttls", *PAIRS),
+    *(("HPEXPIREAT", key, YEAR_2200_MS, "FIELDS", 1, field) for key, field in (("small-hash", "field"),
+                                                                               ("field-ttls", ELEMENTS[300]))),
+    ("RPUSH", "small-list", "a", "b"), ("RPUSH", "list", *ELEMENTS), ("SADD", "small-set", "a"), ("SADD", "set", *ELEMENTS),
+    ("GEOADD", "geo", 13.4, 52.5, "Berlin"), ("PFADD", "hyperloglog", *ELEMENTS),
     ("ZADD", "zset", *(text for number, element in enumerate(ELEMENTS) for text in (number / 4, element))),
-    ("XADD", "stream", "1-1", "field", "value"), ("XGROUP", "CREATE", "stream", "group", 0),
-    ("XREADGROUP", "GROUP", "group", "consumer", "STREAMS", "stream", ">"), ("PFADD", "hyperloglog", *ELEMENTS),
-    ("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get"),
-    ("SELECT", 1), ("SET", "flushed", "value"), ("FLUSHDB",), ("SET", "kept", "value"),
+    *(("XADD", "stream", f"{number + 1}-1", "field", ELEMENTS[number]) for number in range(150)), ("XDEL", "stream", "3-1"),
+    ("XGROUP", "CREATE", "stream", "group", 0), ("XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", "stream", ">"),
+    ("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get", "(~queue +lpop)"),
+    ("CONFIG", "SET", "slowlog-max-len", 500),
+    ("SELECT", 1), ("SET", "string", "value"), ("PEXPIREAT", "string", YEAR_2200_MS), ("INCRBY", "counter", 40),
+    ("INCRBYFLOAT", "counter", 1.5), ("PEXPIREAT", "counter", YEAR_2200_MS), ("SADD", "set", "a", "b"), ("SREM", "set", "b"),
+    ("HSET", "hash", "field", "value"), ("HINCRBY", "hash", "sum", 5), ("PEXPIREAT", "hash", YEAR_2200_MS),
+    ("ZADD", "zset", 1.5, "a", 2, "b"), ("ZINCRBY", "zset", 2, "a"),
+    ("SELECT", 2), ("SET", "flushed", "value"), ("FLUSHDB",), ("SET", "kept", "value"),
 ]
+# These add a second writer, in the other region.
+WRITES_IN_US = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global"), ("SADD", "set", "c"),
+                ("INCRBYFLOAT", "counter", 1), ("HINCRBY", "hash", "sum", 2)]
+WRITES_OF_HINTS = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "W", 3, "sloppy", "SCOPE", "global"),
+                   *(("SET", key, "value") for key in HINTED)]
 READS = [
     ("GET", "string"), ("PEXPIRETIME", "expiring"), ("STRLEN", "large"), ("GETRANGE", "large", 65530, 65545),
-    ("EXISTS", "deleted"), ("GET", "counter"), ("MGET", "first", "second"), ("HGETALL", "small-hash"),
-    ("HLEN", "hash"), ("HGET", "hash", ELEMENTS[300]), ("LRANGE", "list", 299, 300), ("SCARD", "set"),
-    ("SISMEMBER", "set", ELEMENTS[300]), ("ZRANGE", "zset", 299, 300, "WITHSCORES"), ("ZRANK", "zset", ELEMENTS[301]),
-    ("XRANGE", "stream", "-", "+"), ("XPENDING", "stream", "group"), ("PFCOUNT", "hyperloglog"), ("FCALL", "answer", 0),
-    ("ACL", "DRYRUN", "app", "GET", "app:1"), ("SELECT", 1), ("MGET", "flushed", "kept"),
+    ("EXISTS", "deleted"), ("GET", "counter"), ("MGET", "first", "second"), ("BITPOS", "sparse", 1),
+    ("HGETALL", "small-hash"), ("HPEXPIRETIME", "small-hash", "FIELDS", 1, "field"), ("HLEN", "hash"),
+    ("HGET", "hash", ELEMENTS[300]), ("HPEXPIRETIME", "field-ttls", "FIELDS", 2, *ELEMENTS[299:301]),
+    ("LRANGE", "small-list", 0, -1), ("LRANGE", "list", 299, 300), ("SMEMBERS", "small-set"), ("SCARD", "set"),
+    ("SISMEMBER", "set", ELEMENTS[300]), ("GEOHASH", "geo", "Berlin"), ("PFCOUNT", "hyperloglog"),
+    ("ZRANGE", "zset", 299, 300, "WITHSCORES"), ("ZRANK", "zset", ELEMENTS[301]), ("XLEN", "stream"),
+    ("XRANGE", "stream", "2", "4"), ("XRANGE", "stream", "150", "+"), ("XPENDING", "stream", "group"),
+    ("XINFO", "GROUPS", "stream"), ("FCALL", "answer", 0), ("ACL", "DRYRUN", "app", "GET", "app:1"),
+    ("ACL", "DRYRUN", "app", "LPOP", "queue"), ("AUTH", "app", "secret"), ("AUTH", "default", "password"), ("RF.CONFIG", "LIST"),
+    ("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global", "R", 3), ("GET", "string"), ("PEXPIRETIME", "string"),
+    ("GET", "counter"), ("PEXPIRETIME", "counter"), ("SMISMEMBER", "set", "a", "b", "c"), ("HMGET", "hash", "field", "sum"),
+    ("PEXPIRETIME", "hash"), ("ZRANGE", "zset", 0, -1, "WITHSCORES"), ("MGET", *HINTED), ("RF.CONSISTENCY", "SET", "default"),
+    ("SELECT", 2), ("MGET", "flushed", "kept"),
 ]
 
 
-class RecordedCluster(Cluster):
-    def __enter__(self):
-        with tarfile.open(GOLDEN / "cluster.tar.xz") as archive:
-            archive.extractall(self.directory)
-        return super().__enter__()
+class RegionalCluster(Cluster):
+    """A new cluster, or the one that the directory `recording` holds."""
+
+    def __init__(self, binary, recording=None):
+        super().__init__(binary, sum(REGIONS.values()), OPTIONS, regions=REGIONS)
+        self.password = "password"
+        if recording is not None:
+            with tarfile.open(recording / "cluster.tar.xz") as archive:
+                archive.extractall(self.directory)
+
+    def wait_ready(self):
+        for node in self.nodes:
+            wait_until(lambda node=node: (node.status() or {}).get("ready"), f"{node.name} is ready")
+
+    def subcommand(self, name, *words, index=0):
+        return run([self.binary, name, "-h", self.nodes[index].host, *words], 120, cwd=self.directory,
+                   env={**os.environ, "REDISCLI_AUTH": self.password})
 
 
-def wait_ready(cluster):
-    for node in cluster.nodes:
-        wait_until(lambda node=node: (node.status() or {}).get("ready"), f"{node.name} is ready")
-
-
-def read(link, command):
-    """Return the reply to a read, which is repeated while the cluster is unavailable."""
+def call(link, command):
+    """Return the reply to a command, which is repeated while the cluster is unavailable."""
     def attempt():
         reply = link.call(*command)
         return None if isinstance(reply, Error) and reply.word() in ("TRYAGAIN", "UNCERTAIN", "LOADING") else [reply]
-    return wait_until(attempt, f"{command} is answered")[0]
+    reply = wait_until(attempt, f"{command[:2]} is answered")[0]
+    check(not isinstance(reply, Error), f"{command[:2]}: {reply}")
+    return reply
 
 
-def replies(node):
+def call_all(node, commands):
     with contextlib.closing(node.link(60)) as link:
-        siblings = sorted(fields(sibling)["value"] for sibling in fields(read(link, ("RF.GET", "siblings")))["siblings"])
-        return [f"siblings: {siblings}", f"weights: {[member['weight'] for member in node.status()['members']]}",
-                *(f"{' '.join(map(str, command))}: {read(link, command)!r}" for command in READS)]
+        return [call(link, command) for command in commands]
+
+
+def siblings(node, key):
+    return sorted(fields(sibling)["value"].decode() for sibling in fields(call_all(node, [("RF.GET", key)])[0])["siblings"])
+
+
+def hints_pending(nodes):
+    return sum(int(re.search(rb"hints_pending:(\d+)", call_all(node, [("INFO", "hints")])[0])[1]) for node in nodes)
 
 
 def anonymous(entry):
@@ -81,40 +123,76 @@ def anonymous(entry):
     return None if "/LOG" in entry.name else entry
 
 
-def record(binary):
-    with Cluster(binary, 3, OPTIONS) as cluster:
-        wait_ready(cluster)
-        first = cluster.nodes[0]
-        run([binary, "rebalance", "-h", first.host, "n2=2"], env={**os.environ, "REDISCLI_AUTH": cluster.password})
-        link = first.link(60)
-        for command in WRITES:
-            check(not isinstance(reply := link.call(*command), Error), f"{command[:2]}: {reply}")
-        (GOLDEN / "replies.txt").write_text("".join(f"{line}\n" for line in replies(first)))
-        for node in cluster.nodes[:2]:  # A restart moves the data into table files.
+def record(binary, directory):
+    with RegionalCluster(binary) as cluster:
+        first, second, third, fourth = cluster.nodes
+        cluster.wait_ready()
+        cluster.subcommand("rebalance", "n2=2")
+        call_all(first, WRITES)
+        call_all(third, WRITES_IN_US)
+        causal, session = call_all(first, [("RF.GET", "causal"), ("RF.SESSION",), ("SET", "session", 1), ("RF.SESSION",)])[::3]
+        for node in (first, second):  # A restart moves the data into table files.
             node.terminate()
             node.start()
-            wait_ready(cluster)
-        with tarfile.open(GOLDEN / "cluster.tar.xz", "w:xz") as archive:
-            cluster.nodes[2].kill()  # Its data stays in the write-ahead log.
-            for node in cluster.nodes[:2]:
-                node.terminate()
-            for node in cluster.nodes:
-                archive.add(node.directory, node.name, filter=anonymous)
+            cluster.wait_ready()
+        call_all(first, WRITES_OF_HINTS)
+        cluster.subcommand("backup", "backup")
+        replies = call_all(first, READS)
+        fourth.kill()  # Its data stays in the write-ahead log, and it misses the next writes.
+        wait_until(lambda: not all(member["live"] for member in first.status()["members"]), "n4 is down")
+        call_all(first, WRITES_OF_HINTS)
+        check(hints_pending([third]) > 0, "n3 has hints for n4")
+        for node in (first, second, third):
+            node.terminate()
+        with tarfile.open(directory / "cluster.tar.xz", "w:xz") as archive:
+            for name in ("backup", *(node.name for node in cluster.nodes)):
+                archive.add(os.path.join(cluster.directory, name), name, filter=anonymous)
+    tokens = {"context": fields(causal)["context"].decode(), "session": session.decode()}
+    (directory / "tokens.json").write_text(f"{json.dumps(tokens, indent=1)}\n")
+    (directory / "replies.jsonl").write_text("".join(f"{json.dumps([command, repr(reply)])}\n"
+                                                     for command, reply in zip(READS, replies)))
 
 
-def verify(binary):
-    expected = (GOLDEN / "replies.txt").read_text().splitlines()
-    with RecordedCluster(binary, 3, OPTIONS) as cluster:
-        wait_ready(cluster)
-        for got, line in zip(replies(cluster.nodes[0]), expected, strict=True):
-            check_equal(got, line, "a reply from the recorded data (see docs/operating/upgrade.md)")
+def check_replies(node, recording, source):
+    commands, expected = zip(*map(json.loads, (recording / "replies.jsonl").read_text().splitlines()))
+    for command, reply, wanted in zip(commands, call_all(node, commands), expected):
+        check_equal(repr(reply), wanted, f"{command} from the {source} of {recording.name} (see docs/operating/upgrade.md)")
+    check_equal(siblings(node, "siblings"), ["a", "b"], f"the siblings from the {source} of {recording.name}")
+    count("upgrade_golden_replies", len(expected))
+
+
+def verify(binary, recording):
+    with RegionalCluster(binary, recording) as cluster:
+        first = cluster.nodes[0]
+        cluster.wait_ready()
+        check_equal([member["weight"] for member in first.status()["members"]], [1, 2, 1, 1], "the stored weights")
+        wait_until(lambda: hints_pending(cluster.nodes) == 0, "the recorded hints are delivered")
+        for node in cluster.nodes:
+            check_replies(node, recording, "data directories")
+        cluster.subcommand("repair")  # It computes the stored checksums again, and compares them with those of the peers.
+
+        tokens = json.loads((recording / "tokens.json").read_text())
+        call_all(first, [("RF.SESSION", tokens["session"]), ("RF.SET", "causal", "b", "CONTEXT", tokens["context"])])
+        check_equal(siblings(first, "causal"), ["b"], "the value after a write with the recorded context")
+
+        call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app")])
+        cluster.subcommand("restore", "backup")
+        check_replies(first, recording, "backup")
         for node in cluster.nodes:
             node.terminate()
             node.check_log()
-            check(not re.search(r"corrupt|unreadable|cannot be read|lost data", log := read_text(node.log)), log)
-    count("upgrade_golden_replies", len(expected))
+            check(not re.search(r"corrupt|damaged|unreadable|cannot be read|lost data", log := read_text(node.log)), log)
+
+
+def body():
+    binary = os.path.abspath(sys.argv[1])
+    if sys.argv[2:3] == ["--record"]:
+        record(binary, pathlib.Path(sys.argv[3]))
+        return
+    for recording in sorted(GOLDEN.iterdir()):
+        verify(binary, recording)
 
 
 if __name__ == "__main__":
     enter_user_namespace()
-    main(lambda: (record if "--record" in sys.argv else verify)(os.path.abspath(sys.argv[1])))
+    main(body)

@@ -8,7 +8,6 @@
 #include "tests/lib/unit.h"
 
 #include <msgpack.h>
-#include <stdlib.h>
 #include <string.h>
 
 enum { FRAME_MAX = 1 << 20, TYPES_END = 256 };
@@ -205,6 +204,17 @@ TEST(every_message_and_every_struct_in_it_can_gain_fields)
     }
 }
 
+/* A later release adds field 0 to a struct whose new fields must not be skipped. */
+TEST(a_struct_with_field_zero_is_refused)
+{
+    struct frame frame = {.type = MESSAGE_REFUSE, .body = BYTES_LITERAL("\x82\x01\x01\x64\x01")};
+    struct sample got;
+
+    ck_assert_int_eq(decode(&frame, &got), OK);
+    frame.body = BYTES_LITERAL("\x83\x00\x01\x01\x01\x64\x01");
+    ck_assert_int_eq(decode(&frame, &got), ERR_MALFORMED);
+}
+
 TEST(a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed)
 {
     FOR_EACH_TYPE (type) {
@@ -253,53 +263,7 @@ TEST(a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)
     printf("COUNT wire_flips %u\nCOUNT wire_flips_refused_by_shape %u\n", flips, refused);
 }
 
-/* -- The recorded encoding, on which nodes of other versions rely. */
-
-static const char GOLDEN_PATH[] = "tests/upgrade/golden/frames.txt";
-
-/* Compare a frame with the next line of the golden file, or write that line. */
-static void check_golden(FILE *file, bool is_recording, unsigned type, struct bytes frame)
-{
-    struct buf line;
-    char *recorded = NULL;
-    size_t capacity = 0;
-
-    buf_init(&line, SIZE_MAX);
-    buf_printf(&line, "%u ", type);
-    for (size_t i = 0; i < frame.size; i++) {
-        buf_printf(&line, "%02x", frame.data[i]);
-    }
-    buf_put_u8(&line, '\n');
-    if (is_recording) {
-        ck_assert_uint_eq(fwrite(line.data, line.size, 1, file), 1);
-    } else if (getline(&recorded, &capacity, file) != (ssize_t)line.size ||
-               memcmp(recorded, line.data, line.size) != 0) {
-        ck_abort_msg("frame type %u differs from %s; see docs/operating/upgrade.md", type,
-                     GOLDEN_PATH);
-    }
-    free(recorded);
-    buf_release(&line);
-}
-
-TEST(the_encoding_is_the_recorded_one)
-{
-    enum { SAMPLES = 4 };
-    bool is_recording = getenv("RECORD_GOLDEN") != NULL;
-    FILE *file = fopen(GOLDEN_PATH, is_recording ? "w" : "r");
-
-    ck_assert_ptr_nonnull(file);
-    FOR_EACH_TYPE (type) {
-        begin(type); /* A change to one type leaves the others alone. */
-        for (int sample = 0; sample < SAMPLES; sample++) {
-            struct buf frame = encoded(some_sample(type));
-            check_golden(file, is_recording, type, buf_bytes(&frame));
-            buf_release(&frame);
-        }
-    }
-    ck_assert_int_eq(fclose(file), 0);
-}
-
-UNIT_MAIN(the_encoding_is_the_recorded_one, every_message_and_every_struct_in_it_can_gain_fields,
+UNIT_MAIN(a_struct_with_field_zero_is_refused, every_message_and_every_struct_in_it_can_gain_fields,
           every_field_survives_a_round_trip_and_a_copy,
           a_truncated_frame_is_incomplete_and_a_truncated_body_is_malformed,
           a_flipped_bit_fails_the_checksum_and_cannot_crash_the_decoder)

@@ -1,0 +1,518 @@
+/* tests/unit/node/io/test_released_formats.c - this build keeps the formats of every release.
+ *
+ * Each has a directory in tests/upgrade/golden. With RECORD_RELEASE=DIRECTORY, the program
+ * instead records this build, for tests/upgrade/releases.py. It overwrites no file. */
+#include "base/hash.h"
+#include "gossip/datagram.h"
+#include "node/io/config_file.h"
+#include "node/peer/wire.h"
+#include "node/tls/psk.h"
+#include "quorum/hints/hint_store.h"
+#include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/vnode.h"
+#include "redis/types/effects.h"
+#include "redis/types/program.h"
+#include "ring/configuration.h"
+#include "ring/paxos.h"
+#include "ring/place.h"
+#include "tests/lib/fakes/wire_fake.h"
+#include "tests/lib/unit.h"
+
+#include <glob.h>
+
+#define ADVICE "see docs/operating/upgrade.md"
+
+static struct arena arena = {.block_size = 1 << 14};
+static struct options options;
+
+/* -- The files. Each line is a name, a space and hexadecimal bytes. */
+
+/* Return a new file for the recording, or NULL if this run checks. */
+static FILE *create_recording(const char *name)
+{
+    const char *directory = getenv("RECORD_RELEASE");
+
+    if (directory == NULL) {
+        return NULL;
+    }
+    FILE *file = fopen(arena_printf(&arena, "%s/%s", directory, name), "wx");
+    ck_assert_ptr_nonnull(file);
+    return file;
+}
+
+static void put_line(FILE *file, const char *name, struct bytes bytes)
+{
+    fprintf(file, "%s ", name);
+    for (size_t i = 0; i < bytes.size; i++) {
+        fprintf(file, "%02x", bytes.data[i]);
+    }
+    fputc('\n', file);
+}
+
+static glob_t recordings(const char *name)
+{
+    const char *pattern = arena_printf(&arena, "tests/upgrade/golden/*/%s", name);
+    glob_t found;
+
+    ck_assert_msg(glob(pattern, 0, NULL, &found) == 0, "there is no %s", pattern);
+    return found;
+}
+
+static struct bytes from_hex(const char *hex)
+{
+    size_t size = strcspn(hex, "\n") / 2;
+    uint8_t *data = arena_alloc(&arena, size);
+
+    for (size_t i = 0; i < size; i++) {
+        data[i] = (uint8_t)strtoul((char[]){hex[2 * i], hex[2 * i + 1], '\0'}, NULL, 16);
+    }
+    return (struct bytes){data, size};
+}
+
+/* Require that `holds` accepts every line of the file `name` of every release. */
+static void check_recordings(const char *name, bool (*holds)(const char *name, struct bytes bytes))
+{
+    glob_t found = recordings(name);
+    char *line = NULL;
+    size_t capacity = 0;
+
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        FILE *file = fopen(found.gl_pathv[i], "r");
+        ck_assert_ptr_nonnull(file);
+        for (int number = 1; getline(&line, &capacity, file) > 0; number++) {
+            char *space = strchr(line, ' ');
+            ck_assert_ptr_nonnull(space);
+            *space = '\0';
+            ck_assert_msg(holds(line, from_hex(space + 1)),
+                          "%s:%d: this build has an incompatible %s; " ADVICE, found.gl_pathv[i],
+                          number, line);
+        }
+        fclose(file);
+    }
+    free(line);
+    globfree(&found);
+}
+
+/* -- Frames. */
+
+static void record_frames(FILE *file)
+{
+    enum { SAMPLES = 8 }; /* Each omits a quarter of the optional fields. */
+    struct maker maker = {.arena = &arena};
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    prng_init(&maker.prng, 1);
+    for (unsigned i = 0; i < 256 * SAMPLES; i++) {
+        unsigned type = i / SAMPLES;
+        buf_clear(&out);
+        if (message_row(type) != NULL) {
+            struct message message = some_message(&maker, (enum message_type)type);
+            wire_put_message(&out, &message);
+        } else if (control_schema(type) != NULL) {
+            struct control control = some_control(&maker, (enum wire_type)type);
+            wire_put_control(&out, &control, 1);
+        } else {
+            continue;
+        }
+        put_line(file, arena_printf(&arena, "frame-%u", type), buf_bytes(&out));
+    }
+    buf_release(&out);
+}
+
+/* A new field is absent from the frame, and is not written because it is zero. */
+static bool frame_survives(const char *name, struct bytes recorded)
+{
+    struct buf again = arena_buf(&arena, 2 * recorded.size + 1024);
+    struct frame frame;
+    struct message message;
+    struct control control;
+    size_t used = 0;
+
+    (void)name;
+    if (wire_next(recorded, recorded.size, &frame, &used) != OK) {
+        return false;
+    }
+    if (wire_get_message(&frame, &arena, &message) == OK) {
+        wire_put_message(&again, &message);
+    } else if (wire_get_control(&frame, &arena, &control) == OK) {
+        wire_put_control(&again, &control, frame.hlc);
+    }
+    return bytes_equal(buf_bytes(&again), recorded);
+}
+
+TEST(every_recorded_frame_is_decoded_and_encoded_again_without_a_change)
+{
+    FILE *file = create_recording("frames.txt");
+
+    if (file == NULL) {
+        check_recordings("frames.txt", frame_survives);
+        return;
+    }
+    record_frames(file);
+    ck_assert_int_eq(fclose(file), 0);
+}
+
+/* -- The encodings that travel inside frames, or that a store holds only for a moment.
+ *
+ * Each function encodes fixed values. The test of each module shows that its decoder reads what its
+ * encoder writes. A function must not change once it is recorded: add another one. */
+
+static const struct dot DOTS[] = {{0x101, 1}, {0x202, 300}, {0x303, 70000}};
+static const struct decision_name DECISION = {.slot = 1, .member = 2, .sequence = 3, .id = 4};
+static const uint8_t FIRST_ID[16] = "first node's id", SECOND_ID[16] = "other node's id";
+
+static struct bytes user_key(void)
+{
+    return key_encode(&arena, 5, BYTES_LITERAL("{tag}key"));
+}
+
+static struct version version_of(unsigned number, uint8_t kind, uint8_t flags)
+{
+    return (struct version){.dot = {0x101, number},
+                            .timestamp = 0x123456789abc,
+                            .expiry_ms = 7258118400000,
+                            .kind = kind,
+                            .flags = flags,
+                            .origin = DOTS[1],
+                            .revision = 6,
+                            .payload_size = 5,
+                            .payload = BYTES_LITERAL("value")};
+}
+
+static void put_record(struct buf *out)
+{
+    struct version versions[] = {
+        version_of(1, VERSION_TOMBSTONE, VERSION_IMPLIED),
+        version_of(2, VERSION_VALUE, VERSION_CAUSAL),
+        version_of(3, VERSION_VALUE, VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL),
+        version_of(4, VERSION_COUNTER, VERSION_COMPACTED),
+        version_of(5, VERSION_COUNTER_TTL, VERSION_TTL_UPDATE),
+        version_of(6, VERSION_INTENT, 0),
+        version_of(7, VERSION_PROMISE, 0),
+        version_of(8, VERSION_CONVERGENT, 0),
+        version_of(9, VERSION_RANGE_TOMBSTONE, 0),
+    };
+    struct dot residual = DOTS[2];
+
+    versions[2].type = VALUE_HASH;
+    object_encode(&(struct object){.versions = versions,
+                                   .versions_count = ARRAY_COUNT(versions),
+                                   .residual = &residual,
+                                   .residual_count = 1},
+                  user_key(), out);
+}
+
+static void put_intent(struct buf *out)
+{
+    struct intent intent = {.decision = DECISION,
+                            .live = true,
+                            .expiry_ms = 5,
+                            .replaced = BYTES_LITERAL("an actor\0\0\0\0\0\0\0\6"),
+                            .value = BYTES_LITERAL("value"),
+                            .type = VALUE_LIST};
+
+    buf_put_bytes(out, intent_encode(&intent, &arena));
+    buf_put_bytes(out, intent_encode(&(struct intent){.decision = DECISION, .sole = true}, &arena));
+}
+
+static void put_decision(struct buf *out)
+{
+    buf_put_bytes(out, decision_key(&DECISION, &arena));
+    buf_put_be64(out, decision_ballot(&DECISION, 5));
+}
+
+static void put_hint(struct buf *out)
+{
+    hint_encode(&(struct hint){.target = 1,
+                               .sequence = 2,
+                               .stored_ms = 3,
+                               .key = user_key(),
+                               .version = version_of(4, VERSION_VALUE, VERSION_CAUSAL),
+                               .replaced = &DOTS[0],
+                               .replaced_count = 1,
+                               .joined = &DOTS[1],
+                               .joined_count = 1,
+                               .beside = &DOTS[2],
+                               .beside_count = 1},
+                out);
+}
+
+static void put_dot_sets(struct buf *out)
+{
+    struct actor_table table = {0};
+    struct dotset set;
+
+    dotset_init(&set);
+    dotset_add_interval(&set, (struct dotset_interval){0x101, 1, 200});
+    dotset_add_interval(&set, (struct dotset_interval){0x101, 300, 301});
+    dotset_add_interval(&set, (struct dotset_interval){0x202, 5, 5});
+    dotset_pack(&set, &table, out);
+    dotset_pack(&set, &table, out);
+    range_tombstone_put(
+        &(struct range_tombstone){.dot = DOTS[0], .timestamp = 2, .database = 3, .gone = set}, out);
+    dotset_release(&set);
+}
+
+static void put_bulk_entry(struct buf *out)
+{
+    bulk_entry_put(out, &(struct bulk_entry){.database = 1,
+                                             .type = VALUE_SET,
+                                             .expiry_ms = 300,
+                                             .name = BYTES_LITERAL("key"),
+                                             .value = BYTES_LITERAL("value")});
+}
+
+/* Each flag is set in a header of its own, so that two cannot change places. */
+static void put_programs(struct buf *out)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("GET"), BYTES_LITERAL("key")};
+    struct buf watches = arena_buf(&arena, 256);
+
+    program_add_watch(&watches, &(struct program_watch){1, argv[1], {2, DOTS[1], 3, 4}});
+    const struct program_header headers[] = {
+        {.resp = 3, .notify_events = 5, .user = BYTES_LITERAL("app")},
+        {.resp = 2, .watches = buf_bytes(&watches)},
+        {.cluster_mode = true},
+        {.monitored = true},
+        {.restricted = true},
+        {.reports_writes = true},
+        {.is_tracked = true},
+        {.attempt = ATTEMPT_RETRY},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(headers); i++) {
+        struct buf program = arena_buf(&arena, 256);
+        program_begin(&program, &headers[i]);
+        program_add(&program, 6, argv, 2);
+        program_set_fingerprint(&program, 7);
+        buf_put_bytes(out, buf_bytes(&program));
+    }
+}
+
+static void put_program_output(struct buf *out)
+{
+    static const enum side_effect_kind KINDS[] = {
+        EFFECT_EVENT,   EFFECT_PUBLISH, EFFECT_HITS,           EFFECT_MISSES,
+        EFFECT_CALL,    EFFECT_DENIED,  EFFECT_BLOCK,          EFFECT_UNDO,
+        EFFECT_WRITTEN, EFFECT_FLUSH,   EFFECT_EXPIRED_FIELDS, EFFECT_TRACKED};
+    struct buf effects = arena_buf(&arena, 1024);
+
+    for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
+        effects_add(&effects, &(struct side_effect){KINDS[i], 1, 300, BYTES_LITERAL("first"),
+                                                    BYTES_LITERAL("second")});
+    }
+    program_output_abort(out, "ERR text");
+    program_add_result(out,
+                       &(struct program_result){BYTES_LITERAL("+OK\r\n"), buf_bytes(&effects)});
+}
+
+static void put_configuration(struct buf *out)
+{
+    struct configured_member member = {.ring = {"n1", "eu/r1", 11},
+                                       .address = "host:8379",
+                                       .id = "first node's id",
+                                       .admitted = 12,
+                                       .epoch = 13,
+                                       .status = MEMBER_LEAVING,
+                                       .replaces = 14,
+                                       .settled = 15};
+    struct configured_partition partition = {.epoch = 16,
+                                             .old = {2, 1, 2, {0, 200}},
+                                             .new = {3, 3, 1, {1, 2, 3}},
+                                             .leaving_count = 1,
+                                             .leaving = {4}};
+    struct configuration configuration = {.number = 300,
+                                          .cluster_id = "the cluster id",
+                                          .bootstrap_hash = "bootstrap hash",
+                                          .n = 7,
+                                          .r = 3,
+                                          .w = 5,
+                                          .settled = {.n = 6, .r = 2, .w = 4},
+                                          .quorum_databases = 17,
+                                          .paused = true,
+                                          .copies = 18,
+                                          .grants = 19,
+                                          .generation = 21,
+                                          .closed = 20,
+                                          .closed_number = 22,
+                                          .members_count = 1,
+                                          .partitions_count = 1,
+                                          .members = &member,
+                                          .partitions = &partition};
+
+    configuration_encode(&configuration, out);
+    ck_assert(!region_counts_parse(BYTES_LITERAL("eu=3,us=3,tie=1"), &configuration.regions));
+    ck_assert(!region_counts_parse(BYTES_LITERAL("eu=3,us=3"), &configuration.settled.regions));
+    configuration_encode(&configuration, out);
+}
+
+static void put_ballot(struct buf *out)
+{
+    struct voter voter = {1, .promised = {2, 3}, .accepted = {4, 5}, arena_buf(&arena, 16)};
+
+    buf_put_bytes(&voter.value, BYTES_LITERAL("value"));
+    voter_encode(&voter, out);
+}
+
+static void put_table(const struct ring_member *members, unsigned count,
+                      const struct region_counts *regions, struct buf *out)
+{
+    enum { PARTITIONS = 1024 };
+    struct buf table = arena_buf(&arena, PARTITIONS * CONFIGURATION_REPLICAS_MAX);
+    struct place place;
+
+    place_init_regions(&place, members, count, PARTITIONS,
+                       regions->count > 0 ? region_counts_total(regions) : 3, regions, NULL);
+    for (uint32_t partition = 0; partition < PARTITIONS; partition++) {
+        for (unsigned i = 0; i < place_replicas_count(&place); i++) {
+            buf_put_u8(&table, (uint8_t)place_replicas(&place, partition)[i]);
+        }
+    }
+    buf_put_be64(out, hash_xxh3(buf_bytes(&table)));
+    place_release(&place);
+}
+
+/* The first configuration is not stored. Each start computes it from the options again, so another
+ * algorithm would look for the data on the wrong nodes. */
+static void put_first_placement(struct buf *out)
+{
+    static const struct ring_member PLAIN[] = {
+        {"n1", "", 1}, {"n2", "", 1}, {"n3", "", 1}, {"n4", "", 1}, {"n5", "", 3}};
+    static const struct ring_member RACKED[] = {
+        {"n1", "eu/a", 1}, {"n2", "eu/a", 2}, {"n3", "eu/b", 1}, {"n4", "eu/c", 1},
+        {"n5", "us/a", 1}, {"n6", "us/b", 1}, {"n7", "us/c", 1}, {"n8", "tie", 1}};
+    static const struct ring_member INSTANCES[] = {{"a", "", 1},   {"a+1", "", 1}, {"b", "", 1},
+                                                   {"b+1", "", 1}, {"c", "", 1},   {"c+1", "", 1}};
+    struct region_counts regions = {0};
+
+    for (unsigned count = 1; count <= ARRAY_COUNT(PLAIN); count++) {
+        put_table(PLAIN, count, &regions, out);
+    }
+    put_table(INSTANCES, ARRAY_COUNT(INSTANCES), &regions, out);
+    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, out);
+    ck_assert(!region_counts_parse(BYTES_LITERAL("eu=3,us=2,tie=1"), &regions));
+    put_table(RACKED, ARRAY_COUNT(RACKED), &regions, out);
+}
+
+/* Nodes refuse each other, or their own data, if one of these options differs. */
+static void put_shared_defaults(struct buf *out)
+{
+    options_init(&options);
+    buf_printf(out, "%s %u %u %u %u %u %u %llu", options.cluster_name, options.partitions,
+               options.n, options.r, options.w, options.weight, options_quorum_databases(&options),
+               (unsigned long long)options.max_value_bytes);
+}
+
+static void put_gossip(struct buf *out)
+{
+    static const enum datagram_kind KINDS[] = {DATAGRAM_PING, DATAGRAM_ACK, DATAGRAM_PING_REQ,
+                                               DATAGRAM_NACK, DATAGRAM_RUMORS};
+    static const uint8_t STATES[] = {RUMOR_ALIVE, RUMOR_SUSPECT, RUMOR_DEAD, RUMOR_LEFT};
+    const struct datagram_key key = {"the cluster id"};
+    struct roster roster;
+
+    roster_init(&roster, 2);
+    ck_assert(roster_add(&roster, 0, FIRST_ID) && roster_add(&roster, 1, SECOND_ID));
+    for (size_t i = 0; i < ARRAY_COUNT(KINDS); i++) {
+        struct buf datagram = arena_buf(&arena, DATAGRAM_SIZE_MAX);
+        datagram_begin(&datagram, &key,
+                       &(struct datagram){.from = FIRST_ID,
+                                          .about = SECOND_ID,
+                                          .incarnation = rumor_incarnation(1, 2),
+                                          .run_id = 3,
+                                          .to_run_id = 4,
+                                          .sequence = 5,
+                                          .kind = KINDS[i],
+                                          .number = 6,
+                                          .address = BYTES_LITERAL("host:8379")});
+        rumor_put(&datagram, &roster,
+                  &(struct rumor){.incarnation = 7,
+                                  .member = 1,
+                                  .state = STATES[i % ARRAY_COUNT(STATES)],
+                                  .accusers_count = i == 1});
+        datagram_seal(&datagram, &key);
+        buf_put_bytes(out, buf_bytes(&datagram));
+    }
+    roster_release(&roster);
+}
+
+static const struct {
+    const char *name;
+    void (*put)(struct buf *out);
+} ENCODINGS[] = {
+    {"record", put_record},
+    {"intent", put_intent},
+    {"decision", put_decision},
+    {"hint", put_hint},
+    {"dot-sets", put_dot_sets},
+    {"bulk-entry", put_bulk_entry},
+    {"programs", put_programs},
+    {"program-output", put_program_output},
+    {"configuration", put_configuration},
+    {"ballot", put_ballot},
+    {"first-placement", put_first_placement},
+    {"shared-defaults", put_shared_defaults},
+    {"gossip", put_gossip},
+};
+
+static struct bytes encoding(size_t index)
+{
+    struct buf out = arena_buf(&arena, 1 << 14);
+
+    ENCODINGS[index].put(&out);
+    return buf_bytes(&out);
+}
+
+/* An encrypted datagram has a random salt, so it is checked by decrypting it. */
+#define SEALED "encrypted-datagram"
+
+static const struct options *with_secret(void)
+{
+    options.secret_size = sizeof(FIRST_ID);
+    memcpy(options.secret, FIRST_ID, sizeof(FIRST_ID));
+    return &options;
+}
+
+static bool encoding_is_unchanged(const char *name, struct bytes recorded)
+{
+    for (size_t i = 0; i < ARRAY_COUNT(ENCODINGS); i++) {
+        if (strcmp(name, ENCODINGS[i].name) == 0) {
+            return bytes_equal(encoding(i), recorded);
+        }
+    }
+    uint8_t *opened = arena_alloc(&arena, recorded.size);
+    return bytes_equal(psk_open_datagram(with_secret(), recorded, opened), bytes_of(name));
+}
+
+TEST(every_recorded_encoding_is_unchanged)
+{
+    FILE *file = create_recording("encodings.txt");
+    uint8_t sealed[sizeof(SEALED) + PSK_DATAGRAM_OVERHEAD];
+
+    if (file == NULL) {
+        check_recordings("encodings.txt", encoding_is_unchanged);
+        return;
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(ENCODINGS); i++) {
+        put_line(file, ENCODINGS[i].name, encoding(i));
+    }
+    put_line(file, SEALED, psk_seal_datagram(with_secret(), BYTES_LITERAL(SEALED), sealed));
+    ck_assert_int_eq(fclose(file), 0);
+}
+
+TEST(every_line_of_a_recorded_configuration_file_is_accepted)
+{
+    glob_t found = recordings("ringfort.conf");
+
+    for (size_t i = 0; i < found.gl_pathc; i++) {
+        struct buf error = arena_buf(&arena, 4096);
+        options_init(&options);
+        ck_assert_msg(config_file_read(&options, found.gl_pathv[i], &error) == OK, "%.*s; " ADVICE,
+                      (int)error.size, error.data);
+    }
+    globfree(&found);
+}
+
+UNIT_MAIN(every_recorded_frame_is_decoded_and_encoded_again_without_a_change,
+          every_recorded_encoding_is_unchanged,
+          every_line_of_a_recorded_configuration_file_is_accepted)
