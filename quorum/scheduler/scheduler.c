@@ -235,6 +235,9 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     struct env *env = scheduler->env;
 
     ASSERT(list_empty(&job->link));
+    if (job->is_repeat && job->from_router && reroutes(scheduler, job)) {
+        return; /* The other replicas suffice, so the job does not wait for the silent peer. */
+    }
     if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, job->suspects_until_ns);
@@ -308,10 +311,12 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 }
 
 /* Run a job again whose outcome at a peer is unknown. If the peer has committed it, the token
- * yields its output. */
+ * yields its output. The wait for a silent peer has used up the time in which a router may forward
+ * the job again, so that time starts anew. */
 static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     job->is_repeat = true;
+    job->suspects_until_ns = scheduler->env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
     take_back(scheduler, job);
 }
 
