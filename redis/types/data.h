@@ -182,7 +182,7 @@ struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name
  * client needs string_value_put. */
 void data_put(struct data_call *call, const struct data_key *key);
 /* Write a record under its encoded key. The value that the command has read from that key becomes
- * invalid. A value above VALUE_RECORD_MAX aborts the transaction. */
+ * invalid. The caller keeps the value within VALUE_RECORD_MAX. */
 void data_put_record(struct data_call *call, struct bytes key, const struct txn_value *value);
 /* Delete a key of any type. A command that promises the key's absence calls this even if the key
  * was not found, because an unreachable replica may hold an older write. */
