@@ -54,7 +54,7 @@ STEPS = [
     fixed("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test", 15, summary=TOTALS),
     fixed("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 10,
           summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
-    fixed("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 8, summary=TOTALS),
+    fixed("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
     fixed("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 4, summary=TOTALS),
     fixed("apps/calm", "Unmodified applications", "./dev apps", 3, summary=r"^\d+ passed, .*skipped$"),
     fixed("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 3, summary=r"^\d+ passed, .*skipped$"),
