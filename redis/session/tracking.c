@@ -192,12 +192,37 @@ static struct tracked_key *entry_for(struct call *call, const struct tracked_rea
     return entry;
 }
 
+static bool begins_with(struct bytes name, struct bytes prefix)
+{
+    return prefix.size <= name.size && bytes_equal((struct bytes){name.data, prefix.size}, prefix);
+}
+
+static bool has_prefix_of(const struct tracking_client *client, struct bytes key)
+{
+    struct key_parts parts;
+
+    if (key_decode(key, &parts) != OK) {
+        return false;
+    }
+    LIST_FOR (item, &client->prefixes) {
+        if (begins_with(parts.user,
+                        CONTAINER_OF(item, struct tracking_prefix, client_link)->name)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Prefixes cover the reads of a client with BCAST, unless a read asks fewer replicas than those of
  * its database do. A prefix is announced when global reads see the write, which a regional read may
- * not. */
-static bool needs_entry(const struct tracking_client *client, const struct call *call)
+ * not. Nor do replicas report a key that one commit creates and deletes again. */
+static bool needs_entry(const struct tracking_client *client, const struct call *call,
+                        const struct tracked_read *read)
 {
+    bool may_stay_absent = read->is_unusable && read->state.kind == KEY_STATE_ABSENT;
+
     return !client->options.bcast || call->consistency.regional ||
+           (may_stay_absent && has_prefix_of(client, read->key)) ||
            (call->consistency.one_round &&
             options_has_transactions(call->clients->options, call->database));
 }
@@ -209,7 +234,7 @@ void tracking_on_read(struct call *call, const struct tracked_read *read)
     struct tracking *tracking = clients->tracking;
     struct tracking_client *client = call->session != NULL ? call->session->tracking.client : NULL;
 
-    if (client == NULL || call->tracking.since == 0 || !needs_entry(client, call)) {
+    if (client == NULL || call->tracking.since == 0 || !needs_entry(client, call, read)) {
         return;
     }
     bool is_usable = !read->is_unusable && call->tracking.reads_count++ < CALL_READS_MAX;
@@ -308,11 +333,6 @@ void tracking_on_write(struct call *call, const struct tracked_write *write)
 }
 
 /* ---- Prefixes ---- */
-
-static bool begins_with(struct bytes name, struct bytes prefix)
-{
-    return prefix.size <= name.size && bytes_equal((struct bytes){name.data, prefix.size}, prefix);
-}
 
 static void add_prefix(struct tracking_client *client, struct bytes name)
 {
