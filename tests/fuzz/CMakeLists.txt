@@ -40,8 +40,14 @@ function(fuzz_inputs name out)
   set(${out} ${inputs} PARENT_SCOPE)
 endfunction()
 
+add_custom_target(fuzzers) # What `./dev fuzz` needs.
+if(PYTHON3)
+  add_dependencies(fuzzers fuzz_seeds)
+endif()
+
 function(fuzzer name)
   fuzz_program(fuzz_${name} fuzz_${name}.c ${ARGN})
+  add_dependencies(fuzzers fuzz_${name})
   fuzz_inputs(${name} inputs)
   if(RINGFORT_FUZZ)
     add_test(NAME fuzz_${name} COMMAND fuzz_${name} -runs=${MUTATIONS} ${inputs})

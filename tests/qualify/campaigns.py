@@ -69,7 +69,7 @@ STEPS = [
           f"./dev build tsan all && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 8,
           summary=r"\d+ tests failed out of \d+$", failure=r"^\s+\d+ - \w+ \(.*"),
     fixed("soak", "More data than memory, through restarts and a join", "./dev soak --size 300mb --minutes 4", 8),
-    fixed("build/fuzz", "The fuzzers' build", "./dev build fuzz all", 4),
+    fixed("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 3),
     timed("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
           counts={"seeds": counted("model_seeds")}),
     timed("sim", "The simulator", "./dev sim --minutes {minutes} --seed {seed}", 6, counts={"seeds": counted("sim_runs")},
