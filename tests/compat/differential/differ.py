@@ -245,6 +245,7 @@ class World:
         self.grammar = self.read_grammar(redis)
         # Commands that have only returned errors so far.
         self.not_done = {name for name in self.grammar.names if self.group[name] in OF_DATA}
+        self.not_done.discard("pfdebug")  # Random arguments hardly ever suit it; grammar_hyperloglog.py covers it.
 
     def read_grammar(self, redis):
         def ask(port, *words):
