@@ -311,8 +311,8 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 }
 
 /* Run a job again whose outcome at a peer is unknown. If the peer has committed it, the token
- * yields its output. The wait for a silent peer has used up the time in which a router may forward
- * the job again, so that time starts anew. */
+ * yields its output. A router forwards a job again only until suspects_until_ns. The wait for a
+ * silent peer has used up that time, so this function extends it. */
 static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     job->is_repeat = true;

@@ -48,7 +48,7 @@ static const char *edit_of(const char *line, enum value_type type, struct bytes 
 TEST(an_edit_has_only_the_members_that_the_command_has_written)
 {
     static const char *const CASES[][2] = {
-        {"HSET k b 2 d c", "=b2=dc"}, /* The same value is a write, but a value is no name. */
+        {"HSET k b 2 d c", "=b2=dc"}, /* b is written again, and field c is left alone. */
         {"HINCRBY k c 4", "+c7"},     {"HINCRBY k c x", ""}, {"HDEL k c missing b", "-b-c"},
         {"HDEL k a b c", "-a-b-c"},   {"SADD k a", ""},
     };
