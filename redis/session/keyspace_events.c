@@ -109,12 +109,13 @@ static void publish_set(struct call *call, const struct keyspace_event *event, b
 {
     struct clients *clients = call->clients;
 
-    if (event->kind == OP_SET && !event->one_round && !found) {
+    if ((call->command->traits & COMMAND_RESTORE) != 0) { /* Redis deletes the old key first. */
         publish(clients, NOTIFY_NEW, "new", event->database, key);
-    }
-    if ((call->command->traits & COMMAND_RESTORE) != 0) {
         publish(clients, NOTIFY_GENERIC, "restore", event->database, key);
         return;
+    }
+    if (event->kind == OP_SET && !event->one_round && !found) {
+        publish(clients, NOTIFY_NEW, "new", event->database, key);
     }
     publish(clients, NOTIFY_STRING, "set", event->database, key);
     if (event->expires) {

@@ -201,7 +201,7 @@ static bool look_up(struct data_call *call, const struct pattern *pattern, struc
 
 /* ---- Sorting ---- */
 
-/* Parse a weight with all the syntax of strtod(3). An empty weight is 0. */
+/* Parse a weight up to its first NUL byte, with the syntax of strtod(3). An empty one is 0. */
 static bool parse_score(struct data_call *call, struct bytes text, double *score)
 {
     char *copy = arena_alloc_zero(data_arena(call), text.size + 1), *end;
@@ -211,7 +211,7 @@ static bool parse_score(struct data_call *call, struct bytes text, double *score
     }
     errno = 0;
     *score = strtod(copy, &end);
-    return (size_t)(end - copy) == text.size && errno != ERANGE && !isnan(*score);
+    return *end == '\0' && errno != ERANGE && !isnan(*score);
 }
 
 /* Set the weight of each item. Return false if one is not a number although it must be. */

@@ -4,6 +4,7 @@
 #include "redis/types/zset/score.h"
 #include "redis/types/zset/zset.h"
 
+#include <math.h>
 #include <stdio.h>
 
 /* ---- Requests and replies ---- */
@@ -62,7 +63,8 @@ void geo_reply_distance(struct reply *reply, double distance)
 {
     char text[32];
 
-    snprintf(text, sizeof(text), "%.4f", distance);
+    /* Like Redis, this rounds the scaled value, which sometimes changes the last digit. */
+    snprintf(text, sizeof(text), "%.4f", rint(distance * 1e4) / 1e4);
     reply_bulk_text(reply, text);
 }
 

@@ -52,6 +52,17 @@ def a_collection_expires_with_an_event(cluster):
         check_equal(client.call("TYPE", "s"), "none", "TYPE")
 
 
+def restore_announces_a_new_key_although_it_replaces_one(cluster):
+    with cluster[0].connect() as client, cluster[1].connect(60) as listener:
+        client.call("SET", "replaced", "old")
+        payload = client.call("DUMP", "replaced")
+        client.call("CONFIG", "SET", "notify-keyspace-events", "Exgn")
+        listener.call("SUBSCRIBE", "__keyevent@0__:new", "__keyevent@0__:restore")
+        listener.read()
+        check_equal(client.call("RESTORE", "replaced", 0, payload, "REPLACE"), "OK", "RESTORE")
+        check_equal(listener.read()[1:], [b"__keyevent@0__:new", b"replaced"], "the first event")
+
+
 def no_tree_is_moved_into_a_quorum_database(cluster):
     with cluster[0].connect() as client:
         for words in (("COPY", "h", "h", "DB", 1), ("MOVE", "h", 1), ("SELECT", 1), ("LLEN", "h"), ("LPUSH", "h", "v")):
@@ -70,6 +81,7 @@ def body():
             string_commands_refuse_a_collection_on_every_node,
             a_large_collection_is_described_in_every_context,
             a_collection_expires_with_an_event,
+            restore_announces_a_new_key_although_it_replaces_one,
             no_tree_is_moved_into_a_quorum_database,
         ], cluster)
 
