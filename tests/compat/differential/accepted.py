@@ -112,7 +112,7 @@ class Line:
         return self.how not in ("not sent", "alone")
 
     def is_about(self, name, words):
-        return self.names & {name, "*"} and (not self.words or any(word.upper() in self.words for word in words))
+        return self.names & {name, "*"} and (not self.words or any(word.upper() in self.words for word in words[1:]))
 
     def accepts(self, theirs, ours):
         """Return whether this line allows the difference between the two raw replies."""

@@ -130,7 +130,7 @@ def compare(world, commands, seconds):
                 found.append([])
             continue
         dice = random.random()
-        if dice < TOLD + TRANSACTIONS:
+        if dice < TOLD + TRANSACTIONS and any(map(world.is_of_data, world.grammar.names)):
             count, same = (told if dice < TOLD else transactions).compare(world, lambda: draw_of_data(world))
             done += count
             if not same:

@@ -60,6 +60,8 @@ WALKS = {"keys", "scan", "randomkey"}
 # SLOWLOG records every command, so that its replies have entries on a machine of any speed.
 OPTIONS = {"sync": "os", "request-timeout-ms": 20000, "partitions": 32, "enable-debug-command": "yes",
            "slowlog-log-slower-than": 0}
+# In a skip list with different scores, the result of a lexicographical range depends on the list's random levels.
+NO_SKIP_LISTS = ["--zset-max-listpack-value", "1000000"]
 IN_MEMORY = "/dev/shm"
 ALONE_MOST = 100000   # Command limit for the slow TALKS modes when all modes run.
 MODES = {"one": 1, "three": 3, "spread": 3, "types": 3, "quorum": 3, "merged": 3, "alone": 1, "cluster": 1}
@@ -425,7 +427,7 @@ def compare_with(server, program, given):
                 Cluster(given.ringfort, MODES[mode], {**OPTIONS, **quorum.OPTIONS.get(mode, {})}) as cluster:
             cluster_mode = ["--cluster-enabled", "yes"] if mode == "cluster" else []
             process, port = start_redis(directory, "--rdbcompression", "no", "--enable-debug-command", "yes",
-                                        *cluster_mode, program=program)
+                                        *cluster_mode, *([] if mode in SCENARIOS else NO_SKIP_LISTS), program=program)
             try:
                 if cluster_mode:
                     run(["redis-cli", "-p", str(port), "cluster", "addslotsrange", "0", "16383"])

@@ -39,8 +39,13 @@ class Region:
         unit = random.choice(list(UNITS))
         return [self.degrees * METRES_PER_DEGREE / UNITS[unit] * 2 ** random.uniform(-6, 2) for _ in range(count)] + [unit]
 
+    def has_ties(self):
+        """Return whether members are likely to be at the same distance. Redis then picks any of the nearest ones."""
+        return self.degrees < 0.1
+
     def search(self):
-        order = maybe(random.choice(["ASC", "DESC"])) + maybe("COUNT", random.choice([1, 5, 100]), *maybe("ANY"))
+        first_found = ["ANY"] if self.has_ties() else maybe("ANY")
+        order = maybe(random.choice(["ASC", "DESC"])) + maybe("COUNT", random.choice([1, 5, 100]), *first_found)
         details = maybe("WITHDIST") + maybe("WITHHASH") + maybe("WITHCOORD")
         center = random.choice([["FROMMEMBER", self.member()], ["FROMLONLAT", *self.point()]])
         shape = random.choice([["BYRADIUS", *self.lengths(1)], ["BYBOX", *self.lengths(2)]])
@@ -55,7 +60,7 @@ class Region:
     def polygon_search(self):
         count = random.randint(3, 8)
         polygon = ["BYPOLYGON", count, *[angle for _ in range(count) for angle in self.point()]]
-        order = maybe(random.choice(["ASC", "DESC"])) + maybe("COUNT", random.choice([1, 5, 100]))
+        order = maybe(random.choice(["ASC", "DESC"])) + ([] if self.has_ties() else maybe("COUNT", random.choice([1, 5, 100])))
         return random.choice([["GEOSEARCH", "places", *polygon, *order, *maybe("WITHDIST"), *maybe("WITHCOORD")],
                               ["GEOSEARCHSTORE", "found", "places", *polygon, *order, *maybe("STOREDIST")]])
 

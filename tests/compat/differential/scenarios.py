@@ -10,6 +10,7 @@ import importlib
 import os
 import random
 import socket
+import time
 
 from resp import encode, parse, quoted
 
@@ -86,15 +87,18 @@ class Pair:
     def require(holds, theirs, ours):
         """Report a difference unless `holds`."""
         if not holds:
-            raise Differs(f"  redis: {str(theirs)[:300]}\n  ours:  {str(ours)[:300]}")
+            theirs, ours = str(theirs), str(ours)
+            start = max(len(os.path.commonprefix([theirs, ours])) - 150, 0)
+            raise Differs(f"  redis: {theirs[start:][:300]}\n  ours:  {ours[start:][:300]}")
 
 
-def compare(world, commands, _seconds, pair_class=Pair):
+def compare(world, commands, seconds, pair_class=Pair):
     """Run all scenarios in turn, at least once each. Return (commands compared, differences)."""
     names = sorted(os.path.basename(path)[:-3] for path in glob.glob(os.path.join(HERE, "grammar_*.py")))
     names = [name for name in names if not world.only or name[len("grammar_"):] in world.only]
     done, found = 0, []
-    while names and done < commands and not found:
+    end = time.monotonic() + seconds
+    while names and done < commands and time.monotonic() < end and not found:
         for name in names:
             pair = pair_class(world)
             try:
