@@ -46,6 +46,8 @@ CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
 REWORDED = {"*NOPERM*keys*": "*NOPERM*key*", "*NOPERM*channels*": "*NOPERM*channel*",
             'assert_equal "This user has no': 'assert_match "User * has no', "{This user has no": "{User * has no",
             '"*no longer exists*"': '"*NOGROUP*"'}
+# A cluster client sends FUNCTION DELETE to every node, and the first one deletes the library for all of them.
+SKIPPED_IN_CLUSTER_MODE = {"FUNCTION - test delete on not exiting library"}
 RESULT = re.compile(r"\[(ok|err|skip|ignore|exception)\]: (.*)")
 
 
@@ -157,7 +159,7 @@ def run_suite():
     os.makedirs(given.directory, exist_ok=True)
     source = fetch(given.directory)
     reword(source)
-    skipped = read_skipped()
+    skipped = read_skipped() | (SKIPPED_IN_CLUSTER_MODE if given.cluster_mode else set())
     if os.access(IN_MEMORY, os.W_OK):
         tempfile.tempdir = IN_MEMORY
     known = [name for name in run(["./runtest", "--list-tests"], cwd=source).split()
