@@ -29,10 +29,11 @@ class Phase:
         self.serves = ()       # Indexes of nodes that must complete reads and writes.
         self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
         self.regional = ()     # Indexes of nodes that must complete regional reads and writes.
+        self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
     def judged_from(self, end):
         """Return the time from which progress is measured if the phase ends at `end`."""
-        return self.applied + min(int(GRACE_S * 1e9), (end - self.applied) // 2)
+        return self.applied + min(int(GRACE_S * 1e9), ((self.waited_until or end) - self.applied) // 2)
 
     def unserved(self, rows, end, nodes=None):
         """Return (node, is_write) for each kind of request that has not succeeded by `end` on one
@@ -120,7 +121,7 @@ class Chaos:
         self.stay(self.phase_s if seconds is None else seconds)
         while self.is_waiting(phase, end := time.monotonic_ns()) and end < phase.applied + PROGRESS_S * 1e9:
             self.stay(0.1)
-        phase.end = end
+        phase.end = phase.waited_until = end
 
     def is_waiting(self, phase, now):
         return phase.unserved(self.load.rows(), now) or (
