@@ -253,6 +253,8 @@ def slowlog_blames_a_slow_disk(cluster, keys):
     wait_for(cluster[0], {'request_phase_seconds_total{phase="disk"}': lambda seconds: seconds > FAULT_S / 2})
 
     def has_slow_fsync():
+        # A stall can catch the sync of another file instead of the log's, so each attempt has its own.
+        check_blame(keys, lambda: stalled_disks(cluster), [(cluster[0], [("SET", "KEY", "v")], {"SET": "disk"})])
         found = samples(cluster[0])
         return found['fsync_duration_seconds_bucket{le="0.05"}'] < found["fsync_duration_seconds_count"]
     wait_until(has_slow_fsync, "the histogram shows the slow fsync")
