@@ -7,6 +7,7 @@ The third of three nodes keeps its data on a separate file system image of a few
 
 import os
 import random
+import re
 import subprocess
 import sys
 import tempfile
@@ -154,9 +155,10 @@ def a_full_node_forwards_writes(cluster):
         status = connection.call("RF.STATUS").decode()
         check(f"disk-reserve is {RESERVE_MB} MB, so it stores only deletes" in status, f"status:\n{status}")
     count("values_until_full", len(cluster.acked))
-    output = read_text(cluster[2].log)
-    changes = output.count("this node stores no new values; reads and deletes continue")
-    check_equal(changes, 1 + output.count("this node accepts writes again"), "one line in n3's log for each change")
+    # A compaction can take the level from low to full and back.
+    levels = re.findall(r"disk-reserve is \d+ MB: (this node .*continue|this node accepts writes again)", read_text(cluster[2].log))
+    check("this node stores no new values; reads and deletes continue" in levels and
+          all(before != after for before, after in zip(levels, levels[1:])), f"one line in n3's log for each change: {levels}")
 
 
 def reads_and_forwarded_writes_continue(cluster):
