@@ -148,6 +148,11 @@ bool quorum_loss_is_unsynced(const struct quorum *quorum)
     return data_loss_is_unsynced(&quorum->transfers);
 }
 
+bool quorum_rebuild_is_blocked(const struct quorum *quorum)
+{
+    return data_loss_is_blocked(&quorum->transfers);
+}
+
 void quorum_accept_loss(struct quorum *quorum, struct now now)
 {
     env_enter(&quorum->env, now);

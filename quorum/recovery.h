@@ -69,6 +69,9 @@ void quorum_on_data_loss(struct quorum *quorum, struct now now, uint32_t epoch);
 void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epoch);
 /* Return true while vnodes are being rebuilt, if all of them lack only unsynced commits. */
 bool quorum_loss_is_unsynced(const struct quorum *quorum);
+/* Return true if a vnode cannot be rebuilt, because too many of its other replicas are being
+ * rebuilt too, after a data loss or because they are corrupt. */
+bool quorum_rebuild_is_blocked(const struct quorum *quorum);
 /* Accept a loss of data on an operator's order. quorum_has_lost_data is true until the remains of
  * the other replicas are merged; see data_loss_accept. */
 void quorum_accept_loss(struct quorum *quorum, struct now now);

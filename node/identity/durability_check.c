@@ -229,10 +229,12 @@ static void begin_merge(struct durability *durability, uint32_t epoch)
 }
 
 /* A rebuild must read enough intact replicas to intersect every past quorum. That is impossible
- * once min(R, W) members have lost synced data. */
+ * once min(R, W) members have lost synced data. A replica that is rebuilding a corrupt partition
+ * counts too. Members that lack only unsynced commits do not, because they finish by themselves. */
 static bool is_deadlocked(const struct durability *durability)
 {
     unsigned count = 0;
+    bool has_unsynced_peer = false;
     uint8_t n, r, w;
 
     ASSERT(durability->rebuilding);
@@ -242,8 +244,10 @@ static bool is_deadlocked(const struct durability *durability)
         count += member_table_stores(durability->members, i) &&
                  (i == durability->members->self ||
                   (peer->live && peer->status.rebuilding && !peer->status.is_unsynced));
+        has_unsynced_peer |= peer->status.rebuilding && peer->status.is_unsynced;
     }
-    return count > 1 && count >= MIN(r, w);
+    return (count > 1 && count >= MIN(r, w)) ||
+           (!has_unsynced_peer && quorum_rebuild_is_blocked(durability->env->quorum));
 }
 
 void durability_on_tick(struct durability *durability)

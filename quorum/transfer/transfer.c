@@ -1128,6 +1128,27 @@ static unsigned transfer_sources_needed(const struct transfers *transfers,
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, intersecting);
 }
 
+bool data_loss_is_blocked(const struct transfers *transfers)
+{
+    const struct env *env = transfers->env;
+
+    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
+        const struct transfer *transfer = transfers->by_partition[p];
+        if (transfer == NULL || transfer->progress.reason != TRANSFER_DATA_LOSS ||
+            transfer->merges_all || transfer->is_unsynced) {
+            continue;
+        }
+        uint32_t refusing =
+            transfer->rebuilding & transfers->vnodes->partitions[p].peers_rebuilding;
+        unsigned unusable = 1 + (unsigned)__builtin_popcount(refusing); /* With this node. */
+        if (refusing != 0 &&
+            unusable + transfer_sources_needed(transfers, transfer) > env->replicas[p].count) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return true if the whole copy of `member` has been merged. */
 static bool transfer_has_merged(const struct transfer *transfer, uint16_t member)
 {

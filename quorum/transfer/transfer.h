@@ -223,6 +223,9 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition);
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
 /* Return true if vnodes are being rebuilt, and all of them lack only unsynced commits. */
 bool data_loss_is_unsynced(const struct transfers *transfers);
+/* Return true if a vnode that has lost synced data has too few sources, because other replicas have
+ * refused it and still report that they are being rebuilt themselves. */
+bool data_loss_is_blocked(const struct transfers *transfers);
 /* Accept the loss on an operator's order. Each vnode merges what all other replicas have left, even
  * if they have lost data too, and then serves. Were it to serve first, a write that only another
  * replica kept could later outrank the writes made meanwhile. Replicas that refuse, or stay down
