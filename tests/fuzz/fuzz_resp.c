@@ -94,29 +94,31 @@ static void note_end(struct understood *understood, enum resp_result end,
 static void take_requests(struct resp_parser *parser, const struct resp_limits *limits,
                           struct buf *held, struct arena *arena, struct understood *out)
 {
+    /* One copy for each request would take quadratic time and memory. */
+    uint8_t *exact = fuzz_exact(buf_bytes(held));
+    struct bytes left = {exact, held->size};
     struct resp_args args;
 
     resp_args_init(&args);
-    while (out->end != RESP_ERROR && held->size > 0) {
-        uint8_t *exact = fuzz_exact(buf_bytes(held));
+    while (out->end != RESP_ERROR && left.size > 0) {
         size_t used = 0;
-        enum resp_result result =
-            resp_parse(parser, limits, (struct bytes){exact, held->size}, arena, &args, &used);
+        enum resp_result result = resp_parse(parser, limits, left, arena, &args, &used);
         if (result == RESP_REQUEST) {
             ASSERT(used > 0);
-            ASSERT(used <= held->size);
-            check_limits(&args, limits, held->data[0] == '*');
+            ASSERT(used <= left.size);
+            check_limits(&args, limits, left.data[0] == '*');
             note_request(out, &args, used);
-            buf_consume(held, used);
+            left = (struct bytes){left.data + used, left.size - used};
         } else {
             note_end(out, result, &args);
         }
-        mem_free(exact);
         arena_reset(arena);
         if (result != RESP_REQUEST) {
             break;
         }
     }
+    buf_consume(held, held->size - left.size);
+    mem_free(exact);
     resp_args_release(&args);
 }
 
