@@ -47,7 +47,7 @@ static bool is_own_cluster(const struct bootstrap *bootstrap, const struct contr
 {
     return info->token_key.size == sizeof(bootstrap->identity->token_key) &&
            info->members_count == bootstrap->members->count &&
-           info->members[bootstrap->members->self].store_epoch <= DURABILITY_TOLD_EPOCH_MAX &&
+           info->members[bootstrap->members->self].store_epoch <= DURABILITY_PEER_EPOCH_MAX &&
            bytes_equal(info->bootstrap_hash,
                        (struct bytes){bootstrap->identity->bootstrap_hash, 16});
 }

@@ -28,7 +28,7 @@
 
 /* The highest store epoch that a node accepts for itself from a peer. A faulty peer must not be
  * able to use up the epochs that later data losses need. */
-enum { DURABILITY_TOLD_EPOCH_MAX = INT32_MAX };
+enum { DURABILITY_PEER_EPOCH_MAX = INT32_MAX };
 
 enum durability_result {
     DURABILITY_NEW,

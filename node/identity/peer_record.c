@@ -171,7 +171,7 @@ void peer_record_on_rollback(struct peer_records *records, struct connection *co
     char reason[256];
 
     ASSERT(member_table_is_peer(records->members, member));
-    if (epoch < durability->marker.epoch || epoch > DURABILITY_TOLD_EPOCH_MAX) {
+    if (epoch < durability->marker.epoch || epoch > DURABILITY_PEER_EPOCH_MAX) {
         return;
     }
     (void)snprintf(reason, sizeof(reason),
