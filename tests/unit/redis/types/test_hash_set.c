@@ -69,6 +69,16 @@ TEST(commands_give_their_replies_and_events)
 }
 END_TEST
 
+TEST(sort_reads_a_weight_up_to_its_first_nul_byte)
+{
+    struct world *world = world_new();
+
+    world_run(world, "RPUSH l a b;SETRANGE wa 0 2;SETRANGE wa 2 x;SETRANGE wb 0 1");
+    ck_assert_str_eq(world_run(world, "SORT l BY w*"), "*2 $1 b $1 a ");
+    world_free(world);
+}
+END_TEST
+
 TEST(small_collections_are_in_insertion_or_numeric_order)
 {
     struct world *world = world_new();
@@ -229,7 +239,7 @@ TEST(an_array_beyond_the_memory_limit_is_not_allocated)
 }
 END_TEST
 
-UNIT_MAIN(commands_give_their_replies_and_events,
+UNIT_MAIN(commands_give_their_replies_and_events, sort_reads_a_weight_up_to_its_first_nul_byte,
           small_collections_are_in_insertion_or_numeric_order,
           a_scan_returns_each_lasting_member_once_while_the_set_changes,
           members_with_the_same_hash_are_scanned_together, random_members_are_uniform,

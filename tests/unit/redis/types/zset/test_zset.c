@@ -192,6 +192,17 @@ TEST(newer_options_give_their_replies)
 }
 END_TEST
 
+/* Rounding the unscaled distance would give 15614619.0035. The reply is that of Redis 7.0. */
+TEST(a_distance_is_rounded_after_scaling)
+{
+    struct world *world = world_new();
+
+    world_run(world, "GEOADD g 7 -55 a -164 16 b");
+    EXPECT("GEODIST g a b", "$13 15614619.0036 ");
+    world_free(world);
+}
+END_TEST
+
 /* The texts are those of Valkey 9.1. */
 TEST(a_score_has_the_fewest_digits_that_identify_it)
 {
@@ -229,4 +240,5 @@ UNIT_MAIN(scores_sort_as_numbers_and_ties_as_strings, only_changes_publish_event
           both_indexes_follow_a_model_across_pages, a_few_small_cells_cover_every_point_of_a_circle,
           any_score_is_a_valid_position,
           the_cells_cover_every_point_of_a_polygon_also_around_a_pole,
-          newer_options_give_their_replies, a_score_has_the_fewest_digits_that_identify_it)
+          newer_options_give_their_replies, a_distance_is_rounded_after_scaling,
+          a_score_has_the_fewest_digits_that_identify_it)
