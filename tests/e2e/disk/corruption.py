@@ -7,6 +7,7 @@ records or everything. Alternatively, an older copy of its store or commit marke
 Before and during the repair, nodes are killed, paused, restarted, or kept down for longer than the
 logs cover. Clients set, delete, increment and expire their own keys throughout. After each round,
 every key is read through every node and compared with the replies that its writer received.
+Then `ringfort repair` must find and repair what is left of the damage.
 
 `./dev test` runs only the negative test (--negative).
 """
@@ -269,6 +270,7 @@ class Faults:
         print(f"   {node.name} is damaged: {kind}", flush=True)
 
     def round(self):
+        """Damage one node amid other faults, and return it."""
         victim = self.random.choice(self.cluster.nodes)
         others = [node for node in self.cluster if node is not victim]
         if self.random.random() < 0.5:
@@ -282,6 +284,7 @@ class Faults:
         for _ in range(self.random.randrange(4)):
             self.wait(0, 2)
             self.disturb(self.random.choice(self.cluster.nodes))
+        return victim
 
 
 def refuses(clients, cluster, lie, truth):
@@ -337,10 +340,13 @@ def body():
             return
         trouble = Faults(cluster, clients, given)
         while rounds == 0 or time.monotonic() < end:
-            trouble.round()
+            victim = trouble.round()
             clients.pause()  # The audit needs stable values.
             wait_until(lambda: is_healed(cluster), "all is healed and the same", ROUND_S)
             answers = clients.audit(cluster)
+            # Damage that no read has met would otherwise coincide with that of the next round.
+            run([cluster.binary, "repair", "-p", str(victim.port)], ROUND_S)
+            wait_until(lambda: is_healed(cluster), "all is the same after a scrub", ROUND_S)
             rounds += 1
             print(f"ok round {rounds}: {answers} answers audited", flush=True)
             clients.resume()
