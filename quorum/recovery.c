@@ -148,9 +148,9 @@ bool quorum_loss_is_unsynced(const struct quorum *quorum)
     return data_loss_is_unsynced(&quorum->transfers);
 }
 
-bool quorum_rebuild_is_blocked(const struct quorum *quorum)
+bool quorum_rebuild_is_deadlocked(const struct quorum *quorum)
 {
-    return data_loss_is_blocked(&quorum->transfers);
+    return data_loss_is_deadlocked(&quorum->transfers);
 }
 
 void quorum_accept_loss(struct quorum *quorum, struct now now)

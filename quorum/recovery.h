@@ -71,7 +71,7 @@ void quorum_on_unsynced_loss(struct quorum *quorum, struct now now, uint32_t epo
 bool quorum_loss_is_unsynced(const struct quorum *quorum);
 /* Return true if a vnode cannot be rebuilt, because too many of its other replicas are being
  * rebuilt too, after a data loss or because they are corrupt. */
-bool quorum_rebuild_is_blocked(const struct quorum *quorum);
+bool quorum_rebuild_is_deadlocked(const struct quorum *quorum);
 /* Accept a loss of data on an operator's order. quorum_has_lost_data is true until the remains of
  * the other replicas are merged; see data_loss_accept. */
 void quorum_accept_loss(struct quorum *quorum, struct now now);

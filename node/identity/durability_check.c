@@ -229,25 +229,18 @@ static void begin_merge(struct durability *durability, uint32_t epoch)
 }
 
 /* A rebuild must read enough intact replicas to intersect every past quorum. That is impossible
- * once min(R, W) members have lost synced data. A replica that is rebuilding a corrupt partition
- * counts too. Members that lack only unsynced commits do not, because they finish by themselves. */
+ * once min(R, W) replicas of one partition are being rebuilt. A member that lacks only unsynced
+ * commits also refuses and is refused, but finishes by itself, so the verdict waits for it. */
 static bool is_deadlocked(const struct durability *durability)
 {
-    unsigned count = 0;
-    bool has_unsynced_peer = false;
-    uint8_t n, r, w;
-
     ASSERT(durability->rebuilding);
-    quorum_effective(durability->env->quorum, &n, &r, &w);
     for (uint16_t i = 0; i < durability->members->count; i++) {
         const struct link_peer *peer = &durability->links->peers[i];
-        count += member_table_stores(durability->members, i) &&
-                 (i == durability->members->self ||
-                  (peer->live && peer->status.rebuilding && !peer->status.is_unsynced));
-        has_unsynced_peer |= peer->status.rebuilding && peer->status.is_unsynced;
+        if (peer->status.rebuilding && peer->status.is_unsynced) {
+            return false;
+        }
     }
-    return (count > 1 && count >= MIN(r, w)) ||
-           (!has_unsynced_peer && quorum_rebuild_is_blocked(durability->env->quorum));
+    return quorum_rebuild_is_deadlocked(durability->env->quorum);
 }
 
 void durability_on_tick(struct durability *durability)

@@ -65,7 +65,7 @@ struct durability {
     bool is_accepted; /* The rebuild follows `ringfort recover`, and needs no intact replica. */
     bool is_unsynced; /* Only unsynced commits were lost, so no intact replica is needed. */
     bool no_replicas; /* Data was lost, and n is 1, so the node cannot be rebuilt. */
-    bool deadlocked;  /* So many members lost data that they cannot rebuild each other. */
+    bool deadlocked;  /* So many replicas lost data that they cannot rebuild each other. */
     char reason[256]; /* How the loss was detected. */
 };
 

@@ -315,7 +315,8 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     }
     bool holds = replica_index(env, partition, env->options.self) >= 0 ||
                  transfers->vnodes->handoffs[partition].keeps;
-    if (!holds || replica_index(env, partition, from) < 0) {
+    int replica = replica_index(env, partition, from);
+    if (!holds || replica < 0) {
         refuse(transfers, from, partition, request->request, REFUSE_NOT_REPLICA);
         return;
     }
@@ -323,7 +324,9 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
      * was only lost. */
     bool sends_remains = request->chunk_request.recovering &&
                          vnode_transfer_reason(transfers->vnodes, partition) == TRANSFER_DATA_LOSS;
-    if (vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains) {
+    bool refuses = vnode_is_untrusted(transfers->vnodes, partition) && !sends_remains;
+    transfer_note_waiting(transfers, partition, (unsigned)replica, refuses);
+    if (refuses) {
         refuse(transfers, from, partition, request->request, REFUSE_CATCHING_UP);
         return;
     }

@@ -464,7 +464,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         transfer->slot_end = 0;
         transfer->merged_count = 0;
         transfer->sender = QUORUM_MEMBER_NONE;
-        transfer->refused = transfer->rebuilding = 0;
+        transfer->refused = transfer->rebuilding = transfer->waiting = 0;
         transfer->progress.vector.count = 0;
         buf_clear(&transfer->progress.cursor);
         transfer_save(transfers, transfer);
@@ -1128,27 +1128,6 @@ static unsigned transfer_sources_needed(const struct transfers *transfers,
     return MUTANT(rebuild_from_one_replica) ? 1 : MIN(others, intersecting);
 }
 
-bool data_loss_is_blocked(const struct transfers *transfers)
-{
-    const struct env *env = transfers->env;
-
-    for (uint32_t p = 0; p < env->options.partitions_count; p++) {
-        const struct transfer *transfer = transfers->by_partition[p];
-        if (transfer == NULL || transfer->progress.reason != TRANSFER_DATA_LOSS ||
-            transfer->merges_all || transfer->is_unsynced) {
-            continue;
-        }
-        uint32_t refusing =
-            transfer->rebuilding & transfers->vnodes->partitions[p].peers_rebuilding;
-        unsigned unusable = 1 + (unsigned)__builtin_popcount(refusing); /* With this node. */
-        if (refusing != 0 &&
-            unusable + transfer_sources_needed(transfers, transfer) > env->replicas[p].count) {
-            return true;
-        }
-    }
-    return false;
-}
-
 /* Return true if the whole copy of `member` has been merged. */
 static bool transfer_has_merged(const struct transfer *transfer, uint16_t member)
 {
@@ -1158,6 +1137,50 @@ static bool transfer_has_merged(const struct transfer *transfer, uint16_t member
         }
     }
     return false;
+}
+
+/* Return true if the transfer lacks sources without the replicas that it is deadlocked with. Such a
+ * replica has refused this vnode and been refused by it, and still reports its rebuild. */
+static bool transfer_is_deadlocked(const struct transfers *transfers,
+                                   const struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+    uint32_t deadlocked = transfer->rebuilding & transfer->waiting &
+                          transfers->vnodes->partitions[transfer->partition].peers_rebuilding;
+    unsigned count, usable = 0;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count && deadlocked != 0; i++) {
+        int replica = replica_index(env, transfer->partition, sources[i]);
+        bool is_deadlocked = replica >= 0 && (deadlocked >> replica & 1) != 0;
+        usable += sources[i] != env->options.self &&
+                  (!is_deadlocked || transfer_has_merged(transfer, sources[i]));
+    }
+    return deadlocked != 0 && usable < transfer_sources_needed(transfers, transfer);
+}
+
+bool data_loss_is_deadlocked(const struct transfers *transfers)
+{
+    for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
+        const struct transfer *transfer = transfers->by_partition[p];
+        if (transfer != NULL && transfer->progress.reason == TRANSFER_DATA_LOSS &&
+            !transfer->merges_all && !transfer->is_unsynced &&
+            transfer_is_deadlocked(transfers, transfer)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void transfer_note_waiting(struct transfers *transfers, uint16_t partition, unsigned replica,
+                           bool is_waiting)
+{
+    struct transfer *transfer = transfers->by_partition[partition];
+    uint32_t bit = 1U << replica;
+
+    if (transfer != NULL) {
+        transfer->waiting = is_waiting ? transfer->waiting | bit : transfer->waiting & ~bit;
+    }
 }
 
 /* Record that the transfer needs nothing more from `member`. */

@@ -96,6 +96,7 @@ struct transfer {
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
     uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
+    uint32_t waiting;        /* Bit i: this vnode has refused replica i for the same reason. */
 
     /* The result of the last comparison with the sender (digest.h). */
     uint32_t slot_end;   /* The keys before this slot must be copied; 0: there was no comparison. */
@@ -223,9 +224,13 @@ void rebuild_begin(struct transfers *transfers, uint16_t partition);
 void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsynced);
 /* Return true if vnodes are being rebuilt, and all of them lack only unsynced commits. */
 bool data_loss_is_unsynced(const struct transfers *transfers);
-/* Return true if a vnode that has lost synced data has too few sources, because other replicas have
- * refused it and still report that they are being rebuilt themselves. */
-bool data_loss_is_blocked(const struct transfers *transfers);
+/* Return true if a vnode that has lost synced data has too few sources, because it and other
+ * replicas are being rebuilt and have refused each other's requests. */
+bool data_loss_is_deadlocked(const struct transfers *transfers);
+/* Record whether this vnode has refused the latest request of a replica because it is being
+ * rebuilt itself. `replica` is an index into the partition's replica list. */
+void transfer_note_waiting(struct transfers *transfers, uint16_t partition, unsigned replica,
+                           bool is_waiting);
 /* Accept the loss on an operator's order. Each vnode merges what all other replicas have left, even
  * if they have lost data too, and then serves. Were it to serve first, a write that only another
  * replica kept could later outrank the writes made meanwhile. Replicas that refuse, or stay down
