@@ -34,7 +34,6 @@ enum {
     PULL_TIMEOUT_MS = 3000,
     ANY_REGION_ROUNDS = 11,  /* A prime above N, so that the rotation reaches every replica. */
     PACED_WRITES_MIN = 4096, /* A node that lacks fewer writes ignores the throttle. */
-    GAPS_MAX = 256, /* Dots are taken ahead of the log while the dot set has fewer intervals. */
     LOGGED_BUCKETS = 1024,
     PRELOAD_BYTES_MAX = 1024 * 1024,
 };
@@ -453,17 +452,6 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         effective_versions(anti_entropy, response, key, before, omitted || may_lack(response, key));
     vnode_join_key(partition, &object, &response->pull_response.vector->vector, held.versions,
                    held.versions_count, key->residual, key->residual_count, &env->step);
-    /* A version may be far ahead of the log entries in an incomplete response. Its dot saves the
-     * sender from repeating the value, but leaves a gap. The dot's own entry will add it too. */
-    bool takes_versions = response->pull_response.complete || partition->vector.count < GAPS_MAX;
-    for (uint32_t i = 0; i < key->versions_count && takes_versions; i++) {
-        /* A version whose write the sender has not applied is of unknown ancestry. */
-        bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
-        if (!lacks && !implied &&
-            dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
-            add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
-        }
-    }
     for (uint32_t i = index->first[bucket_of(env, key->key)]; i != 0; i = index->next[i - 1]) {
         const struct message_logged *logged = &response->pull_response.logged[i - 1];
         if (!bytes_equal(logged->key, key->key)) {
@@ -473,6 +461,17 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
             merged_all = false;
         } else {
             add_dot(anti_entropy, response->partition, logged->dot, key->key);
+        }
+    }
+    /* A version may be ahead of the log entries in an incomplete response, and so may the siblings
+     * that it has replaced. With its dot but without theirs, this vnode would accept them later.
+     * For the same reason its dot follows theirs in this vnode's log. */
+    for (uint32_t i = 0; i < key->versions_count && response->pull_response.complete; i++) {
+        /* A version whose write the sender has not applied is of unknown ancestry. */
+        bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
+        if (!lacks && !implied &&
+            dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
+            add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
         }
     }
     object_prune_residual(&object, &partition->vector);

@@ -131,8 +131,7 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     }
 }
 
-/* Omit the values that the receiver has applied, so that a key that was overwritten many times is
- * sent in full only once. Return the size of the remaining versions. */
+/* Omit the values that the receiver has applied. Return the size of the remaining versions. */
 static size_t omit_known_values(struct object *object, const struct dotset *theirs)
 {
     size_t bytes = 0;
