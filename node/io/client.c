@@ -396,6 +396,9 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a client could not be accepted: %s", uv_strerror(status));
         return;
     }
+    if (!loop_may_accept(set->loop, handle, on_accept)) {
+        return;
+    }
     enum listener_mode listener_mode = LISTENER_STANDALONE; /* Also for the shared port. */
     for (enum listener_mode i = 0; i < LISTENERS_COUNT; i++) {
         listener_mode = handle == (uv_stream_t *)&set->listeners[i].tcp ? i : listener_mode;

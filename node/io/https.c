@@ -132,6 +132,9 @@ static void on_accept(uv_stream_t *listener, int status)
     if (status != 0) {
         return; /* The client retries. */
     }
+    if (!loop_may_accept(https->loop, listener, on_accept)) {
+        return;
+    }
     struct tunnel *tunnel = mem_alloc_zero(1, sizeof(*tunnel));
     struct tcp_stream *stream = &tunnel->client.stream;
     tunnel->https = https;

@@ -43,6 +43,7 @@ static void on_iteration_end(uv_prepare_t *handle)
     uint64_t began_ns = loop->is_time_fresh ? loop->now_ns : uv_hrtime();
     loop->iterations++;
     loop->handshakes_ns = 0;
+    loop->accepted_count = 0;
     uv_idle_stop(&loop->again);
     loop->callbacks.on_iteration_end(loop->callbacks.context);
     slice_end(loop, began_ns);
@@ -51,6 +52,33 @@ static void on_iteration_end(uv_prepare_t *handle)
 static void on_again(uv_idle_t *handle)
 {
     (void)handle; /* An active idle handle keeps the poll from blocking. */
+}
+
+static void on_after_poll(uv_check_t *handle)
+{
+    struct loop *loop = handle->data;
+
+    uv_check_stop(handle);
+    loop->accepted_count = 0;
+    while (loop->postponed_count > 0) {
+        struct postponed_accept next = loop->postponed[--loop->postponed_count];
+        if (uv_is_closing((uv_handle_t *)next.listener) == 0) {
+            next.on_accept(next.listener, 0);
+        }
+    }
+}
+
+bool loop_may_accept(struct loop *loop, uv_stream_t *listener, uv_connection_cb on_accept)
+{
+    if (loop->accepted_count < LOOP_ACCEPTS_MAX) {
+        loop->accepted_count++;
+        return true;
+    }
+    /* libuv does not poll the listener until its connection has been accepted. */
+    ASSERT(loop->postponed_count < LOOP_LISTENERS_MAX);
+    loop->postponed[loop->postponed_count++] = (struct postponed_accept){listener, on_accept};
+    uv_check_start(&loop->after_poll, on_after_poll);
+    return false;
 }
 
 static void on_deadline(uv_timer_t *handle)
@@ -73,9 +101,11 @@ void loop_init(struct loop *loop, struct loop_callbacks callbacks)
     ASSERT(result == 0);
     uv_prepare_init(&loop->uv, &loop->prepare);
     uv_idle_init(&loop->uv, &loop->again);
+    uv_check_init(&loop->uv, &loop->after_poll);
     uv_timer_init(&loop->uv, &loop->deadline);
     uv_timer_init(&loop->uv, &loop->closing_timer);
     loop->prepare.data = loop->again.data = loop->deadline.data = loop->closing_timer.data = loop;
+    loop->after_poll.data = loop;
     uv_prepare_start(&loop->prepare, on_iteration_end);
 }
 
@@ -86,6 +116,7 @@ void loop_release(struct loop *loop)
     }
     uv_close((uv_handle_t *)&loop->prepare, NULL);
     uv_close((uv_handle_t *)&loop->again, NULL);
+    uv_close((uv_handle_t *)&loop->after_poll, NULL);
     uv_close((uv_handle_t *)&loop->deadline, NULL);
     uv_close((uv_handle_t *)&loop->closing_timer, NULL);
     uv_run(&loop->uv, UV_RUN_DEFAULT);

@@ -33,11 +33,23 @@ struct deferred_event {
     struct buf value; /* Storage for event.disk_read.value; the memory is reused. */
 };
 
+/* A listener whose connection is accepted after the poll. */
+struct postponed_accept {
+    uv_stream_t *listener;
+    uv_connection_cb on_accept;
+};
+
+enum { LOOP_LISTENERS_MAX = 8 };
+
 struct loop {
     uv_loop_t uv;
     struct loop_callbacks callbacks;
     uv_prepare_t prepare;
-    uv_idle_t again; /* While this is active, the poll does not block. */
+    uv_idle_t again;       /* While this is active, the poll does not block. */
+    uv_check_t after_poll; /* Active while `postponed` has entries. */
+    struct postponed_accept postponed[LOOP_LISTENERS_MAX];
+    unsigned postponed_count;
+    unsigned accepted_count; /* Connections accepted in this poll. */
     uv_timer_t deadline;
     uint64_t deadline_ms;   /* Expiry of `deadline` in uv_now() time, or UINT64_MAX. */
     uint64_t resumed_ms;    /* End of the last pause of this process, or 0. */
@@ -65,6 +77,7 @@ enum {
     LOOP_SMALL_WRITE = 16 * 1024, /* Output up to this size is flushed first. */
     LOOP_SLICE_MS = 10,
     LOOP_OVERDUE_MAX = 8,
+    LOOP_ACCEPTS_MAX = 256,
     STREAM_END_MS = 1000
 };
 
@@ -103,6 +116,12 @@ bool loop_was_paused(struct loop *loop);
 /* Read the clocks again if they are stale, so that input which arrived during a pause does not get
  * a timestamp from before it. */
 void loop_refresh_clock(struct loop *loop);
+/* Return whether `on_accept`, the caller, may accept the listener's connection now. libuv 1.44
+ * accepts until the backlog is empty, so a flood of connections would keep a poll from ever ending.
+ * After LOOP_ACCEPTS_MAX connections the result is false, and the caller must return. It is called
+ * again after the poll, unless the listener has been closed. At most LOOP_LISTENERS_MAX listeners
+ * may use this function. */
+bool loop_may_accept(struct loop *loop, uv_stream_t *listener, uv_connection_cb on_accept);
 /* Run another iteration without blocking in the poll. */
 void loop_again(struct loop *loop);
 /* Write the pending output of all streams. */

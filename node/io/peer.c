@@ -170,6 +170,9 @@ static void on_accept(uv_stream_t *handle, int status)
         log_line(set->log, LOG_ERROR, "a peer could not be accepted: %s", uv_strerror(status));
         return;
     }
+    if (!loop_may_accept(set->loop, handle, on_accept)) {
+        return;
+    }
     while (set->closing_count > CLOSING_MAX) { /* A refused peer need not close its side. */
         struct peer *oldest = CONTAINER_OF(set->closing.next, struct peer, closing_link);
         closing_remove(oldest);
@@ -192,7 +195,7 @@ static void on_accept(uv_stream_t *handle, int status)
         tcp_stream_start(&peer->stream);
         peer_opened(peer, MEMBER_NONE);
     }
-    /* libuv accepts the whole backlog before it reads: a member must not wait for that. */
+    /* libuv accepts many connections before it reads, and those could displace a member. */
     tcp_stream_read_now(&peer->stream);
 }
 

@@ -542,7 +542,62 @@ TEST(an_overdue_deadline_does_not_wait_unless_it_recurs_without_events)
     ck_assert_uint_eq(iterations, LOOP_OVERDUE_MAX + 2);
 }
 
-UNIT_MAIN(an_overdue_deadline_does_not_wait_unless_it_recurs_without_events,
+enum { FLOOD = 3 * LOOP_ACCEPTS_MAX };
+
+static uv_tcp_t listener, accepted[FLOOD];
+static unsigned accepted_count;
+
+static void connect_to_listener(void)
+{
+    struct sockaddr_storage address;
+    int size = sizeof(address), fd = socket(AF_INET, SOCK_STREAM, 0);
+
+    ck_assert_int_eq(uv_tcp_getsockname(&listener, (struct sockaddr *)&address, &size), 0);
+    ck_assert_int_eq(connect(fd, (struct sockaddr *)&address, (socklen_t)size), 0);
+    (void)close(fd);
+}
+
+/* Each connection is followed by another one, so the backlog is never empty. */
+static void on_flood(uv_stream_t *from, int status)
+{
+    ck_assert_int_eq(status, 0);
+    if (!loop_may_accept(&loop, from, on_flood)) {
+        return;
+    }
+    uv_tcp_t *connection = &accepted[accepted_count++];
+    uv_tcp_init(&loop.uv, connection);
+    ck_assert_int_eq(uv_accept(from, (uv_stream_t *)connection), 0);
+    uv_close((uv_handle_t *)connection, NULL);
+    ck_assert_uint_le(accepted_count, iterations * (LOOP_ACCEPTS_MAX + 1ULL));
+    if (accepted_count < FLOOD) {
+        connect_to_listener();
+    } else {
+        uv_close((uv_handle_t *)&listener, NULL);
+        loop_stop(&loop);
+    }
+}
+
+static void begin_flood(unsigned iteration)
+{
+    struct sockaddr_in address;
+
+    if (iteration == 1) {
+        uv_tcp_init(&loop.uv, &listener);
+        ck_assert_int_eq(uv_ip4_addr("127.0.0.1", 0, &address), 0);
+        ck_assert_int_eq(uv_tcp_bind(&listener, (struct sockaddr *)&address, 0), 0);
+        ck_assert_int_eq(uv_listen((uv_stream_t *)&listener, 8, on_flood), 0);
+        connect_to_listener();
+    }
+}
+
+TEST(a_flood_of_connections_does_not_keep_an_iteration_from_ending)
+{
+    run(begin_flood, 0);
+    ck_assert_uint_eq(accepted_count, FLOOD);
+}
+
+UNIT_MAIN(a_flood_of_connections_does_not_keep_an_iteration_from_ending,
+          an_overdue_deadline_does_not_wait_unless_it_recurs_without_events,
           the_output_of_one_iteration_leaves_in_one_write,
           an_event_of_a_flush_waits_until_the_flush_is_over,
           after_a_slow_step_a_slice_ends_before_the_next_callback,
