@@ -6,6 +6,7 @@
 #include "config/parse.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
+#include "node/io/server.h"
 
 #include <arpa/inet.h>
 #include <errno.h>
@@ -21,7 +22,7 @@
 
 enum {
     DEMO_START_MS = 15000, /* For each region. */
-    DEMO_STOP_MS = 10000,
+    DEMO_STOP_MS = 2 * SERVER_STOP_MS,
     PROBE_KEYS = 64, /* Enough to reach many partitions, and so to detect missing peers. */
     PROBE_RETRY_MS = 25,
     TAIL_BYTES = 4096,

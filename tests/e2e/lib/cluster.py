@@ -23,7 +23,7 @@ import traceback
 POLL_S = 0.02
 POLL_MAX_S = 0.1  # The polling interval grows to this limit, because each poll costs the node CPU.
 START_S = 60  # Default deadline, long enough for a sanitizer build on a busy machine.
-STOP_S = 20  # The deadline for an exit after SIGTERM.
+STOP_S = 60  # The deadline for an exit after SIGTERM.
 END_WITH_PARENT = ["setpriv", "--pdeathsig", "TERM"]
 
 # Patterns that must never appear in a node's log.
