@@ -597,14 +597,12 @@ def subscribed_clients_are_notified_of_moved_slots(cluster, _):
     check_equal(end, len(asked.data), "one push and nothing else")
     if time.time() // 60 == minute: # The numbers change when a new minute starts.
         check_equal(elsewhere.data, asked.data, "the push of another node")
-    seen = []
-    while len(seen) < 2:
-        fields = next(line.split() for line in other.ask(b"CLUSTER NODES").decode().split("\n")
-                      if f":{victim.cluster_port}@" in line)
-        seen.append(int(fields[5]))
-        time.sleep(0.1)
-    check(time.time() - 600 < seen[0] / 1000 < time.time() - 0.1 and abs(seen[1] - seen[0]) < 50,
-          f"last contact with a dead node at {seen}")
+
+    def last_contact():
+        return next(int(line.split()[5]) for line in other.ask(b"CLUSTER NODES").decode().split("\n")
+                    if f":{victim.cluster_port}@" in line) / 1000
+    # The time is derived from two clocks, so it varies by the delay between their readings.
+    wait_until(lambda: time.time() - 600 < last_contact() < time.time() - 1, "the last contact with a dead node stays behind")
     moved = []
     for source, target, ranges in push[2]:
         check_equal(source, f"127.0.0.1:{victim.cluster_port}", "whose slots have moved")
