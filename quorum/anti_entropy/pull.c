@@ -527,7 +527,6 @@ static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
     ASSERT(response->pull_response.keys_count > 0);
     rest.pull_response.keys++;
     rest.pull_response.keys_count--;
-    rest.pull_response.complete = true; /* A continuation would list the same key again. */
     rest.pull_response.log_truncated = false;
     pull_on_response(anti_entropy, from, &rest);
 }
