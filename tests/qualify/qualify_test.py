@@ -61,7 +61,7 @@ class QualifyTest(unittest.TestCase):
         self.commit("fix")
         self.assertEqual(self.qualify(steps), 2)
         self.qualify(steps, "--only", "fixable")
-        after = self.page().split("*add fix*")[1].split("## Failures")[0]
+        after = self.page().split("* add fix")[1].split("## Failures")[0]
         self.assertRegex(after, r"\| fixable \|.*\| Passed \|")
         self.assertNotIn("good/one", after)
         self.assertEqual(self.qualify(steps, "--restart"), 0)

@@ -53,10 +53,14 @@ def page(record, steps):
              f"* **Commit:** {base[:12]} ({subject})", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
              f"* **Time:** {duration(sum(run.seconds for run in record.runs))}", "", verdict(record, steps)[0], "",
              *table(record, steps, base)]
+    changes = []  # The commits since the last one on which a step has run.
     for commit, subject in fixes:
         repeated = [step for step in steps if record.runs_of(step, commit)]
-        lines += ["", f"## After commit {commit[:12]}", "", f"*{subject}*", ""]
-        lines += table(record, repeated, commit) if repeated else ["No step ran on this commit."]
+        changes.append(f"* {subject}")
+        if repeated or commit == fixes[-1][0]:
+            lines += ["", f"## After commit {commit[:12]}", "", *changes, ""]
+            lines += table(record, repeated, commit) if repeated else ["No step ran on this commit."]
+            changes = []
     lines += ["", "## Failures"] if record.failures() else []
     for run, failure in record.failures():
         lines += ["", f"### Failure {failure.number}", "", f"The step {run.step}, on commit {run.commit[:12]}:", "",
