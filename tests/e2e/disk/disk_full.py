@@ -104,21 +104,35 @@ def value_of(key):
     return (key + ":").encode() + random.Random(key).randbytes(VALUE_SIZE)
 
 
-def set_key(cluster, connection, key):
-    """SET a key, and record it. Retry while n1 or n2 is slow.
+def write(connection, *command):
+    """Run a write, and return its last reply. Retry while n1 or n2 is slow.
 
     With write buffers this small, compaction falls behind on a busy machine and stalls a node. The
-    other two are then no quorum for a write, because one of them is full."""
+    other two are then no quorum for a write, because one of them is full. If both are silent, n3
+    has nobody to forward the write to."""
     replies = []
 
     def is_decided():
-        replies.append(connection.call("SET", key, value_of(key)))
-        return not isinstance(replies[-1], Error) or not (
-            replies[-1].word() in ("UNCERTAIN", "BUSY", "TRYAGAIN") or ONE_HAS_SPACE in replies[-1])
-    wait_until(is_decided, lambda: f"SET {key} is served: {replies[-1]}")
-    if replies[-1] == "OK":
-        cluster.acked.add(key)
+        replies.append(connection.call(*command))
+        return not isinstance(replies[-1], Error) or replies[-1].word() not in ("UNCERTAIN", "BUSY", "TRYAGAIN", "MISCONF")
+    wait_until(is_decided, lambda: f"{command[0]} {command[1]} is served: {replies[-1]}")
     return replies[-1]
+
+
+def set_key(cluster, connection, key):
+    """SET a key, and record it."""
+    reply = write(connection, "SET", key, value_of(key))
+    if reply == "OK":
+        cluster.acked.add(key)
+    return reply
+
+
+def delete_key(cluster, connection, key):
+    """DEL a key, and record it for the audit. A repeated DEL may find that the first has succeeded."""
+    reply = write(connection, "DEL", key)
+    check(reply in (0, 1), f"DEL {key}: {reply}")
+    cluster.acked.remove(key)
+    cluster.gone.add(key)
 
 
 def room_of(node):
@@ -192,9 +206,7 @@ def wait_for_compactions(cluster):
 def deletes_continue_within_the_reserve(cluster):
     with cluster[2].connect(30) as connection:
         for i in range(10):
-            check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL on a disk that is short")
-            cluster.acked.remove(f"fill:{i}")
-            cluster.gone.add(f"fill:{i}")
+            delete_key(cluster, connection, f"fill:{i}")
         more = []
         wait_for_compactions(cluster)  # A compaction would fill the last 5 MB and stop the node.
 
@@ -205,9 +217,7 @@ def deletes_continue_within_the_reserve(cluster):
             return room_of(cluster[2]) == "full"
         wait_until(sees_the_rest, "n3 sees the last quarter of its reserve")
         for i in range(10, 20):
-            check_equal(connection.call("DEL", f"fill:{i}"), 1, "DEL, which others carry out")
-            cluster.acked.remove(f"fill:{i}")
-            cluster.gone.add(f"fill:{i}")
+            delete_key(cluster, connection, f"fill:{i}")
     audit(cluster, cluster)
     for name in more:
         cluster.disk.drop_ballast(name)

@@ -93,7 +93,7 @@ def clients_fill_the_disks_and_no_node_exits(cluster):
         replies = []
         # On a busy machine, a replica can be too slow to refuse a write in time.
         while time.monotonic() - taken_at < QUIET_S or (
-                any(" answered in " in str(reply) for reply in replies) and time.monotonic() - taken_at < 60):
+                not all(map(is_disk_full_error, replies)) and time.monotonic() - taken_at < 60):
             keys = [f"fill:{random.randrange(IMAGE_MB * 600)}" for _ in range(PIPELINE)]
             replies = connection.pipeline([("SET", key, random.randbytes(16000)) for key in keys])
             if "OK" in replies:
