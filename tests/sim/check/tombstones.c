@@ -323,6 +323,12 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
     }
 }
 
+void tombstones_on_silent_loss(struct sim *sim, unsigned node, struct bytes key)
+{
+    struct key_record *state = state_of(sim, node, hash_xxh3(key));
+    state->held = state->shows = false;
+}
+
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed)
 {
     MAP_FOR (i, &sim->invariants.tombstones) {

@@ -28,6 +28,8 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 /* Record that `node` lost its changes after commit `committed`, so collected tombstones may return
  * and stored versions may be gone. */
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed);
+/* Record that a fault has removed the record `key` from the disk of `node`. */
+void tombstones_on_silent_loss(struct sim *sim, unsigned node, struct bytes key);
 
 /* Return whether `version` may arrive after a higher tombstone was collected: an intent, which
  * shows no value, or the tombstone that resolves an intent. */

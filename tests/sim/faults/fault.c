@@ -4,6 +4,7 @@
 #include "base/hash.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
+#include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
@@ -133,6 +134,7 @@ static void damage_record(struct sim *sim, bool silent)
                silent ? "vanishes" : "rots");
     if (silent) {
         workload_on_silent_loss(sim, node->index, key);
+        tombstones_on_silent_loss(sim, node->index, key);
         node->silently_lost = true;
     } else {
         unsigned partition = invariants_partition(sim, key);
