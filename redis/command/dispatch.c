@@ -994,11 +994,11 @@ void dispatch_resume(struct call *call)
  * of a large value says nothing about the load. */
 static void report_latency(const struct call *call, uint64_t took_us)
 {
-    const unsigned data = COMMAND_READ | COMMAND_WRITE | COMMAND_SCRIPT | COMMAND_NO_SLOWLOG;
+    const struct command *command = call->command;
+    bool accesses_data = command_accesses_data(command) || command->in_multi == IN_MULTI_EXEC;
     struct quorum *quorum = clients_quorum(call->clients);
 
-    if (quorum != NULL && (call->command->traits & data) != 0 &&
-        call->command->path != PATH_BLOCKING &&
+    if (quorum != NULL && accesses_data && command->path != PATH_BLOCKING &&
         MAX(call->value_bytes, (uint64_t)call->request_size) <= TXN_BULK_SIZE) {
         quorum_observe_latency(quorum, took_us);
     }

@@ -41,8 +41,8 @@ void command_stats_add(struct clients *clients, const struct command *command, u
 
 static enum request_class class_of(const struct command *command)
 {
-    if ((command->traits & (COMMAND_SCRIPT | COMMAND_NO_SLOWLOG)) != 0) {
-        return REQUEST_CLASS_TRANSACTION; /* Only EXEC has COMMAND_NO_SLOWLOG. */
+    if ((command->traits & COMMAND_SCRIPT) != 0 || command->in_multi == IN_MULTI_EXEC) {
+        return REQUEST_CLASS_TRANSACTION;
     }
     if ((command->traits & COMMAND_WRITE) != 0) {
         return REQUEST_CLASS_WRITE;

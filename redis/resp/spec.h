@@ -59,7 +59,7 @@ enum command_trait {
      * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
     COMMAND_SCRIPT = 1 << 26,
     COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE, SWAPDB: uses keys of another database. */
-    COMMAND_NO_SLOWLOG = 1 << 28,     /* EXEC: SLOWLOG shows the queued commands instead. */
+    COMMAND_NO_SLOWLOG = 1 << 28,     /* Never in SLOWLOG, which shows EXEC's commands instead. */
     /* A plain read or write that has the same result as a transaction, so it may join the
      * transactions of a pipeline. */
     COMMAND_MAY_JOIN = 1 << 30,

@@ -123,7 +123,7 @@ def figures_follow_the_workload(cluster):
     insist(cluster[0], "HSET", "h", "f", "v")
     before = samples(cluster[0])
     with cluster[0].connect(60) as connection:
-        connection.pipeline([("GET", "k0"), ("MULTI",), ("GET", "k0"), ("GET", "k1"), ("EXEC",), ("NOSUCH",)])
+        connection.pipeline([("GET", "k0"), ("MULTI",), ("GET", "k0"), ("GET", "k1"), ("EXEC",), ("NOSUCH",), ("RF.ACTIVITY",)])
     wait_for(cluster[0], {
         **{series: before[series] + 1 for series in ('request_duration_seconds_count{class="read"}',
                                                      'request_duration_seconds_count{class="transaction"}',
