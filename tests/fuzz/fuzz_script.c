@@ -16,9 +16,12 @@ const char *const FUZZ_MARKS[] = {"msgpack_refused", "msgpack_taken",   "struct_
                                   "json_refused",    "json_taken",      NULL};
 
 static const char *const MODES[] = {
-    /* A decoded value can be encoded, and a second round trip does not make it longer. */
+    /* A decoded value can be encoded, and a round trip does not make it longer. The first one can,
+     * because it replaces deeply nested tables by nil, which turns an array into a map. */
     "local ok, _, value = pcall(cmsgpack.unpack_one, (...)) "
     "if not ok then return false end "
+    "ok, value = pcall(cmsgpack.unpack, cmsgpack.pack(value)) "
+    "if not ok then return true end "
     "local first = cmsgpack.pack(value) "
     "local again, copy = pcall(cmsgpack.unpack, first) "
     "assert(not again or #cmsgpack.pack(copy) <= #first) return true",
