@@ -22,7 +22,7 @@ import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import data_loss
-from cluster import Cluster, Connection, Error, Failed, check, count, fields, main, run, tail, wait_until
+from cluster import Cluster, Connection, Error, Failed, check, count, fields, main, read_text, run, tail, wait_until
 
 KEYS = 60          # Per client.
 PACE_S = 0.03      # Pause between a client's commands. This test is not about load.
@@ -176,9 +176,12 @@ class Clients:
 
 def is_healed(cluster):
     """Return whether every node serves all its partitions and has compared them with the other
-    replicas."""
+    replicas. Start a node again if a compaction of a corrupt file has stopped it."""
     for node in cluster:
+        if node.has_ended() and "Corruption" in read_text(node.log).splitlines()[-1]:
+            node.start()  # As systemd does. The node then discards its store.
         check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
+    for node in cluster:
         try:
             with node.connect(5) as connection:
                 info, repair = connection.info(), connection.info("repair")
