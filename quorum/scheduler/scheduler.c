@@ -202,6 +202,27 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
     return false;
 }
 
+/* Return true for a router, and for a member before its first partition or after its last. */
+static bool stores_no_partition(const struct env *env)
+{
+    for (uint32_t i = 0; !env->options.is_router && i < env->options.partitions_count; i++) {
+        if (replica_index(env, (uint16_t)i, env->options.self) >= 0) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Let a client's job that writes be forwarded whatever its size, if this node stores nothing. */
+static void forward_as_router(const struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    if (!txn_can_coordinate(scheduler->protocol) && !job->read_only && !job->was_forwarded &&
+        job->hops == 0 && stores_no_partition(scheduler->env)) {
+        job->from_router = true;
+        job->local = false;
+    }
+}
+
 /* A node that stores no partition cannot commit. If a job has failed for that reason, here or at a
  * peer, while its partition moved, route the job again after a pause and return true. */
 static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
@@ -217,6 +238,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
         env->now.ns < job->suspects_until_ns) {
         job->local = false;
     }
+    forward_as_router(scheduler, job);
     if (job->origin.member != QUORUM_MEMBER_NONE || job->read_only ||
         !txn_route_may_forward(env, job) || at_ns >= job->pending.deadline_ns ||
         txn_can_coordinate(scheduler->protocol) ||
@@ -437,17 +459,6 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
 
 /* -- Routing. */
 
-/* Return true for a router, and for a member before its first partition or after its last. */
-static bool stores_no_partition(const struct env *env)
-{
-    for (uint32_t i = 0; !env->options.is_router && i < env->options.partitions_count; i++) {
-        if (replica_index(env, (uint16_t)i, env->options.self) >= 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static void route(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     struct env *env = scheduler->env;
@@ -463,11 +474,7 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
         return;
     }
     bool can_commit = txn_can_coordinate(scheduler->protocol);
-    if (!can_commit && !job->read_only && !job->was_forwarded && job->hops == 0 &&
-        stores_no_partition(env)) {
-        job->from_router = true;
-        job->local = false;
-    }
+    forward_as_router(scheduler, job);
     uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
     if (target != env->options.self) {
         forward_job(scheduler, job, target, can_commit);
