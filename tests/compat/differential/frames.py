@@ -61,7 +61,8 @@ def ask_once(port, data):
     the connection, which discards unread replies."""
     out = b""
     with socket.create_connection(("127.0.0.1", port), WAIT_S) as one:
-        one.sendall(encode([b"DEL", b"d1", b"d2"]) + data)
+        # One key each, so that cluster mode executes them too, and a pause leaves the response empty.
+        one.sendall(encode([b"DEL", b"d1"]) + encode([b"DEL", b"d2"]) + data)
         one.shutdown(socket.SHUT_WR)
         try:
             while part := one.recv(1 << 18):
