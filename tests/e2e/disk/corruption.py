@@ -179,6 +179,7 @@ def is_healed(cluster):
     replicas. Start a node again if a compaction of a corrupt file has stopped it."""
     for node in cluster:
         if node.has_ended() and "Corruption" in read_text(node.log).splitlines()[-1]:
+            node.wait_end(status=1)
             node.start()  # As systemd does. The node then discards its store.
         check(node.is_running(), f"{node.name} has exited; its log:\n{tail(node.log)}")
     for node in cluster:
