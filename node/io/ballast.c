@@ -98,6 +98,20 @@ void ballast_note_full(void)
     atomic_store(&was_full, true);
 }
 
+/* Return true if creating the ballast file would leave disk-reserve free. */
+static bool fits(const struct options *options, uint64_t free_bytes)
+{
+    return free_bytes - MIN(free_bytes, options->disk_reserve_bytes) >= ballast_size(options);
+}
+
+bool ballast_needs_space(const struct options *options, uint64_t free_bytes)
+{
+    char path[PATH_SIZE];
+
+    path_of(options, path);
+    return !fits(options, free_bytes) && access(path, F_OK) != 0;
+}
+
 void ballast_ensure(const struct options *options, uint64_t free_bytes)
 {
     char path[PATH_SIZE];
@@ -107,7 +121,7 @@ void ballast_ensure(const struct options *options, uint64_t free_bytes)
         ballast_note_full();
     }
     path_of(options, path);
-    if (size == 0 || free_bytes / 2 < options->disk_reserve_bytes || access(path, F_OK) == 0) {
+    if (size == 0 || !fits(options, free_bytes) || access(path, F_OK) == 0) {
         return;
     }
     int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC | O_NOFOLLOW, S_IRUSR | S_IWUSR);

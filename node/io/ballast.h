@@ -24,7 +24,10 @@ uint64_t ballast_write_buffer_max(const struct options *options);
 /* Record that the disk is full. RocksDB can abort over a failed write only after space has been
  * freed, and without the cause; ballast_exit() then attributes the abort to the full disk. */
 void ballast_note_full(void);
-/* Create the ballast file if it is missing and `free_bytes` is at least twice disk-reserve, or note
+/* Return true if the ballast file is missing and does not fit into `free_bytes` beside
+ * disk-reserve. */
+bool ballast_needs_space(const struct options *options, uint64_t free_bytes);
+/* Create the ballast file if it is missing and fits into `free_bytes` beside disk-reserve, or note
  * that the disk is full. Errors are ignored, because the caller repeats the call periodically. */
 void ballast_ensure(const struct options *options, uint64_t free_bytes);
 /* Return the free bytes on the file system of data-dir, which need not exist yet. Return 0 if the

@@ -236,7 +236,7 @@ static void reclaim_space(struct datadir *datadir, uint64_t free_bytes,
     enum { START_TICKS = 12, EXTRA_TICKS = 8 };
     uint64_t reserve = datadir->options->disk_reserve_bytes;
 
-    if (free_bytes < reserve + reserve / 8) {
+    if (free_bytes < reserve + reserve / 8 || ballast_needs_space(datadir->options, free_bytes)) {
         datadir->low_space_ticks =
             MIN(datadir->low_space_ticks + 1, (unsigned)START_TICKS + EXTRA_TICKS);
     } else if (datadir->low_space_ticks <= START_TICKS || free_bytes / 2 >= reserve) {

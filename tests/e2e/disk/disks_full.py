@@ -134,12 +134,17 @@ def has_ballast(node):
         return False
 
 
+def wait_for_ballast(cluster):
+    wait_until(lambda: all(map(has_ballast, cluster)),
+               lambda: f"all nodes have their ballast file; MB free: {[disk.free_mb() for disk in cluster.disks]}")
+
+
 def full_nodes_serve_reads_and_recover(cluster, writers):
     pids = [node.pid for node in cluster]
     for _ in range(ROUNDS):
         written = sum(client.writes for client in writers.clients)
         wait_until(lambda: sum(client.writes for client in writers.clients) > written + 1000, "clients write")
-        wait_until(lambda: all(map(has_ballast, cluster)), "all nodes have their ballast file")
+        wait_for_ballast(cluster)
         for disk in cluster.disks:
             fill(disk)
 
@@ -158,9 +163,8 @@ def full_nodes_serve_reads_and_recover(cluster, writers):
 
 
 def nodes_started_on_full_disks_serve_reads(cluster):
+    wait_for_ballast(cluster)
     for node in cluster:
-        ballast = os.path.join(node.directory, "ballast")
-        wait_until(lambda path=ballast: os.path.exists(path) and os.path.getsize(path) > 0, f"{ballast} is there")
         node.kill()
     for disk in cluster.disks:
         fill(disk)

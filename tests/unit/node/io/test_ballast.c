@@ -1,8 +1,10 @@
-/* tests/unit/node/io/test_ballast.c - which disk failures restart the process. */
+/* tests/unit/node/io/test_ballast.c - the ballast file, and which disk failures restart the
+ * process. */
 #include "node/io/ballast.h"
 
 #include <fcntl.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <sys/wait.h>
 #include <unistd.h>
 
@@ -56,5 +58,26 @@ TEST(a_failure_without_a_cause_after_a_full_disk_restarts_the_process)
     ck_assert_int_eq(ending(true, NO_CAUSE), RESTARTED);
 }
 
-UNIT_MAIN(only_a_full_disk_restarts_the_process,
+TEST(the_file_is_created_as_soon_as_it_fits_beside_the_reserve)
+{
+    enum { RESERVE = 64 * 1024, ENOUGH = RESERVE + RESERVE / 2 };
+    static struct options options;
+    char directory[] = "/tmp/ringfort-ballast-XXXXXX", path[sizeof(directory) + 16];
+
+    ck_assert_ptr_nonnull(mkdtemp(directory));
+    options_init(&options);
+    options.disk_reserve_bytes = RESERVE;
+    (void)snprintf(options.data_dir, sizeof(options.data_dir), "%s", directory);
+    (void)snprintf(path, sizeof(path), "%s/ballast", directory);
+    ballast_ensure(&options, ENOUGH - 1);
+    ck_assert_int_ne(access(path, F_OK), 0);
+    ck_assert(ballast_needs_space(&options, ENOUGH - 1));
+    ballast_ensure(&options, ENOUGH);
+    ck_assert(!ballast_needs_space(&options, 0));
+    ck_assert_int_eq(unlink(path), 0);
+    ck_assert_int_eq(rmdir(directory), 0);
+}
+
+UNIT_MAIN(the_file_is_created_as_soon_as_it_fits_beside_the_reserve,
+          only_a_full_disk_restarts_the_process,
           a_failure_without_a_cause_after_a_full_disk_restarts_the_process)
