@@ -2,7 +2,8 @@
  *
  * The first byte selects the mode. 0: an option index and a value; 1: a name, NUL and a value; 2: a
  * file; 3: NUL-terminated arguments. Properties:
- * - an accepted value round-trips through its text form and changes no other option;
+ * - an accepted value round-trips through its text form and changes no other option, except that
+ *   replica counts per region determine r and w;
  * - a rejected value changes nothing and yields a printable one-line error;
  * - the settings of a file round-trip through a rewritten file, also with \r\n line endings;
  * - `key = value` in a file is equivalent to setting the option directly. */
@@ -59,6 +60,15 @@ static void check_words(const struct buf *words, bool wanted)
     }
 }
 
+/* Return true if setting the option `set` may change the option `key`. */
+static bool is_set_by(const char *key, const char *set, const struct options *options)
+{
+    bool is_quorum = strcmp(key, "r") == 0 || strcmp(key, "w") == 0;
+
+    return strcmp(key, set) == 0 ||
+           (is_quorum && strcmp(set, "n") == 0 && options->regions.count > 0);
+}
+
 static void check_same(const struct options *a, const struct options *b, const char *but)
 {
     struct arena arena;
@@ -66,7 +76,7 @@ static void check_same(const struct options *a, const struct options *b, const c
     arena_init(&arena, 16 * 1024);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         const char *key = options_key(i);
-        if (but == NULL || strcmp(key, but) != 0) {
+        if (but == NULL || !is_set_by(key, but, b)) {
             ASSERT(strcmp(options_get(a, key, &arena), options_get(b, key, &arena)) == 0);
         }
     }
