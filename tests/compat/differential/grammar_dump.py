@@ -97,7 +97,8 @@ def generic_commands(pair, kind):
     for words in (["GET"], ["GETEX"], ["GETEX", "PERSIST"], ["GETRANGE", 0, 1], ["STRLEN"], ["GETBIT", 1], ["BITCOUNT"],
                   ["BITPOS", 1], ["LCS", "string"], ["MGET", "string"], ["EXISTS"], ["TTL"]):
         pair.same(words[0], "first", *words[1:])
-    if pair.server != REDIS_7 or kind not in ("list", "set"):  # Redis 7.2 added listpacks for these types.
+    # Redis 7.2 added listpacks for lists and sets, and Valkey 9 embeds longer strings.
+    if kind not in (("list", "set") if pair.server == REDIS_7 else ("string",)):
         pair.same("OBJECT", "ENCODING", "second")
     if pair.server == REDIS_7 or kind != "zset":  # The digest covers the text of the scores.
         pair.same("DEBUG", "DIGEST-VALUE", "first", "missing", "second")
