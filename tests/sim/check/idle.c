@@ -33,9 +33,11 @@ void idle_check(struct sim *sim)
     unsigned nodes = sim->swarm.shape.nodes;
     uint64_t until_ns = sim->now_ns + IDLE_WAIT_MAX_MS * 1000000ULL;
     uint64_t most = (uint64_t)(EVENTS_BASE + EVENTS_EACH * nodes) * nodes * WINDOW_MS / 1000;
-    /* The scrub has each large collection checked, and some runs scrub once a second. */
-    bool is_scrubbing = sim->collections.pairs_count > 0 && (sim->swarm.faults[FAULT_CORRUPTION] ||
-                                                             sim->swarm.faults[FAULT_SILENT_LOSS]);
+    /* The scrub has each large collection checked, and each convergent one with concurrent
+     * versions. Some runs scrub once a second. */
+    bool is_scrubbing =
+        (sim->collections.pairs_count > 0 || sim->swarm.convergent_clients > 0) &&
+        (sim->swarm.faults[FAULT_CORRUPTION] || sim->swarm.faults[FAULT_SILENT_LOSS]);
     while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0 && !is_scrubbing) {
         uint64_t work = work_of(sim), events = sim->trace.events;
         sim_until(sim, sim->now_ns + WINDOW_MS * 1000000ULL);
