@@ -16,7 +16,7 @@ def writes_through_one_node_are_read_through_another(cluster, client):
 
 def body():
     given = arguments("client")
-    with Cluster(given.ringfort) as cluster:
+    with Cluster(given.ringfort, options={"request-timeout-ms": 10000}) as cluster:
         run_claims([writes_through_one_node_are_read_through_another], cluster, given.client)
 
 

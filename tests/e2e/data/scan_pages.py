@@ -46,7 +46,8 @@ def long_keys_fit_the_smallest_frame(cluster):
 
 
 def body():
-    options = {"max-value-bytes": "1kb", "client-output-max-bytes": "64kb", "client-pause-bytes": "16kb"}
+    options = {"max-value-bytes": "1kb", "client-output-max-bytes": "64kb", "client-pause-bytes": "16kb",
+               "request-timeout-ms": 10000}
     with Cluster(arguments().ringfort, options=options) as cluster:
         run_claims([colliding_keys_are_listed_once, long_keys_fit_the_smallest_frame], cluster)
 
