@@ -156,9 +156,13 @@ def full_nodes_serve_reads_and_recover(cluster, writers):
                    lambda: f"all nodes refuse writes with a clear error\n{logs()}")
         for disk in cluster.disks:
             disk.drop_ballast("foreign")
-        wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
-                   lambda: f"all nodes take writes again\n{logs()}")
+        # On a busy machine, the load can keep one node so far behind that its own requests time out.
+        wait_until(lambda: all(reply and not is_disk_full_error(reply) for reply in answers(cluster, "SET", "new", "value")),
+                   lambda: f"no node refuses writes\n{logs()}")
         writers.check()
+    writers.stop()
+    wait_until(lambda: answers(cluster, "SET", "new", "value") == ["OK"] * 3,
+               lambda: f"all nodes take writes again: {answers(cluster, 'SET', 'new', 'value')}")
     check_equal([node.is_running() and node.pid for node in cluster], pids, "processes, none of which was restarted")
 
 
@@ -197,7 +201,6 @@ def body():
         run_claims([small_disks_take_writes, clients_fill_the_disks_and_no_node_exits], cluster)
         writers = load.Load(cluster, Writer)
         run_claims([full_nodes_serve_reads_and_recover], cluster, writers)
-        writers.stop()
         run_claims([nodes_started_on_full_disks_serve_reads], cluster)
         answers_count, late = wait_until(lambda: audited(cluster, writers), "all keys can be read")
         count("audited_answers", answers_count)
