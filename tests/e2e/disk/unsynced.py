@@ -5,6 +5,7 @@ A power failure is imitated by kill -9, the removal of the shared memory that a 
 for some nodes a copy of the data directory from before the last writes.
 """
 
+import contextlib
 import os
 import shutil
 import sys
@@ -83,6 +84,8 @@ def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
     for node in cluster.nodes[:2]:
         remove_data(node.directory)
         os.rename(node.directory + ".synced", node.directory)
+        with contextlib.suppress(FileNotFoundError):  # An earlier directory with the same inode may have left one.
+            os.unlink(note_of(node.directory))
         node.start()
     for node in cluster.nodes[:2]:
         wait_until(lambda: "catching up: member" in read_text(node.log).rpartition(DETECTED)[2], "the node runs")
