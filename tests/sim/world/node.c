@@ -302,7 +302,10 @@ static void on_ending(struct sim *sim, struct sim_node *node, enum ending ending
         process_end(sim, node, false);
         break;
     }
-    node_start_after(sim, node->index, around(&sim->prng, sim->swarm.outage_ns));
+    /* A graceful stop can outlast the faults, and its outage must not. */
+    uint64_t outage_ns = around(&sim->prng, sim->swarm.outage_ns);
+    node_start_after(sim, node->index,
+                     sim->faults_ended ? MIN(outage_ns, (uint64_t)1000 * 1000 * 1000) : outage_ns);
 }
 
 bool node_has_read_store(const struct sim *sim, unsigned index)
