@@ -84,7 +84,8 @@ def a_power_failure_of_all_nodes_does_not_fork_the_history(cluster):
     for node in cluster.nodes[:2]:
         remove_data(node.directory)
         os.rename(node.directory + ".synced", node.directory)
-        with contextlib.suppress(FileNotFoundError):  # An earlier directory with the same inode may have left one.
+        # A deleted directory with the same inode may have left shared memory, which a reboot would discard.
+        with contextlib.suppress(FileNotFoundError):
             os.unlink(note_of(node.directory))
         node.start()
     for node in cluster.nodes[:2]:
