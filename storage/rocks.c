@@ -3,6 +3,7 @@
 #include <rocksdb/c.h>
 #include <stdatomic.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <time.h>
 
@@ -351,6 +352,33 @@ static uint64_t level0_files(struct rocks *rocks)
     return (uint64_t)files;
 }
 
+/* Return the size of level 0 and of the next level in use, unless that is the last one. One
+ * compaction rewrites both. Neither has a size limit: while compaction is behind, RocksDB prefers
+ * level 0, so the other level keeps growing. */
+static uint64_t upper_levels_bytes(struct rocks *rocks, enum storage_family family)
+{
+    enum { HEADER_LINES = 2, LAST_LEVEL = 6, MEGABYTE_SHIFT = 20 };
+    /* A table with the columns level, files and MB. */
+    char *text = rocksdb_property_value_cf(rocks->db.handle, rocks->db.families[family],
+                                           "rocksdb.levelstats");
+    char *at = text;
+    uint64_t megabytes = 0;
+
+    for (int line = 0; line < HEADER_LINES && at != NULL; line++) {
+        at = strchr(at + (line > 0), '\n');
+    }
+    for (int level = 0; level < LAST_LEVEL && at != NULL; level++) {
+        (void)strtoull(at, &at, 10);
+        uint64_t files = strtoull(at, &at, 10);
+        megabytes += strtoull(at, &at, 10);
+        if (level > 0 && files > 0) {
+            break;
+        }
+    }
+    rocksdb_free(text);
+    return megabytes << MEGABYTE_SHIFT;
+}
+
 static void stats(struct storage *storage, struct storage_stats *out)
 {
     struct rocks *rocks = rocks_of(storage);
@@ -377,8 +405,10 @@ static void stats(struct storage *storage, struct storage_stats *out)
     for (enum storage_family family = 0; family < STORAGE_FAMILIES_COUNT; family++) {
         out->deletes += atomic_load(&counters->deletes[family]);
         out->disk_bytes += property(rocks, family, "rocksdb.live-sst-files-size");
-        out->compaction_debt_bytes +=
-            property(rocks, family, "rocksdb.estimate-pending-compaction-bytes");
+        uint64_t debt = property(rocks, family, "rocksdb.estimate-pending-compaction-bytes");
+        uint64_t upper = debt > 0 ? upper_levels_bytes(rocks, family) : 0;
+        out->compaction_debt_bytes += debt;
+        out->compaction_space_bytes = MAX(out->compaction_space_bytes, MIN(upper, debt));
         out->memory_bytes += property(rocks, family, "rocksdb.cur-size-all-mem-tables") +
                              property(rocks, family, "rocksdb.estimate-table-readers-mem");
     }

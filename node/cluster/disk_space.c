@@ -23,6 +23,20 @@ enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
     return DISK_SPACE_OK;
 }
 
+enum write_stall disk_space_stall(const struct storage_stats *storage, uint64_t free_bytes,
+                                  uint64_t reserve_bytes)
+{
+    /* Below the reserve, the level stops the writes and lets deletes pass. Without a running
+     * compaction, a stall might never end. */
+    bool needs_space = free_bytes >= reserve_bytes && storage->compactions_running > 0 &&
+                       storage->compaction_space_bytes > free_bytes - reserve_bytes / 2;
+
+    if (storage->write_stopped || (needs_space && reserve_bytes > 0)) {
+        return WRITE_STALL_STOPPED;
+    }
+    return storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED : WRITE_STALL_NONE;
+}
+
 static void log_level_change(const struct disk_space_monitor *disk)
 {
     static const char *const CONSEQUENCES[] = {
@@ -50,10 +64,9 @@ static void update_stall(struct disk_space_monitor *disk)
         [WRITE_STALL_STOPPED] = "write stall: compaction is far behind, so writes are refused with "
                                 "-BUSY until it catches up",
     };
-    const struct storage_stats *storage = &disk->env->shell.storage;
-    enum write_stall stall = storage->write_stopped             ? WRITE_STALL_STOPPED
-                             : storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED
-                                                                : WRITE_STALL_NONE;
+    const struct shell_stats *shell = &disk->env->shell;
+    enum write_stall stall = disk_space_stall(&shell->storage, shell->disk_free_bytes,
+                                              disk->env->options.disk_reserve_bytes);
 
     if (stall != disk->stall) {
         disk->stall = stall;

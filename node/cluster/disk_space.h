@@ -8,7 +8,10 @@
  * At LOW the node writes no values, but accepts deletes and read repair. At FULL it refuses those
  * too, because a tombstone uses space before it frees any, and the store needs the last quarter of
  * `disk-reserve` for flushes and compactions. Reads are always served. The hysteresis keeps the
- * level from flapping. Every control frame reports the level to the peers. */
+ * level from flapping. Every control frame reports the level to the peers.
+ *
+ * Compactions grow while they are behind, and can outgrow the reserve. Writes therefore also stall
+ * while the largest one would leave less than half of the reserve. */
 #pragma once
 
 #include "node/peer/link.h"
@@ -27,6 +30,9 @@ struct disk_space_monitor {
 /* Return the level for `free_bytes` of free space, given the previous level. Pure. */
 enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
                                  uint64_t reserve_bytes);
+/* Return the write stall for a store in the given state with `free_bytes` of free space. Pure. */
+enum write_stall disk_space_stall(const struct storage_stats *storage, uint64_t free_bytes,
+                                  uint64_t reserve_bytes);
 /* Update the level and the write stall from new shell statistics, and notify the peers. */
 void disk_space_on_stats(struct disk_space_monitor *disk);
 /* Pass a member's reported level to the quorum layer, and log if it differs from `previous`. */

@@ -20,7 +20,7 @@ enum {
     MEGABYTE = 1024 * 1024,
     PATH_SIZE = OPTIONS_TEXT_MAX + 64,
     RESERVE_DIVISOR = 4, /* The default disk-reserve is at most this fraction of the disk. */
-    /* Compactions have used 58 write buffers, which is 60 percent of such a reserve. */
+    /* Such a reserve holds 96 write buffers, which is four compactions of the usual size. */
     BUFFER_DIVISOR = 384,
     BALLAST_DIVISOR = 2, /* The ballast file is at most this fraction of disk-reserve. */
     BALLAST_MAX = 64 * MEGABYTE,
