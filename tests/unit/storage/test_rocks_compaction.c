@@ -245,6 +245,8 @@ TEST(a_pass_over_files_of_one_age_is_spread_out_and_survives_restarts)
 
     open_store();
     uint64_t full = fill(STORAGE_DATA, 32); /* Four times what one compaction may read. */
+    /* The deletion markers can trigger RocksDB's own compaction, which would count as a step's. */
+    ck_assert_int_eq(rocks_set_compaction(storage, false), OK);
     for (unsigned slot = 1; slot < KEYS; slot += EVERY) {
         delete_data(slot, 0);
     }
@@ -294,6 +296,25 @@ TEST(an_aborted_compaction_does_nothing_more)
     close_store();
 }
 
+TEST(the_space_for_a_compaction_follows_the_upper_levels)
+{
+    enum { MEGABYTE = 1 << 20, VALUES = 4 * MEGABYTE / LARGE_SIZE };
+    struct storage_stats stats;
+
+    open_store();
+    (void)fill(STORAGE_DATA, 32);
+    storage_stats(storage, &stats);
+    ck_assert_uint_eq(stats.compaction_space_bytes, 0);
+    ck_assert_int_eq(rocks_set_compaction(storage, false), OK);
+    for (unsigned i = 0; i < VALUES; i++) {
+        put(STORAGE_DATA, i * 7919 % KEYS, LARGE_SIZE);
+    }
+    ck_assert_int_eq(rocks_flush(storage), OK);
+    storage_stats(storage, &stats);
+    ck_assert_uint_eq(stats.compaction_space_bytes, 4 * MEGABYTE);
+    close_store();
+}
+
 UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_deleted_range_is_freed_without_rewriting_the_others,
           a_few_deleted_large_values_are_freed, delivered_hints_are_freed,
@@ -301,4 +322,5 @@ UNIT_MAIN(a_hundred_deletes_cost_nothing_until_a_compaction_is_forced,
           a_pass_over_files_of_one_age_is_spread_out_and_survives_restarts,
           a_clock_that_was_ahead_does_not_postpone_the_pass,
           a_deletion_marker_that_hides_nothing_is_removed_too,
-          an_aborted_compaction_does_nothing_more)
+          an_aborted_compaction_does_nothing_more,
+          the_space_for_a_compaction_follows_the_upper_levels)
