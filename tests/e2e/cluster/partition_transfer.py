@@ -11,7 +11,7 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, arguments, check, check_equal, count, main, run_claims, wait_until)
+from cluster import (Cluster, arguments, check, check_equal, count, main, run, run_claims, wait_until)
 
 KEYS = 4000
 SAMPLE = 13        # Every 13th key is compared across replicas.
@@ -128,7 +128,8 @@ def all_replicas_converge(cluster):
                 return len(replicas) == 3 and all(versions and len(versions) == 1 and versions == replicas["n1"]
                                                   for versions in replicas.values())
             wait_until(agree, lambda key=key: f"the replicas of {key} agree: {connection.explain(key)}")
-        for key in (DELETED + EXPIRED)[::SAMPLE]:
+        # Not a sample: the next claim stops the nodes, and expects that none of these is left.
+        for key in DELETED + EXPIRED:
             wait_until(lambda key=key: all(versions == [] for versions in
                                            connection.explain(key).values()),
                        lambda key=key: f"no replica holds {key}: {connection.explain(key)}")
@@ -136,8 +137,6 @@ def all_replicas_converge(cluster):
 
 def deleted_data_leaves_the_disk(cluster, given):
     """The disk holds records only for live keys."""
-    from cluster import run
-    import os
 
     def stored():
         with cluster[2].connect() as connection:
