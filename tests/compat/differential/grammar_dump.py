@@ -49,9 +49,9 @@ def fill_stream(server, key, items):
         server("XDEL", key, *random.choices(ids, k=3))
 
 
-def fill(server, kind, key):
+def fill(server, kind, key, long_items=rdb.LONG):
     size = random.choice([1, 3, 30, 100, 101, 600])
-    pool = random.choice([as_words(range(-300, 300)), as_words(rdb.INTEGERS), ITEMS, ITEMS + rdb.LONG])
+    pool = random.choice([as_words(range(-300, 300)), as_words(rdb.INTEGERS), ITEMS, ITEMS + long_items])
     items = random.choices(pool, k=min(size, 30)) + as_words(range(size - 30))
     if kind == "stream":
         fill_stream(server, key, items)
@@ -74,7 +74,9 @@ def restore_in_both(pair, key, payload):
 
 def round_trip(pair, kind):
     source = random.choice([pair.theirs, pair.ours])
-    fill(source, kind, "source")
+    # Newer servers crash on this size in a stream that has the format of Redis 7.0, whoever wrote it.
+    avoided_size = 16378 if kind == "stream" and pair.server != REDIS_7 else None
+    fill(source, kind, "source", [item for item in rdb.LONG if len(item) != avoided_size])
     original = contents(source, "source")
     first = restore_in_both(pair, "first", plain(source("DUMP", "source")))
     second = restore_in_both(pair, "second", plain(pair.ours("DUMP", "first")))
