@@ -383,7 +383,7 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
     /* Memtables grow in blocks of this size. The default is 1 MB. */
     rocksdb_options_set_arena_block_size(options, MAX(buffer_size / 64, (size_t)ARENA_BLOCK_MIN));
     /* Files double in size from the third level in use, so that a terabyte has thousands of files,
-     * not tens of thousands. A compaction still reads about 25 write buffers at most. */
+     * not tens of thousands. A compaction of them still reads about 25 write buffers. */
     rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
     rocksdb_options_set_target_file_size_multiplier(options, 2);
     /* Prefer fewer, larger compactions, because each rewrites the whole level below level 0. Level

@@ -23,15 +23,17 @@ enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
     return DISK_SPACE_OK;
 }
 
-enum write_stall disk_space_stall(const struct storage_stats *storage, uint64_t free_bytes,
-                                  uint64_t reserve_bytes)
+enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk_space level,
+                                  uint64_t free_bytes, const struct options *options)
 {
-    /* Below the reserve, the level stops the writes and lets deletes pass. Without a running
-     * compaction, a stall might never end. */
-    bool needs_space = free_bytes >= reserve_bytes && storage->compactions_running > 0 &&
-                       storage->compaction_space_bytes > free_bytes - reserve_bytes / 2;
+    uint64_t kept = options->disk_reserve_bytes / 2;
+    uint64_t available = (free_bytes - MIN(free_bytes, kept)) / MAX(options->instances, 1U);
+    /* The other levels already stop the writes, and let deletes pass. Without a running compaction,
+     * a stall might never end. */
+    bool needs_space = level == DISK_SPACE_OK && kept > 0 && storage->compactions_running > 0 &&
+                       storage->compaction_space_bytes > available;
 
-    if (storage->write_stopped || (needs_space && reserve_bytes > 0)) {
+    if (storage->write_stopped || needs_space) {
         return WRITE_STALL_STOPPED;
     }
     return storage->write_delayed_rate != 0 ? WRITE_STALL_DELAYED : WRITE_STALL_NONE;
@@ -54,19 +56,19 @@ static void log_level_change(const struct disk_space_monitor *disk)
         (unsigned long long)env->options.disk_reserve_bytes / MEGABYTE, CONSEQUENCES[disk->level]);
 }
 
-static void update_stall(struct disk_space_monitor *disk)
+static void update_stall(struct disk_space_monitor *disk, enum disk_space level)
 {
     static const char *const MESSAGES[] = {
         [WRITE_STALL_NONE] = "the write stall has ended",
         [WRITE_STALL_DELAYED] =
             "write stall: compaction is behind, so some writes are refused with "
             "-BUSY",
-        [WRITE_STALL_STOPPED] = "write stall: compaction is far behind, so writes are refused with "
-                                "-BUSY until it catches up",
+        [WRITE_STALL_STOPPED] = "write stall: compaction is far behind or short of disk space, so "
+                                "writes are refused with -BUSY until it catches up",
     };
     const struct shell_stats *shell = &disk->env->shell;
-    enum write_stall stall = disk_space_stall(&shell->storage, shell->disk_free_bytes,
-                                              disk->env->options.disk_reserve_bytes);
+    enum write_stall stall =
+        disk_space_stall(&shell->storage, level, shell->disk_free_bytes, &disk->env->options);
 
     if (stall != disk->stall) {
         disk->stall = stall;
@@ -83,7 +85,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
     enum disk_space level =
         disk_space_level(disk->level, env->shell.disk_free_bytes, env->options.disk_reserve_bytes);
 
-    update_stall(disk);
+    update_stall(disk, MAX(level, disk->level));
     if (level == disk->level ||
         (level < disk->level && node_env_since_ms(env, disk->worsened_ns) < HOLD_MS)) {
         return;

@@ -24,15 +24,16 @@ struct disk_space_monitor {
 
     enum disk_space level;
     uint64_t worsened_ns;   /* When the level last became worse. */
-    enum write_stall stall; /* The store's write stall, as last logged. */
+    enum write_stall stall; /* The current write stall. */
 };
 
 /* Return the level for `free_bytes` of free space, given the previous level. Pure. */
 enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
                                  uint64_t reserve_bytes);
-/* Return the write stall for a store in the given state with `free_bytes` of free space. Pure. */
-enum write_stall disk_space_stall(const struct storage_stats *storage, uint64_t free_bytes,
-                                  uint64_t reserve_bytes);
+/* Return the write stall for a store in the given state. The instances of a node share `free_bytes`
+ * equally. Pure. */
+enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk_space level,
+                                  uint64_t free_bytes, const struct options *options);
 /* Update the level and the write stall from new shell statistics, and notify the peers. */
 void disk_space_on_stats(struct disk_space_monitor *disk);
 /* Pass a member's reported level to the quorum layer, and log if it differs from `previous`. */

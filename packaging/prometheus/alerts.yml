@@ -162,7 +162,7 @@ groups:
         labels:
           severity: warning
         annotations:
-          summary: "RocksDB on {{ $labels.instance }} delays writes because compaction is behind."
+          summary: "{{ $labels.instance }} delays or refuses writes because compaction is behind."
           runbook: docs/operating/monitor.md#ringfortcompactionbehind
 
       - alert: RingfortCorruption

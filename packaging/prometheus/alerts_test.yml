@@ -276,7 +276,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
-              summary: "RocksDB on n1 delays writes because compaction is behind."
+              summary: "n1 delays or refuses writes because compaction is behind."
               runbook: docs/operating/monitor.md#ringfortcompactionbehind
 
   - name: RingfortCorruption

@@ -22,5 +22,5 @@ enum disk_space {
 enum write_stall {
     WRITE_STALL_NONE,
     WRITE_STALL_DELAYED, /* Only a few writes are admitted at a time. */
-    WRITE_STALL_STOPPED, /* A write would block, so none is admitted. */
+    WRITE_STALL_STOPPED, /* A write would block or fill the disk, so none is admitted. */
 };

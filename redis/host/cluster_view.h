@@ -110,6 +110,7 @@ struct cluster_view {
         uint32_t store_epoch;
     } identity;
     enum disk_space disk_space; /* The level of free space on this node's disk. */
+    bool is_write_stalled;      /* Some or all writes are refused, because compaction is behind. */
     unsigned n, r, w; /* Effective values, which are lower while there are fewer than n members. */
     unsigned partitions_count;     /* Partitions of which this node is a replica. */
     unsigned partitions_reachable; /* Local partitions that have a live quorum. */

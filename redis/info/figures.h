@@ -198,9 +198,8 @@
         "1 while RocksDB stops writes.") \
     SAMPLED(storage_write_delayed_rate, shell->storage.write_delayed_rate, GAUGE, RINGFORT, NULL, \
         "The bytes per second to which RocksDB limits writes, or 0 without a stall.") \
-    SAMPLED(write_stalled, shell->storage.write_stopped || shell->storage.write_delayed_rate > 0, \
-        GAUGE, NONE, "ringfort_storage_write_stalled", \
-        "1 while RocksDB delays or stops writes because compaction is behind.") \
+    SAMPLED(write_stalled, view->is_write_stalled, GAUGE, NONE, "ringfort_storage_write_stalled", \
+        "1 while writes are delayed or stopped because compaction is behind.") \
     SAMPLED(compaction_debt_bytes, shell->storage.compaction_debt_bytes, GAUGE, NONE, \
         "ringfort_compaction_debt_bytes", \
         "RocksDB's estimate of the data that compaction has yet to rewrite.") \

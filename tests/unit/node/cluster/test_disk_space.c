@@ -38,18 +38,24 @@ TEST(a_reserve_of_zero_never_restricts_writes)
 
 TEST(writes_stall_while_a_compaction_outgrows_the_free_space)
 {
-    struct storage_stats storage = {.compaction_space_bytes = 2 * RESERVE,
-                                    .compactions_running = 1};
-    uint64_t enough = 2 * RESERVE + 2 * QUARTER;
+    static struct options options;
+    struct storage_stats storage = {.compaction_space_bytes = RESERVE, .compactions_running = 1};
+    uint64_t enough = RESERVE + RESERVE / 2;
 
-    ck_assert_int_eq(disk_space_stall(&storage, UINT64_MAX, RESERVE), WRITE_STALL_NONE);
-    ck_assert_int_eq(disk_space_stall(&storage, enough, RESERVE), WRITE_STALL_NONE);
-    ck_assert_int_eq(disk_space_stall(&storage, enough - 1, RESERVE), WRITE_STALL_STOPPED);
-    ck_assert_int_eq(disk_space_stall(&storage, RESERVE, RESERVE), WRITE_STALL_STOPPED);
-    ck_assert_int_eq(disk_space_stall(&storage, RESERVE - 1, RESERVE), WRITE_STALL_NONE);
-    ck_assert_int_eq(disk_space_stall(&storage, RESERVE, 0), WRITE_STALL_NONE);
+    options.disk_reserve_bytes = RESERVE;
+    options.instances = 1;
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, UINT64_MAX, &options) == WRITE_STALL_NONE);
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, enough, &options) == WRITE_STALL_NONE);
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, enough - 1, &options) ==
+              WRITE_STALL_STOPPED);
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_LOW, RESERVE, &options) == WRITE_STALL_NONE);
+    options.instances = 2;
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, enough, &options) == WRITE_STALL_STOPPED);
     storage.compactions_running = 0;
-    ck_assert_int_eq(disk_space_stall(&storage, RESERVE, RESERVE), WRITE_STALL_NONE);
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, enough, &options) == WRITE_STALL_NONE);
+    storage.compactions_running = 1;
+    options.disk_reserve_bytes = 0;
+    ck_assert(disk_space_stall(&storage, DISK_SPACE_OK, 0, &options) == WRITE_STALL_NONE);
 }
 
 UNIT_MAIN(each_threshold_is_exact_as_the_disk_fills,
