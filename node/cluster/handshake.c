@@ -298,6 +298,7 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
     if (is_member && is_reverse_dial(handshake, connection, member) &&
         !duplicate_is_possible(handshake->duplicates, member, hello.run_id)) {
         link_close(handshake->links, connection);
+        link_on_reverse_dial(handshake->links, member);
         return;
     }
     connection_greet(connection, member, control);

@@ -210,6 +210,12 @@ void link_flush(struct links *links)
 
 /* -- Reachability. */
 
+static bool is_silent(const struct links *links, const struct connection *connection)
+{
+    return node_env_since_ms(links->env, connection->received_ns) >=
+           links->env->options.peer_alive_ms + ping_extra_ms(links);
+}
+
 /* Only the loss of its connection shows that a member is gone: an exiting process closes the
  * connection, and the shell closes a partitioned one after some seconds. Silence may be load. */
 static enum reach reach_of(const struct links *links, const struct link_peer *peer)
@@ -221,9 +227,7 @@ static enum reach reach_of(const struct links *links, const struct link_peer *pe
         env->now.ns < peer->refuses_until_ns) {
         return env->now.ns < peer->expected_until_ns ? REACH_SUSPECT : REACH_DOWN;
     }
-    bool is_recent = node_env_since_ms(env, connection->received_ns) <
-                     env->options.peer_alive_ms + ping_extra_ms(links);
-    return !connection->blocked && is_recent ? REACH_LIVE : REACH_SUSPECT;
+    return connection->blocked || is_silent(links, connection) ? REACH_SUSPECT : REACH_LIVE;
 }
 
 static const char *down_reason(const struct links *links, uint16_t member)
@@ -588,6 +592,17 @@ void link_dial_soon(struct links *links, uint16_t member)
     peer->backoff_ms = BACKOFF_MIN_MS;
 }
 
+void link_on_reverse_dial(struct links *links, uint16_t member)
+{
+    struct connection *connection = peer_of(links, member)->connection;
+
+    if (connection != NULL && is_silent(links, connection)) {
+        emit_close(links, connection->id, true /* discard_unsent */);
+        discard(links, connection);
+        link_dial_soon(links, member);
+    }
+}
+
 void link_expect(struct links *links, uint16_t member)
 {
     peer_of(links, member)->expected_until_ns = node_env_after_ns(links->env, EXPECTED_MS);
@@ -620,8 +635,9 @@ void link_on_dial_failed(struct links *links, const struct event_peer_failed *ev
     back_off(links, peer);
 }
 
-/* A reverse dial lets this node learn that it was removed (node/cluster/removed.h). A node that is
- * refused as a duplicate dials at once, so that every member sees both processes. */
+/* A reverse dial lets this node learn that it was removed (node/cluster/removed.h), and the member
+ * that its connection is half-open. A node that is refused as a duplicate dials at once, so that
+ * every member sees both processes. */
 static bool should_reverse_dial(const struct links *links, uint16_t member,
                                 uint64_t patient_until_ns)
 {

@@ -170,6 +170,10 @@ const char *link_address(const struct links *links, uint16_t member);
 void link_set_alternate(struct links *links, uint16_t member, const char *address);
 /* Reset the backoff, so that the next tick may dial the member. */
 void link_dial_soon(struct links *links, uint16_t member);
+/* Handle a dial from a member that this node should dial. The member had no connection then, so a
+ * silent one is half-open: close and free it, and dial again. A connection that delivers data is
+ * kept, because it may be newer than the member's dial. */
+void link_on_reverse_dial(struct links *links, uint16_t member);
 /* Dial a member that has just joined, and let requests wait briefly for its connection. */
 void link_expect(struct links *links, uint16_t member);
 /* Dial the disconnected members whose backoff has expired. A member with a lower index normally

@@ -265,6 +265,15 @@ void cluster_reset(struct cluster *cluster, unsigned a, unsigned b)
     }
 }
 
+void cluster_abandon(struct cluster *cluster, unsigned a, unsigned b)
+{
+    for (uint64_t id = 2; id < cluster->ends_count; id++) {
+        if (leads(cluster, id, a, b)) {
+            schedule(cluster, closed_new(cluster, id), cluster->now_ns);
+        }
+    }
+}
+
 void cluster_block(struct cluster *cluster, unsigned a, unsigned b, bool on)
 {
     for (uint64_t id = 2; id < cluster->ends_count; id++) {

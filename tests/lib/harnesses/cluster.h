@@ -139,6 +139,8 @@ unsigned cluster_far_host(const struct cluster *cluster, uint64_t id);
 void cluster_heal(struct cluster *cluster, unsigned a, unsigned b);
 /* Close the connections between `a` and `b`. Bytes in flight are lost. */
 void cluster_reset(struct cluster *cluster, unsigned a, unsigned b);
+/* Close the connections between `a` and `b` only at `a`. They stay half-open at `b`. */
+void cluster_abandon(struct cluster *cluster, unsigned a, unsigned b);
 /* Tell `a` that its send queue to `b` is full (`on`) or has drained. Bytes still pass. */
 void cluster_block(struct cluster *cluster, unsigned a, unsigned b, bool on);
 

@@ -522,6 +522,8 @@ static bool print_pair(struct world *world, const struct line *line)
         print_line(world, "%s and %s %s reach each other", x, y, cut ? "cannot" : "can");
     } else if (line_is(line, "reset", 3)) {
         print_line(world, "the connections of %s and %s are reset", x, y);
+    } else if (line_is(line, "abandon", 3)) {
+        print_line(world, "%s loses its connections to %s, which does not notice", x, y);
     } else if (block || line_is(line, "unblock", 3)) {
         print_line(world, "the queue of %s for %s is %s", x, y, block ? "full" : "half empty");
     } else if (line_is(line, "delay", 4) && number_of(line->words[3], 0, 100000, &value)) {
@@ -545,6 +547,8 @@ static void change_link(struct world *world, const struct line *line, unsigned a
         cluster_heal(&world->cluster, a, b);
     } else if (line_is(line, "reset", 3)) {
         cluster_reset(&world->cluster, a, b);
+    } else if (line_is(line, "abandon", 3)) {
+        cluster_abandon(&world->cluster, a, b);
     } else if (line->count == 4 && bytes_to_i64(line->words[3], &value)) {
         there->delay_ns = back->delay_ns = (uint64_t)value * MS;
     } else {

@@ -24,6 +24,7 @@
  *
  *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP
  *     reset n1 n2               close the connections and lose the bytes in flight
+ *     abandon n1 n2             close the connections only at n1; they stay half-open at n2
  *     block n1 n2               report n1's send queue to n2 as full; undo with unblock
  *     delay n1 n2 20            set the one-way delay (default 1)
  *     delay eu us 50 | kill eu  a region stands for each of its nodes, here and in the lists below
