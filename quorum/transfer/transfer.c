@@ -368,7 +368,7 @@ static void catchup_begin_push(struct transfers *transfers, uint16_t partition)
     struct transfer *transfer = transfer_new(transfers, partition, TRANSFER_CORRUPT);
     transfer->progress.sending_writes = true;
     transfer->was_suspect = interrupted == TRANSFER_SUSPECT;
-    transfer->requested_ns = transfers->env->now.ns;
+    transfer->requested_ns = transfer->all_live_ns = transfers->env->now.ns;
     dotset_copy(&transfer->goal, &p->vector);
     dotset_copy(&transfer->progress.vector, &missing);
     dotset_release(&missing);
@@ -799,6 +799,8 @@ enum {
     PUSH_TIMEOUT_MS = 10000, /* The push phase ends even if a slow replica still lacks writes. */
     /* With two anti-entropy rounds, the time until a report reflects a push. */
     REPORT_DELAY_MS = 500,
+    /* The push phase waits so long for a suspect replica, whose queue may be full for a moment. */
+    PUSH_SUSPECT_MS = 250,
 };
 
 void rebuild_begin(struct transfers *transfers, uint16_t partition)
@@ -902,55 +904,83 @@ static bool push_to_replica(struct transfers *transfers, struct transfer *transf
     return true;
 }
 
-/* Push to each source that lacks some of this vnode's writes, if a push is due. Set `done` if no
- * source can gain more. Return false if a source is down or rebuilding. */
-static bool push_to_replicas(struct transfers *transfers, struct transfer *transfer, bool *done)
+/* Return the replica index of a source, or -1 if the push phase ignores the source. */
+static int push_target(const struct env *env, uint16_t partition, uint16_t source)
+{
+    int replica = source != env->options.self ? replica_index(env, partition, source) : -1;
+
+    return replica >= 0 && !replica_is_lost(env, partition, (unsigned)replica) ? replica : -1;
+}
+
+/* Return the worst state among the targets of the push. One that is rebuilding counts as down. */
+static enum reach push_reach(const struct transfers *transfers, const struct transfer *transfer)
+{
+    const struct env *env = transfers->env;
+    enum reach worst = REACH_LIVE;
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (push_target(env, transfer->partition, sources[i]) < 0) {
+            continue;
+        }
+        bool is_live = member_is_live(env, sources[i]);
+        if (transfers->vnodes->partitions[transfer->partition].peers_rebuilding != 0 ||
+            (!is_live && !env->members[sources[i]].silent)) {
+            return REACH_DOWN;
+        }
+        worst = is_live ? worst : REACH_SUSPECT;
+    }
+    return worst;
+}
+
+/* Push to each source that lacks some of this vnode's writes, if a push is due. All must be live.
+ * Return true if no source can gain more. */
+static bool push_to_replicas(struct transfers *transfers, struct transfer *transfer)
 {
     struct env *env = transfers->env;
     const struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-    bool due = env->now.ns >= transfer->push_at_ns;
+    bool due = env->now.ns >= transfer->push_at_ns, done = true;
     unsigned count;
     const uint16_t *sources = transfer_sources(transfers, transfer, &count);
 
     ASSERT(transfer->progress.reason == TRANSFER_CORRUPT);
-    *done = true;
     for (unsigned i = 0; i < count; i++) {
-        int replica = replica_index(env, transfer->partition, sources[i]);
-        if (sources[i] == env->options.self || replica < 0 ||
-            replica_is_lost(env, transfer->partition, (unsigned)replica)) {
+        int replica = push_target(env, transfer->partition, sources[i]);
+        if (replica < 0) {
             continue;
-        }
-        if (partition->peers_rebuilding != 0 || !member_is_live(env, sources[i])) {
-            return false;
         }
         bool has = partition->report_valid[replica] &&
                    dotset_covers(&partition->reports[replica], &transfer->goal);
         bool pending = !has && (!due || !partition->report_valid[replica] ||
                                 push_to_replica(transfers, transfer, replica, sources[i]));
-        *done = *done && !pending;
+        done = done && !pending;
     }
     if (due) {
         transfer->push_at_ns =
             env->now.ns +
             (uint64_t)(2 * env->config->anti_entropy_interval_ms + REPORT_DELAY_MS) * 1000000;
     }
-    return true;
+    return done;
 }
 
 /* Advance the push phase. If the phase ends, `transfer` is freed. */
 static void rebuild_push_step(struct transfers *transfers, struct transfer *transfer)
 {
-    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
-    uint16_t partition = transfer->partition;
-    bool done;
+    uint64_t now_ns = transfers->env->now.ns;
+    enum reach reach = push_reach(transfers, transfer);
 
     ASSERT(transfer->progress.sending_writes);
-    if (!push_to_replicas(transfers, transfer, &done)) {
+    if (reach == REACH_LIVE) {
+        transfer->all_live_ns = now_ns;
+        if (push_to_replicas(transfers, transfer) || MUTANT(rebuild_without_flush) ||
+            now_ns - transfer->requested_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000) {
+            rebuild_discard(transfers, transfer->partition);
+        }
+    } else if (reach == REACH_DOWN ||
+               now_ns - transfer->all_live_ns >= (uint64_t)PUSH_SUSPECT_MS * 1000000) {
         /* The other replicas need this one, and nothing is discarded yet. */
-        catchup_cancel_push(transfers, partition);
-    } else if (done || waited_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000 ||
-               MUTANT(rebuild_without_flush)) {
-        rebuild_discard(transfers, partition);
+        catchup_cancel_push(transfers, transfer->partition);
     }
 }
 

@@ -84,9 +84,10 @@ struct transfer {
     bool is_unsynced; /* TRANSFER_DATA_LOSS: only unsynced commits can be missing. */
     bool merges_all;  /* Every other replica is a source, even one that has lost data. */
 
-    /* The remaining fields are not durable. These three serve the push phase of a rebuild. */
+    /* The remaining fields are not durable. These four serve the push phase of a rebuild. */
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
+    uint64_t all_live_ns;                         /* When all other replicas were last live. */
     bool was_suspect;                             /* The phase has interrupted TRANSFER_SUSPECT. */
 
     struct chunk_request request;
