@@ -1,5 +1,7 @@
 #include "tests/sim/check/idle.h"
 
+#include "quorum/env/hlc.h"
+#include "quorum/modules.h"
 #include "quorum/stats.h"
 #include "tests/sim/sim.h"
 
@@ -28,6 +30,23 @@ static uint64_t work_of(const struct sim *sim)
     return work;
 }
 
+/* Return true if a node defers the removal of data that has expired by some node's clock. It does
+ * so for ten minutes after a jump of the clocks, and for as long as they disagree. */
+static bool defers_expiry(const struct sim *sim)
+{
+    int64_t hidden_ms = INT64_MIN, removed_ms = INT64_MAX;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (core != NULL && node_quorum(core) != NULL) {
+            const struct env *env = &node_quorum(core)->env;
+            hidden_ms = MAX(hidden_ms, env->now.wall_ms);
+            removed_ms = MIN(removed_ms, wall_clock_ms(env));
+        }
+    }
+    return hidden_ms > removed_ms && hidden_ms - removed_ms > IDLE_WAIT_MAX_MS;
+}
+
 void idle_check(struct sim *sim)
 {
     unsigned nodes = sim->swarm.shape.nodes;
@@ -47,6 +66,9 @@ void idle_check(struct sim *sim)
             return;
         }
         if (sim->now_ns >= until_ns) {
+            if (sim->collections.pairs_count > 0 && defers_expiry(sim) && events <= most) {
+                return; /* The page collector polls an expired collection until it is removed. */
+            }
             sim_fail(
                 sim, CHECK_IDLE,
                 "%d s after the audit, nodes still do %u operations in %d s and handle %u events",
