@@ -27,7 +27,7 @@ class Step:
     parts: int = 1  # {seconds} is the length of the slice divided by this.
     counts: dict = dataclasses.field(default_factory=dict)  # For each unit of work, a pattern for the numbers to add up.
     summary: str = ""  # Or a pattern for the line that says how much has run.
-    failure: str = r"^(FAILED|  FAILED|  NOT PASSED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
+    failure: str = r"^(FAILED|  FAILED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
 
     def is_timed(self):
         return self.share > 0
@@ -44,6 +44,10 @@ def fixed(name, subject, command, minutes, **more):
     return Step(name, subject, command, minutes=minutes, **more)
 
 
+def suite(name, subject, command, minutes):
+    return fixed(name, subject, command, minutes, summary=TOTALS, failure=r"^  NOT PASSED: .*")
+
+
 def timed(name, subject, command, share, **more):
     return Step(name, subject, command, share=share, **more)
 
@@ -51,7 +55,9 @@ def timed(name, subject, command, share, **more):
 STEPS = [
     fixed("build/release", "The release build, with its test programs",
           "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 3),
-    fixed("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test", 15, summary=TOTALS),
+    suite("test/first", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test", 15),
+    suite("test/busy", "The same beside a busy process", "./dev test & while kill -0 $! 2>/dev/null; do :; done; wait $!", 15),
+    suite("test/third", "The same for the third time in a row", "./dev test", 10),
     fixed("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 10,
           summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
     fixed("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
@@ -83,8 +89,8 @@ STEPS = [
     timed("damage", "Disks that lose synced data", "./dev damage --seconds {seconds} --seed {seed}", 2,
           counts={"damaged disks": counted("damage_rounds")}),
     timed("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 3, parts=FUZZERS,
-          counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^(SUMMARY: .*|artifact_prefix=.*)"),
+          counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
     timed("differ", "Random commands, compared with Redis and Valkey",
           "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 2, parts=2 * DIFFER_MODES,
-          counts={"commands": counted("commands_compared_with_redis")}, failure=r"^--- .*(\n  .*)*"),
+          counts={"commands": counted("commands_compared_with_redis")}, failure=r"^--- (?!\S*log$).*(\n  .*)*"),
 ]
