@@ -594,9 +594,11 @@ void link_dial_soon(struct links *links, uint16_t member)
 
 void link_on_reverse_dial(struct links *links, uint16_t member)
 {
-    struct connection *connection = peer_of(links, member)->connection;
+    const struct link_peer *peer = peer_of(links, member);
+    struct connection *connection = peer->connection;
 
-    if (connection != NULL && is_silent(links, connection)) {
+    /* After a pause of this process, every connection seems silent until the next tick. */
+    if (connection != NULL && !peer->live && is_silent(links, connection)) {
         emit_close(links, connection->id, true /* discard_unsent */);
         discard(links, connection);
         link_dial_soon(links, member);
