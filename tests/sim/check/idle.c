@@ -13,8 +13,8 @@ enum {
     EVENTS_EACH = 50,         /* Additional events per member, for pings and timers. */
 };
 
-/* Return the total of record reads and replication messages on all nodes. */
-static uint64_t work_of(const struct sim *sim)
+/* Return the total of replication messages on all nodes, and of record reads if `with_reads`. */
+static uint64_t work_of(const struct sim *sim, bool with_reads)
 {
     uint64_t work = 0;
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
@@ -24,8 +24,8 @@ static uint64_t work_of(const struct sim *sim)
             continue;
         }
         quorum_stats(node_quorum(core), &stats);
-        work += stats.records_read + stats.replica_reads + stats.anti_entropy_responses_sent +
-                stats.transfer_batches_received;
+        work += stats.anti_entropy_responses_sent + stats.transfer_batches_received;
+        work += with_reads ? stats.records_read + stats.replica_reads : 0;
     }
     return work;
 }
@@ -58,17 +58,16 @@ void idle_check(struct sim *sim)
         (sim->collections.pairs_count > 0 || sim->swarm.convergent_clients > 0) &&
         (sim->swarm.faults[FAULT_CORRUPTION] || sim->swarm.faults[FAULT_SILENT_LOSS]);
     while (sim->failed == CHECK_NONE && sim->swarm.seed % SEEDS == 0 && !is_scrubbing) {
-        uint64_t work = work_of(sim), events = sim->trace.events;
+        /* The page collector polls an expired collection until it is removed. */
+        bool with_reads = sim->collections.pairs_count == 0 || !defers_expiry(sim);
+        uint64_t work = work_of(sim, with_reads), events = sim->trace.events;
         sim_until(sim, sim->now_ns + WINDOW_MS * 1000000ULL);
-        work = work_of(sim) - work;
+        work = work_of(sim, with_reads) - work;
         events = sim->trace.events - events;
         if (work == 0 && events <= most) {
             return;
         }
         if (sim->now_ns >= until_ns) {
-            if (sim->collections.pairs_count > 0 && defers_expiry(sim) && events <= most) {
-                return; /* The page collector polls an expired collection until it is removed. */
-            }
             sim_fail(
                 sim, CHECK_IDLE,
                 "%d s after the audit, nodes still do %u operations in %d s and handle %u events",
