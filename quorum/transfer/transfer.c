@@ -405,6 +405,7 @@ static void catchup_cancel_push(struct transfers *transfers, uint16_t partition)
     ASSERT(transfers->by_partition[partition]->progress.sending_writes);
     stop_push(transfers, partition);
     vnodes_notify_status(transfers->vnodes, partition);
+    vnodes_notify_rebuild(transfers->vnodes); /* The other replicas may count this one again. */
     handoff_next(transfers, partition);
 }
 
@@ -2137,14 +2138,14 @@ static bool may_work(struct transfers *transfers, struct throttle_stream *stream
     return false;
 }
 
-/* Return false while the transfer is paused or the disk is too full for it. */
+/* Return false while the transfer is paused, writes are stopped, or the disk is too full for it. */
 static bool may_request(const struct transfers *transfers, const struct transfer *transfer)
 {
     enum transfer_reason reason = transfer->progress.reason;
     bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
 
     /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    return !(moves && transfers->paused) &&
+    return !(moves && transfers->paused) && transfers->env->write_stall != WRITE_STALL_STOPPED &&
            disk_space_here(transfers->env, reason != TRANSFER_JOINING);
 }
 
