@@ -362,6 +362,7 @@
     X(convergent_latest_ttl_wins, 0, "a later TTL does not revive what has expired before it")     \
     X(convergent_flush_not_trimmed, 0, "a flush trims older entries like a DEL")                   \
     X(convergent_floor_spares_strings, 0, "the floor of a collection deletes older strings")       \
+    X(convergent_counter_drops_floor, 0, "the floor of a collection outlasts a later counter")     \
     X(convergent_floor_not_stored, 0, "a write stores the floor that an expiry has raised")        \
     X(convergent_write_below_floor, 0, "a write is later than the end of an expired TTL")          \
     X(convergent_only_winner_stored, 0, "a write keeps the values that a later one hides")         \

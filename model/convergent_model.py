@@ -12,12 +12,13 @@ Rules:
    2. A write joins the versions of a read quorum, changes the result, and stores it with a timestamp above all those
       versions and above the floor. It stores every entry that it did not remove, visible or not. An actor that finds
       no writer of its own starts one, so it claims nothing about a record that its disk has silently lost.
-   3. The floor of a key is the highest of all floors and of the timestamps of strings, tombstones and flushes. An
-      entry survives the join unless its timestamp is at or below the floor, or a version lacks it although that
-      version's context includes it.
+   3. The floor of a key is the highest of all floors and of the timestamps of strings, counters, tombstones and
+      flushes. An entry survives the join unless its timestamp is at or below the floor, or a version lacks it
+      although that version's context includes it.
    4. A replica drops a collection version that is at or below the floor, or that another's context includes. It trims
       the entries and the TTL at or below the floor out of the other versions, so tombstones and flushes are collected
-      as usual. The floor of a collection version also deletes the strings and tombstones at or below it.
+      as usual. The floor of a collection version also deletes the strings, counters and tombstones at or below it.
+      A counter deletes none of these, so it only trims a version that has a floor.
    5. Setting or removing an element removes all its entries. Of concurrent values, the latest is shown. A write that
       removes the last element stores an empty version, not a tombstone.
    6. An increment adds to the writer's sum, an entry that keeps its first timestamp. The join takes the sum from the
@@ -43,6 +44,7 @@ SCENARIOS holds the results of concurrent commands that the documentation promis
 
 Usage: convergent_model.py [RUNS [FIRST-SEED]] | --mutants | --trace RUNS
 """
+import itertools
 import json
 import random
 import sys
@@ -55,7 +57,7 @@ ALL_MUTANTS = """removal_forgotten empty_is_tombstone only_winner_stored write_b
     floor_spares_strings sum_new_timestamp sum_from_any_version creation_keeps_ttl ttl_ends_by_wall_clock
     expiry_leaves_no_floor latest_ttl_always_wins ttl_series_forgotten replica_expires_version compact_in_region
     compact_despite_differences compact_by_own_clock compact_judges_late included_version_kept
-    ttl_series_begins_by_hlc ttl_series_ignores_skew writer_claims_all_past""".split()
+    ttl_series_begins_by_hlc ttl_series_ignores_skew writer_claims_all_past counter_drops_floor""".split()
 TRACE = None                               # with --trace: the file for test_convergent_replay.c
 
 TICK = 1 << 16                             # timestamps per unit of wall time
@@ -64,7 +66,8 @@ TYPES = ("set", "zset", "hash")            # a later type hides an earlier one
 DELETES = ("tombstone", "flush")
 PLAIN = ("set", "del", "flush")            # the commands that write no collection
 
-# `kind` is "string", "tombstone", "flush" or a type. `past`, the events that the writer knew, is only for the checks.
+# `kind` is "string", "counter", "tombstone", "flush" or a type. Counters are only ranked here; model/partition_model.py
+# has their other rules. `past`, the events that the writer knew, is only for the checks.
 Version = namedtuple("Version", "dot ts kind expiry past floor context ttl entries", defaults=(0, None, None, None))
 Ttl = namedtuple("Ttl", "ts actor expiry since")               # expiry (0: never) and since: wall times
 View = namedtuple("View", "kind floor context ttl entries")    # entries: (name, ts, writer) -> (is_sum, number)
@@ -109,13 +112,15 @@ def prune(store):
     """Drop the superseded versions: plain ones by rank, and all by rule 4. A flush is stored beside the record."""
     held, floor = collections_of(store.values()), floor_of(store.values())
     flushes = [v for v in store.values() if v.kind == "flush"]
-    plain = [v for v in store.values() if v.kind not in TYPES]
+    plain = [v for v in store.values() if v.kind not in TYPES and v.kind != "counter"]
     below = 0 if "floor_spares_strings" in MUTANTS else floor_of(held)
     kept = flushes + [v for v in sorted(plain, key=lambda v: (v.ts, v.dot))[-1:] if v.ts > below]
+    kept += [v for v in store.values() if v.kind == "counter" and v.ts > below and v.ts >= floor_of(plain)]
+    deleted = floor if "counter_drops_floor" in MUTANTS else floor_of(plain + held)
     trimmed = floor_of(v for v in store.values() if v.kind != "flush") if "flush_not_trimmed" in MUTANTS else floor
     for v in held:
         included = any(o is not v and includes(o, writer_of(v), v.ts) for o in held)
-        if v.ts > floor and (not included or "included_version_kept" in MUTANTS):
+        if v.ts > (deleted if v.floor else floor) and (not included or "included_version_kept" in MUTANTS):
             kept.append(v if "not_trimmed" in MUTANTS else trim(v, trimmed))
     return {v.dot: v for v in kept}
 
@@ -763,9 +768,26 @@ def lose_record_silently():
     require(elements(world.view(holder)) == {"x": 1, "y": 4}, "a lost record has removed an element")
 
 
+def rank_in_any_order():
+    """Replicas that receive the same versions of any kinds keep the same ones, whatever the order of arrival."""
+    for kinds in itertools.product(("string", "counter", "tombstone", "hash", "restore"), repeat=3):
+        versions, stores = [], []
+        for i, kind in enumerate(kinds, 1):
+            version = Version((i, 1), i * TICK, kind, 0, frozenset())
+            command = Command("put" if kind == "hash" else kind, "hash", "x", i)
+            versions.append(change(join([], 0), command, version, 0) if kind in ("hash", "restore") else version)
+        for order in itertools.permutations(versions):
+            replica = Replica(0, 0)
+            for version in order:
+                replica.apply(version)
+            stores.append(replica.store)
+        require(all(store == stores[0] for store in stores), "the order matters for " + ", ".join(kinds))
+
+
 SCHEDULES = [(play, *scenario) for scenario in SCENARIOS] + [
     (extend_during_compaction, 0), (extend_during_compaction, 3), (expire_twice_after_restart,),
-    (extend_by_slower_clock,), (remove_later_value,), (lose_write_during_delete,), (lose_record_silently,)]
+    (extend_by_slower_clock,), (remove_later_value,), (lose_write_during_delete,), (lose_record_silently,),
+    (rank_in_any_order,)]
 
 
 def failure_of(function, *arguments):

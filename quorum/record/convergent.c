@@ -217,6 +217,12 @@ bool convergent_supersedes(const struct version *held, const struct version *ver
         held->timestamp > version->timestamp && includes(held, version)) {
         return !MUTANT(convergent_included_version_kept);
     }
+    /* The floor stands for a tombstone. A counter deletes no string, so it cannot take its place.
+     */
+    if ((held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL) &&
+        version_floor(version) != 0 && !MUTANT(convergent_counter_drops_floor)) {
+        return false;
+    }
     return is_committed(version) && version->timestamp <= version_floor(held) &&
            (!MUTANT(convergent_floor_spares_strings) || version->kind == VERSION_CONVERGENT);
 }

@@ -191,6 +191,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_convergent_not_trimmed] = true,
     [MUTANT_convergent_flush_not_trimmed] = true,
     [MUTANT_convergent_floor_spares_strings] = true,
+    [MUTANT_convergent_counter_drops_floor] = true,
     [MUTANT_convergent_floor_not_stored] = true,
     [MUTANT_convergent_only_winner_stored] = true,
     [MUTANT_convergent_writer_claims_all_past] = true,

@@ -40,6 +40,7 @@ KILLED_BY = {
     "convergent_not_trimmed": "a_write_that_its_coordinator_lost_revives_nothing",
     "convergent_flush_not_trimmed": "a_new_replica_gets_no_flushed_element",
     "convergent_floor_spares_strings": "a_write_after_an_expiry_deletes_an_older_string",
+    "convergent_counter_drops_floor": "a_counter_revives_no_deleted_string",
     "convergent_floor_not_stored": "a_partition_outlasts_a_ttl",
     "convergent_only_winner_stored": "a_removed_value_uncovers_a_concurrent_one",
     "convergent_writer_claims_all_past": "a_lost_record_removes_no_element",

@@ -86,6 +86,7 @@ static struct version version_of(const json_t *json, struct arena *arena)
                               .kind = is(json, "kind", "string")};
 
     if (type_of(json) == VALUE_STRING) {
+        version.kind = is(json, "kind", "counter") ? VERSION_COUNTER : version.kind;
         return version;
     }
     struct buf out = arena_buf(arena, PAYLOAD_SIZE_MAX);
@@ -256,7 +257,8 @@ TEST(every_step_of_the_model_has_the_same_effect_here_and_kills_the_mutants)
         MUTANT_convergent_floor_not_stored,     MUTANT_convergent_write_below_floor,
         MUTANT_convergent_only_winner_stored,   MUTANT_convergent_included_version_kept,
         MUTANT_convergent_creation_keeps_ttl,   MUTANT_convergent_ttl_ends_by_wall_clock,
-        MUTANT_convergent_series_begins_by_hlc, MUTANT_convergent_series_ignores_skew};
+        MUTANT_convergent_series_begins_by_hlc, MUTANT_convergent_series_ignores_skew,
+        MUTANT_convergent_counter_drops_floor};
     char command[128], *text = NULL;
     size_t capacity = 0, steps = 0;
     struct arena arena;
