@@ -175,14 +175,26 @@ bool object_visible_value(const struct object *object, int64_t wall_ms, struct a
     return true;
 }
 
+/* Return true if `value` is a sibling that the floor of a collection has spared. */
+static bool is_below_floor(const struct object *object, const struct version *value)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_CONVERGENT && convergent_supersedes(version, value)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 /* Return the timestamp for a new counter: that of the live value, or of the visible counters, or
- * 0. */
+ * 0. That of a sibling below a tombstone or a floor would have the counter deleted at once. */
 static uint64_t counter_timestamp(const struct object *object, int64_t wall_ms)
 {
     const struct version *top = object_top(object);
     uint64_t timestamp = 0;
 
-    if (top != NULL && !version_is_gone(top, wall_ms)) {
+    if (top != NULL && !version_is_gone(top, wall_ms) && !is_below_floor(object, top)) {
         return top->timestamp;
     }
     for (uint32_t i = 0; i < object->versions_count; i++) {
