@@ -417,26 +417,40 @@ def nothing_is_acknowledged_after_a_loss(world):
         check_equal(acknowledged_by_import(world, snapshot, commands), (3, False), f"the result of {commands}")
 
 
-def late_writes_of_a_suspended_node_stop_the_import(world):
+def has_batch(client, node):
+    """CLIENT LIST shows the connections of all nodes."""
+    return any(f"laddr=127.0.0.1:{node.port} " in line and "cmd=rf.bulkwrite" in line
+               for line in client.call("CLIENT", "LIST").decode().splitlines())
+
+
+def late_replies_of_a_suspended_node_stop_the_import(world):
     """This takes over 20 s, for which the import waits before it repeats the writes elsewhere."""
     world.clear()
     world.write(("DEBUG", "POPULATE", 6000))
     open(world.log, "wb").close()
     with world.cluster[2].connect(60) as client:
+        check_equal(client.call("CONFIG", "RESETSTAT"), "OK", "CONFIG RESETSTAT")
         client.call("CLIENT", "PAUSE", 15000, "WRITE")  # This ends while the node is suspended.
         process = spawn(world.command("--follow", world.url), world.log)
-        wait_until(lambda: b"rf.bulkwrite" in client.call("CLIENT", "LIST"), "the node has a batch")
-    world.cluster[2].pause()
-    try:
-        world.wait_for("Following")
-        world.write(("EVAL", "for i = 0, 5999 do redis.call('SET', 'key:' .. i, 'new') end", 0))
+        wait_until(lambda: has_batch(client, world.cluster[2]), "the node has a batch")
+        world.cluster[2].pause()
+        try:
+            world.wait_for("Following")
+            world.write(("EVAL", "for i = 0, 5999 do redis.call('SET', 'key:' .. i, 'new') end", 0))
+            world.wait_acknowledged()
+        finally:
+            world.cluster[2].resume()
+        wait_until(lambda: not has_batch(client, world.cluster[2]), "the node closes the old connection")
+        # The node drops the batches without a reply if it sees the end of the connection before that of CLIENT PAUSE.
+        has_replied = b"rf.bulkwrite" in client.call("INFO", "commandstats")
+    if has_replied:
+        wait_until(lambda: process.poll() == 1, "the import fails")
+        world.wait_for("may have overwritten")
+    else:
+        world.write(("SET", "later", 1))
         world.wait_acknowledged()
-    finally:
-        world.cluster[2].resume()
-    with world.cluster[1].connect(60) as client:
-        wait_until(lambda: process.poll() == 1, lambda: f"the import fails; the values are "
-                   f"{set(value[:5] for value in client.call('MGET', *(f'key:{i}' for i in range(6000))))}", 15)
-    world.wait_for("may have overwritten")
+        stop(process)
+    world.compare()
 
 
 def body():
@@ -455,7 +469,7 @@ def body():
                         a_hash_that_the_source_has_left_without_fields_is_absent,
                         an_export_keeps_field_ttls_in_either_format,
                         nothing_is_acknowledged_after_a_loss, a_library_is_not_sent_to_a_second_node]
-                       + [late_writes_of_a_suspended_node_stop_the_import] * is_long,
+                       + [late_replies_of_a_suspended_node_stop_the_import] * is_long,
                        World(cluster, port))
         finally:
             stop(redis)
