@@ -29,7 +29,8 @@
  * Only the node that wrote the counters compacts them, because two compactions would count them
  * twice. The new counter takes the highest timestamp of the old ones. Every replica has been
  * queried and will use higher timestamps, so a write that would have replaced an old counter also
- * replaces the new one.
+ * replaces the new one. Expiry is judged at the end of the query, because a sum that has expired
+ * meanwhile must not get the timestamp of a later increment.
  *
  * Later increments include the old sums, and can reach a replica that has missed the compaction.
  * They therefore replace the old counters too, until every replica has the compaction. That list is
@@ -191,7 +192,7 @@ bool counter_compact_prepare(struct coordinator *coordinator, struct request *re
     if (!orphan_set_is_quiet(coordinator->orphans) ||
         coordinator->compactions_count == COMPACTIONS_MAX || replicas->old != 0 ||
         env->replica_sets[request->partition].leaving_count > 0 ||
-        !object_compact_counters(&merged->object, actor, request->wall_ms, &request->arena,
+        !object_compact_counters(&merged->object, actor, env->now.wall_ms, &request->arena,
                                  counted) ||
         !disk_space_here(env, false)) {
         return false;
