@@ -158,9 +158,11 @@ static void send_to(struct forward *forward, uint16_t member)
 
     ASSERT(member_is_live(env, member));
     ASSERT(forward->targets_count == 0 || is_repeatable(forward));
+    if (forward->targets_count == 0) { /* An earlier target may still refuse an earlier epoch. */
+        forward->epoch = env->replicas[forward->plan.partition].epoch;
+    }
     forward->targets[forward->targets_count++] = member;
     forward->tried |= bit_of(env, forward->plan.partition, member);
-    forward->epoch = env->replicas[forward->plan.partition].epoch;
     forward->sent_ns = env->now.ns;
     uint64_t check_ns = next_check_ns(forward, member);
     if (check_ns != forward->pending.wake_ns) {

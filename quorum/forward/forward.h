@@ -89,8 +89,9 @@ struct forward {
     uint16_t targets_count;
     uint32_t tried; /* The replicas that have had the request in this epoch. */
     bool hedged, awaits_epoch, is_suspect;
-    uint64_t epoch, sent_ns; /* Of the latest target. */
-    uint64_t withheld_ns;    /* By how much the suspicion has shortened the deadline. */
+    uint64_t epoch;       /* No target was sent the request in an earlier epoch. */
+    uint64_t sent_ns;     /* Of the latest target. */
+    uint64_t withheld_ns; /* By how much the suspicion has shortened the deadline. */
 };
 
 /* The sender of a request that this node serves. */
