@@ -61,9 +61,14 @@ class QualifyTest(unittest.TestCase):
         self.commit("fix")
         self.assertEqual(self.qualify(steps), 2)
         self.qualify(steps, "--only", "fixable")
-        after = self.page().split("* add fix")[1].split("## Failures")[0]
-        self.assertRegex(after, r"\| fixable \|.*\| Passed \|")
-        self.assertNotIn("good/one", after)
+        fix, _, first = (line[:8] for line in qualify.git(self.root, "rev-list", "HEAD").splitlines())
+        latest, commits, earlier, _ = self.page().split("\n## ")
+        self.assertIn(f"**Commit:** {fix}", latest)
+        self.assertRegex(latest, rf"\| good/one \|.*\| {first} \|.*\| Passed \|")
+        self.assertRegex(latest, rf"\| fixable \|.*\| {fix} \|.*\| Passed \|")
+        self.assertIn(f"* {fix} add fix", commits)
+        self.assertRegex(earlier, rf"\| fixable \|.*\| {first} \|.*Failed")
+        self.assertNotIn("good/one", earlier)
         self.assertEqual(self.qualify(steps, "--restart"), 0)
 
     def test_timed_steps_share_what_the_fixed_steps_leave(self):

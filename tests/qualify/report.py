@@ -19,11 +19,18 @@ def result(runs):
     return f"**Failed:** {', '.join(numbers)}" if numbers else "Passed"
 
 
-def table(record, steps, commit):
-    lines = ["| Step | Subject | Time | Amount | Result |", "| --- | --- | ---: | --- | --- |"]
-    for step in steps:
-        runs = record.runs_of(step, commit)
-        cells = [duration(sum(run.seconds for run in runs)), amount(runs), result(runs)] if runs else ["", "", "**Not run**"]
+def runs_by_commit(record, step):
+    """Return the runs of a step, as one list for each commit on which it has run, oldest first."""
+    return [runs for commit, _ in record.commits if (runs := record.runs_of(step, commit))]
+
+
+def table(rows):
+    """Return the lines of a table. Each row is a step and its runs on one commit, of which there may be none."""
+    lines = ["| Step | Subject | Commit | Time | Amount | Result |", "| --- | --- | --- | ---: | --- | --- |"]
+    for step, runs in rows:
+        cells = ["", "", "", "**Not run**"]
+        if runs:
+            cells = [runs[0].commit[:8], duration(sum(run.seconds for run in runs)), amount(runs), result(runs)]
         lines.append(f"| {step.name} | {step.subject} | {' | '.join(cells)} |")
     return lines
 
@@ -47,23 +54,23 @@ def verdict(record, steps):
 
 
 def page(record, steps):
-    (base, subject), fixes = record.commits[0], record.commits[1:]
+    last, subject = record.commits[-1]
+    history = [(step, runs_by_commit(record, step)) for step in steps]
     lines = ["# Qualification", "",
              "`./dev qualify` has written this page. [Testing](internals/testing.md#qualifying-a-release) describes the procedure.", "",
-             f"* **Commit:** {base[:12]} ({subject})", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
-             f"* **Time:** {duration(sum(run.seconds for run in record.runs))}", "", verdict(record, steps)[0], "",
-             *table(record, steps, base)]
-    changes = []  # The commits since the last one on which a step has run.
-    for commit, subject in fixes:
-        repeated = [step for step in steps if record.runs_of(step, commit)]
-        changes.append(f"* {subject}")
-        if repeated or commit == fixes[-1][0]:
-            lines += ["", f"## After commit {commit[:12]}", "", *changes, ""]
-            lines += table(record, repeated, commit) if repeated else ["No step ran on this commit."]
-            changes = []
+             f"* **Commit:** {last[:12]} ({subject})", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
+             f"* **Time:** {duration(sum(run.seconds for run in record.runs))}", "",
+             f"{verdict(record, steps)[0]} The table shows the last commit on which each step has run.", "",
+             *table((step, groups[-1] if groups else []) for step, groups in history)]
+    if len(record.commits) > 1:
+        lines += ["", "## Commits", "", "The qualification began on the first of these commits. The others were made while it ran.", "",
+                  *(f"* {commit[:8]} {subject}" for commit, subject in record.commits)]
+    earlier = [(step, runs) for step, groups in history for runs in groups[:-1]]
+    if earlier:
+        lines += ["", "## Earlier runs", "", "These steps were repeated on a later commit.", "", *table(earlier)]
     lines += ["", "## Failures"] if record.failures() else []
     for run, failure in record.failures():
-        lines += ["", f"### Failure {failure.number}", "", f"The step {run.step}, on commit {run.commit[:12]}:", "",
+        lines += ["", f"### Failure {failure.number}", "", f"The step {run.step}, on commit {run.commit[:8]}:", "",
                   "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```", "",
                   failure.explanation or "**Not explained.**"]
     return "\n".join(lines) + "\n"
