@@ -982,6 +982,9 @@ static void rebuild_push_step(struct transfers *transfers, struct transfer *tran
                now_ns - transfer->all_live_ns >= (uint64_t)PUSH_SUSPECT_MS * 1000000) {
         /* The other replicas need this one, and nothing is discarded yet. */
         catchup_cancel_push(transfers, transfer->partition);
+    } else {
+        /* The last push may have been dropped, so an unchanged report proves nothing. */
+        memset(transfer->pushed_digests, 0, sizeof(transfer->pushed_digests));
     }
 }
 
