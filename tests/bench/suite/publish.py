@@ -33,8 +33,8 @@ def generated_files(runs):
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
                               tables.section(name, run) for name, run in runs.items()})
-    if "default" in runs and "latency" in runs:
-        files[readme] = fill(readme, {"summary": f"{tables.summary(runs)}\n\n{image('latency', 'docs/images')}"})
+    if "default" in runs:
+        files[readme] = fill(readme, {"summary": tables.summary(runs)})
     return files
 
 
