@@ -67,6 +67,11 @@
     X(convergent_empty_is_tombstone, 1, "removing the last element spares concurrent adds")        \
     X(convergent_empty_kept, 0, "a compaction removes an empty collection")                        \
     X(convergent_ttl_series_forgotten, 1, "an extended TTL does not end at its former time")       \
+    /* Stored scripts and functions. */                                                            \
+    X(script_lease_endless, 0, "a node reads a script again when the lease of its copy has ended") \
+    X(script_change_not_delayed, 0, "a removal of code waits for the leases of the nodes")         \
+    X(lookup_ignores_intent, 0, "a call waits for a change of its script that is unresolved")      \
+    X(functions_not_refreshed, 0, "a node keeps its list of functions current without calls")      \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \

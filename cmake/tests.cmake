@@ -81,6 +81,8 @@ add_test(NAME rebuild_lock_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/
 add_test(NAME rebuild_lock_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/rebuild_lock_model.py --mutants)
 add_test(NAME bulk_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py)
 add_test(NAME bulk_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py --mutants)
+add_test(NAME script_cache_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py)
+add_test(NAME script_cache_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py --mutants)
 add_test(NAME member_reuse_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py)
 add_test(NAME member_reuse_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py --mutants)
 add_test(NAME user_replication_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/user_replication_model.py)

@@ -58,7 +58,7 @@ struct txn_reply {
     uint16_t blocker; /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
     uint16_t blocking_partition; /* OUTCOME_BLOCKED: the partition of that intent's decision. */
     /* OUTCOME_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer
-     * works on the transaction. */
+     * works on the transaction. READ, REFRESH: the decision of the key's intent has no quorum. */
     bool stale;
     struct dot dot; /* INTEND, WRITE: the version that was issued, whatever the outcome, or zero. */
     uint64_t watch; /* CONFIRM. */

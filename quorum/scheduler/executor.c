@@ -3,10 +3,13 @@
 #include "quorum/scheduler/executor.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
 #include "quorum/scheduler/route.h"
+#include "quorum/txn/protocol.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
     LOADS_IN_FLIGHT_MAX = 256,
@@ -82,21 +85,67 @@ static void end_load(struct txn_executor *executor, uint32_t disk_us)
     }
 }
 
-static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
+static void supply(struct txn_executor *executor, uint32_t index,
+                   const struct txn_read_result *result, enum txn_certainty certainty)
 {
-    struct txn_executor *executor = context;
     enum outcome outcome = result->outcome == OUTCOME_DONE
                                ? claim_memory(executor, result->record.value.size)
                                : result->outcome;
     if (outcome == OUTCOME_DONE) {
         txn_view_supply(executor->view, &result->record);
+        txn_view_set_certainty(executor->view, index, certainty);
         executor->loads_budget -=
             (uint32_t)MIN(result->record.value.size / LOAD_BYTES, (size_t)executor->loads_budget);
     } else {
         executor->load_failure = outcome;
-        txn_view_supply_failure(executor->view, (uint32_t)index, outcome);
+        txn_view_supply_failure(executor->view, index, outcome);
     }
     end_load(executor, result->disk_us);
+}
+
+static void on_read(void *context, uint64_t index, const struct txn_read_result *result)
+{
+    supply(context, (uint32_t)index, result, TXN_UNCONFIRMED);
+}
+
+static void on_lookup_copy(void *context, uint64_t index, const struct txn_read_result *result)
+{
+    const struct txn_read_result absent = {.outcome = OUTCOME_DONE,
+                                           .record.key = result->record.key};
+
+    on_read(context, index, result->outcome == OUTCOME_DONE ? result : &absent);
+}
+
+static void look_up_copy(struct txn_executor *executor, uint64_t index, struct bytes key)
+{
+    txn_read(executor->protocol, key, deadline_ns(executor, 0),
+             (struct txn_read_waiter){on_lookup_copy, executor, index, 0 /* predecessor */});
+}
+
+static void on_lookup(void *context, uint64_t index, const struct txn_read_result *result)
+{
+    bool has_intent = result->blocker != QUORUM_MEMBER_NONE && !MUTANT(lookup_ignores_intent);
+
+    if (result->outcome != OUTCOME_DONE) {
+        look_up_copy(context, index, result->record.key);
+    } else {
+        supply(context, (uint32_t)index, result,
+               result->is_blocked_for_long ? TXN_UNCONFIRMED
+               : has_intent                ? TXN_CHANGING
+                                           : TXN_CONFIRMED);
+    }
+}
+
+/* A lookup does not wait for suspect replicas, because the transaction does not need them. It does
+ * not follow the predecessor either, whose writes may never commit. */
+static void look_up(struct txn_executor *executor, uint32_t index, struct bytes key)
+{
+    if (vnode_has_quorum(executor->protocol->calls.vnodes, partition_of_key(executor->env, key))) {
+        txn_read_latest(executor->protocol, key, deadline_ns(executor, 0),
+                        (struct txn_read_waiter){on_lookup, executor, index, 0 /* predecessor */});
+    } else {
+        look_up_copy(executor, index, key);
+    }
 }
 
 static bool may_start_load(const struct txn_executor *executor)
@@ -111,6 +160,10 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     ASSERT(may_start_load(executor));
     executor->loads_budget--;
     begin_load(executor);
+    if (entry->is_lookup) {
+        look_up(executor, index, entry->base.key);
+        return;
+    }
     (entry->wants_latest ? txn_read_latest : txn_read)(
         executor->protocol, entry->base.key, deadline_ns(executor, 0),
         (struct txn_read_waiter){.on_read = on_read,
@@ -571,6 +624,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
 {
     const struct txn_view_options options = {
         .now_ms = env->now.wall_ms,
+        .began_ns = env->now.ns,
         .is_retry = is_retry,
         .hash_seed = env->options.hash_seed,
         .prng = &env->prng,

@@ -325,6 +325,37 @@ enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_v
     return found;
 }
 
+enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn_lookup *lookup)
+{
+    uint32_t index = index_of(view, key);
+    struct txn_view_entry *entry = &view->entries[index];
+
+    if (entry->written || (entry->requested && !entry->is_lookup)) {
+        *lookup = (struct txn_lookup){.certainty = TXN_CHANGING};
+        return TXN_GET_ABSENT;
+    }
+    entry->is_lookup = true;
+    request(view, index);
+    if (entry->failure != OUTCOME_DONE) {
+        fail(view, entry->failure);
+    }
+    if (view->outcome != OUTCOME_DONE || !entry->loaded) {
+        return view->outcome != OUTCOME_DONE ? TXN_GET_FAILED : TXN_GET_NOT_LOADED;
+    }
+    const struct txn_record *base = &entry->base;
+    *lookup = (struct txn_lookup){
+        .certainty = entry->certainty,
+        .value = {base->type, base->value, base->expiry_ms},
+        .stamp = base->stamp,
+    };
+    return base->live ? TXN_GET_FOUND : TXN_GET_ABSENT;
+}
+
+uint64_t txn_view_began_ns(const struct txn_view *view)
+{
+    return view->options.began_ns;
+}
+
 void txn_view_reload(struct txn_view *view, struct bytes key)
 {
     uint32_t index = index_of(view, key);
@@ -699,6 +730,12 @@ void txn_view_supply(struct txn_view *view, const struct txn_record *record)
     entry->base.live = record->live && !has_expired(view, record->expiry_ms);
     entry->base.value =
         entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
+}
+
+void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_certainty certainty)
+{
+    ASSERT(index < view->count);
+    view->entries[index].certainty = certainty;
 }
 
 void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome)

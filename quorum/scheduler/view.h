@@ -34,6 +34,19 @@ enum txn_get {
     TXN_GET_FAILED,
 };
 
+/* How far the result of txn_view_lookup can be trusted. */
+enum txn_certainty {
+    TXN_CONFIRMED,   /* A quorum has shown this state, and no intent, since txn_view_began_ns. */
+    TXN_CHANGING,    /* A transaction is using the key, so only txn_view_get can tell its state. */
+    TXN_UNCONFIRMED, /* Without a quorum: the state at one replica, or absent if none answers. */
+};
+
+struct txn_lookup {
+    enum txn_certainty certainty;
+    struct txn_value value; /* If the key is found. */
+    struct txn_stamp stamp; /* Of the value or of the last delete; zero if none is known. */
+};
+
 /* State that a program keeps between TXN_EXECUTION_YIELD and the next call. */
 struct txn_continuation {
     void *state;
@@ -51,6 +64,12 @@ enum txn_get txn_view_peek(struct txn_view *view, struct bytes key, struct txn_v
 /* Discard a loaded copy that was only peeked at, so that the key is next loaded from a quorum. Do
  * nothing if the key has been read, written or reloaded. */
 void txn_view_reload(struct txn_view *view, struct bytes key);
+/* Read a key from outside the transaction. The key is not validated, does not count toward the
+ * limits, and affects neither the queue nor the route, and the lack of a quorum is no failure.
+ * `*lookup` is set for TXN_GET_FOUND and TXN_GET_ABSENT. */
+enum txn_get txn_view_lookup(struct txn_view *view, struct bytes key, struct txn_lookup *lookup);
+/* Return a monotonic time in ns after the arrival of the program, and before the view's loads. */
+uint64_t txn_view_began_ns(const struct txn_view *view);
 /* Start to load the record of `key` unless it has been requested, without counting it as read. */
 void txn_view_prefetch(struct txn_view *view, struct bytes key);
 /* Set a key, which need not have been read. A value that has already expired deletes the key.
@@ -135,7 +154,8 @@ enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END };
 
 struct txn_view_options {
     int64_t now_ms;
-    bool is_retry; /* An earlier attempt has learned the time of the replicas. */
+    uint64_t began_ns; /* See txn_view_began_ns. */
+    bool is_retry;     /* An earlier attempt has learned the time of the replicas. */
     uint64_t hash_seed;
     struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
     uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */
@@ -165,9 +185,11 @@ struct txn_view_entry {
     uint8_t *buffer;        /* The memory of txn_view_rewrite, if `buffer_of` is this program. */
     size_t buffer_size;
     uint32_t buffer_of;
-    uint32_t expected_size; /* See txn_view_expect_size. */
-    int64_t stale_ms;       /* See txn_view_note_expiry; 0: never. */
+    uint32_t expected_size;       /* See txn_view_expect_size. */
+    int64_t stale_ms;             /* See txn_view_note_expiry; 0: never. */
+    enum txn_certainty certainty; /* If `is_lookup`. */
     bool requested, loaded;
+    bool is_lookup;    /* txn_view_lookup has requested the record. */
     bool wants_latest; /* The owner must load the record from a quorum. */
     bool read;         /* A program depends on `base`, which must therefore be validated. */
     bool written;      /* A program has set (`live`) or deleted the key. */
@@ -201,6 +223,8 @@ void txn_view_set_remote(struct txn_view *view);
 bool txn_view_is_provisional(const struct txn_view *view);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
+/* Set what txn_view_lookup reports for the supplied entry `index`. The default is TXN_CONFIRMED. */
+void txn_view_set_certainty(struct txn_view *view, uint32_t index, enum txn_certainty certainty);
 /* Record that entry `index` cannot be loaded. A program that reads it fails with `outcome`. */
 void txn_view_supply_failure(struct txn_view *view, uint32_t index, enum outcome outcome);
 /* Return the number of entries. An entry keeps its index for the life of the view. */

@@ -236,6 +236,7 @@ static void on_read(void *context, uint64_t token, const struct txn_reply *reply
                        : reply->outcome,
         .record = reply->record,
         .blocker = reply->blocker,
+        .is_blocked_for_long = reply->stale,
         .disk_us = reply->disk_us,
     };
 

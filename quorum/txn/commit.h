@@ -51,6 +51,7 @@ struct txn_read_result {
     enum outcome outcome;     /* Never OUTCOME_CONFLICT, OUTCOME_DISK_FULL or OUTCOME_UNCERTAIN. */
     struct txn_record record; /* Only `key` is valid unless the outcome is OUTCOME_DONE. */
     uint16_t blocker;         /* The coordinator of an intent on the key, or QUORUM_MEMBER_NONE. */
+    bool is_blocked_for_long; /* The decision of that intent has no quorum. */
     uint32_t disk_us;         /* How long the replica waited for its own disk. */
 };
 

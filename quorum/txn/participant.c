@@ -166,6 +166,7 @@ static void serve_read(struct txn_op *op, const struct object *stored)
         record->needs_tombstone = settling_needs_tombstone(&op->ops->layer->vnodes, op->partition);
     }
     (void)is_blocked(service, object);
+    service->reply.stale = service->is_blocked_for_long;
     finish(op, OUTCOME_DONE);
 }
 

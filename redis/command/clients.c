@@ -15,6 +15,7 @@
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/field_purge.h"
 #include "redis/command/data/pubsub.h"
+#include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/table.h"
 #include "redis/command/trace_output.h"
@@ -430,6 +431,7 @@ struct purge_result clients_on_purged(struct clients *clients, struct now now, s
 void clients_on_stats(struct clients *clients, struct now now)
 {
     scripts_tick(clients->scripts, now.ns);
+    stored_code_refresh(clients);
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)

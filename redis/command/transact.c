@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "redis/acl/acl.h"
 #include "redis/command/data/access_time.h"
+#include "redis/command/data/stored_code.h"
 #include "redis/command/nested.h"
 #include "redis/command/result.h"
 #include "redis/command/wait_queue.h"
@@ -37,6 +38,7 @@ struct transact {
     uint64_t batch;    /* Of the last result. */
     struct buf pushes; /* An array of struct push; empty unless this node has waiters. */
     uint64_t scripts;  /* A hash of the scripts in `pushes`, or 0. */
+    uint64_t delay_ns; /* See stored_code_delay_ns. */
     uint32_t commands_count;
     uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
     bool writes, has_script;
@@ -174,6 +176,7 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
                            pipeline_share_request(in->session, in->argv[0]));
     }
     transact->commands_count++;
+    transact->delay_ns = MAX(transact->delay_ns, stored_code_delay_ns(in));
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE &&
         (traits & COMMAND_WRITE) != 0) {
@@ -257,6 +260,29 @@ static bool is_temporary(enum outcome outcome)
            outcome == OUTCOME_BLOCKED;
 }
 
+static void on_delay_end(struct call *call)
+{
+    struct transact *transact = call->state;
+    const struct bytes results = buf_bytes(&transact->results);
+
+    transact->on_end(call, &results);
+}
+
+/* Pass on the results, which are either borrowed or those in transact->results. */
+static void end_with(struct transact *transact, struct bytes results)
+{
+    struct call *call = transact->call;
+
+    if (transact->delay_ns == 0) {
+        transact->on_end(call, &results);
+        return;
+    }
+    if (transact->results.size == 0) {
+        buf_put_bytes(&transact->results, results);
+    }
+    call_sleep(call, call->clients->now.ns + transact->delay_ns, on_delay_end);
+}
+
 static void on_result(struct call *call, const void *answer)
 {
     const struct txn_result *result = answer;
@@ -301,7 +327,7 @@ static void on_result(struct call *call, const void *answer)
     if (!is_retry) {
         wait_queues_on_write(call, results, result->batch, transact->scripts);
     }
-    transact->on_end(call, &results);
+    end_with(transact, results);
 }
 
 /* ---- Starting ---- */

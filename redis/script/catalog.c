@@ -42,15 +42,11 @@ static bool read_library(struct reader *in, struct arena *arena, struct library 
     return !in->failed;
 }
 
-struct catalog catalog_read(lua_State *lua)
+static struct catalog decode(lua_State *lua, struct bytes record)
 {
     struct script_run *run = script_run_of(lua);
     struct catalog catalog = {0};
-    struct bytes record;
 
-    if (!script_record_get(lua, RECORD_CATALOG, "", &record)) {
-        return catalog;
-    }
     for (struct reader in = reader_of(record); reader_left(&in) > 0;) {
         if (!read_library(&in, &run->arena, append(&run->arena, &catalog))) {
             data_abort(run->context, BYTES_LITERAL("ERR the stored list of functions is damaged"));
@@ -59,6 +55,27 @@ struct catalog catalog_read(lua_State *lua)
         vm_charge(lua, 16 + 8 * catalog.libraries[catalog.count - 1].functions_count);
     }
     return catalog;
+}
+
+struct catalog catalog_read(lua_State *lua)
+{
+    struct bytes record;
+
+    return script_record_get(lua, RECORD_CATALOG, "", &record) ? decode(lua, record)
+                                                               : (struct catalog){0};
+}
+
+struct catalog catalog_lookup(lua_State *lua)
+{
+    struct bytes record;
+
+    return script_record_lookup(lua, RECORD_CATALOG, "", &record) ? decode(lua, record)
+                                                                  : (struct catalog){0};
+}
+
+bool catalog_is_cached(struct scripts *scripts)
+{
+    return scripts_has_copy(scripts, RECORD_CATALOG, "");
 }
 
 static void write_library(struct buf *out, const struct library *library)
@@ -113,6 +130,11 @@ struct bytes catalog_code(lua_State *lua, const struct library *library)
 
     script_record_get(lua, RECORD_LIBRARY, library->sha, &code);
     return code;
+}
+
+bool catalog_lookup_code(lua_State *lua, const struct library *library, struct bytes *code)
+{
+    return script_record_lookup(lua, RECORD_LIBRARY, library->sha, code);
 }
 
 bool catalog_remove(struct catalog *catalog, struct bytes name)

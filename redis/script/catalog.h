@@ -21,8 +21,14 @@ struct catalog {
 
 /* Return true if the record with this name and database holds the code of a library. */
 bool catalog_is_code_record(uint8_t database, struct bytes name);
-/* Read the catalog. A damaged record ends the task. */
+/* Return true if this node has a copy of the catalog. This function is not for tasks. */
+bool catalog_is_cached(struct scripts *scripts);
+/* Read the catalog as part of the transaction. A damaged record ends the task. */
 struct catalog catalog_read(struct lua_State *lua);
+/* Read the catalog like catalog_read, but with script_record_lookup. It may lack new libraries. */
+struct catalog catalog_lookup(struct lua_State *lua);
+/* Find the code of a library with script_record_lookup. Return false if it is missing. */
+bool catalog_lookup_code(struct lua_State *lua, const struct library *library, struct bytes *code);
 /* Replace the stored catalog, store the code of new libraries, and delete that of removed ones. */
 void catalog_save(struct lua_State *lua, const struct catalog *catalog);
 /* Return the code of a stored library. It is empty if the transaction has read stale records. */

@@ -9,6 +9,7 @@
 
 #define RECORD_SCRIPT "script"
 #define RECORD_INDEX "index"
+#define LOCAL_SCRIPT "unstored"
 #define DIGITS "0123456789abcdef"
 
 enum { ENTRY_SIZE = 1 + SCRIPT_SHA_SIZE };
@@ -79,6 +80,37 @@ static void store(lua_State *lua, const struct script *script, bool loaded)
     if (!exists) {
         script_record_put(lua, RECORD_SCRIPT, script->sha, &script->source);
     }
+}
+
+static bool can_store(lua_State *lua, const char *sha)
+{
+    const char digit[] = {sha[0], '\0'};
+
+    return script_record_is_writable(lua, RECORD_SCRIPT, sha) &&
+           script_record_is_writable(lua, RECORD_INDEX, digit);
+}
+
+/* Make a script known to EVALSHA. While it cannot be stored, only this node knows it, as in Redis.
+ * A script that is too large for that is unknown after EVAL, and makes SCRIPT LOAD fail. */
+static void remember(lua_State *lua, const struct script *script, bool loaded)
+{
+    bool exists = script_record_lookup(lua, RECORD_SCRIPT, script->sha, NULL);
+
+    if (exists && !loaded) {
+        return;
+    }
+    if (can_store(lua, script->sha) ||
+        (!exists && !script_local_put(lua, LOCAL_SCRIPT, script->sha, script->source) && loaded)) {
+        store(lua, script, loaded);
+    }
+}
+
+/* Find the source of a script, unless `source` is NULL. SCRIPT FLUSH cannot reach a script that was
+ * never stored, so such a script is forgotten as soon as its client can store it. */
+static bool find(lua_State *lua, const char *sha, struct bytes *source)
+{
+    return script_record_lookup(lua, RECORD_SCRIPT, sha, source) ||
+           (!can_store(lua, sha) && script_local_get(lua, LOCAL_SCRIPT, sha, source));
 }
 
 /* Copy a SHA-1 in lower case. Return false if the argument cannot be one. */
@@ -176,7 +208,7 @@ static int eval(lua_State *lua)
     script_sha(lua, script.source, script.sha);
     if (compile(lua, &script)) {
         if (!run->read_only) {
-            store(lua, &script, false);
+            remember(lua, &script, false /* loaded */);
         }
         execute(lua, &script, keys_count);
     }
@@ -193,8 +225,7 @@ static int evalsha(lua_State *lua)
         !sandbox_parse_keys_count(lua, ERROR_NOT_INTEGER, &keys_count)) {
         return 0;
     }
-    if (!parse_sha(run->argv[1], script.sha) ||
-        !script_record_get(lua, RECORD_SCRIPT, script.sha, &script.source)) {
+    if (!parse_sha(run->argv[1], script.sha) || !find(lua, script.sha, &script.source)) {
         reply_error(&run->reply, "NOSCRIPT No matching script. Please use EVAL.");
         run->context->skipped_count++;
     } else if (compile(lua, &script)) {
@@ -210,7 +241,7 @@ static int script_load(lua_State *lua)
 
     script_sha(lua, script.source, script.sha);
     if (compile(lua, &script)) {
-        store(lua, &script, true);
+        remember(lua, &script, true /* loaded */);
         reply_bulk_text(&run->reply, script.sha);
     }
     return 0;
@@ -220,19 +251,17 @@ static int script_exists(lua_State *lua)
 {
     struct script_run *run = script_run_of(lua);
     char sha[SCRIPT_SHA_SIZE + 1];
-    struct bytes source;
 
     for (uint32_t i = 2; i < run->argc; i++) {
         vm_charge(lua, 8);
         if (parse_sha(run->argv[i], sha)) {
-            script_record_request(lua, RECORD_SCRIPT, sha);
+            script_record_request_lookup(lua, RECORD_SCRIPT, sha);
         }
     }
     reply_array(&run->reply, run->argc - 2);
     for (uint32_t i = 2; i < run->argc; i++) {
         vm_charge(lua, 8);
-        reply_integer(&run->reply, parse_sha(run->argv[i], sha) &&
-                                       script_record_get(lua, RECORD_SCRIPT, sha, &source));
+        reply_integer(&run->reply, parse_sha(run->argv[i], sha) && find(lua, sha, NULL));
     }
     return 0;
 }
@@ -243,7 +272,7 @@ static int script_show(lua_State *lua)
     char sha[SCRIPT_SHA_SIZE + 1];
     struct bytes source;
 
-    if (parse_sha(run->argv[2], sha) && script_record_get(lua, RECORD_SCRIPT, sha, &source)) {
+    if (parse_sha(run->argv[2], sha) && find(lua, sha, &source)) {
         reply_bulk(&run->reply, source);
     } else {
         reply_error(&run->reply, "NOSCRIPT No matching script.");

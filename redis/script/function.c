@@ -11,18 +11,53 @@
 
 /* ---- FCALL ---- */
 
-/* Push the callbacks of a stored library. Otherwise reply with an error and return false. */
-static bool push_callbacks(lua_State *lua, const struct library *stored)
+/* The function that a call names. */
+struct callee {
+    const struct library_function *function; /* NULL if there is none. */
+    const struct library *library;
+    struct bytes code; /* Of the library; empty if the interpreter has compiled it. */
+};
+
+/* Push the callbacks of a library if the interpreter has them, and set `key` to their name. */
+static bool push_compiled(lua_State *lua, const struct library *library,
+                          char key[2 * SCRIPT_SHA_SIZE])
+{
+    snprintf(key, 2 * SCRIPT_SHA_SIZE, "library:%s", library->sha);
+    return vm_cache_get(lua, key);
+}
+
+/* The node's copy of the catalog may lack a new function, or name code that has just been replaced.
+ * The transaction then reads the records itself. If stale ones lack the code, its validation fails.
+ */
+static struct callee find_callee(lua_State *lua, struct bytes name)
+{
+    struct catalog catalog = catalog_lookup(lua);
+    struct callee callee = {0};
+    char key[2 * SCRIPT_SHA_SIZE];
+
+    callee.function = catalog_find(lua, &catalog, name, &callee.library);
+    if (callee.function != NULL && push_compiled(lua, callee.library, key)) {
+        lua_pop(lua, 1);
+    } else if (callee.function == NULL || !catalog_lookup_code(lua, callee.library, &callee.code)) {
+        catalog = catalog_read(lua);
+        callee.function = catalog_find(lua, &catalog, name, &callee.library);
+        if (callee.function != NULL) {
+            callee.code = catalog_code(lua, callee.library);
+        }
+    }
+    return callee;
+}
+
+/* Push the callbacks of the callee's library. Otherwise reply with an error and return false. */
+static bool push_callbacks(lua_State *lua, const struct callee *callee)
 {
     char key[2 * SCRIPT_SHA_SIZE];
     struct library library;
 
-    snprintf(key, sizeof(key), "library:%s", stored->sha);
-    if (vm_cache_get(lua, key)) {
+    if (push_compiled(lua, callee->library, key)) {
         return true;
     }
-    /* If a stale copy lacks the code, validation fails and the client never sees the error. */
-    if (!library_parse(lua, catalog_code(lua, stored), &library) || !library_load(lua, &library)) {
+    if (!library_parse(lua, callee->code, &library) || !library_load(lua, &library)) {
         return false;
     }
     vm_cache_put(lua, key);
@@ -32,9 +67,8 @@ static bool push_callbacks(lua_State *lua, const struct library *stored)
 static int fcall(lua_State *lua)
 {
     struct script_run *run = script_run_of(lua);
-    struct catalog catalog = catalog_read(lua);
-    const struct library *library;
-    const struct library_function *function = catalog_find(lua, &catalog, run->argv[1], &library);
+    const struct callee callee = find_callee(lua, run->argv[1]);
+    const struct library_function *function = callee.function;
     uint32_t keys_count;
 
     run->is_function = true;
@@ -42,7 +76,7 @@ static int fcall(lua_State *lua)
         reply_error(&run->reply, "ERR Function not found");
         run->context->skipped_count++;
     } else if (sandbox_parse_keys_count(lua, "ERR Bad number of keys provided", &keys_count) &&
-               sandbox_apply_flags(lua, function->flags) && push_callbacks(lua, library)) {
+               sandbox_apply_flags(lua, function->flags) && push_callbacks(lua, &callee)) {
         vm_push_bytes(lua, function->name);
         lua_pushvalue(lua, -1);
         lua_rawget(lua, -3);

@@ -1,6 +1,8 @@
 #include "redis/script/scripts.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
+#include "redis/script/cache.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -24,6 +26,7 @@ struct execution {
 struct scripts {
     struct scripts_io io;
     struct prng prng;
+    struct script_cache cache;
     struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
@@ -41,6 +44,7 @@ struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed)
 
     scripts->io = *io;
     prng_init(&scripts->prng, seed);
+    script_cache_init(&scripts->cache, seed);
     return scripts;
 }
 
@@ -52,6 +56,7 @@ void scripts_free(struct scripts *scripts)
     for (unsigned i = 0; i < scripts->idle_count; i++) {
         vm_free(scripts->idle[i]);
     }
+    script_cache_release(&scripts->cache);
     mem_free(scripts);
 }
 
@@ -345,13 +350,26 @@ void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SI
     vm_charge(lua, 32 + text.size / 8);
 }
 
+/* ---- Records ---- */
+
+struct record_name {
+    char text[2 * SCRIPT_SHA_SIZE];
+};
+
+static struct record_name record_name(const char *kind, const char *name)
+{
+    struct record_name full;
+
+    ASSERT(snprintf(full.text, sizeof(full.text), "%s:%s", kind, name) < (int)sizeof(full.text));
+    return full;
+}
+
 static struct bytes record_key(struct lua_State *lua, const char *kind, const char *name)
 {
-    char key[2 * SCRIPT_SHA_SIZE];
+    const struct record_name full = record_name(kind, name);
 
     vm_charge(lua, 64);
-    ASSERT(snprintf(key, sizeof(key), "%s:%s", kind, name) < (int)sizeof(key));
-    return txn_view_key(script_run_of(lua)->context->view, SCRIPTS_DATABASE, bytes_of(key));
+    return txn_view_key(script_run_of(lua)->context->view, SCRIPTS_DATABASE, bytes_of(full.text));
 }
 
 bool script_record_get(struct lua_State *lua, const char *kind, const char *name,
@@ -395,4 +413,117 @@ void script_record_put(struct lua_State *lua, const char *kind, const char *name
     if (!written) {
         vm_fail(lua);
     }
+}
+
+/* ---- Copies of records ---- */
+
+static struct script_cache *cache_of(struct lua_State *lua)
+{
+    return &script_run_of(lua)->context->host.scripts->cache;
+}
+
+bool scripts_has_copy(struct scripts *scripts, const char *kind, const char *name)
+{
+    const struct record_name full = record_name(kind, name);
+
+    return script_cache_get(&scripts->cache, bytes_of(full.text)) != NULL;
+}
+
+/* The cache can change whenever the task is suspended, so the value is copied. */
+static bool use_copy(struct lua_State *lua, const struct script_copy *copy, struct bytes *value)
+{
+    if (copy != NULL && value != NULL) {
+        *value = arena_copy_bytes(&script_run_of(lua)->arena, copy->value);
+    }
+    return copy != NULL;
+}
+
+static bool look_up(struct lua_State *lua, struct bytes key, struct txn_lookup *lookup)
+{
+    enum txn_get got;
+
+    while ((got = txn_view_lookup(script_run_of(lua)->context->view, key, lookup)) ==
+           TXN_GET_NOT_LOADED) {
+        vm_wait(lua);
+    }
+    if (got == TXN_GET_FAILED) {
+        vm_fail(lua);
+    }
+    return got == TXN_GET_FOUND;
+}
+
+bool script_record_lookup(struct lua_State *lua, const char *kind, const char *name,
+                          struct bytes *value)
+{
+    struct txn_view *view = script_run_of(lua)->context->view;
+    const struct record_name full = record_name(kind, name);
+    struct bytes key = record_key(lua, kind, name), unused;
+    struct bytes *found = value != NULL ? value : &unused;
+    const struct script_copy *copy = script_cache_get(cache_of(lua), bytes_of(full.text));
+    struct txn_lookup read;
+
+    if (copy != NULL && !txn_view_is_written(view, key) &&
+        (txn_view_began_ns(view) < copy->lease_end_ns || MUTANT(script_lease_endless))) {
+        return use_copy(lua, copy, value);
+    }
+    bool is_found = look_up(lua, key, &read);
+    if (read.certainty == TXN_CHANGING) {
+        return script_record_get(lua, kind, name, found);
+    }
+    const struct rank rank = {read.stamp.timestamp, read.stamp.origin, read.stamp.revision};
+    bool is_confirmed = read.certainty == TXN_CONFIRMED;
+    copy = script_cache_get(cache_of(lua), bytes_of(full.text));
+    if (!is_confirmed && copy != NULL && rank_compare(copy->rank, rank) >= 0) {
+        return use_copy(lua, copy, value);
+    }
+    const struct script_copy latest = {
+        read.value.bytes, rank, is_confirmed ? txn_view_began_ns(view) + SCRIPT_LEASE_NS : 0};
+    if (is_found) {
+        (void)script_cache_put(cache_of(lua), bytes_of(full.text), &latest);
+    } else {
+        script_cache_remove(cache_of(lua), bytes_of(full.text));
+    }
+    *found = latest.value;
+    return is_found;
+}
+
+void script_record_request_lookup(struct lua_State *lua, const char *kind, const char *name)
+{
+    struct bytes key = record_key(lua, kind, name);
+    struct txn_lookup unused;
+
+    if (txn_view_lookup(script_run_of(lua)->context->view, key, &unused) == TXN_GET_FAILED) {
+        vm_fail(lua);
+    }
+}
+
+bool script_record_is_writable(struct lua_State *lua, const char *kind, const char *name)
+{
+    struct txn_lookup read;
+
+    (void)look_up(lua, record_key(lua, kind, name), &read);
+    return read.certainty != TXN_UNCONFIRMED;
+}
+
+bool script_local_put(struct lua_State *lua, const char *kind, const char *name, struct bytes value)
+{
+    const struct record_name full = record_name(kind, name);
+
+    return script_cache_put(cache_of(lua), bytes_of(full.text),
+                            &(struct script_copy){.value = value});
+}
+
+bool script_local_get(struct lua_State *lua, const char *kind, const char *name,
+                      struct bytes *value)
+{
+    struct txn_view *view = script_run_of(lua)->context->view;
+    const struct record_name full = record_name(kind, name);
+
+    if (!scripts_has_copy(script_run_of(lua)->context->host.scripts, kind, name)) {
+        if (!txn_view_begin_wait(view)) { /* The transaction returns to the client's node. */
+            vm_fail(lua);
+        }
+        txn_view_end_wait(view);
+    }
+    return use_copy(lua, script_cache_get(cache_of(lua), bytes_of(full.text)), value);
 }

@@ -6,7 +6,8 @@
  * clients.
  *
  * Scripts and libraries are records of an internal database, so they are replicated like any key.
- * An interpreter caches their compiled code by SHA-1. Pure. */
+ * Only the commands that change or list them read these records as part of their transaction. A
+ * call uses the node's copy (cache.h), and an interpreter caches compiled code by SHA-1. Pure. */
 #pragma once
 
 #include "redis/script/vm.h"
@@ -54,6 +55,8 @@ void scripts_free(struct scripts *scripts);
 /* Renew the allowance of redis.log if a new second has begun, and log the number of lines that were
  * suppressed. Call at least once a second. `now_ns` is monotonic. */
 void scripts_tick(struct scripts *scripts, uint64_t now_ns);
+/* Return true if this node has a copy of the record `kind`:`name`. */
+bool scripts_has_copy(struct scripts *scripts, const char *kind, const char *name);
 /* Return the current use of resources. */
 struct scripts_stats scripts_stats(const struct scripts *scripts);
 /* Run `call`, whose work is done by `task`, and append the task's reply. Abort the transaction if
@@ -77,11 +80,28 @@ void script_set_killable(struct lua_State *lua);
 void script_log(struct lua_State *lua, enum script_log_level level, const char *text);
 /* Write the SHA-1 of `text` to `sha` as a C string of lower-case digits. */
 void script_sha(struct lua_State *lua, struct bytes text, char sha[SCRIPT_SHA_SIZE + 1]);
-/* Read the record `kind`:`name`. Return false if it is absent. The view owns `*value`. */
+/* Read the record `kind`:`name` as part of the transaction. Return false if it is absent. The view
+ * owns `*value`. */
 bool script_record_get(struct lua_State *lua, const char *kind, const char *name,
                        struct bytes *value);
 /* Begin to load a record, so that several records are loaded together. */
 void script_record_request(struct lua_State *lua, const char *kind, const char *name);
+/* Read a record like script_record_get, but without making the transaction depend on it, unless
+ * the record is being changed. Without a quorum, return the newer of this node's copy and that of a
+ * replica. `value` may be NULL; otherwise it is valid until the command ends. */
+bool script_record_lookup(struct lua_State *lua, const char *kind, const char *name,
+                          struct bytes *value);
+/* Begin to load a record for script_record_lookup or script_record_is_writable. */
+void script_record_request_lookup(struct lua_State *lua, const char *kind, const char *name);
+/* Return false if a transaction on the record would fail, because it needs a missing quorum. */
+bool script_record_is_writable(struct lua_State *lua, const char *kind, const char *name);
+/* Keep `value` in this node's memory, in place of a record. Return false if it is too large. */
+bool script_local_put(struct lua_State *lua, const char *kind, const char *name,
+                      struct bytes value);
+/* Read what script_local_put has kept at the client's node, to which the transaction moves for that
+ * purpose. Return false if it is absent. `value` is as for script_record_lookup. */
+bool script_local_get(struct lua_State *lua, const char *kind, const char *name,
+                      struct bytes *value);
 /* Write a record, or delete it if `value` is NULL. */
 void script_record_put(struct lua_State *lua, const char *kind, const char *name,
                        const struct bytes *value);

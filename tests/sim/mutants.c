@@ -178,6 +178,10 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_script_lease_endless] = true,
+    [MUTANT_script_change_not_delayed] = true,
+    [MUTANT_lookup_ignores_intent] = true,
+    [MUTANT_functions_not_refreshed] = true,
     [MUTANT_region_counts_any_replica] = true,
     [MUTANT_region_of_coordinator] = true,
     [MUTANT_region_forwards_anywhere] = true,

@@ -220,6 +220,19 @@ static struct bytes padded(struct world *world, struct bytes word)
     return word;
 }
 
+/* Turn the first \n of a word into a line end, which the first line of a library needs. */
+static struct bytes with_line_end(struct world *world, struct bytes word)
+{
+    const uint8_t *at = word.size > 0 ? memmem(word.data, word.size, "\\n", 2) : NULL;
+
+    if (at == NULL) {
+        return word;
+    }
+    int size = (int)(at - word.data);
+    return bytes_of(arena_printf(&world->step, "%.*s\n%.*s", size, (const char *)word.data,
+                                 (int)word.size - size - 2, (const char *)at + 2));
+}
+
 /* n1 COMMAND [&], n1:cluster COMMAND [&] */
 static bool do_command(struct world *world, const struct line *line)
 {
@@ -248,7 +261,7 @@ static bool do_command(struct world *world, const struct line *line)
             }
             args[i] = *token;
         }
-        args[i] = padded(world, args[i]);
+        args[i] = with_line_end(world, padded(world, args[i]));
     }
     uint64_t until_ns = world->cluster.now_ns + REPLY_MAX_MS * MS;
     world_command(world, node, listener_mode, args, count);

@@ -14,6 +14,7 @@
  *     n1 set k v &              send a command without waiting
  *     n1:cluster get k          send a command to the cluster-mode listener
  *     n1 set k~1500 v           pad a word to 1500 bytes; it is printed as k~
+ *     n1 echo "a b\nc"          quote a word with spaces; its first \n is a line end
  *     n1 rf.bulkwrite b 1 a 2   send these keys and values as a batch
  *     save NAME                 save the last context or client id; use it as @NAME
  *     wait 100                  advance time

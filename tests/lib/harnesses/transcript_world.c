@@ -93,6 +93,9 @@ void world_command(struct world *world, unsigned index, enum listener_mode liste
         buf_printf(&text, " %.*s", token ? 9 : (int)word.size,
                    token ? "<context>" : (const char *)word.data);
     }
+    for (size_t i = 0; i < text.size; i++) {
+        text.data[i] = text.data[i] == '\n' ? ' ' : text.data[i];
+    }
     /* Encode first, because printing resets the arena of `args`. */
     encode_command(&bytes, args, count);
     print_line(world, "%s <%.*s", client_name(world, index, listener_mode), (int)text.size,

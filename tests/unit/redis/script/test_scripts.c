@@ -11,6 +11,7 @@
 struct fixture {
     struct script_host host;
     struct bytes wanted; /* The key that the view has asked for, if records are loaded on demand. */
+    const struct txn_view *stored; /* If not NULL, its writes are the records that are loaded. */
     unsigned yields_count;
     uint64_t script_size_max; /* The most memory that a suspended script has reported. */
     unsigned log_count;
@@ -51,7 +52,7 @@ static void fixture_free(struct fixture *f)
 }
 
 /* Run a command to its end. Return its reply with spaces for line ends, or "abort" and the error. A
- * record that is loaded on demand is absent. */
+ * record that is loaded on demand is absent, unless f->stored has it. */
 static const char *finish(struct fixture *f, struct started *s)
 {
     struct txn_savepoint savepoint = txn_view_begin(f->host.context.view);
@@ -61,7 +62,11 @@ static const char *finish(struct fixture *f, struct started *s)
          f->yields_count++) {
         f->script_size_max = MAX(f->script_size_max, s->context.script_size);
         if (f->wanted.size > 0) {
-            txn_view_supply(f->host.context.view, &(struct txn_record){.key = f->wanted});
+            const struct txn_view_entry *entry =
+                f->stored != NULL ? txn_view_find(f->stored, f->wanted) : NULL;
+            struct txn_record record = {.key = f->wanted, .live = entry != NULL && entry->live};
+            record.value = record.live ? entry->value.bytes : record.value;
+            txn_view_supply(f->host.context.view, &record);
             f->wanted.size = 0;
         }
     }
@@ -703,6 +708,29 @@ TEST(stored_scripts_are_bounded_and_loaded_ones_are_evicted_last)
     "#!lua name=" name "\nredis.register_function('" function "', function(keys, args) "           \
     "return " result " end)"
 
+/* The scheduler queues and routes a transaction by the keys that it has used. */
+TEST(a_call_uses_no_record_of_its_code)
+{
+    struct fixture *f = fixture_new(false);
+    const char *sha = RUN(f, "SCRIPT", "LOAD", "return 1") + strlen("$40 ");
+    const char *const calls[][4] = {
+        {"EVAL", "return 1", "0"}, {"EVALSHA", sha, "0"}, {"FCALL", "f", "0"}};
+
+    RUN(f, "FUNCTION", "LOAD", LIBRARY("a", "f", "1"));
+    struct txn_view *stored = f->host.context.view;
+    f->host.context.view = NULL;
+    script_host_new_view(&f->host, on_load);
+    f->stored = stored;
+    for (size_t i = 0; i < ARRAY_COUNT(calls); i++) {
+        uint32_t used_count;
+        ck_assert_str_eq(run_words(f, calls[i]), ":1");
+        (void)txn_view_used(f->host.context.view, &used_count);
+        ck_assert_uint_eq(used_count, 0);
+    }
+    txn_view_free(stored);
+    fixture_free(f);
+}
+
 TEST(a_cluster_client_can_repeat_a_change_of_the_libraries)
 {
     struct fixture *f = fixture_new(false);
@@ -816,6 +844,7 @@ UNIT_MAIN(a_cluster_client_can_repeat_a_change_of_the_libraries,
           similar_strings_take_about_as_long_as_different_ones, similar_strings_are_created_once,
           json_is_read_and_written_as_in_redis,
           stored_scripts_are_bounded_and_loaded_ones_are_evicted_last,
+          a_call_uses_no_record_of_its_code,
           functions_are_loaded_replaced_dumped_and_restored_as_a_whole,
           a_script_resumes_after_selecting_a_database_without_transactions,
           scripts_have_the_additions_of_redis_7_2_and_valkey)

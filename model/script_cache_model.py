@@ -1,0 +1,73 @@
+#!/usr/bin/env python3
+"""Exhaustive model of a node's copy of a stored script or of the catalog of functions (redis/script/cache.h).
+
+A transaction changes the record: it stores an intent on a quorum, commits, and resolves the intent at any later time.
+A quorum read is one step at any time between its start and its result. Clocks advance at the same rate.
+
+The rules, with the mutant that removes each:
+  1. A call uses the node's copy only during its lease (lease_endless), and otherwise reads a quorum.
+  2. A lease counts from the start of the read (lease_from_result).
+  3. A read that meets an intent gives no lease, and the call waits for the change (intent_ignored).
+  4. A change is acknowledged one lease after its commit (change_not_delayed).
+
+Checked: a call sees every change that was acknowledged before the call began. A node that reaches no quorum of the
+record gives up this property, in order to stay available.
+
+Usage: script_cache_model.py [MUTANT], or --mutants to check that every mutant is caught.
+"""
+import collections
+import sys
+
+import states
+
+MUTANTS = ("lease_endless", "lease_from_result", "intent_ignored", "change_not_delayed")
+LEASE, END, CHANGES = 2, 6, 2
+
+# Versions count the changes. copy: (version, end of the lease). call: None or (start, acknowledged then, read).
+State = collections.namedtuple("State", "now prepared committed resolved acknowledged committed_at copy call")
+
+
+def changes(s, mutant):
+    if s.prepared == s.resolved == s.acknowledged < CHANGES:
+        yield s._replace(prepared=s.prepared + 1)
+    if s.committed < s.prepared:
+        yield s._replace(committed=s.prepared, committed_at=s.now)
+    yield s._replace(resolved=s.committed)
+    if s.now >= s.committed_at + LEASE or mutant == "change_not_delayed":
+        yield s._replace(acknowledged=s.committed)
+
+
+def calls(s, mutant):
+    """Yield (state, whether a call has ended with an outdated version)."""
+    if s.call is None:
+        version, until = s.copy
+        if s.now < until or mutant == "lease_endless":
+            yield s, version < s.acknowledged
+        else:
+            yield s._replace(call=(s.now, s.acknowledged, None)), False
+        return
+    start, needed, read = s.call
+    if read is not None:
+        until = (s.now if mutant == "lease_from_result" else start) + LEASE
+        yield s._replace(call=None, copy=(read, until)), read < needed
+    elif s.resolved == s.prepared or mutant == "intent_ignored":
+        yield s._replace(call=(start, needed, s.resolved)), False
+
+
+def run(mutant=None):
+    queue = collections.deque([State(0, 0, 0, 0, 0, 0, (0, 0), None)])
+    seen = set(queue)
+    while queue:
+        s = queue.popleft()
+        steps = [(after, False) for after in changes(s, mutant)] + list(calls(s, mutant))
+        for after, is_outdated in steps + [(s._replace(now=min(s.now + 1, END)), False)]:
+            if is_outdated:
+                return len(seen), "a call misses an acknowledged change"
+            if after not in seen:
+                seen.add(after)
+                queue.append(after)
+    return len(seen), None
+
+
+if __name__ == "__main__":
+    sys.exit(states.main(run, MUTANTS, "every call sees the acknowledged changes"))
