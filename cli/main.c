@@ -66,7 +66,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "counts in the quorums of all its partitions.\n"
      "--check selects another condition for the exit status. With traffic, it is that clients can "
      "be sent to the node, even if some partitions have no quorum. With restart, it is that the "
-     "node is safe to restart, because every partition has all its replicas.\n"
+     "node is safe to restart, because every partition has all its replicas, and keeps its quorums "
+     "without this host.\n"
      "--wait retries until the exit status is 0, even while the node is down. SECONDS limits the "
      "wait."},
     {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",
@@ -166,12 +167,14 @@ static const struct subcommand SUBCOMMANDS[] = {
      "A node's share is proportional to its weight, which ranges from 1 (the default) to 1000. "
      "Waits until the partitions have moved. The change continues if this subcommand is "
      "interrupted. --plan only shows what would be copied."},
-    {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] N [R W] | REGION=N,...",
+    {"set-n", set_n_main, "set-n [-h HOST] [-p PORT] [--plan] [--force] N [R W] | REGION=N,...",
      "Change the replication factor.",
      "Stores N replicas of every key. Reads then wait for R replicas and writes for W; both "
      "default to a majority of N. A list such as eu=3,us=3,tie=1 gives each region its own number "
      "of replicas, and determines R and W; a region that is not listed gets none. The cluster "
-     "keeps serving clients. --plan only shows what would be copied."},
+     "keeps serving clients. --plan only shows what would be copied.\n"
+     "A change needs --force if afterwards the loss of one node or host can lose data, as with an "
+     "N or W of 1, or if R + W is no longer above N."},
     {"pause", pause_main, "pause [-h HOST] [-p PORT]",
      "Pause the partition transfers of a membership change.",
      "Pauses the transfers that join, replace, leave, remove, rebalance and set-n have started. "
@@ -180,11 +183,12 @@ static const struct subcommand SUBCOMMANDS[] = {
      "transfers finish."},
     {"resume", resume_main, "resume [-h HOST] [-p PORT]", "Resume paused partition transfers.",
      "Resumes the transfers that `ringfort pause` has paused."},
-    {"cancel", cancel_main, "cancel [-h HOST] [-p PORT] [--plan]",
+    {"cancel", cancel_main, "cancel [-h HOST] [-p PORT] [--plan] [--force]",
      "Cancel the membership change in progress.",
      "Leaving nodes stay, joining nodes are removed, and weights and n return to their previous "
      "values. Partitions that have already moved are moved back. A node that has finished leaving, "
-     "or was removed, does not return. --plan only shows what would be copied."},
+     "or was removed, does not return. If that leaves the data on one host, the request needs "
+     "--force. --plan only shows what would be copied."},
     {"import", import_main, "import [-h HOST] [-p PORT] [--follow] SOURCE",
      "Copy the data of a Redis or Valkey server into the cluster.",
      "SOURCE is an RDB file, or a URL of the form redis://[[USER]:PASSWORD@]HOST[:PORT], with "

@@ -21,6 +21,7 @@ struct subcommand {
     const char *missing; /* The error message for too few operands. */
     const char *left;    /* The unit of the progress count. */
     const char *done;    /* The message on success. */
+    bool takes_force;
 };
 
 struct request {
@@ -39,9 +40,9 @@ static bool parse(struct request *request, int count, char **arguments)
     const struct subcommand *subcommand = request->subcommand;
     const struct flag flags[] = {
         {"--force", .is_set = &request->force}, {"--plan", .is_set = &request->plan_only}, {0}};
-    const struct syntax syntax = {
-        subcommand->name, subcommand->left == PARTITIONS ? flags : flags + 1,
-        subcommand->operands_min, subcommand->operands_max, .missing = subcommand->missing};
+    const struct syntax syntax = {subcommand->name, subcommand->takes_force ? flags : flags + 1,
+                                  subcommand->operands_min, subcommand->operands_max,
+                                  .missing = subcommand->missing};
 
     if (!target_parse(&request->target, &syntax, &count, arguments)) {
         return false;
@@ -236,21 +237,21 @@ static const char MISSING_NODE[] = "NODE is missing (`ringfort status` lists the
 int leave_main(int count, char **arguments)
 {
     static const struct subcommand LEAVE = {
-        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster"};
+        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true};
     return run(&LEAVE, count, arguments);
 }
 
 int remove_main(int count, char **arguments)
 {
-    static const struct subcommand REMOVE = {"remove",   "RF.REMOVE",           1, 1, MISSING_NODE,
-                                             PARTITIONS, "has left the cluster"};
+    static const struct subcommand REMOVE = {
+        "remove", "RF.REMOVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true};
     return run(&REMOVE, count, arguments);
 }
 
 int rebalance_main(int count, char **arguments)
 {
     static const struct subcommand REBALANCE = {
-        "rebalance", "RF.REBALANCE", 0, OPERANDS_MAX, "", COPIES, "the cluster is balanced"};
+        "rebalance", "RF.REBALANCE", 0, OPERANDS_MAX, "", COPIES, "the cluster is balanced", false};
     return run(&REBALANCE, count, arguments);
 }
 
@@ -262,25 +263,26 @@ int set_n_main(int count, char **arguments)
                                             3,
                                             "the replication factor is missing",
                                             COPIES,
-                                            "the replication factor has been changed"};
+                                            "the replication factor has been changed",
+                                            true};
     return run(&SET_N, count, arguments);
 }
 
 int pause_main(int count, char **arguments)
 {
-    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused"};
+    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused", false};
     return run(&PAUSE, count, arguments);
 }
 
 int resume_main(int count, char **arguments)
 {
-    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed"};
+    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed", false};
     return run(&RESUME, count, arguments);
 }
 
 int cancel_main(int count, char **arguments)
 {
     static const struct subcommand CANCEL = {
-        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more"};
+        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more", true};
     return run(&CANCEL, count, arguments);
 }

@@ -1,6 +1,7 @@
 #include "ring/change_request.h"
 
 #include "ring/host.h"
+#include "ring/redundancy.h"
 
 #include <string.h>
 
@@ -242,8 +243,7 @@ static const char *replication_error(const struct configuration *now,
                             "first, or lower its count";
 }
 
-const char *change_request_error(const struct configuration *now,
-                                 const struct change_request *request)
+static const char *own_error(const struct configuration *now, const struct change_request *request)
 {
     switch (request->kind) {
     case CHANGE_JOIN:
@@ -263,6 +263,25 @@ const char *change_request_error(const struct configuration *now,
         break;
     }
     return NULL;
+}
+
+const char *change_request_error(const struct configuration *now,
+                                 const struct change_request *request)
+{
+    const char *problem = own_error(now, request);
+
+    return problem != NULL || request->force ? problem : change_request_risk(now, request);
+}
+
+bool change_request_needs_force(const struct configuration *now,
+                                const struct change_request *request)
+{
+    struct change_request other = *request;
+
+    other.force = false;
+    bool is_refused = change_request_error(now, &other) != NULL;
+    other.force = true;
+    return is_refused && change_request_error(now, &other) == NULL;
 }
 
 /* -- Conflicts. A setting cannot change again while its previous change is in progress. */
@@ -404,10 +423,8 @@ static bool apply_setting(struct configuration *next, const struct change_reques
     return true;
 }
 
-bool change_request_apply(struct configuration *next, const struct change_request *request)
+static bool apply(struct configuration *next, const struct change_request *request)
 {
-    ASSERT(change_request_error(next, request) == NULL);
-    ASSERT(change_request_blocker(next, request) == NULL);
     switch (request->kind) {
     case CHANGE_NONE:
         return false;
@@ -425,6 +442,73 @@ bool change_request_apply(struct configuration *next, const struct change_reques
         break;
     }
     return apply_setting(next, request);
+}
+
+bool change_request_apply(struct configuration *next, const struct change_request *request)
+{
+    ASSERT(change_request_error(next, request) == NULL);
+    ASSERT(change_request_blocker(next, request) == NULL);
+    return apply(next, request);
+}
+
+/* -- Risks. */
+
+static bool lowers_a_region_to_one(const struct region_counts *now,
+                                   const struct region_counts *then)
+{
+    for (unsigned i = 0; i < then->count; i++) {
+        for (unsigned j = 0; j < now->count && then->items[i].n == 1; j++) {
+            if (now->items[j].n > 1 && strcmp(now->items[j].name, then->items[i].name) == 0) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
+static const char *replication_risk(const struct configuration *now,
+                                    const struct configuration *then)
+{
+    const char *single = redundancy_single_copy(then);
+
+    if (single != NULL &&
+        (redundancy_single_copy(now) == NULL || then->n < now->n || then->w < now->w)) {
+        return single;
+    }
+    if (then->r + then->w <= then->n && now->r + now->w > now->n) {
+        return "r + w is not above n, so a read can miss an acknowledged write";
+    }
+    if (now->quorum_databases != 0 && (lowers_a_region_to_one(&now->regions, &then->regions) ||
+                                       (redundancy_has_single_regional_copy(&then->regions) &&
+                                        !redundancy_has_single_regional_copy(&now->regions)))) {
+        return "a region has one replica, so the loss of one node can lose writes with the scope "
+               "region";
+    }
+    return NULL;
+}
+
+const char *change_request_risk(const struct configuration *now,
+                                const struct change_request *request)
+{
+    enum change_kind kind = request->kind;
+    struct configuration then = *now;
+    const char *risk = NULL;
+
+    if (kind != CHANGE_REPLICATION && kind != CHANGE_LEAVE && kind != CHANGE_REMOVE &&
+        kind != CHANGE_CANCEL) {
+        return NULL;
+    }
+    then.partitions_count = 0;
+    then.members = mem_alloc(now->members_count * sizeof(*then.members));
+    memcpy(then.members, now->members, now->members_count * sizeof(*then.members));
+    if (apply(&then, request)) {
+        risk = kind == CHANGE_REPLICATION ? replication_risk(now, &then)
+                                          : redundancy_single_copy(&then);
+    }
+    mem_free(then.members);
+    /* A change that was to add a second copy can be cancelled until all partitions have one. */
+    return kind != CHANGE_REPLICATION && risk != NULL && redundancy_has_single_copy(now) ? NULL
+                                                                                         : risk;
 }
 
 /* -- Checking whether a request has been applied. */

@@ -24,7 +24,7 @@ enum change_kind {
 struct change_request {
     enum change_kind kind;
     bool follows;            /* The request was already accepted; only report its progress. */
-    bool force;              /* LEAVE, REMOVE: allowed even if fewer than n members remain. */
+    bool force;              /* Allowed despite a risk, or if fewer than n members remain. */
     uint64_t capacity_bytes; /* JOIN dry run: disk bytes available for partitions; 0 if unknown. */
     char replaces[64];       /* JOIN: name of the member or host to replace, or empty. */
     /* JOIN: the number of members on the joiner's host, which join with it; 0 stands for 1. */
@@ -39,6 +39,13 @@ struct change_request {
 /* Return a static message that explains why `request` is invalid, or NULL if it is valid. */
 const char *change_request_error(const struct configuration *now,
                                  const struct change_request *request);
+/* Return a static message that says which protection of the data the cluster gives up with
+ * `request`, or NULL if it gives up none. The request must be valid if it is forced. */
+const char *change_request_risk(const struct configuration *now,
+                                const struct change_request *request);
+/* Return whether `request` is valid only with `force`. */
+bool change_request_needs_force(const struct configuration *now,
+                                const struct change_request *request);
 /* Return the name of the first of `regions` that has fewer active members than replicas, or NULL.
  * The name is borrowed from `regions`. */
 const char *change_request_short_region(const struct configuration *now,

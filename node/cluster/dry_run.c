@@ -2,6 +2,7 @@
 
 #include "ring/change_target.h"
 #include "ring/fair_share.h"
+#include "ring/redundancy.h"
 
 #include <string.h>
 
@@ -174,7 +175,7 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
     const struct configuration *next = &forecast->next;
     uint32_t stuck = progress_count_stuck(dry_run->progress);
     uint32_t conflicts = count_rack_conflicts(forecast);
-    size_t size_before = out->size;
+    const char *risk = change_request_risk(&dry_run->topology->latest, request);
     bool has_racks = false;
 
     for (unsigned i = 0; i < next->members_count; i++) {
@@ -182,6 +183,19 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
             has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
     }
     unsigned copies = place_replicas_count(&forecast->target);
+    if (risk == NULL && configuration_count_hosts(next, 2) > 1) {
+        risk = redundancy_single_copy(next);
+    }
+    if (risk != NULL) {
+        buf_printf(out, "violates:durability: %s\n", risk);
+    }
+    if (copies > 1 && copies == next->n && next->regions.count < 2 &&
+        MAX(next->r, next->w) == copies) {
+        buf_printf(out,
+                   "violates:availability: a quorum needs all %u copies, so keys are "
+                   "unavailable while any node is down\n",
+                   copies);
+    }
     if (copies < next->n) {
         buf_printf(out,
                    "violates:n: there are %u members, so every key has %u copies instead of %u\n",
@@ -209,8 +223,8 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
                    stuck);
     }
     put_full_disks(dry_run, forecast, request->capacity_bytes, out);
-    if (out->size == size_before) {
-        buf_printf(out, "violates:nothing\n");
+    if (change_request_needs_force(&dry_run->topology->latest, request)) {
+        buf_printf(out, "force:this change needs --force\n");
     }
 }
 

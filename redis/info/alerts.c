@@ -2,6 +2,7 @@
 
 #include "redis/info/format.h"
 #include "ring/change_request.h"
+#include "ring/redundancy.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -20,6 +21,7 @@ static const struct {
     [ALERT_TOO_FEW_MEMBERS] = {"too_few_members", "replicas"},
     [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
     [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
+    [ALERT_TOO_FEW_COPIES] = {"too_few_copies", "copies"},
     [ALERT_UNEQUAL_REGIONS] = {"unequal_regions", "counts"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
     [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
@@ -157,6 +159,38 @@ static void check_regions(struct collector *to)
                     to->arena,
                     "region %s has only %u racks for its %u replicas: add a node in another rack",
                     name, racks, n));
+        }
+    }
+}
+
+/* A cluster on one host can have no other copy. */
+static void check_copies(struct collector *to)
+{
+    const struct configuration *agreed = to->view->agreed;
+    const char *single = redundancy_single_copy(agreed);
+
+    if (configuration_count_hosts(agreed, 2) < 2) {
+        return;
+    }
+    if (single != NULL) {
+        add(to, ALERT_TOO_FEW_COPIES,
+            arena_printf(to->arena, "%s: %s", single,
+                         agreed->w == 1 ? "raise n and w with `ringfort set-n`" : "add a host"));
+        return;
+    }
+    if (to->view->is_regional && redundancy_has_single_regional_copy(&agreed->regions)) {
+        add(to, ALERT_TOO_FEW_COPIES,
+            "a region has one replica, so the loss of one node can lose its regional writes: raise "
+            "its count with `ringfort set-n`");
+    }
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (to->clients->options->databases[i].w == 1) {
+            add(to, ALERT_TOO_FEW_COPIES,
+                arena_printf(
+                    to->arena,
+                    "one copy acknowledges a write in database %u, so the loss of one node "
+                    "can lose data: raise db.%u.w",
+                    i, i));
         }
     }
 }
@@ -388,6 +422,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_quorum(&to);
     check_local_data(&to);
     check_membership(&to);
+    check_copies(&to);
     check_region_reach(&to);
     for (uint16_t i = 0; i < to.view->members_count; i++) {
         const struct view_member *member = &to.view->members[i];

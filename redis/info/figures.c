@@ -5,6 +5,7 @@
 #include "redis/session/admission.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
+#include "ring/redundancy.h"
 
 #include <string.h>
 
@@ -144,13 +145,29 @@ const struct figures *figures_take(struct clients *clients)
     return figures;
 }
 
+/* The only host of a cluster is exempt, because no other one could ever serve in its place. */
+static const char *why_host_is_needed(struct clients *clients, const struct cluster_view *view)
+{
+    const struct configuration *agreed = view->agreed;
+    uint32_t needing = redundancy_count_needing_host(agreed, view->members[view->self].name);
+
+    if (needing == 0 || (configuration_count_hosts(agreed, 2) < 2 && view->moving == 0)) {
+        return NULL;
+    }
+    return arena_printf(&clients->arena, "%u of %u partitions have no quorum without this host",
+                        needing, agreed->partitions_count);
+}
+
 const char *figures_why_no_restart(struct clients *clients)
 {
     const struct figures *figures = figures_take(clients);
     const char *not_ready = alerts_why_not_ready(clients);
 
-    if (not_ready != NULL || figures->partitions_under_replicated == 0) {
+    if (not_ready != NULL) {
         return not_ready;
+    }
+    if (figures->partitions_under_replicated == 0) {
+        return why_host_is_needed(clients, figures->view);
     }
     return arena_printf(&clients->arena, "%llu of %llu partitions lack a replica",
                         (unsigned long long)figures->partitions_under_replicated,

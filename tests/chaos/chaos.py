@@ -252,7 +252,7 @@ class Chaos:
         self.load.regional.lost.add(name)
         counts = ",".join(f"{other}={count}" for other, count in self.cluster.regions.items() if other != name)
         by = self.nodes[self.everyone[0]]
-        for commands in ([("remove", "--force", self.name(index)) for index in gone], [("set-n", counts)]):
+        for commands in ([("remove", "--force", self.name(index)) for index in gone], [("set-n", "--force", counts)]):
             for words, process in [(words, self._start_command(by, *words)) for words in commands]:
                 output, _ = process.communicate(timeout=2 * WHOLE_S)
                 check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")

@@ -37,9 +37,24 @@ static bool reply_if_error(struct invocation *in, const struct change_request *r
         name = region != NULL ? region : name;
     }
     if (problem != NULL) {
-        reply_error_printf(&in->reply, "ERR %s%s%s", name, name[0] == '\0' ? "" : ": ", problem);
+        const struct configuration *agreed = clients_view(in->clients)->agreed;
+        bool is_risk = change_request_needs_force(agreed, request) &&
+                       problem == change_request_risk(agreed, request);
+        reply_error_printf(&in->reply, "ERR %s%s%s%s%s", name, name[0] == '\0' ? "" : ": ",
+                           is_risk ? "after this change, " : "", problem,
+                           is_risk ? ": to accept that, repeat with --force (FORCE in the RF.* "
+                                     "command)"
+                                   : "");
     }
     return problem != NULL;
+}
+
+/* Parse FORCE if it follows the first `args_count` arguments. Return their number with it. */
+static unsigned parse_force(const struct invocation *in, struct change_request *request,
+                            unsigned args_count)
+{
+    request->force = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "force");
+    return args_count + request->force;
 }
 
 /* Submit a change request. An optional PLAN or FOLLOW comes after the first `args_count` arguments:
@@ -244,8 +259,7 @@ static enum run leave(struct invocation *in, enum change_kind kind)
                     "the name", CONFIGURATION_NAME_CHARACTERS)) {
         return RUN_REPLIED;
     }
-    request.force = in->argc > 2 && bytes_equal_nocase(in->argv[2], "force");
-    return submit_and_reply(in, &request, request.force ? 3 : 2);
+    return submit_and_reply(in, &request, parse_force(in, &request, 2));
 }
 
 enum run run_rf_leave(struct invocation *in)
@@ -270,7 +284,9 @@ enum run run_rf_resume(struct invocation *in)
 
 enum run run_rf_cancel(struct invocation *in)
 {
-    return submit_and_reply(in, &(struct change_request){.kind = CHANGE_CANCEL}, 1);
+    struct change_request request = {.kind = CHANGE_CANCEL};
+
+    return submit_and_reply(in, &request, parse_force(in, &request, 1));
 }
 
 /* Parse the name of a member or host and its weight at argv[at]. Return false after replying with
@@ -352,7 +368,8 @@ static bool check_regions_are_live(struct invocation *in, const struct change_re
     const struct cluster_view *view = clients_view(in->clients);
     const struct region_counts *regions = &request->replication.regions;
 
-    if (in->argc > 2 || !view->serving || change_request_is_applied(view->agreed, request) ||
+    if (in->argc > 2U + request->force || !view->serving ||
+        change_request_is_applied(view->agreed, request) ||
         change_request_error(view->agreed, request) != NULL) {
         return true;
     }
@@ -379,23 +396,25 @@ static enum run set_region_counts(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
     struct region_counts regions;
-    const char *problem = in->argc > 3
+    unsigned args_count = parse_force(in, &request, 2);
+    const char *problem = in->argc > args_count + 1
                               ? "R and W follow from the counts per region, and cannot be given"
                               : region_counts_parse(in->argv[1], &regions);
 
-    if (reply_if_error(in, &request, problem)) {
+    if (problem != NULL) {
+        reply_error_printf(&in->reply, "ERR %s", problem);
         return RUN_REPLIED;
     }
     request.replication = configured_replication_of(&regions);
     return check_quorum_options(in, request.replication) && check_regions_are_live(in, &request)
-               ? submit_and_reply(in, &request, 2)
+               ? submit_and_reply(in, &request, args_count)
                : RUN_REPLIED;
 }
 
 enum run run_rf_setn(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_REPLICATION};
-    bool all = in->argc > 3;
+    bool all = in->argc > 3 && !bytes_equal_nocase(in->argv[2], "force");
     int64_t n, r, w;
 
     if (in->argv[1].size > 0 && memchr(in->argv[1].data, '=', in->argv[1].size) != NULL) {
@@ -417,7 +436,7 @@ enum run run_rf_setn(struct invocation *in)
     request.replication =
         (struct configured_replication){.n = (uint8_t)n, .r = (uint8_t)r, .w = (uint8_t)w};
     return check_quorum_options(in, request.replication)
-               ? submit_and_reply(in, &request, all ? 4 : 2)
+               ? submit_and_reply(in, &request, parse_force(in, &request, all ? 4 : 2))
                : RUN_REPLIED;
 }
 

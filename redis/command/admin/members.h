@@ -12,7 +12,8 @@
  *     -ERR       the change is invalid
  *
  * A final PLAN describes the change without proposing it. A final FOLLOW only reports its
- * progress. The name of a host stands for all its members. */
+ * progress. FORCE, before either, allows a change that has a risk (change_request_risk). The name
+ * of a host stands for all its members. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -32,13 +33,14 @@ enum run run_rf_remove(struct invocation *in);
 enum run run_rf_pause(struct invocation *in);
 /* RF.RESUME: resume partition transfers. */
 enum run run_rf_resume(struct invocation *in);
-/* RF.CANCEL: cancel the change in progress. Leaving nodes stay, and joining nodes are removed. */
+/* RF.CANCEL [FORCE]: cancel the change in progress. Leaving nodes stay, and joining nodes are
+ * removed. */
 enum run run_rf_cancel(struct invocation *in);
 /* RF.REBALANCE [name weight ...]: set weights from 1 to RING_WEIGHT_MAX and redistribute the
  * partitions. */
 enum run run_rf_rebalance(struct invocation *in);
-/* RF.SETN n [r w] | region=count,...: change the replication factor. R and W default to majorities,
- * and must be valid with this node's other options. */
+/* RF.SETN n [r w] | region=count,... [FORCE]: change the replication factor. R and W default to
+ * majorities, and must be valid with this node's other options. */
 enum run run_rf_setn(struct invocation *in);
 /* RF.RECOVER [I-ACCEPT-DATA-LOSS]: force the cluster to continue without permanently lost members,
  * and reply with a report or -ERR. Without the argument, only report what would be lost. */

@@ -10,7 +10,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, main, read_text, run, run_claims, wait_until
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, wait_until
 
 PARTITIONS = 64
 KEYS = 400
@@ -79,7 +79,9 @@ def a_plan_reports_violated_constraints(cluster):
     output = ringfort(cluster, "set-n", "--plan", "5")
     check(f"copies:{4 * PARTITIONS} partition copies" in output and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in output
           and "violates:n: there are 4 members" in output, f"the plan of n = 5 on four nodes: {output}")
-    check("violates:nothing" in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
+    check("violates" not in ringfort(cluster, "rebalance", "--plan", "n1=2"), "a plan without harm")
+    status, output = exit_of([cluster.binary, "set-n", "-p", str(cluster[0].port), "1"])
+    check(status == 1 and "--force" in output, f"set-n 1 is refused: {output}")
 
 
 def a_heavier_node_gets_more_partitions(cluster):
@@ -94,7 +96,7 @@ def a_heavier_node_gets_more_partitions(cluster):
 def changing_n_keeps_every_acknowledged_write(cluster):
     for n in (1, 4, 3):
         with Writer(cluster):
-            output = ringfort(cluster, "set-n", str(n))
+            output = ringfort(cluster, "set-n", str(n), *["--force"] * (n == 1))
             check("the replication factor has been changed" in output, f"output of set-n: {output}")
         check_equal(copies(cluster), {n}, f"replicas of partitions with n = {n}")
 
@@ -176,7 +178,7 @@ def a_paused_change_survives_kill_9_and_can_be_cancelled(cluster):
 
 
 def the_banner_of_the_next_start_names_the_new_n(cluster):
-    output = ringfort(cluster, "set-n", "1")
+    output = ringfort(cluster, "set-n", "--force", "1")
     check("the replication factor has been changed" in output, f"output of set-n: {output}")
     check("\nn:1\nr:1\nw:1\n" in ringfort(cluster, "status"), "status names it")
     cluster.stop()

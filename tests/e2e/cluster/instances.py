@@ -75,7 +75,8 @@ def has_ended(pid):
 def wait_members(host, names):
     def is_settled():
         status = host.status()
-        return ({member["name"] for member in status["members"]} == set(names.split()) and status["safe_to_restart"] and
+        return ({member["name"] for member in status["members"]} == set(names.split()) and status["ready"] and
+                status["partitions_under_replicated"] == 0 and
                 all(member["state"] in ("live", "self") for member in status["members"]) and
                 status["copies_left"] + status["partitions_moving"] == 0)
     wait_until(is_settled, f"the members are {names}")

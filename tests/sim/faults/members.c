@@ -319,7 +319,7 @@ static struct configured_replication layout_replication(const struct sim *sim, b
 static struct change_request next_change(const struct sim *sim)
 {
     const struct shape *shape = &sim->swarm.shape;
-    struct change_request change = {.kind = CHANGES[sim->members.turn].kind};
+    struct change_request change = {.kind = CHANGES[sim->members.turn].kind, .force = true};
 
     if (change.kind == CHANGE_WEIGHTS) {
         change.weights[0] = 2; /* n1 never leaves. */

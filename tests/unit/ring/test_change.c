@@ -638,6 +638,7 @@ TEST(a_replica_set_keeps_its_quorums_until_it_has_the_new_n)
     ck_assert_uint_eq(settle(&now, request, &prng), 0);
     check_sets(&now, 5, 2, 4);
     request.replication = (struct configured_replication){.n = 1, .r = 1, .w = 1};
+    request.force = true;
     (void)settle(&now, request, &prng);
     check_sets(&now, 1, 1, 1);
     configuration_release(&now);
