@@ -176,6 +176,11 @@ bool demo_config_parse(struct demo_config *config, int count, char **arguments)
             return false;
         }
     }
+    const char *cluster_name = config->target.options.cluster_name;
+    if (cluster_name != NULL && !demo_config_has(config, "cluster-name") &&
+        !parse_passed(config, "cluster-name", cluster_name)) {
+        return false;
+    }
     if (config->target.options.uses_tls && !demo_config_has(config, "tls-cert-file")) {
         fprintf(stderr, "ringfort demo: --tls needs --tls-cert-file and --tls-key-file\n");
         return false;

@@ -1,5 +1,6 @@
 #include "cli/demo_link.h"
 
+#include "cli/common/target.h"
 #include "node/io/socket.h"
 #include "node/io/udp.h"
 
@@ -277,13 +278,22 @@ static void on_command(uv_udp_t *handle, ssize_t size, const uv_buf_t *buffer,
 int demo_link_main(int count, char **arguments)
 {
     uint64_t port = DEMO_PORT_DEFAULT;
+    struct target target;
     const struct flag flags[] = {{"--port", .integer = &port, .min = 1, .max = UINT16_MAX}, {0}};
     bool cuts = strcmp(arguments[0], "cut") == 0;
     char text[256];
 
-    if (!flags_parse(&(struct syntax){"demo", flags, .operands_max = cuts ? 2 : 1}, NULL, &count,
-                     arguments)) {
+    if (!target_parse(&target, &(struct syntax){"demo", flags, .operands_max = cuts ? 2 : 1},
+                      &count, arguments)) {
         return 2;
+    }
+    if (target.options.cluster_name != NULL) {
+        target.port = (int)port;
+        struct redis_client *redis = target_connect(&target);
+        if (redis == NULL) {
+            return 1;
+        }
+        redis_client_free(redis);
     }
     snprintf(text, sizeof(text), "%s%s%s", arguments[0], cuts ? " " : "",
              !cuts       ? ""

@@ -264,6 +264,7 @@ static void print_help(void)
            "  ringfort --version\n\n"
            "Every subcommand that connects to a node takes these flags, or the environment\n"
            "variables beside them:\n"
+           "  --cluster NAME                            Refuse a node of another cluster.\n"
            "  --user NAME            RINGFORT_USER      The ACL user.\n"
            "  --password-file FILE   RINGFORT_PASSWORD  The password; also REDISCLI_AUTH.\n"
            "  --tls                  RINGFORT_TLS       Connect with TLS.\n"

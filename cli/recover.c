@@ -16,7 +16,8 @@ struct recover {
     bool is_accepted, is_plan;
     /* What the store records; the name is empty if it records nothing. */
     struct commit_marker store;
-    char problem[512]; /* Why the store cannot be opened. */
+    char cluster_name[64]; /* Empty if the store records none. */
+    char problem[512];     /* Why the store cannot be opened. */
 };
 
 static bool recover_parse(struct recover *recover, int count, char **arguments)
@@ -108,6 +109,10 @@ static void read_store(struct recover *recover, struct storage *storage)
     if (read_meta(storage, BYTES_LITERAL("name"), &value) && value.size < sizeof(store->name)) {
         memcpy(store->name, value.data, value.size);
     }
+    if (read_meta(storage, BYTES_LITERAL("cluster-name"), &value) &&
+        value.size < sizeof(recover->cluster_name)) {
+        memcpy(recover->cluster_name, value.data, value.size);
+    }
     if (read_meta(storage, BYTES_LITERAL("node"), &value) && value.size == sizeof(store->node_id)) {
         memcpy(store->node_id, value.data, value.size);
     }
@@ -154,6 +159,24 @@ static bool open_store(struct recover *recover)
     return true;
 }
 
+/* Check --cluster. Return false after printing an error. */
+static bool check_cluster(const struct recover *recover)
+{
+    const char *expected = recover->target.options.cluster_name;
+
+    if (expected == NULL || strcmp(expected, recover->cluster_name) == 0) {
+        return true;
+    }
+    if (recover->cluster_name[0] == '\0') {
+        return flags_refuse("recover",
+                            "--cluster cannot be checked, because the store in %s is "
+                            "unreadable or does not record the cluster's name",
+                            recover->directory);
+    }
+    return flags_refuse("recover", "%s is in the cluster '%s', not in '%s'", recover->directory,
+                        recover->cluster_name, expected);
+}
+
 static void explain(const struct recover *recover, const struct commit_marker *commit_marker)
 {
     const struct commit_marker *store = &recover->store;
@@ -187,7 +210,7 @@ static int recover_run(struct recover *recover)
     struct commit_marker commit_marker;
     bool is_found = false;
 
-    if (!open_store(recover)) {
+    if (!open_store(recover) || !check_cluster(recover)) {
         return 1;
     }
     int error = commit_marker_open(&file, recover->directory, &commit_marker, &is_found);

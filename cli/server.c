@@ -40,7 +40,8 @@ static bool load_options(const struct target *target, struct options *options, c
     for (int i = 0; is_ok && i < taken; i++) {
         is_ok = options_set(options, operands[i], arguments[i], &error) == OK;
     }
-    is_ok = (is_ok && config_file_finish(options, &error) == OK &&
+    is_ok = (is_ok && target_name_cluster(target, options, &error) &&
+             config_file_finish(options, &error) == OK &&
              apply_instances(options, instance, &error) == OK) ||
             flags_refuse(target->subcommand, "%.*s", (int)error.size, (const char *)error.data);
     buf_release(&error);

@@ -285,6 +285,8 @@ static void store_identity(struct node *node)
     identity_store_node_id(&node->identity);
     node_env_put_meta(env, BYTES_LITERAL("name"), env->options.node_name,
                       strlen(env->options.node_name));
+    node_env_put_meta(env, BYTES_LITERAL("cluster-name"), env->options.cluster_name,
+                      strlen(env->options.cluster_name));
     node_env_put_meta_u64(env, BYTES_LITERAL("boot"), node->identity.boot);
     actor_clear_stop_marks(&node->actor);
     identity_upgrade_record(&node->identity);

@@ -60,6 +60,7 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
     const struct flag flags[] = {
         {"-h", .text = &target->host},
         {"-p", .integer = &port, .min = 1, .max = UINT16_MAX},
+        {"--cluster", .text = &options->cluster_name},
         {"--user", .text = &options->user},
         {"--password-file", .text = &password_file},
         {"--tls", .is_set = &options->uses_tls},
@@ -93,6 +94,21 @@ bool target_parse(struct target *target, const struct syntax *syntax, int *count
     options->password = password_file != NULL ? target->password : options->password;
     return password_file == NULL || target_read_password(target->subcommand, "--password-file",
                                                          password_file, target->password);
+}
+
+bool target_name_cluster(const struct target *target, struct options *options, struct buf *error)
+{
+    const char *name = target->options.cluster_name;
+
+    if (name == NULL || strcmp(options->cluster_name, name) == 0) {
+        return true;
+    }
+    if (strcmp(options->cluster_name, options_default(options_index("cluster-name"))) != 0) {
+        buf_printf(error, "cluster-name is '%s', but --cluster is '%.63s'", options->cluster_name,
+                   name);
+        return false;
+    }
+    return options_set(options, "cluster-name", name, error) == OK;
 }
 
 /* Connect and log in like target_connect(), but print nothing and never return NULL: the caller

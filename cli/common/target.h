@@ -25,8 +25,13 @@ MUST_CHECK bool target_parse(struct target *target, const struct syntax *syntax,
 /* Read a password from the file that `flag` names. Return false after printing an error. */
 MUST_CHECK bool target_read_password(const char *subcommand, const char *flag, const char *path,
                                      char out[OPTIONS_TEXT_MAX]);
-/* Connect and log in. The caller frees the connection. Return NULL after printing an error. To
- * reach another member, change the host and port in a copy of the target. */
+/* Make --cluster the cluster-name of a node that the subcommand runs. Return false with a message
+ * in `error` if the name is invalid, or if `options` have another one. */
+MUST_CHECK bool target_name_cluster(const struct target *target, struct options *options,
+                                    struct buf *error);
+/* Connect, log in, and check --cluster, as every connection with target->options does. The caller
+ * frees the connection. Return NULL after printing an error. To reach another member, change the
+ * host and port in a copy of the target. */
 struct redis_client *target_connect(const struct target *target);
 /* Return whether the node answers a PING, even with an error or by refusing the certificate or the
  * password. Prints nothing. */

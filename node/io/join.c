@@ -26,16 +26,18 @@ struct contacts {
     struct redis_client_options client;
     char addresses[CONTACTS_MAX][OPTIONS_TEXT_MAX];
     unsigned count, current;
+    bool is_other_cluster; /* A contact is not in the cluster that --cluster names. */
 };
 
 /* Connect and log in. Return NULL with a message
  * in `error` on failure. */
-static struct redis_client *connect_to(const char *host, int port, const struct contacts *contacts,
+static struct redis_client *connect_to(const char *host, int port, struct contacts *contacts,
                                        char *error, size_t size)
 {
     struct redis_client *redis = redis_client_connect(host, port, &contacts->client);
     if (redis_client_error(redis) != NULL) {
         snprintf(error, size, "%s", redis_client_error(redis));
+        contacts->is_other_cluster = redis_client_is_in_other_cluster(redis);
         redis_client_free(redis);
         return NULL;
     }
@@ -201,9 +203,11 @@ bool join_cluster(struct log *log, const struct options *options,
         redisReply *reply =
             try_contact(options, marker, &contacts, tries % LOG_EVERY == 0, error, sizeof(error));
         admitted = reply != NULL && reply->type == REDIS_REPLY_STRING;
-        again = !admitted && redis_client_is_retryable(reply);
+        again = !admitted && !contacts.is_other_cluster && redis_client_is_retryable(reply);
         if (admitted) {
             buf_put(configuration, reply->str, (size_t)reply->len);
+        } else if (contacts.is_other_cluster) {
+            log_line(log, LOG_ERROR, "%s: %s", address, error);
         } else if (!again) {
             log_line(log, LOG_ERROR, "%s refused to admit this node: %s", address,
                      reply->str == NULL ? "unexpected reply" : reply->str);
@@ -228,7 +232,7 @@ bool join_plan(const struct options *options, const struct redis_client_options 
     struct redis_client *redis = NULL;
 
     contacts_init(&contacts, options);
-    for (unsigned i = 0; i < contacts.count && redis == NULL; i++) {
+    for (unsigned i = 0; i < contacts.count && redis == NULL && !contacts.is_other_cluster; i++) {
         bool is_address = address_parse(contacts.addresses[i], host, &port);
         ASSERT(is_address);
         redis = connect_to(host, port, &contacts, error, sizeof(error));

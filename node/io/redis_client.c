@@ -29,6 +29,7 @@ struct redis_client {
     struct buf input; /* Plaintext. */
     size_t consumed;  /* Bytes of `input` that have gone to `reader` or to the caller. */
     bool has_received, was_refused;
+    bool is_in_other_cluster;
     char error[TLS_ERROR_SIZE]; /* Empty until the connection fails. */
 };
 
@@ -284,6 +285,34 @@ static void log_in(struct redis_client *client, const char *user, const char *pa
     freeReplyObject(reply);
 }
 
+static void check_cluster(struct redis_client *client, const char *expected)
+{
+    static const char LABEL[] = "\ncluster:";
+    redisReply *reply = redis_client_command(client, "RF.STATUS");
+    char text[256] = "";
+
+    if (reply == NULL) {
+        return;
+    }
+    const char *name = reply->type == REDIS_REPLY_STRING ? strstr(reply->str, LABEL) : NULL;
+    if (name != NULL) {
+        name += strlen(LABEL);
+        struct bytes actual = {(const uint8_t *)name, strcspn(name, "\n")};
+        if (!bytes_equal(actual, bytes_of(expected))) {
+            snprintf(text, sizeof(text), "the node is in the cluster '%.*s', not in '%.63s'",
+                     (int)MIN(actual.size, (size_t)63), name, expected);
+        }
+    } else {
+        snprintf(text, sizeof(text), "--cluster needs a reply to RF.STATUS, but got: %.150s",
+                 reply->type == REDIS_REPLY_ERROR ? reply->str : "an unexpected reply");
+    }
+    if (text[0] != '\0') {
+        client->was_refused = client->is_in_other_cluster = !redis_client_is_retryable(reply);
+        (void)fail(client, "", text);
+    }
+    freeReplyObject(reply);
+}
+
 struct redis_client *redis_client_connect(const char *host, int port,
                                           const struct redis_client_options *options)
 {
@@ -304,6 +333,9 @@ struct redis_client *redis_client_connect(const char *host, int port,
     }
     if (is_ok && options->password != NULL) {
         log_in(client, options->user, options->password);
+    }
+    if (options->cluster_name != NULL) {
+        check_cluster(client, options->cluster_name);
     }
     return client;
 }
@@ -331,6 +363,11 @@ void redis_client_free(struct redis_client *client)
 const char *redis_client_error(const struct redis_client *client)
 {
     return client->error[0] != '\0' ? client->error : NULL;
+}
+
+bool redis_client_is_in_other_cluster(const struct redis_client *client)
+{
+    return client->is_in_other_cluster;
 }
 
 bool redis_client_was_refused(const struct redis_client *client)

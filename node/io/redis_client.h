@@ -26,6 +26,7 @@ struct redis_client_options {
     /* The name for which the server's certificate must be valid. By default that is the host,
      * unless it has a loopback address, which certificates rarely list. "" accepts any name. */
     const char *server_name;
+    const char *cluster_name;    /* The cluster to which the server must belong. */
     const char *loopback_source; /* The source address of a connection to 127.0.0.0/8. */
     int timeout_ms;              /* -1 waits forever. */
 };
@@ -35,8 +36,9 @@ struct redis_client_options {
 struct redis_client_options redis_client_options_of_node(const struct redis_client_options *given,
                                                          const struct options *options);
 
-/* Connect to the first address of `host` that accepts, perform the TLS handshake, and log in if
- * there is a password. Never returns NULL: check redis_client_error(), and free the result. */
+/* Connect to the first address of `host` that accepts, perform the TLS handshake, log in if
+ * there is a password, and check the cluster's name if there is one. Never returns NULL: check
+ * redis_client_error(), and free the result. */
 struct redis_client *redis_client_connect(const char *host, int port,
                                           const struct redis_client_options *options);
 /* Close the connection, discarding unsent commands. NULL is allowed. */
@@ -44,8 +46,11 @@ void redis_client_free(struct redis_client *client);
 /* Return why the connection has failed, or NULL if it has not. */
 const char *redis_client_error(const struct redis_client *client);
 /* Return whether the failure is one that retrying cannot cure: a certificate or the password was
- * refused, or a file cannot be used. */
+ * refused, a file cannot be used, or the server is in another cluster. */
 bool redis_client_was_refused(const struct redis_client *client);
+/* Return whether the failure is that the server is not known to be in the cluster `cluster_name`.
+ */
+bool redis_client_is_in_other_cluster(const struct redis_client *client);
 /* Change the timeout. -1 waits forever. */
 void redis_client_set_timeout(struct redis_client *client, int timeout_ms);
 
