@@ -75,13 +75,13 @@ _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
     ROW("db." #i "." name, field, __VA_ARGS__, "default", setting, \
         "Overrides " name " for database " #i ".")
 #define DATABASE(i) \
-    OVERRIDE(i, "r", databases[i].r, SET_AT_RESTART, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
-    OVERRIDE(i, "w", databases[i].w, SET_AT_RESTART, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
+    OVERRIDE(i, "r", databases[i].r, SET_FOR_CLUSTER, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
+    OVERRIDE(i, "w", databases[i].w, SET_FOR_CLUSTER, RANGE(OR_DEFAULT, 1, OPTIONS_N_MAX)) \
     OVERRIDE(i, "consistency", databases[i], SET_NEVER, \
              KIND_CONSISTENCY, 0, 0, NAMES("default", "linearizable", "quorum")) \
-    OVERRIDE(i, "sloppy-quorum", databases[i].sloppy, SET_AT_RUN_TIME, \
+    OVERRIDE(i, "sloppy-quorum", databases[i].sloppy, SET_FOR_CLUSTER, \
              CHOICE("default", "yes", "no")) \
-    OVERRIDE(i, "scope", databases[i].scope, SET_AT_RUN_TIME, \
+    OVERRIDE(i, "scope", databases[i].scope, SET_FOR_CLUSTER, \
              CHOICE("default", "global", "region"))
 
 static const struct option OPTIONS[] = {
@@ -743,7 +743,8 @@ static enum err check_sloppy(const struct options *options, struct buf *error)
 {
     static const char WHY[] = "a read may miss a write that fallback nodes acknowledged";
 
-    if (options->sloppy_quorum && options->consistency == CONSISTENCY_LINEARIZABLE) {
+    if (options->sloppy_quorum && options->consistency == CONSISTENCY_LINEARIZABLE &&
+        options_quorum_databases(options) == 0) {
         buf_printf(error,
                    "sloppy-quorum yes needs consistency quorum, not linearizable: %s; set "
                    "consistency quorum, or db.N.consistency and db.N.sloppy-quorum of one database",

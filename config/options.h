@@ -51,7 +51,7 @@ enum tls_auth_option { TLS_AUTH_YES, TLS_AUTH_NO, TLS_AUTH_OPTIONAL };
 /* When an option can be set, and on which nodes. */
 enum option_setting {
     /* CONFIG SET changes the option on all nodes, durably. The value overrides the configuration
-     * file. No rule of options_check may involve such an option. */
+     * file. Concurrent changes can break a rule of options_check, so no code may assert one. */
     SET_FOR_CLUSTER,
     SET_AT_RUN_TIME, /* CONFIG SET changes the option on one node, until that node stops. */
     SET_UP_TO_START, /* CONFIG SET works on one node, up to the value that the node started with. */

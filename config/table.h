@@ -59,7 +59,7 @@ OPTION("join", char[OPTIONS_TEXT_MAX], join, FORM(ADDRESSES), "", SET_AT_RESTART
 OPTION("replace", char[64], replace, FORM(RACK), "", SET_AT_RESTART,
     "With join: name of the member that this node replaces.")
 OPTION("cluster-name", char[64], cluster_name, FORM(NAME), "ringfort", SET_AT_RESTART,
-    "Name of the cluster, as shown in status output.")
+    "Name of the cluster, which the flag --cluster of the subcommands checks.")
 OPTION("node-name", char[64], node_name, FORM(NAME), "", SET_AT_RESTART,
     "Name of this node. The default is the host name.")
 OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1", SET_AT_RESTART,
@@ -84,10 +84,10 @@ OPTION("consistency", enum consistency, consistency, CHOICE("linearizable", "quo
     "linearizable", SET_NEVER,
     "Consistency level. With quorum, a request takes one round trip and the last write wins. It "
     "cannot be changed after the cluster is created.")
-OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_AT_RUN_TIME,
+OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_FOR_CLUSTER,
     "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
     "(hinted handoff).")
-OPTION("scope", enum scope, scope, CHOICE("global", "region"), "global", SET_AT_RUN_TIME,
+OPTION("scope", enum scope, scope, CHOICE("global", "region"), "global", SET_FOR_CLUSTER,
     "With consistency quorum: the replicas that count toward R and W. With region, a request waits "
     "only for replicas in the region of the client's node.")
 OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,

@@ -255,6 +255,7 @@ void wiring_init(struct node *node, const struct options *options)
     progress_init(&node->progress);
     paxos_init(&node->paxos);
     user_replication_init(&node->user_replication);
+    handshake_init(&node->handshake);
 }
 
 void wiring_release(struct node *node)
@@ -267,6 +268,7 @@ void wiring_release(struct node *node)
         quorum_free(node->env.quorum);
     }
     view_cache_release(&node->view);
+    handshake_release(&node->handshake);
     user_replication_release(&node->user_replication);
     paxos_release(&node->paxos);
     liveness_release(&node->liveness);

@@ -15,6 +15,17 @@ enum {
 /* The results of find_sender that are not the index of a current member. */
 enum { SENDER_UNKNOWN = -1, SENDER_FORMER = -2 };
 
+void handshake_init(struct handshake *handshake)
+{
+    buf_init(&handshake->options, COMMON_OPTIONS_LIST_SIZE_MAX);
+    common_options_describe(&handshake->env->options, &handshake->options);
+}
+
+void handshake_release(struct handshake *handshake)
+{
+    buf_release(&handshake->options);
+}
+
 /* Copy `text` as a string, truncating it if necessary. */
 static void copy_text(char *out, size_t capacity, struct bytes text)
 {
@@ -93,6 +104,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .recovered = handshake->durability->store.commit,
         .durable = durability_reported_commit(handshake->durability),
         .clock = clock_skew_report(handshake->clock_skew),
+        .options = buf_bytes(&handshake->options),
     };
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
         advertise[i] = bytes_of(node_env_address(env, i));
@@ -325,6 +337,7 @@ static void record_hello(struct handshake *handshake, const struct connection *c
         member_table_set_id(handshake->members, connection->member, hello->node_id.data);
     }
     peer->boot = hello->boot;
+    peer->differing = common_options_compare(buf_bytes(&handshake->options), hello->options);
     for (size_t i = 0; i < ADDRESSES_COUNT; i++) {
         copy_text(peer->advertise[i], sizeof(peer->advertise[i]),
                   i < hello->advertise_count ? hello->advertise[i] : BYTES_LITERAL(""));

@@ -11,6 +11,7 @@
  * (duplicate.h), and has not rolled back (peer_record.h), and establishes the connection. */
 #pragma once
 
+#include "config/common_options.h"
 #include "node/cluster/bootstrap.h"
 #include "node/cluster/liveness.h"
 #include "node/cluster/user_replication.h"
@@ -21,6 +22,7 @@ struct handshake_peer {
     char advertise[ADDRESSES_COUNT][128];
     char cluster_ip[48]; /* The IP address of the cluster-mode listener; "" if unknown. */
     char refusal[160];   /* The member's last logged reason for refusing this node. */
+    struct common_options_set differing; /* Where its configuration differs from this node's. */
 };
 
 /* A rate limit for logging refused connections. */
@@ -48,11 +50,16 @@ struct handshake {
     struct bootstrap *bootstrap;
     struct user_replication *user_replication;
 
-    char local_ip[48]; /* The local end of the latest connection to a member; "" if unknown. */
+    struct buf options; /* The common options of this node's configuration. */
+    char local_ip[48];  /* The local end of the latest connection to a member; "" if unknown. */
     struct refusal_limit refusals;
     struct handshake_peer peers[CONFIGURATION_MEMBERS_MAX];
 };
 
+/* Record the common options, before any setting of the cluster has overridden them. */
+void handshake_init(struct handshake *handshake);
+/* Free the module's memory. */
+void handshake_release(struct handshake *handshake);
 /* Send the HELLO on a new connection if this node has dialed it. */
 void handshake_on_opened(struct handshake *handshake, struct connection *connection);
 /* Handle a frame on a connection that is not established yet. The connection is closed if the

@@ -130,6 +130,7 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     fill_reachability(cache, member, out);
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
+    out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
     out->incoming = capacity_incoming(cache->capacity, member);
     uint64_t needed = out->incoming * partition_bytes;

@@ -1,6 +1,7 @@
 #include "node/io/join.h"
 
 #include "config/address.h"
+#include "config/common_options.h"
 #include "config/secret.h"
 #include "node/env/event.h"
 #include "node/io/ballast.h"
@@ -19,6 +20,7 @@ enum {
     RETRY_MS = 500, /* The delay if no member answers. */
     LOG_EVERY = 20, /* Attempts between two log lines. */
     CONTACTS_MAX = 16,
+    JOIN_ARGUMENTS_MAX = 13,
 };
 
 /* The members to contact: those in the `join` option, and those learned from them. */
@@ -60,13 +62,39 @@ static void sign_join(const struct options *options, const char *address,
     secret_sign_join(options, SECRET_OWN, &join, proof);
 }
 
+/* Send the `count` strings of RF.JOIN, with the common options before the one at `position`. A
+ * member of version 1.0 does not know that argument, and is asked again without it. */
+static redisReply *send_with_options(struct redis_client *redis, const struct options *options,
+                                     const char *const *command, int count, int position)
+{
+    struct bytes arguments[JOIN_ARGUMENTS_MAX + 2];
+    struct buf list;
+
+    buf_init(&list, SIZE_MAX);
+    common_options_describe(options, &list);
+    for (int i = 0; i < count; i++) {
+        arguments[i < position ? i : i + 2] = bytes_of(command[i]);
+    }
+    arguments[position] = BYTES_LITERAL("OPTIONS");
+    arguments[position + 1] = buf_bytes(&list);
+    redis_client_append(redis, (size_t)count + 2, arguments);
+    buf_release(&list);
+    redisReply *reply = redis_client_read_reply(redis);
+    if (reply == NULL || reply->type != REDIS_REPLY_ERROR ||
+        strcmp(reply->str, "ERR syntax error") != 0) {
+        return reply;
+    }
+    freeReplyObject(reply);
+    return redis_client_command_argv(redis, count, command);
+}
+
 static redisReply *send_join(struct redis_client *redis, const struct options *options,
                              const struct commit_marker *marker, bool plan_only)
 {
-    const char *command[13] = {"RF.JOIN", options->node_name,
-                               options->advertise_peer[0] != '\0' ? options->advertise_peer
-                                                                  : options->peer_listen,
-                               options->rack};
+    const char *command[JOIN_ARGUMENTS_MAX] = {
+        "RF.JOIN", options->node_name,
+        options->advertise_peer[0] != '\0' ? options->advertise_peer : options->peer_listen,
+        options->rack};
     char weight[16], instances[16], free_space[24], proof[SECRET_JOIN_PROOF_SIZE + 1];
     char ids[2 * 32 + 1];
     int count = 5;
@@ -104,7 +132,8 @@ static redisReply *send_join(struct redis_client *redis, const struct options *o
         command[count++] = "DIRECTORY";
         command[count++] = ids;
     }
-    return redis_client_command_argv(redis, count, command);
+    /* Version 1.0 checks the proof before the syntax, so the options must follow it. */
+    return send_with_options(redis, options, command, count, plan_only ? count - 2 : count);
 }
 
 static void contacts_init(struct contacts *contacts, const struct options *options)
@@ -173,6 +202,13 @@ static redisReply *try_contact(const struct options *options, const struct commi
     return reply;
 }
 
+/* +OK and -UNCERTAIN are replies of a member that stores settings for this node. */
+static bool should_ask_again(const redisReply *reply)
+{
+    return redis_client_is_retryable(reply) || reply->type == REDIS_REPLY_STATUS ||
+           (reply->type == REDIS_REPLY_ERROR && strncmp(reply->str, "UNCERTAIN", 9) == 0);
+}
+
 /* Return the reason why the node is still waiting. */
 static const char *waiting_reason(const redisReply *reply, const char *error)
 {
@@ -203,7 +239,7 @@ bool join_cluster(struct log *log, const struct options *options,
         redisReply *reply =
             try_contact(options, marker, &contacts, tries % LOG_EVERY == 0, error, sizeof(error));
         admitted = reply != NULL && reply->type == REDIS_REPLY_STRING;
-        again = !admitted && !contacts.is_other_cluster && redis_client_is_retryable(reply);
+        again = !admitted && !contacts.is_other_cluster && should_ask_again(reply);
         if (admitted) {
             buf_put(configuration, reply->str, (size_t)reply->len);
         } else if (contacts.is_other_cluster) {

@@ -103,7 +103,9 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     FIELD_NUMBER(20, uint64_t, users)         /* The stored version of the catalog of users. */
     FIELD_NUMBER(21, uint64_t, recovered)     /* The last commit that was found at startup. */
     FIELD_NUMBER(22, uint64_t, durable)       /* As `commit` in PING. */
-    FIELD_STRUCT(23, control_clock, clock)    /* Only the dialer uses it. */)
+    FIELD_STRUCT(23, control_clock, clock)    /* Only the dialer uses it. */
+    /* The configured options that must be equal on all members: `config/common_options.h`. */
+    FIELD_BYTES(24, options, .max = 4096))
 
 /* The dialer accepts the receiver's HELLO. */
 CONTROL(2, ACCEPT, accept, on_unsupported, node, true,

@@ -87,7 +87,7 @@ groups:
           runbook: docs/operating/monitor.md#ringfortnodeneedsoperator
 
       - alert: RingfortMembershipNeedsAttention
-        expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_.+|handoff_.+"}) > 0
+        expr: max by (job, kind) (ringfort_alert{kind=~"changes_blocked|too_few_.+|unequal_options|handoff_.+"}) > 0
         for: 15m
         labels:
           severity: warning

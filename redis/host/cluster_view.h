@@ -5,6 +5,7 @@
 #pragma once
 
 #include "base/eta.h"
+#include "config/common_options.h"
 #include "config/options.h"
 #include "config/tls_options.h"
 #include "gossip/gossip.h"
@@ -63,6 +64,7 @@ struct view_member {
         report_bytes_sent; /* To the member: in all, and in anti-entropy reports. */
     int64_t wall_ahead_ms; /* Offset of the member's wall clock from the cluster's median. */
     bool clock_skewed;     /* The offset exceeds max-clock-drift-ms. */
+    struct common_options_set differing; /* Where its configuration differs from this node's. */
 };
 
 /* The characters of view.map: the partition has a quorum, is in handoff, or has no quorum. */

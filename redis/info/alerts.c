@@ -1,5 +1,7 @@
 #include "redis/info/alerts.h"
 
+#include "config/cluster_settings.h"
+#include "redis/acl/catalog.h"
 #include "redis/info/format.h"
 #include "ring/change_request.h"
 #include "ring/redundancy.h"
@@ -23,6 +25,7 @@ static const struct {
     [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
     [ALERT_TOO_FEW_COPIES] = {"too_few_copies", "copies"},
     [ALERT_UNEQUAL_REGIONS] = {"unequal_regions", "counts"},
+    [ALERT_UNEQUAL_OPTIONS] = {"unequal_options", "options"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
     [ALERT_HANDOFF_BLOCKED] = {"handoff_blocked", "blocked"},
     [ALERT_HANDOFF_LACKS_SPACE] = {"handoff_lacks_space", "space"},
@@ -220,6 +223,40 @@ static void check_membership(struct collector *to)
                          "%u partitions have too few live replicas to copy from: start the "
                          "members that are down, or see `ringfort help recover`",
                          view->stuck));
+    }
+}
+
+const struct view_member *alerts_find_differing_member(struct clients *clients, unsigned index)
+{
+    const struct cluster_view *view = clients_view(clients);
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        if (member->live && member->status < MEMBER_REMOVED &&
+            common_options_set_has(&member->differing, index)) {
+            return member;
+        }
+    }
+    return NULL;
+}
+
+/* A setting of the cluster overrides all configurations. */
+static void check_options(struct collector *to)
+{
+    const struct options *options = to->clients->options;
+    struct bytes settings = acl_catalog_settings(acl_catalog_installed(to->clients->acl)), unused;
+    const char *key;
+
+    for (unsigned i = 0; (key = common_options_key(i)) != NULL; i++) {
+        const struct view_member *member = alerts_find_differing_member(to->clients, i);
+        if (member != NULL && !cluster_settings_find(settings, bytes_of(key), &unused)) {
+            add(to, ALERT_UNEQUAL_OPTIONS,
+                arena_printf(to->arena, "%s is '%s' on this node, but not on %s: %s", key,
+                             options_get(options, key, to->arena), member->name,
+                             common_options_can_change(key, options, options)
+                                 ? "give all nodes the right value with CONFIG SET"
+                                 : "correct the configuration, and restart the node"));
+        }
     }
 }
 
@@ -423,6 +460,7 @@ const struct alert *alerts_list(struct clients *clients)
     check_local_data(&to);
     check_membership(&to);
     check_copies(&to);
+    check_options(&to);
     check_region_reach(&to);
     for (uint16_t i = 0; i < to.view->members_count; i++) {
         const struct view_member *member = &to.view->members[i];

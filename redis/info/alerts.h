@@ -18,6 +18,7 @@ enum alert_kind {
     ALERT_TOO_FEW_HOSTS,
     ALERT_TOO_FEW_COPIES,
     ALERT_UNEQUAL_REGIONS,
+    ALERT_UNEQUAL_OPTIONS,
     ALERT_HANDOFF_PAUSED,
     ALERT_HANDOFF_BLOCKED,
     ALERT_HANDOFF_LACKS_SPACE,
@@ -41,6 +42,9 @@ struct alert {
 const struct alert *alerts_list(struct clients *clients);
 /* Return how many alerts of `list` have this kind; ALERT_KINDS_COUNT counts all of them. */
 unsigned alerts_count(const struct alert *list, enum alert_kind kind);
+/* Return a live member whose configuration differs from this node's in common option number `index`
+ * (config/common_options.h), or NULL. The result is part of the view. */
+const struct view_member *alerts_find_differing_member(struct clients *clients, unsigned index);
 /* Return the name of a kind in JSON and metrics. */
 const char *alerts_kind_name(enum alert_kind kind);
 /* Return the word that starts the alert's line in the text of RF.STATUS. */

@@ -3,10 +3,12 @@
 #include "base/glob.h"
 #include "config/address.h"
 #include "config/cluster_settings.h"
+#include "config/common_options.h"
 #include "config/redis_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/command/admin/output_limits.h"
 #include "redis/command/admin/users.h"
+#include "redis/info/alerts.h"
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/session/admission.h"
@@ -622,6 +624,30 @@ static void apply_locally(struct clients *clients, struct options *changed)
     apply_options(clients, changed);
 }
 
+/* Check that the options can become `changed` while the cluster runs. Return false with a message
+ * in `error`. */
+static bool check_change(struct clients *clients, const struct options *changed, struct buf *error)
+{
+    const char *key;
+
+    if (options_check(changed, error) != OK) {
+        return false;
+    }
+    for (unsigned i = 0; (key = common_options_key(i)) != NULL; i++) {
+        if (options_setting(options_index(key)) == SET_FOR_CLUSTER &&
+            !common_options_can_change(key, clients->options, changed) &&
+            strcmp(options_get(clients->options, key, &clients->arena),
+                   options_get(changed, key, &clients->arena)) != 0) {
+            buf_printf(error,
+                       "%s: a linearizable database with an R or W below the cluster's can be "
+                       "changed only in the configuration, while all nodes are stopped",
+                       key);
+            return false;
+        }
+    }
+    return true;
+}
+
 /* Apply a CONFIG SET whose pairs are valid, unless they do not fit together. */
 static enum run commit_set(struct invocation *in, struct changed *changed, struct buf *error)
 {
@@ -633,7 +659,7 @@ static enum run commit_set(struct invocation *in, struct changed *changed, struc
     };
     bool is_shared = change.words_count > 0 || change.password != NULL;
 
-    if (options_check(&changed->options, error) != OK) {
+    if (!check_change(in->clients, &changed->options, error)) {
         reply_error_printf(&in->reply, "ERR CONFIG SET failed - %.*s", (int)error->size,
                            (const char *)error->data);
         return RUN_REPLIED;
@@ -739,6 +765,52 @@ void config_install(struct clients *clients, struct bytes settings)
     mem_free(options);
 }
 
+/* Return the value of a common option in the cluster. max-value-bytes can be lowered on one node.
+ */
+static const char *common_value(struct clients *clients, const char *key)
+{
+    unsigned index = options_index(key);
+
+    return options_setting(index) == SET_UP_TO_START
+               ? clients->config->options[index].start_text
+               : options_get(clients->options, key, &clients->arena);
+}
+
+const char *config_check_joiner(struct clients *clients, struct bytes list,
+                                struct settings_change *change)
+{
+    struct arena *arena = &clients->arena;
+    struct options *joiner = mem_alloc(sizeof(*joiner));
+    struct bytes *words = ARENA_ARRAY(arena, struct bytes, 2 * options_count()), unused;
+    struct buf error = arena_buf(arena, 4096);
+    const char *key, *problem = NULL;
+
+    *change = (struct settings_change){.words = words};
+    for (unsigned i = 0; problem == NULL && (key = common_options_key(i)) != NULL; i++) {
+        const char *own = common_value(clients, key);
+        const char *other = text_of(arena, common_options_value(list, key));
+        if (strcmp(own, other) == 0) {
+            continue;
+        }
+        *joiner = *clients->options;
+        if (options_set(joiner, key, other, &error) != OK ||
+            !common_options_can_change(key, clients->options, joiner)) {
+            problem = arena_printf(arena,
+                                   "the cluster has %s = %s, but the joining node has another "
+                                   "value: check the address, or give the node this option",
+                                   key, own);
+        } else if (!cluster_settings_find(buf_bytes(&clients->config->installed), bytes_of(key),
+                                          &unused) &&
+                   alerts_find_differing_member(clients, i) == NULL) {
+            /* While the members disagree, this node may be the one with the wrong value. */
+            words[change->words_count++] = bytes_of(key);
+            words[change->words_count++] = arena_copy_bytes(arena, bytes_of(own));
+        }
+    }
+    mem_free(joiner);
+    return problem;
+}
+
 enum run run_rf_config_list(struct invocation *in)
 {
     struct bytes installed = buf_bytes(&in->clients->config->installed);
@@ -754,6 +826,30 @@ enum run run_rf_config_list(struct invocation *in)
         reply_bulk(&in->reply, setting.value);
     }
     return RUN_REPLIED;
+}
+
+/* Check the options that this node has after a reset of `names`. Return false after replying with
+ * an error. */
+static bool check_reset(struct invocation *in, const struct bytes *names, uint32_t count)
+{
+    struct options *changed = mem_alloc(sizeof(*changed));
+    struct buf error = arena_buf(&in->clients->arena, 4096);
+
+    *changed = *in->clients->options;
+    for (uint32_t i = 0; i < count; i++) {
+        const char *name = cluster_name_of(names[i]);
+        if (redis_setting_find(name) == NULL) {
+            const char *own = in->clients->config->options[options_index(name)].start_text;
+            enum err err = options_set(changed, name, own, &error);
+            ASSERT(err == OK); /* options_get has written the value. */
+        }
+    }
+    bool is_valid = check_change(in->clients, changed, &error);
+    if (!is_valid) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)error.size, (const char *)error.data);
+    }
+    mem_free(changed);
+    return is_valid;
 }
 
 enum run run_rf_config_reset(struct invocation *in)
@@ -775,12 +871,12 @@ enum run run_rf_config_reset(struct invocation *in)
         }
         names[i - 2] = bytes_of(name);
     }
-    if (!users_check_cluster(in)) {
+    if (!check_reset(in, names, in->argc - 2) || !users_check_cluster(in)) {
         return RUN_REPLIED;
     }
     audit_log_command(in);
     return users_change_settings(
-        in, &(struct settings_change){.words = names, .words_count = in->argc - 2});
+        in, &(struct settings_change){.words = names, .words_count = in->argc - 2, .resets = true});
 }
 
 /* ---- CONFIG REWRITE, CONFIG RESETSTAT ---- */

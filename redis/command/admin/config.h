@@ -9,6 +9,8 @@
 
 #include "redis/session/env.h"
 
+struct settings_change;
+
 /* Return a new clients->config from the options at startup. */
 struct config_state *config_state_new(struct clients *clients);
 /* Free clients->config. */
@@ -26,6 +28,11 @@ bool config_needs_peers(const struct invocation *in);
  * is no longer among them returns to the value of the configuration. An unknown setting or an
  * invalid value is skipped. */
 void config_install(struct clients *clients, struct bytes settings);
+/* Compare the common options (config/common_options.h) of a joining node with this node's. Return
+ * a message, in the arena of `clients`, if the node cannot join with them. Otherwise return NULL,
+ * and set `*change` to the values that the cluster must store to override those of the joiner. */
+const char *config_check_joiner(struct clients *clients, struct bytes list,
+                                struct settings_change *change);
 /* RF.CONFIG LIST: reply with a map of the values that CONFIG SET has given to the cluster. */
 enum run run_rf_config_list(struct invocation *in);
 /* RF.CONFIG RESET name ...: remove these values, so that each node uses its configuration again. A

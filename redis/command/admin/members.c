@@ -1,7 +1,10 @@
 #include "redis/command/admin/members.h"
 
 #include "config/address.h"
+#include "config/common_options.h"
 #include "config/secret.h"
+#include "redis/command/admin/config.h"
+#include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 #include "ring/host.h"
@@ -173,10 +176,64 @@ static bool parse_instances(struct invocation *in, unsigned *at, struct change_r
     return true;
 }
 
+/* Return the value of the option `name` if it is at argv[*at], and move past it. Otherwise return
+ * bytes without data. */
+static struct bytes parse_option(const struct invocation *in, unsigned *at, const char *name)
+{
+    if (in->argc <= *at + 1 || !bytes_equal_nocase(in->argv[*at], name)) {
+        return (struct bytes){NULL, 0};
+    }
+    *at += 2;
+    return in->argv[*at - 1];
+}
+
+/* A join can be the remedy for a lost quorum or a full disk, so it must not wait for a write. The
+ * alert unequal_options then reports the difference. */
+static bool can_store_settings(const struct cluster_view *view)
+{
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].live && view->members[i].disk_space != DISK_SPACE_OK) {
+            return false;
+        }
+    }
+    return view->serving && !view->cannot_change_users && view->lost == 0;
+}
+
+/* Check the joiner's common options, and submit its request or store the settings that it needs. */
+static enum run admit(struct invocation *in, struct change_request *request, unsigned args_count,
+                      struct bytes options)
+{
+    const struct cluster_view *view = clients_view(in->clients);
+    struct settings_change settings = {0};
+    struct change_result result;
+
+    if (options.size > COMMON_OPTIONS_LIST_SIZE_MAX) {
+        return invocation_syntax_error(in);
+    }
+    if (options.size > 0 && view->users != USERS_LOADING &&
+        reply_if_error(in, request, config_check_joiner(in->clients, options, &settings))) {
+        return RUN_REPLIED;
+    }
+    if (settings.words_count > 0 && in->argc == args_count && can_store_settings(view) &&
+        change_request_error(view->agreed, request) == NULL) {
+        audit_log_command(in);
+        return users_change_settings(in, &settings);
+    }
+    if (change(in, request, args_count, &result)) {
+        if (result.agreed) {
+            reply_bulk(&in->reply, result.configuration);
+        } else if (result.waits != NULL) {
+            reply_error_printf(&in->reply, "TRYAGAIN %s", result.waits);
+        } else {
+            reply_null(&in->reply);
+        }
+    }
+    return RUN_REPLIED;
+}
+
 enum run run_rf_join(struct invocation *in)
 {
     struct change_request request = {.kind = CHANGE_JOIN};
-    struct change_result result;
 
     if (!parse_joiner(in, &request.member)) {
         return RUN_REPLIED;
@@ -190,18 +247,12 @@ enum run run_rf_join(struct invocation *in)
     if (!parse_instances(in, &args_count, &request)) {
         return RUN_REPLIED;
     }
-    struct bytes proof = {NULL, 0};
-    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "proof")) {
-        proof = in->argv[args_count + 1];
-        args_count += 2;
-    }
-    if (in->argc > args_count + 1 && bytes_equal_nocase(in->argv[args_count], "directory")) {
-        if (reply_if_error(
-                in, &request,
-                directory_problem(clients_view(in->clients), in->argv[args_count + 1]))) {
-            return RUN_REPLIED;
-        }
-        args_count += 2;
+    struct bytes proof = parse_option(in, &args_count, "proof");
+    struct bytes ids = parse_option(in, &args_count, "directory");
+    struct bytes options = parse_option(in, &args_count, "options");
+    if (ids.data != NULL &&
+        reply_if_error(in, &request, directory_problem(clients_view(in->clients), ids))) {
+        return RUN_REPLIED;
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
     if (!plan_only && !secret_verify_join(in->clients->options, &request, proof)) {
@@ -215,16 +266,7 @@ enum run run_rf_join(struct invocation *in)
         return RUN_REPLIED;
     }
     request.capacity_bytes = (uint64_t)MAX(capacity_bytes, (int64_t)0);
-    if (change(in, &request, args_count, &result)) {
-        if (result.agreed) {
-            reply_bulk(&in->reply, result.configuration);
-        } else if (result.waits != NULL) {
-            reply_error_printf(&in->reply, "TRYAGAIN %s", result.waits);
-        } else {
-            reply_null(&in->reply);
-        }
-    }
-    return RUN_REPLIED;
+    return admit(in, &request, args_count, options);
 }
 
 /* Submit a change request and reply with its progress. */

@@ -18,10 +18,12 @@
 
 #include "redis/session/env.h"
 
-/* RF.JOIN name address rack weight [REPLACE name] [INSTANCES count] [PROOF proof]: add a node, and
- * with INSTANCES the other members of its host. Reply with null until the change is agreed, then
- * with the encoded configuration. An invalid argument, or a proof that does not match the cluster
- * secret, is an error. */
+/* RF.JOIN name address rack weight [REPLACE name] [INSTANCES count] [PROOF proof] [OPTIONS list]:
+ * add a node, and with INSTANCES the other members of its host. Reply with null until the change is
+ * agreed, then with the encoded configuration. An invalid argument, or a proof that does not match
+ * the cluster secret, is an error. If the common options in the list differ from the cluster's, the
+ * command first stores the cluster's values as CONFIG SET does, and must be repeated after that
+ * reply. */
 enum run run_rf_join(struct invocation *in);
 /* RF.LEAVE name [FORCE]: make a node hand off its partitions and leave. FORCE allows fewer than N
  * members to remain. */

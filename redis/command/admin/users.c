@@ -346,8 +346,8 @@ enum run users_change_settings(struct invocation *in, const struct settings_chan
     struct bytes *argv = ARENA_ARRAY(arena, struct bytes, change->words_count + 4);
     uint32_t argc = 0;
 
-    argv[argc++] = in->argv[0];
-    argv[argc++] = bytes_of(strchr(in->command->name, '|') + 1);
+    argv[argc++] = bytes_of(change->resets ? "rf.config" : "config");
+    argv[argc++] = bytes_of(change->resets ? "reset" : "set");
     for (uint32_t i = 0; i < change->words_count; i++) {
         argv[argc++] = change->words[i];
     }

@@ -26,6 +26,7 @@ struct settings_change {
     /* Checked names, each with its value for CONFIG SET, and alone for RF.CONFIG RESET. */
     const struct bytes *words;
     uint32_t words_count;
+    bool resets;            /* The change is that of RF.CONFIG RESET. */
     const char *password;   /* If not NULL: the only password of "default", or "" for none. */
     bool is_partly_applied; /* The command has changed this node, so any failure is -UNCERTAIN. */
 };
