@@ -90,8 +90,8 @@ static const char CONSEQUENCES[] =
     "part, and a collection that they changed may be corrupt. `ringfort backup` names such keys,\n"
     "and DEL removes them.\n"
     "The node first merges what the other members have left, so start all of them.\n"
-    "Empty the data directory of a member that is down at that time, or its lost writes can later\n"
-    "replace newer ones.\n";
+    "A member that is down at that time may have the better copy. It must not return with its\n"
+    "data directory, or its old writes can replace newer ones: move that directory aside.\n";
 
 /* Read a record of the meta column family into `out`. Return false if that fails. */
 static bool read_meta(struct storage *storage, struct bytes name, struct buf *out)

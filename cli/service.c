@@ -111,7 +111,7 @@ enum err service_count_instances(struct options *options, struct buf *error)
     buf_printf(error,
                "instances is %u, but %s holds the data of member %s: start with instances %u, run "
                "`ringfort leave %s`, and then lower the number. If that member was removed from "
-               "the cluster, delete its directory",
+               "the cluster, move its directory aside",
                options->instances, directory, name, needed, name);
     return ERR_INVALID;
 }

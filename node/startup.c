@@ -80,7 +80,8 @@ static void load_configuration(struct node *node, struct bytes encoded)
 
     if (configuration_decode(encoded, &configuration) != OK) {
         node_env_fatal(&node->env,
-                       "the configuration in %s is damaged: give this node an empty data-dir",
+                       "the configuration in %s is damaged: move that directory aside, and keep it "
+                       "until the node has rebuilt its data from its peers",
                        node->env.options.data_dir);
         return;
     }
@@ -120,8 +121,8 @@ static void require_record(struct node *node, enum err err, const char *what, ui
 {
     if (err != OK) {
         node_env_fatal(&node->env,
-                       "the record of %s %u in %s is damaged: give this node an empty data-dir to "
-                       "rebuild it from its peers",
+                       "the record of %s %u in %s is damaged: move that directory aside, and keep "
+                       "it until the node has rebuilt its data from its peers",
                        what, number, node->env.options.data_dir);
     }
 }
@@ -227,6 +228,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         paxos_load(&node->paxos, value);
     } else if (is_named(name, ACTOR_GC_RECORD)) {
         actor_gc_load(&node->actor_gc, value);
+    } else if (is_named(name, SPLIT_RECORD)) {
+        split_load(&node->split);
     } else if (is_named(name, LAST_BACKUP_RECORD)) {
         last_backup_load(&node->last_backup, value);
     } else if (is_named(name, USER_REPLICATION_RECORD)) {

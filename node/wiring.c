@@ -83,6 +83,7 @@ static void on_configuration_replaced(void *context, const struct configuration 
 {
     struct node *node = context;
 
+    split_on_configuration(&node->split, previous);
     progress_on_configuration(&node->progress, previous);
     actor_gc_on_configuration(&node->actor_gc);
     paxos_on_configuration(&node->paxos);
@@ -103,6 +104,11 @@ static void on_member_replaced(void *context, uint16_t member)
 static void on_self_replaced(void *context)
 {
     removed_on_expelled(&node_of(context)->removed, (struct bytes){NULL, 0});
+}
+
+static void on_configuration_rejected(void *context, struct connection *connection, bool is_lost)
+{
+    split_on_rejected(&node_of(context)->split, connection, is_lost);
 }
 
 static void on_configuration_applying(void *context)
@@ -174,6 +180,7 @@ static void wire_configuration_modules(struct node *node)
                    .replaced = on_configuration_replaced,
                    .member_replaced = on_member_replaced,
                    .self_replaced = on_self_replaced,
+                   .rejected = on_configuration_rejected,
                    .applying = on_configuration_applying},
     };
     node->disk_space = (struct disk_space_monitor){USES_PEERS(node)};
@@ -206,7 +213,8 @@ static void wire_member_modules(struct node *node)
         .regions = &node->topology.latest.regions,
         .events = {.context = node, .install = on_users},
     };
-    node->removed = (struct removed){USES_PEERS(node), USES(node, topology)};
+    node->removed = (struct removed){USES_PEERS(node), USES(node, topology), USES(node, split)};
+    node->split = (struct split){USES_PEERS(node), USES(node, topology), USES(node, force_recover)};
     node->rejoin = (struct rejoin){USES_PEERS(node), USES(node, identity), USES(node, durability),
                                    USES(node, topology)};
     node->liveness =
@@ -227,7 +235,7 @@ static void wire_member_modules(struct node *node)
         USES(node, actor),     USES(node, records),          USES(node, duplicates),
         USES(node, topology),  USES(node, removed),          USES(node, rejoin),
         USES(node, liveness),  USES(node, heartbeat),        USES(node, clock_skew),
-        USES(node, bootstrap), USES(node, user_replication),
+        USES(node, bootstrap), USES(node, user_replication), USES(node, split),
     };
     node->view = (struct view_cache){
         USES_PEERS(node),        USES(node, clock_skew),    USES(node, bus),
@@ -236,7 +244,7 @@ static void wire_member_modules(struct node *node)
         USES(node, progress),    USES(node, capacity),      USES(node, disk_space),
         USES(node, liveness),    USES(node, heartbeat),     USES(node, handshake),
         USES(node, rejoin),      USES(node, force_recover), USES(node, user_replication),
-        USES(node, last_backup),
+        USES(node, last_backup), USES(node, split),
     };
 }
 

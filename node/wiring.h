@@ -43,6 +43,7 @@ struct node {
     struct topology topology;
     struct user_replication user_replication;
     struct last_backup last_backup;
+    struct split split;
     struct removed removed;
     struct rejoin rejoin;
     struct disk_space_monitor disk_space;

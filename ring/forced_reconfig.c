@@ -16,6 +16,11 @@ static uint64_t next_series(uint64_t number, uint32_t random)
     return ((number >> SERIES_SHIFT) + 1) << SERIES_SHIFT | (first + 1);
 }
 
+bool forced_reconfig_is_later_series(uint64_t number, uint64_t other)
+{
+    return number >> SERIES_SHIFT > other >> SERIES_SHIFT;
+}
+
 /* Append the surviving members of `from` that are not yet in `to`. Return the new count. */
 static unsigned append(const uint16_t *from, unsigned count, const bool *lost, uint16_t *to,
                        unsigned to_count)

@@ -17,6 +17,9 @@ struct forced_reconfig_loss {
     uint32_t cannot_move; /* Other partitions with too few replicas left to fill a new one. */
 };
 
+/* Return whether configuration `number` has more forced reconfigurations in its past than `other`.
+ */
+bool forced_reconfig_is_later_series(uint64_t number, uint64_t other);
 /* Build *next, which the caller releases, and fill in *loss. `lost` and `epochs` (the survivors'
  * store epochs) are indexed by member. `random` selects the new configuration number. At least one
  * survivor must be ACTIVE or LEAVING. */

@@ -149,7 +149,7 @@ static enum err prepare_directory(const struct rocks_options *options, struct bu
     if (has_lost_current(directory, name)) {
         message_add(message, directory,
                     "corrupt: store files exist but CURRENT is missing; restore a backup, "
-                    "or empty the directory to rebuild this node from the other replicas",
+                    "or move the directory aside to rebuild this node from the other replicas",
                     name);
         return ERR_CORRUPT;
     }
@@ -213,10 +213,11 @@ static enum err open_failed(const char *directory, const char *status, struct bu
     }
     /* The directory is accessible, so a missing file must be one of the store's own. */
     if (strncmp(status, "Corruption", 10) == 0 || strstr(status, "No such file") != NULL) {
-        message_add(message, directory,
-                    "corrupt; restore a backup, or empty the directory to rebuild this node from "
-                    "the other replicas",
-                    status);
+        message_add(
+            message, directory,
+            "corrupt; restore a backup, or move the directory aside to rebuild this node from "
+            "the other replicas",
+            status);
         return ERR_CORRUPT;
     }
     message_add(message, directory, "cannot be opened", status);

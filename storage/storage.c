@@ -81,8 +81,7 @@ const char *storage_advice(const char *message)
         {"Permission denied", "choose a directory that this user can write to"},
         {"not permitted", "choose a directory that this user can write to"},
         {"Not a directory", "choose a path that is a directory"},
-        {"No such file",
-         "restore the file, or start with an empty directory to rebuild from replicas"},
+        {"No such file", "restore the file, or move the directory aside to rebuild from replicas"},
         {"Too many open files", "raise ulimit -n, then restart the node"},
     };
     for (size_t i = 0; i < ARRAY_COUNT(KNOWN); i++) {

@@ -6,7 +6,7 @@
 struct losses {
     bool lost[CONFIGURATION_MEMBERS_MAX];
     uint32_t epochs[CONFIGURATION_MEMBERS_MAX]; /* Store epochs. */
-    unsigned voters, voters_left;
+    unsigned voters, voters_left, voters_lost;
 };
 
 static void find_losses(const struct force_recover *recover, struct losses *out)
@@ -23,9 +23,10 @@ static void find_losses(const struct force_recover *recover, struct losses *out)
     }
     ASSERT(!out->lost[recover->members->self]);
     out->voters = configuration_voters(latest, voters);
-    out->voters_left = 0;
+    out->voters_left = out->voters_lost = 0;
     for (unsigned i = 0; i < out->voters; i++) {
         uint16_t voter = voters[i];
+        out->voters_lost += out->lost[voter];
         out->voters_left += !out->lost[voter] && latest->members[voter].epoch == out->epochs[voter];
     }
 }
@@ -58,6 +59,10 @@ static void put_voters(const struct force_recover *recover, const struct losses 
     ASSERT(losses->voters_left <= losses->voters);
     buf_printf(out, "%u of the %u members that vote on membership changes can still vote\n",
                losses->voters_left, losses->voters);
+    if (2 * losses->voters_lost > losses->voters) {
+        buf_printf(out, "the lost members are a majority: if they are only cut off from this node, "
+                        "they are still serving, and a recovery splits the cluster in two\n");
+    }
     for (uint16_t i = 0; i < recover->members->count; i++) {
         bool lost_data = i == recover->members->self ? recover->durability->rebuilding
                                                      : recover->links->peers[i].status.rebuilding;

@@ -409,13 +409,13 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
     /* The configuration may have changed since then. */
     int index = find_sender(handshake, &hello);
     if (index == SENDER_FORMER && cluster_problem(handshake, &hello) == NULL) {
-        removed_notify(handshake->removed, connection, hello.node_name);
+        removed_notify(handshake->removed, connection, &hello);
     } else if (index != connection->member) {
         if (rejoin_is_candidate(handshake->rejoin, &hello)) {
             rejoin_on_authenticated(handshake->rejoin, &hello, connection->address);
         }
         link_close(handshake->links, connection);
-    } else {
+    } else if (!split_on_hello(handshake->split, connection, hello.configuration)) {
         connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
         if (duplicate_admit(handshake->duplicates, connection,
                             is_reverse_dial(handshake, connection, connection->member))) {

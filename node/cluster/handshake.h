@@ -43,6 +43,7 @@ struct handshake {
     struct duplicates *duplicates;
     struct topology *topology;
     struct removed *removed;
+    struct split *split;
     struct rejoin *rejoin;
     struct liveness *liveness;
     struct heartbeat *heartbeat;

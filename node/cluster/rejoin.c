@@ -116,14 +116,15 @@ void rejoin_on_authenticated(struct rejoin *rejoin, const struct control_hello *
     memcpy(address, client.data, MIN(client.size, sizeof(address) - 1));
     bool reachable = is_reachable(address, remote_address);
     if (!is_empty(rejoin) || !reachable) {
-        node_env_fatal(rejoin->env,
-                       "%.*s knows this node as a member of its cluster, so this node's data "
-                       "directory must have been lost. To rejoin, use an empty data-dir, the old "
-                       "node-name and the old peer-listen: ringfort join %s%s",
-                       name_size, hello->node_name.data, reachable ? address : "HOST:PORT",
-                       is_empty(rejoin) ? ""
-                                        : ". The current data was written after the loss; to keep "
-                                          "it as a separate cluster, start this node again");
+        node_env_fatal(
+            rejoin->env,
+            "%.*s knows this node as a member of its cluster, so this node's data "
+            "directory must have been lost. To rejoin, use another, empty data-dir, the old "
+            "node-name and the old peer-listen: ringfort join %s%s",
+            name_size, hello->node_name.data, reachable ? address : "HOST:PORT",
+            is_empty(rejoin) ? ""
+                             : ". The current data was written after the loss; to keep "
+                               "it as a separate cluster, start this node again");
         return;
     }
     node_env_log(rejoin->env, LOG_WARNING,

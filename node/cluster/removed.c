@@ -6,11 +6,16 @@
 
 enum { LINGER_MS = 5000 };
 
-void removed_notify(struct removed *removed, struct connection *connection, struct bytes name)
+void removed_notify(struct removed *removed, struct connection *connection,
+                    const struct control_hello *hello)
 {
+    struct bytes name = hello->node_name;
+
     ASSERT(connection->state == CONNECTION_GREETED);
-    node_env_log(removed->env, LOG_WARNING, "refused %.*s at %s: it has left the cluster",
-                 (int)MIN(name.size, (size_t)63), name.data, connection->address);
+    if (!split_on_former_member(removed->split, name, hello->configuration)) {
+        node_env_log(removed->env, LOG_WARNING, "refused %.*s at %s: it has left the cluster",
+                     (int)MIN(name.size, (size_t)63), name.data, connection->address);
+    }
     link_send_control(removed->links, connection,
                       (struct control){.type = WIRE_REMOVED,
                                        .removed = {name, bytes_of(node_env_address(
@@ -27,22 +32,38 @@ void removed_fail(struct removed *removed, struct bytes client_address)
     if (client_address.size > 0 && client_address.size < sizeof(address)) {
         memcpy(address, client_address.data, client_address.size);
     }
-    node_env_fatal(removed->env,
-                   "node '%s' has left this cluster or was removed from it, so the data in %s is "
-                   "obsolete. To use this machine again, add it as a new node, under this or "
-                   "another name, with an empty data-dir: ringfort join %s --node-name NAME "
-                   "--data-dir DIRECTORY",
-                   options->node_name, options->data_dir,
-                   address_parse(address, host, &port) ? address : "HOST:PORT");
+    node_env_fatal(
+        removed->env,
+        "node '%s' has left this cluster or was removed from it. Keep %s until you know that the "
+        "cluster has all data, because a removed node hands nothing off. To use this machine "
+        "again, add it as a new node, under this or another name, and give it an empty data-dir of "
+        "its own: ringfort join %s --node-name NAME --data-dir DIRECTORY",
+        options->node_name, options->data_dir,
+        address_parse(address, host, &port) ? address : "HOST:PORT");
+}
+
+/* A leaving node that was cut off and then removed still counts as a replica here. */
+static bool has_handed_off(const struct removed *removed)
+{
+    for (uint32_t p = 0; p < removed->topology->latest.partitions_count; p++) {
+        if (configured_set_has(topology_complete_replicas(removed->topology, p),
+                               removed->members->self)) {
+            return false;
+        }
+    }
+    return true;
 }
 
 void removed_on_left(struct removed *removed)
 {
     ASSERT(removed->members->items[removed->members->self].status >= MEMBER_LEAVING);
     if (removed->stop_at_ns == 0) {
-        node_env_log(removed->env, LOG_INFO,
-                     "this node has left the cluster and will stop; it holds no partitions, and "
-                     "its data directory can be deleted");
+        node_env_log(removed->env, LOG_INFO, "this node has left the cluster and will stop; %s",
+                     has_handed_off(removed)
+                         ? "it holds no partitions, and "
+                           "its data directory can be deleted"
+                         : "it has not seen the end of its handoff, so keep its data directory "
+                           "until you know that the cluster has all data");
         removed->stop_at_ns = node_env_after_ns(removed->env, LINGER_MS);
     }
 }
@@ -61,10 +82,12 @@ void removed_on_expelled(struct removed *removed, struct bytes client_address)
 void removed_on_notice(struct removed *removed, struct connection *connection,
                        const struct control *control)
 {
-    if (bytes_equal(control->removed.name, bytes_of(removed->env->options.node_name))) {
-        removed_on_expelled(removed, control->removed.client_address);
-    } else {
+    if (!bytes_equal(control->removed.name, bytes_of(removed->env->options.node_name))) {
         link_close_malformed(removed->links, connection, control->type);
+    } else if (split_is_recovered(removed->split, connection->member)) {
+        split_on_rejected(removed->split, connection, true /* is_lost */);
+    } else {
+        removed_on_expelled(removed, control->removed.client_address);
     }
 }
 

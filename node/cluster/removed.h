@@ -7,22 +7,25 @@
  * node that joins under the same name is a new member, with another `admitted`. */
 #pragma once
 
-#include "node/cluster/topology.h"
+#include "node/cluster/split.h"
 
-/* The caller sets the first four fields and zeroes the rest. */
+/* The caller sets the first five fields and zeroes the rest. */
 struct removed {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
     const struct topology *topology;
+    struct split *split;
 
     uint64_t stop_at_ns; /* When this node stops after leaving gracefully; 0 if it has not left. */
 };
 
 /* Send WIRE_REMOVED to an authenticated former member, and close the connection. */
-void removed_notify(struct removed *removed, struct connection *connection, struct bytes name);
-/* Handle WIRE_REMOVED. A node that was leaving stops gracefully; for any other node the frame is a
- * fatal error. A frame that names another node only closes the connection. */
+void removed_notify(struct removed *removed, struct connection *connection,
+                    const struct control_hello *hello);
+/* Handle WIRE_REMOVED. The result of a forced reconfiguration is left to split.h. Otherwise a node
+ * that was leaving stops gracefully, and for any other node the frame is a fatal error. A frame
+ * that names another node only closes the connection. */
 void removed_on_notice(struct removed *removed, struct connection *connection,
                        const struct control *control);
 /* React as removed_on_notice does to the news that this node is no longer a member. */

@@ -3,6 +3,7 @@
 #include "base/coverage.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
+#include "ring/forced_reconfig.h"
 
 #include <string.h>
 
@@ -449,7 +450,41 @@ static void update_members(struct topology *topology)
     }
 }
 
-bool topology_learn(struct topology *topology, struct bytes encoded)
+static bool drops_member(const struct topology *topology, const struct configuration *next,
+                         uint16_t member)
+{
+    return next->members[member].status == MEMBER_GONE ||
+           next->members[member].admitted != topology->latest.members[member].admitted;
+}
+
+/* Return whether `next` descends from a forced reconfiguration that took running members for lost.
+ * Adopting it would make this node give up its data, or desert a working cluster. */
+static bool reject_if_forced(struct topology *topology, const struct configuration *next,
+                             struct connection *from)
+{
+    uint16_t voters[CONFIGURATION_VOTERS_MAX];
+    unsigned running = 0;
+
+    if (!forced_reconfig_is_later_series(next->number, topology->latest.number)) {
+        return false;
+    }
+    unsigned count = configuration_voters(&topology->latest, voters);
+    for (unsigned i = 0; i < count; i++) {
+        running +=
+            link_is_up(topology->links, voters[i]) && drops_member(topology, next, voters[i]);
+    }
+    bool is_lost = drops_member(topology, next, topology->members->self);
+    if (!is_lost && 2 * running <= count) {
+        return false;
+    }
+    if (from != NULL) {
+        topology->events.rejected(topology->events.context, from, is_lost);
+    }
+    return true;
+}
+
+/* `from` is the connection that has delivered the configuration, or NULL. It may be closed. */
+static bool learn(struct topology *topology, struct bytes encoded, struct connection *from)
 {
     struct configuration next;
 
@@ -464,7 +499,7 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     bool is_late = next.number <= topology->latest.number;
     bool is_valid = is_of_this_cluster(topology, &next) &&
                     (is_late || next.members_count >= topology->members->count);
-    if (!is_valid || is_late) {
+    if (!is_valid || is_late || reject_if_forced(topology, &next, from)) {
         configuration_release(&next);
         return is_valid;
     }
@@ -492,6 +527,11 @@ bool topology_learn(struct topology *topology, struct bytes encoded)
     return true;
 }
 
+bool topology_learn(struct topology *topology, struct bytes encoded)
+{
+    return learn(topology, encoded, NULL);
+}
+
 void topology_send(struct topology *topology, struct connection *connection)
 {
     ASSERT(connection->state == CONNECTION_ESTABLISHED);
@@ -508,7 +548,7 @@ void topology_on_frame(struct topology *topology, struct connection *connection,
 {
     if (control->configuration.encoded.size == 0) {
         topology_send(topology, connection);
-    } else if (!topology_learn(topology, control->configuration.encoded)) {
+    } else if (!learn(topology, control->configuration.encoded, connection)) {
         link_close_malformed(topology->links, connection, control->type);
     }
 }

@@ -27,6 +27,9 @@ struct topology_events {
     void (*member_replaced)(void *context, uint16_t member);
     /* A configuration has given this node's index to a new member, and was not adopted. */
     void (*self_replaced)(void *context);
+    /* A forced configuration from `connection` was not adopted, because it declares this node lost
+     * (`is_lost`), or else a majority of the voters that this node reaches. */
+    void (*rejected)(void *context, struct connection *connection, bool is_lost);
     /* The replica sets of `latest` are about to be passed to the quorum layer. */
     void (*applying)(void *context);
 };
@@ -73,8 +76,8 @@ void topology_apply_racks(struct topology *topology);
 /* Add the cluster id and the node ids, which bootstrap has decided, to configuration 1. */
 void topology_complete(struct topology *topology);
 
-/* Adopt, store and broadcast a chosen configuration, unless it is not newer than `latest`. Return
- * false if it is malformed or belongs to another cluster. */
+/* Adopt, store and broadcast a chosen configuration, unless it is not newer than `latest` or is
+ * rejected (see the events). Return false if it is malformed or belongs to another cluster. */
 MUST_CHECK bool topology_learn(struct topology *topology, struct bytes encoded);
 /* Add `latest` to the open batch, unless it is configuration 1. */
 void topology_store(struct topology *topology);

@@ -375,6 +375,8 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
         rebuild(cache);
     }
     view->has_duplicate = link_is_refused(cache->links);
+    view->other_side = split_other_side(cache->split);
+    view->is_recovered_side = !cache->split->has_rejected;
     view->rebuilding = durability->rebuilding;
     view->needs_recovery =
         durability->rebuilding && (durability->no_replicas || durability->deadlocked);

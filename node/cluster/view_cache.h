@@ -33,6 +33,7 @@ struct view_cache {
     struct user_replication *user_replication;
     const struct last_backup *last_backup;
     const struct force_recover *force_recover;
+    const struct split *split;
 
     struct cluster_view view;
     uint64_t built_ns;

@@ -22,7 +22,8 @@ static void load_hlc_bound(struct actor *actor, uint64_t bound)
     if (bound > timestamp_limit(env->now.wall_ms + day_ms)) {
         node_env_fatal(env,
                        "the data directory %s holds timestamps more than %d years ahead of this "
-                       "machine's clock: correct the clock, or give this node an empty data-dir",
+                       "machine's clock: correct the clock or, if it is right, move that directory "
+                       "aside and keep it until the node has rebuilt its data from its peers",
                        env->options.data_dir, TIMESTAMP_AHEAD_YEARS);
         return;
     }

@@ -78,7 +78,7 @@ groups:
           runbook: docs/operating/monitor.md#ringfortnoderestarting
 
       - alert: RingfortNodeNeedsOperator
-        expr: ringfort_alert{kind=~"needs_recovery|duplicate_node"} > 0
+        expr: ringfort_alert{kind=~"needs_recovery|duplicate_node|cluster_split"} > 0
         for: 1m
         labels:
           severity: critical

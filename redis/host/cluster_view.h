@@ -98,6 +98,9 @@ struct cluster_view {
     bool rebuilding;          /* This node lost data and serves nothing until it has caught up. */
     bool needs_recovery;      /* This node lost data, and its peers cannot rebuild it. */
     bool has_duplicate;       /* Another process uses this node's id. */
+    const char
+        *other_side; /* A member that `ringfort recover` has split from this node, or NULL. */
+    bool is_recovered_side; /* With other_side: this node has followed that recovery. */
     /* The node is serving, and some partition has had a live quorum since the start. Commands are
      * attempted before that, because some of them need no quorum. */
     bool ready;

@@ -17,6 +17,7 @@ static const struct {
     [ALERT_NO_QUORUM] = {"no_quorum", "quorum"},
     [ALERT_NEEDS_RECOVERY] = {"needs_recovery", "recovery"},
     [ALERT_DUPLICATE_NODE] = {"duplicate_node", "duplicate"},
+    [ALERT_CLUSTER_SPLIT] = {"cluster_split", "split"},
     [ALERT_CHANGES_BLOCKED] = {"changes_blocked", "changes"},
     [ALERT_MEMBER_DOWN] = {"member_down", "down"},
     [ALERT_REGION_DOWN] = {"region_down", "region"},
@@ -76,6 +77,23 @@ static void check_quorum(struct collector *to)
                      numbers, view->lost > named ? " ..." : "",
                      view->unserved == 0 ? "; requests with the scope region still work here"
                                          : ""));
+}
+
+static void check_split(struct collector *to)
+{
+    const struct cluster_view *view = to->view;
+
+    if (view->other_side != NULL) {
+        add(to, ALERT_CLUSTER_SPLIT,
+            arena_printf(
+                to->arena,
+                "%s %s: keep all data directories, and see \"A recovery was a mistake\" in "
+                "docs/operating/troubleshooting.md",
+                view->other_side,
+                view->is_recovered_side
+                    ? "is running, although `ringfort recover` has declared it lost"
+                    : "is in a separate cluster since `ringfort recover` was run there"));
+    }
 }
 
 static void check_region_reach(struct collector *to)
@@ -457,6 +475,7 @@ const struct alert *alerts_list(struct clients *clients)
     struct collector to = {clients, clients_view(clients), &clients->arena, &first, 0};
 
     check_quorum(&to);
+    check_split(&to);
     check_local_data(&to);
     check_membership(&to);
     check_copies(&to);

@@ -128,7 +128,8 @@ static const char *directory_problem(const struct cluster_view *view, struct byt
         }
     }
     return "the data directory is that of a node that has left this cluster or was removed from "
-           "it, so its data is obsolete: join with an empty data-dir";
+           "it: keep that directory until you know that the cluster has all data, and join with "
+           "another, empty data-dir";
 }
 
 /* Parse the name, address, rack and weight of RF.JOIN. Return false after replying with an error.

@@ -113,11 +113,9 @@ def a_node_that_stops_keeps_its_data_and_the_cluster_can_be_restored(cluster):
     """Follow "A recovery was a mistake" in docs/operating/troubleshooting.md."""
     majority, minority = cluster.nodes[:2], cluster[2]
     majority[1].terminate()
-    majority[1].start()
-    for node in majority:
-        node.wait_end(status=None)
-        last = read_text(node.log).strip().splitlines()[-1]
-        check("Keep the data in" in last and "empty" not in last, f"the advice of {node.name}: {last}")
+    majority[0].wait_end(status=1)
+    advice = read_text(majority[0].log).partition("has declared node")[2]
+    check("Keep the data in" in advice and "empty" not in advice, f"the advice of n1: {advice}")
     run(command(minority, "export", os.path.join(cluster.root, "minority.rdb")))
     minority.terminate()
     for name in os.listdir(minority.directory):
