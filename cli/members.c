@@ -14,6 +14,7 @@ enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10 };
 
 static const char PARTITIONS[] = "partitions left to hand off";
 static const char COPIES[] = "partition copies left to make";
+static const char BALANCED[] = "the cluster is balanced";
 
 struct subcommand {
     const char *name, *command;
@@ -182,9 +183,14 @@ static int on_reply(const struct request *request, const redisReply *reply,
     }
     if (reply->type == REDIS_REPLY_STATUS) {
         const char *about = request->subcommand->operands_max == 1 ? request->args[1] : "";
+        if (request->subcommand->done == BALANCED &&
+            print_status_lines(progress->redis, "shares:", "shares:")) {
+            printf("no partitions are left to move\n");
+            return 0;
+        }
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
         if (request->subcommand->left == COPIES || request->force) {
-            (void)print_status_lines(progress->redis, "replicas:", "replicas:");
+            (void)print_status_lines(progress->redis, "replicas:", "copies:");
         }
         return 0;
     }
@@ -250,8 +256,8 @@ int remove_main(int count, char **arguments)
 
 int rebalance_main(int count, char **arguments)
 {
-    static const struct subcommand REBALANCE = {
-        "rebalance", "RF.REBALANCE", 0, OPERANDS_MAX, "", COPIES, "the cluster is balanced", false};
+    static const struct subcommand REBALANCE = {"rebalance", "RF.REBALANCE", 0,        OPERANDS_MAX,
+                                                "",          COPIES,         BALANCED, false};
     return run(&REBALANCE, count, arguments);
 }
 

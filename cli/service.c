@@ -23,8 +23,6 @@
 #include <unistd.h>
 
 enum {
-    CORES_PER_MEMBER = 2, /* The event loop, and RocksDB's threads. */
-    MEMORY_PER_MEMBER = 1 << 30,
     TICK_MS = 100,
     RESTART_MIN_MS = 100,
     RESTART_MAX_MS = 30000,
@@ -100,8 +98,8 @@ enum err service_count_instances(struct options *options, struct buf *error)
     if (options->instances == 0) {
         uint64_t memory = options->memory_bytes != OPTIONS_AUTO ? options->memory_bytes
                                                                 : memory_budget_usable_bytes();
-        uint64_t fit = MIN(process_count_cores() / CORES_PER_MEMBER, memory / MEMORY_PER_MEMBER);
-        options->instances = MAX((unsigned)MIN(fit, (uint64_t)HOST_MEMBERS_MAX), needed);
+        unsigned fit = instances_count_auto(process_count_cores(), memory, options->partitions);
+        options->instances = MAX(fit, needed);
     }
     if (options->instances >= needed) {
         return OK;

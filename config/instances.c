@@ -6,6 +6,13 @@
 #include <stdio.h>
 #include <string.h>
 
+enum {
+    CORES_PER_MEMBER = 2, /* The event loop, and RocksDB's threads. */
+    MEMORY_PER_MEMBER = 1 << 30,
+    /* With N = 3, a cluster of such hosts can then grow to twelve before its shares are uneven. */
+    PARTITIONS_PER_MEMBER = 32,
+};
+
 /* The sizes that describe the whole host. */
 static const char *const DIVIDED_KEYS[] = {
     "memory-bytes",           "cache-bytes",
@@ -14,6 +21,15 @@ static const char *const DIVIDED_KEYS[] = {
     "scrub-bytes-per-second", "transfer-bytes-per-second",
     "log-max-bytes",          "tracking-table-max-bytes",
 };
+
+unsigned instances_count_auto(unsigned cores, uint64_t memory_bytes, uint32_t partitions)
+{
+    unsigned count = MIN(cores / CORES_PER_MEMBER, (unsigned)HOST_MEMBERS_MAX);
+
+    count = (unsigned)MIN((uint64_t)count, memory_bytes / MEMORY_PER_MEMBER);
+    count = MIN(count, partitions / PARTITIONS_PER_MEMBER);
+    return MAX(count, 1U);
+}
 
 void instances_list_ports(const struct options *options,
                           struct instances_ports out[INSTANCES_LISTENERS_COUNT])

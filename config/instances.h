@@ -22,6 +22,8 @@ struct instances_ports {
     unsigned count;      /* 0 if the listener is off. */
 };
 
+/* Return the number of members that `instances = auto` runs with these resources; at least 1. */
+unsigned instances_count_auto(unsigned cores, uint64_t memory_bytes, uint32_t partitions);
 /* List the ports of the host with `options`, which `out` borrows. */
 void instances_list_ports(const struct options *options,
                           struct instances_ports out[INSTANCES_LISTENERS_COUNT]);

@@ -65,7 +65,7 @@ OPTION("node-name", char[64], node_name, FORM(NAME), "", SET_AT_RESTART,
 OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1", SET_AT_RESTART,
     "Number of members that this service runs, to use a machine with many cores. They share "
     "client-listen, and also use the ports that follow each listener's. auto is one for every two "
-    "cores.")
+    "cores, and at most one for every 32 partitions.")
 OPTION("rack", char[64], rack, FORM(RACK), "", SET_AT_RESTART,
     "Location of this node, such as dc1/r1. Replicas are spread across racks. The part before the "
     "first slash is the node's region.")

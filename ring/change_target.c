@@ -1,5 +1,6 @@
 #include "ring/change_target.h"
 
+#include "ring/fair_share.h"
 #include "ring/place.h"
 
 #include <string.h>
@@ -59,4 +60,56 @@ void change_target(const struct configuration *configuration, struct place *targ
     }
     mem_free(ring);
     mem_free(index);
+}
+
+/* Write to `fair` the fair shares of `n` replicas among the members of `region`, or among all
+ * members if that is NULL. Return the number of these members. */
+static unsigned share_among(const struct configuration *configuration, const char *region,
+                            unsigned n, uint32_t *fair)
+{
+    const struct ring_member *members[CONFIGURATION_MEMBERS_MAX] = {NULL};
+    uint16_t indexes[CONFIGURATION_MEMBERS_MAX];
+    unsigned count = 0;
+    struct fair_share share;
+
+    ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
+    for (uint16_t i = 0; i < configuration->members_count; i++) {
+        if (configured_member_stores_in(&configuration->members[i], region)) {
+            indexes[count] = i;
+            members[count++] = &configuration->members[i].ring;
+        }
+    }
+    fair_share_init(&share, members, count, configuration->partitions_count, MIN(n, count));
+    for (unsigned m = 0; m < count; m++) {
+        fair[indexes[m]] = share.high[m];
+    }
+    fair_share_release(&share);
+    return count;
+}
+
+unsigned change_target_shares(const struct configuration *configuration, uint32_t *fair)
+{
+    const struct region_counts regions = configuration_attainable_regions(configuration);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < regions.count; i++) {
+        count += share_among(configuration, regions.items[i].name, regions.items[i].n, fair);
+    }
+    return count > 0 ? count : share_among(configuration, NULL, configuration->n, fair);
+}
+
+int change_target_find_small_share(const struct configuration *configuration, uint32_t *share)
+{
+    uint32_t fair[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t least = MIN(configuration->partitions_count, (uint32_t)CHANGE_TARGET_SHARE_MIN);
+    int found = -1;
+
+    (void)change_target_shares(configuration, fair);
+    for (int i = 0; i < configuration->members_count; i++) {
+        if (fair[i] > 0 && fair[i] < least) {
+            *share = least = fair[i];
+            found = i;
+        }
+    }
+    return found;
 }

@@ -9,3 +9,13 @@ struct place;
  * close as possible to the current table. The result uses the configuration's member indexes. The
  * caller frees *target with place_release. */
 void change_target(const struct configuration *configuration, struct place *target);
+/* Write each member's fair share of partitions, rounded up, to `fair`, which must be zeroed and
+ * have an entry for each member. Return the number of members that have a share. */
+unsigned change_target_shares(const struct configuration *configuration, uint32_t *fair);
+
+/* With a smaller share, one partition more or less changes a member's load by over an eighth. */
+enum { CHANGE_TARGET_SHARE_MIN = 8 };
+
+/* Return the member with the smallest fair share, and set `*share`, if that is below
+ * CHANGE_TARGET_SHARE_MIN and is not all partitions. Otherwise return -1. */
+int change_target_find_small_share(const struct configuration *configuration, uint32_t *share);

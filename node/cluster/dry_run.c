@@ -1,7 +1,6 @@
 #include "node/cluster/dry_run.h"
 
 #include "ring/change_target.h"
-#include "ring/fair_share.h"
 #include "ring/redundancy.h"
 
 #include <string.h>
@@ -33,44 +32,6 @@ static uint16_t rack_of(const struct configuration *configuration, unsigned memb
     return first;
 }
 
-/* Write to `fair` the fair shares of `n` replicas among the members of `region`, or among all
- * members if that is NULL. Return the number of these members. */
-static unsigned share_among(const struct configuration *configuration, const char *region,
-                            unsigned n, uint32_t *fair)
-{
-    const struct ring_member *members[CONFIGURATION_MEMBERS_MAX] = {NULL};
-    uint16_t indexes[CONFIGURATION_MEMBERS_MAX];
-    unsigned count = 0;
-    struct fair_share share;
-
-    ASSERT(configuration->members_count <= CONFIGURATION_MEMBERS_MAX);
-    for (uint16_t i = 0; i < configuration->members_count; i++) {
-        if (configured_member_stores_in(&configuration->members[i], region)) {
-            indexes[count] = i;
-            members[count++] = &configuration->members[i].ring;
-        }
-    }
-    fair_share_init(&share, members, count, configuration->partitions_count, MIN(n, count));
-    for (unsigned m = 0; m < count; m++) {
-        fair[indexes[m]] = share.high[m];
-    }
-    fair_share_release(&share);
-    return count;
-}
-
-/* Write each member's fair share of partitions to `fair`, which must be zeroed. Return the number
- * of members that have a share. */
-static unsigned compute_fair_shares(const struct configuration *configuration, uint32_t *fair)
-{
-    const struct region_counts regions = configuration_attainable_regions(configuration);
-    unsigned count = 0;
-
-    for (unsigned i = 0; i < regions.count; i++) {
-        count += share_among(configuration, regions.items[i].name, regions.items[i].n, fair);
-    }
-    return count > 0 ? count : share_among(configuration, NULL, configuration->n, fair);
-}
-
 static void forecast_init(struct forecast *forecast, const struct configuration *latest,
                           const struct change_request *request)
 {
@@ -86,8 +47,8 @@ static void forecast_init(struct forecast *forecast, const struct configuration 
             forecast->after[place_replicas(&forecast->target, p)[i]]++;
         }
     }
-    (void)compute_fair_shares(latest, forecast->fair_before);
-    forecast->active_count = compute_fair_shares(&forecast->next, forecast->fair_after);
+    (void)change_target_shares(latest, forecast->fair_before);
+    forecast->active_count = change_target_shares(&forecast->next, forecast->fair_after);
 }
 
 /* -- Cost and balance. */
@@ -169,20 +130,12 @@ static void put_full_disks(const struct dry_run *dry_run, const struct forecast 
     }
 }
 
-static void put_violations(const struct dry_run *dry_run, const struct forecast *forecast,
-                           const struct change_request *request, struct buf *out)
+/* Report on the copies of a write, and on what a quorum needs. `copies` is their number. */
+static void put_redundancy(const struct configuration *latest, const struct configuration *next,
+                           const struct change_request *request, unsigned copies, struct buf *out)
 {
-    const struct configuration *next = &forecast->next;
-    uint32_t stuck = progress_count_stuck(dry_run->progress);
-    uint32_t conflicts = count_rack_conflicts(forecast);
-    const char *risk = change_request_risk(&dry_run->topology->latest, request);
-    bool has_racks = false;
+    const char *risk = change_request_risk(latest, request);
 
-    for (unsigned i = 0; i < next->members_count; i++) {
-        has_racks =
-            has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
-    }
-    unsigned copies = place_replicas_count(&forecast->target);
     if (risk == NULL && configuration_count_hosts(next, 2) > 1) {
         risk = redundancy_single_copy(next);
     }
@@ -196,6 +149,36 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
                    "unavailable while any node is down\n",
                    copies);
     }
+}
+
+static void put_small_share(const struct configuration *next, struct buf *out)
+{
+    uint32_t share;
+    int member = change_target_find_small_share(next, &share);
+
+    if (member >= 0) {
+        buf_printf(out,
+                   "violates:partitions: %s gets at most %u of the %u partitions, and with fewer "
+                   "than %d the load is uneven; the number of partitions cannot be raised\n",
+                   next->members[member].ring.name, share, next->partitions_count,
+                   CHANGE_TARGET_SHARE_MIN);
+    }
+}
+
+static void put_violations(const struct dry_run *dry_run, const struct forecast *forecast,
+                           const struct change_request *request, struct buf *out)
+{
+    const struct configuration *next = &forecast->next;
+    uint32_t stuck = progress_count_stuck(dry_run->progress);
+    uint32_t conflicts = count_rack_conflicts(forecast);
+    bool has_racks = false;
+
+    for (unsigned i = 0; i < next->members_count; i++) {
+        has_racks =
+            has_racks || (forecast->fair_after[i] > 0 && rack_of(next, i) != rack_of(next, 0));
+    }
+    unsigned copies = place_replicas_count(&forecast->target);
+    put_redundancy(&dry_run->topology->latest, next, request, copies, out);
     if (copies < next->n) {
         buf_printf(out,
                    "violates:n: there are %u members, so every key has %u copies instead of %u\n",
@@ -222,6 +205,7 @@ static void put_violations(const struct dry_run *dry_run, const struct forecast 
                    "are down\n",
                    stuck);
     }
+    put_small_share(next, out);
     put_full_disks(dry_run, forecast, request->capacity_bytes, out);
     if (change_request_needs_force(&dry_run->topology->latest, request)) {
         buf_printf(out, "force:this change needs --force\n");

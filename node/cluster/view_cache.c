@@ -2,6 +2,7 @@
 
 #include "config/address.h"
 #include "quorum/membership.h"
+#include "ring/change_target.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -291,6 +292,19 @@ static void choose_map_region(struct view_cache *cache)
     }
 }
 
+static void fill_small_share(struct view_cache *cache)
+{
+    const struct configuration *latest = &cache->topology->latest;
+    struct cluster_view *view = &cache->view;
+
+    if (cache->shares_number != latest->number) {
+        cache->shares_number = latest->number;
+        view->small_share = 0;
+        view->small_share_member =
+            (uint16_t)change_target_find_small_share(latest, &view->small_share);
+    }
+}
+
 static void rebuild(struct view_cache *cache)
 {
     const struct configuration *latest = &cache->topology->latest;
@@ -323,6 +337,7 @@ static void rebuild(struct view_cache *cache)
     view->configuration = cache->topology->effective;
     memcpy(view->cluster_name, env->options.cluster_name, sizeof(view->cluster_name));
     fill_partitions(cache);
+    fill_small_share(cache);
     /* A node without partitions is useful if it can forward to any partition. */
     bool has_quorum = view->partitions_count == 0 ? view->unserved < env->options.partitions
                                                   : cache->served_count > 0;

@@ -37,6 +37,7 @@ struct view_cache {
 
     struct cluster_view view;
     uint64_t built_ns;
+    uint64_t shares_number;      /* The configuration that view.small_share describes. */
     bool had_quorum;             /* Some partition has had a live quorum since the start. */
     uint64_t had_quorum_ns;      /* When had_quorum was set. */
     unsigned catching_up;        /* Local partitions that have a quorum and are behind. */

@@ -126,6 +126,8 @@ struct cluster_view {
     bool is_regional;     /* Some database uses regional quorums. */
     unsigned local_n;     /* The most replicas that any partition has in this node's region. */
     uint32_t copies_left; /* Partition replicas that handoff has yet to create. */
+    uint32_t small_share; /* A share of partitions that is too small for an even load; or 0. */
+    uint16_t small_share_member;
     uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
     uint64_t peer_writes_dropped, peer_publishes_dropped;
     struct gossip_stats gossip;

@@ -4,6 +4,7 @@
 #include "redis/acl/catalog.h"
 #include "redis/info/format.h"
 #include "ring/change_request.h"
+#include "ring/change_target.h"
 #include "ring/redundancy.h"
 
 #include <stdio.h>
@@ -25,6 +26,7 @@ static const struct {
     [ALERT_TOO_FEW_RACKS] = {"too_few_racks", "racks"},
     [ALERT_TOO_FEW_HOSTS] = {"too_few_hosts", "hosts"},
     [ALERT_TOO_FEW_COPIES] = {"too_few_copies", "copies"},
+    [ALERT_TOO_FEW_PARTITIONS] = {"too_few_partitions", "shares"},
     [ALERT_UNEQUAL_REGIONS] = {"unequal_regions", "counts"},
     [ALERT_UNEQUAL_OPTIONS] = {"unequal_options", "options"},
     [ALERT_HANDOFF_PAUSED] = {"handoff_paused", "paused"},
@@ -230,6 +232,16 @@ static void check_membership(struct collector *to)
                   "as after a restore: run `ringfort recover -p PORT --i-accept-data-loss` once");
     }
     (agreed->regions.count > 0 ? check_regions : check_placement)(to);
+    if (view->small_share > 0) {
+        add(to, ALERT_TOO_FEW_PARTITIONS,
+            arena_printf(
+                to->arena,
+                "%s gets at most %u of the %u partitions, and with fewer than %d the load is "
+                "uneven: use fewer members or more equal weights, or restore a backup into a "
+                "cluster with more partitions",
+                view->members[view->small_share_member].name, view->small_share,
+                agreed->partitions_count, CHANGE_TARGET_SHARE_MIN));
+    }
     if (agreed->paused) {
         add(to, ALERT_HANDOFF_PAUSED,
             arena_printf(to->arena, "handoff is paused with %u copies left: run `ringfort resume`",

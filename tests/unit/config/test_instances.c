@@ -1,6 +1,7 @@
 /* tests/unit/config/test_instances.c - the options that the members of a host derive. */
 #include "config/instances.h"
 
+#include "ring/change_target.h"
 #include "tests/lib/unit.h"
 
 #include <string.h>
@@ -100,5 +101,20 @@ TEST(ports_that_collide_are_refused)
     derive(2, PAIRS("cluster-listen", "127.0.0.1:6383", "http-listen", "127.0.0.2:6379"));
 }
 
-UNIT_MAIN(the_first_member_keeps_the_identity_of_the_host, a_further_member_joins_through_the_first,
+TEST(auto_leaves_enough_partitions_for_twelve_large_hosts)
+{
+    const uint64_t memory = (uint64_t)1 << 40;
+
+    ck_assert_uint_eq(instances_count_auto(16, memory, 1024), 8);
+    ck_assert_uint_eq(instances_count_auto(64, (uint64_t)4 << 30, 1024), 4);
+    ck_assert_uint_eq(instances_count_auto(256, memory, 4096), 64);
+    ck_assert_uint_eq(instances_count_auto(1, memory, 16), 1);
+    for (unsigned cores = 64; cores <= 256; cores *= 2) {
+        ck_assert_uint_ge(3 * 1024 / (12 * instances_count_auto(cores, memory, 1024)),
+                          CHANGE_TARGET_SHARE_MIN);
+    }
+}
+
+UNIT_MAIN(auto_leaves_enough_partitions_for_twelve_large_hosts,
+          the_first_member_keeps_the_identity_of_the_host, a_further_member_joins_through_the_first,
           sizes_describe_the_whole_host, ports_that_collide_are_refused)
