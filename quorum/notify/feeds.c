@@ -249,11 +249,13 @@ static void on_relay(struct feeds *feeds, struct feed *feed, const struct messag
     bool exists = raise_event(
         feeds, (struct tracking_event){.kind = is_probe ? TRACKING_FIND_TARGET : TRACKING_RELAYED,
                                        .client = request->number,
+                                       .hash = request->hash,
                                        .data = request->data});
     feed->has_targets = feed->has_targets || exists;
     if (exists == is_probe) {
         send_item(feeds, feed,
                   (struct message_feed){.kind = exists ? FEED_TARGET_FOUND : FEED_TARGET_GONE,
+                                        .hash = request->hash,
                                         .number = request->number});
     }
 }

@@ -433,6 +433,7 @@ static void on_item(struct tracker *tracker, uint16_t from, const struct message
     case FEED_TARGET_FOUND:
     case FEED_TARGET_GONE:
         event.kind = item->kind == FEED_TARGET_FOUND ? TRACKING_TARGET_FOUND : TRACKING_TARGET_GONE;
+        event.hash = item->hash;
         break;
     case FEED_BROKEN:
         break_link(tracker, &tracker->links[from]);
@@ -619,18 +620,20 @@ void tracker_remove_prefix(struct tracker *tracker, struct bytes name)
     mem_free(prefix);
 }
 
-void tracker_find_target(struct tracker *tracker, uint16_t member, uint64_t client)
+void tracker_find_target(struct tracker *tracker, uint16_t member, uint64_t client, uint64_t user)
 {
     ASSERT(tracker->is_started);
     send_request(tracker, member, 0,
-                 (struct message_track){.kind = TRACK_FIND_TARGET, .number = client});
+                 (struct message_track){.kind = TRACK_FIND_TARGET, .hash = user, .number = client});
 }
 
-void tracker_relay(struct tracker *tracker, uint16_t member, uint64_t client, struct bytes data)
+void tracker_relay(struct tracker *tracker, uint16_t member, uint64_t client, uint64_t user,
+                   struct bytes data)
 {
     ASSERT(tracker->is_started);
-    send_request(tracker, member, 0,
-                 (struct message_track){.kind = TRACK_RELAY, .number = client, .data = data});
+    send_request(
+        tracker, member, 0,
+        (struct message_track){.kind = TRACK_RELAY, .hash = user, .number = client, .data = data});
 }
 
 /* -- Starting and stopping. */

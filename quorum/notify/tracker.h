@@ -88,11 +88,12 @@ void tracker_add_prefix(struct tracker *tracker, struct bytes prefix);
 void tracker_remove_prefix(struct tracker *tracker, struct bytes prefix);
 
 /* Ask another member whether it has the client with this id. If so, TRACKING_TARGET_FOUND precedes
- * the end of the next round. */
-void tracker_find_target(struct tracker *tracker, uint16_t member, uint64_t client);
+ * the end of the next round. `user` is passed on as the `hash` of the events at both nodes. */
+void tracker_find_target(struct tracker *tracker, uint16_t member, uint64_t client, uint64_t user);
 /* Send `data`, of at most 256 KB, to a client of another member. If it may not arrive,
  * TRACKING_TARGET_GONE or TRACKING_MEMBER_LOST follows. */
-void tracker_relay(struct tracker *tracker, uint16_t member, uint64_t client, struct bytes data);
+void tracker_relay(struct tracker *tracker, uint16_t member, uint64_t client, uint64_t user,
+                   struct bytes data);
 
 /* Handle MESSAGE_FEED. */
 void tracker_on_message(struct tracker *tracker, uint16_t from, const struct message *message);

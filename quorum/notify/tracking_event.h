@@ -28,7 +28,8 @@ struct tracking_event {
     uint16_t member;
     bool has_keys;
     bool is_final; /* A transaction has written the key, or it has expired. */
-    uint64_t hash; /* hash_xxh3 of an encoded key. */
+    /* hash_xxh3 of an encoded key. With `client`: a hash of its user, or 0 from version 1.0. */
+    uint64_t hash;
     uint64_t client;
     struct key_state state;
     struct bytes data;

@@ -579,7 +579,8 @@ MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
      * keys, 6 add a prefix, 7 remove a prefix, 8 find a client, 9 relay `data` to a client. */
     FIELD_NUMBER(1, enum track_kind, kind, .max = TRACK_RELAY)
     FIELD_NUMBER(2, uint64_t, sequence) /* Counts the requests of the feed, from 1. */
-    /* The XXH3 of the stored key, or of the first 63 bytes of the prefix. A ping: its round. */
+    /* The XXH3 of the stored key, or of the first 63 bytes of the prefix. A ping: its round. With
+     * a client: a hash of the user that it must have, or 0 for any. */
     FIELD_NUMBER(3, uint64_t, hash)
     /* The hybrid clock before the key was read, the size of the prefix, the id of the client, or
      * the sender's monotonic clock at a ping. */
@@ -594,7 +595,7 @@ MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
      * was flushed, 4 the client is connected to the sender, 5 the client has disconnected. */
     FIELD_NUMBER(1, enum feed_kind, kind, .max = FEED_TARGET_GONE)
     FIELD_NUMBER(2, uint64_t, sequence) /* Counts the items of the feed, from 1; 0 if broken. */
-    FIELD_NUMBER(3, uint64_t, hash)     /* Of the key, or as in the ping. */
+    FIELD_NUMBER(3, uint64_t, hash)     /* Of the key, or as in the request. */
     FIELD_NUMBER(4, uint64_t, number)   /* The partition, the client's id, or as in the ping. */
     FIELD_STRUCT(5, key_state, state)
     FIELD_NUMBER(6, bool, is_final)     /* A transaction has written the key, or it has expired. */

@@ -627,3 +627,30 @@ bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool i
     }
     return false;
 }
+
+bool acl_may_read(const struct acl_user *user, struct bytes key)
+{
+    uint64_t budget = GLOB_STEPS;
+
+    LIST_FOR (item, &user->selectors) {
+        if (acl_selector_may_read(CONTAINER_OF(item, struct acl_selector, link), key, &budget)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool acl_reads_every_key(const struct acl_user *user)
+{
+    LIST_FOR (item, &user->selectors) {
+        if (acl_selector_reads_all_keys(CONTAINER_OF(item, struct acl_selector, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool acl_is_unconfined(const struct acl_user *user)
+{
+    return acl_selector_is_unconfined(root_selector(user));
+}

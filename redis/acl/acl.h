@@ -102,3 +102,11 @@ bool acl_may_read_all_keys(const struct acl_user *user, const struct command *co
  * runs out. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);
+/* Return whether the user may read a key, and therefore learn its name. The result is false if
+ * matching the key against the user's patterns would take too long. */
+bool acl_may_read(const struct acl_user *user, struct bytes key);
+/* Return whether a rule such as `~*` or `%R~*` lets the user read every key. */
+bool acl_reads_every_key(const struct acl_user *user);
+/* Return whether the user may see and stop the running scripts of others: its root selector has
+ * the rule `~*`, or could add it with ACL SETUSER. */
+bool acl_is_unconfined(const struct acl_user *user);

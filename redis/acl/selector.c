@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/categories.h"
+#include "redis/acl/channels.h"
 #include "redis/resp/redis_names.h"
 #include "redis/resp/spec.h"
 
@@ -455,6 +456,37 @@ static uint32_t access_of(const char *flags)
     return (strstr(flags, "access") != NULL ? ACL_READ : 0U) | (writes ? ACL_WRITE : 0U);
 }
 
+bool acl_selector_may_read(const struct acl_selector *selector, struct bytes key, uint64_t *budget)
+{
+    return selector->any_key || allows_key(selector, key, ACL_READ, budget);
+}
+
+bool acl_selector_is_unconfined(const struct acl_selector *selector)
+{
+    if (selector->any_key || selector->any_command) {
+        return true;
+    }
+    int id = find_id(selector->table, BYTES_LITERAL("acl|setuser"));
+    return acl_selector_has_command(selector, (unsigned)id);
+}
+
+/* Return true if a request removes or replaces scripts or functions, which all users share. A
+ * function runs with the permissions of its caller, so replacing one gives access to any key. */
+static bool replaces_shared_code(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc)
+{
+    if (strcmp(command->group, "scripting") != 0 || (command->traits & COMMAND_SCRIPT) != 0) {
+        return false;
+    }
+    if (strcmp(command->name, "function|load") == 0) {
+        return argc > 3;
+    }
+    if (strcmp(command->name, "function|restore") == 0) {
+        return argc > 3 && !bytes_match_option(argv[3], "APPEND");
+    }
+    return command_has_word("function|delete function|flush script|flush", bytes_of(command->name));
+}
+
 bool acl_selector_reads_all_keys(const struct acl_selector *selector)
 {
     struct acl_entry entry = {0};
@@ -511,6 +543,16 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
             !allows_first_arg(selector, id, command, argv, argc)) {
             return ACL_DENIED_COMMAND;
         }
+    }
+    if (replaces_shared_code(command, argv, argc) && !acl_selector_is_unconfined(selector)) {
+        return ACL_DENIED_COMMAND;
+    }
+    struct bytes subject; /* Only a user who could cause a keyspace event may imitate it. */
+    if (!selector->any_key && strcmp(command->name, "publish") == 0 &&
+        channels_find_key(argv[1], argv[2], &subject) &&
+        !allows_key(selector, subject, ACL_WRITE, budget)) {
+        *at = 1;
+        return ACL_DENIED_CHANNEL;
     }
     struct command_keys keys = command_keys(command, argv, argc);
     uint32_t count = selector->any_key ? 0 : keys.count;

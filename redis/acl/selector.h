@@ -51,6 +51,10 @@ enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes ru
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget);
+/* Return whether the selector allows reading a key; see acl_may_read. */
+bool acl_selector_may_read(const struct acl_selector *selector, struct bytes key, uint64_t *budget);
+/* Return whether the selector has the rule `~*`, or could add it with ACL SETUSER. */
+bool acl_selector_is_unconfined(const struct acl_selector *selector);
 /* Return whether the selector has a rule such as `~*` or `%R~*`. */
 bool acl_selector_reads_all_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a channel or pattern; see acl_may_subscribe. */

@@ -36,14 +36,16 @@ static struct nested *nested_of(struct data_context *context)
 
 /* ---- The program ---- */
 
-/* Run the handler of `call`, and return its reply. The caller releases the buffer. */
-static struct buf *await_reply(const struct data_call *call)
+/* Run the handler of `call`, and return its reply. The caller releases the buffer. Unless
+ * `is_internal`, the reply lists only what the program's user may see. */
+static struct buf *await_reply(const struct data_call *call, bool is_internal)
 {
     struct data_context *context = call->context;
     struct nested *nested = nested_of(context);
     struct buf *reply = &nested->session.transaction->replies;
 
     nested->call = call;
+    nested->shared.user = context->restricted && !is_internal ? &context->user : NULL;
     context->awaits_handler = true;
     while (nested->call != NULL) {
         data_suspend(context);
@@ -59,7 +61,7 @@ static struct buf *await_reply(const struct data_call *call)
 void nested_run(struct data_call *call)
 {
     struct data_context *context = call->context;
-    struct buf *reply = await_reply(call);
+    struct buf *reply = await_reply(call, false /* is_internal */);
 
     if ((call->command->traits & COMMAND_WRITE) != 0 && reply->data[0] != '-') {
         effects_add(context->effects,
@@ -94,7 +96,8 @@ const struct bytes *nested_list_keys(struct data_call *call, size_t *count)
                             .command = command_find_full(call->context->host.index, argv[0]),
                             .argv = argv,
                             .argc = ARRAY_COUNT(argv),
-                            .reply = call->reply});
+                            .reply = call->reply},
+        true /* is_internal */);
     struct reader in = reader_of(buf_bytes(reply));
 
     *count = read_size(&in);

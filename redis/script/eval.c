@@ -337,5 +337,6 @@ void apply_script_flush(struct data_call *call)
 
 void apply_script_kill(struct data_call *call)
 {
-    scripts_kill(call->context->host.scripts, call->command->variant == 1, call->reply);
+    scripts_kill(call->context->host.scripts, call->command->variant == 1,
+                 call->context->restricted ? &call->context->user : NULL, call->reply);
 }

@@ -339,7 +339,8 @@ static void describe_busy_function(struct script_run *run)
     struct reply *reply = &run->reply;
     uint64_t duration_ms;
     const struct script_run *busy =
-        scripts_find_busy(run->context->host.scripts, true, &duration_ms);
+        scripts_find_busy(run->context->host.scripts, true,
+                          run->context->restricted ? &run->context->user : NULL, &duration_ms);
 
     if (busy == NULL) {
         reply_null(reply);

@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "redis/acl/acl.h"
 #include "redis/script/cache.h"
 
 #include <inttypes.h>
@@ -258,17 +259,26 @@ void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua))
 
 /* ---- Busy scripts ---- */
 
-static bool is_busy(const struct execution *run, bool is_function)
+static bool is_visible(const struct data_context *running, const struct bytes *viewer)
+{
+    if (viewer == NULL || (running->restricted && bytes_equal(running->user, *viewer))) {
+        return true;
+    }
+    const struct acl_user *user = acl_find(running->host.acl, *viewer);
+    return user != NULL && acl_is_unconfined(user);
+}
+
+static bool is_busy(const struct execution *run, bool is_function, const struct bytes *user)
 {
     return run->killable && run->shared.is_function == is_function &&
-           vm_used_ns(run->vm) >= VM_SLICE_NS;
+           vm_used_ns(run->vm) >= VM_SLICE_NS && is_visible(run->shared.context, user);
 }
 
 const struct script_run *scripts_find_busy(const struct scripts *scripts, bool is_function,
-                                           uint64_t *duration_ms)
+                                           const struct bytes *user, uint64_t *duration_ms)
 {
     for (unsigned i = 0; i < scripts->active_count; i++) {
-        if (is_busy(scripts->active[i], is_function)) {
+        if (is_busy(scripts->active[i], is_function, user)) {
             *duration_ms = vm_used_ns(scripts->active[i]->vm) / 1000000;
             return &scripts->active[i]->shared;
         }
@@ -276,12 +286,13 @@ const struct script_run *scripts_find_busy(const struct scripts *scripts, bool i
     return NULL;
 }
 
-void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply)
+void scripts_kill(struct scripts *scripts, bool is_function, const struct bytes *user,
+                  struct reply *reply)
 {
     bool found = false;
 
     for (unsigned i = 0; i < scripts->active_count; i++) {
-        if (is_busy(scripts->active[i], is_function)) {
+        if (is_busy(scripts->active[i], is_function, user)) {
             scripts->active[i]->killed = found = true;
         }
     }

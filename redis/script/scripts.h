@@ -63,11 +63,14 @@ struct scripts_stats scripts_stats(const struct scripts *scripts);
  * the task exceeds script-max-time-ms or script-max-memory-bytes, or is killed. */
 void scripts_run(struct data_call *call, int (*task)(struct lua_State *lua));
 /* Return the oldest script or function that has used more than one time slice, or NULL. Set
- * `*duration_ms` to its execution time. */
+ * `*duration_ms` to its execution time. `user` is the name of the user who asks, or NULL for one
+ * without restrictions. Unless acl_is_unconfined, a user finds only its own scripts. */
 const struct script_run *scripts_find_busy(const struct scripts *scripts, bool is_function,
-                                           uint64_t *duration_ms);
-/* Make all busy scripts, or all busy functions, abort. Reply with OK, or -NOTBUSY if none is. */
-void scripts_kill(struct scripts *scripts, bool is_function, struct reply *reply);
+                                           const struct bytes *user, uint64_t *duration_ms);
+/* Abort all busy scripts, or all busy functions, that `user` can find. Reply with OK, or with
+ * -NOTBUSY if there is none. */
+void scripts_kill(struct scripts *scripts, bool is_function, const struct bytes *user,
+                  struct reply *reply);
 
 /* -- For tasks. Each function may suspend the task, and ends it if the transaction fails. */
 

@@ -1,9 +1,11 @@
 /* redis/session/invalidations.c - sends a tracking client its invalidations, in the right order. */
 #include "redis/session/invalidations.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/refbuf.h"
 #include "quorum/notify/tracker.h"
+#include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
 #include "redis/types/effects.h"
@@ -114,6 +116,22 @@ void invalidations_break_redirect(struct tracking_client *client)
     }
 }
 
+uint64_t invalidations_user_of(const struct session *session)
+{
+    return hash_xxh3(session->user->name) | 1;
+}
+
+struct session *invalidations_find_target(const struct clients *clients, uint64_t target,
+                                          uint64_t user)
+{
+    struct session *session = sessions_find_client(clients, target);
+
+    return session != NULL && login_is_authenticated(session) &&
+                   (user == 0 || invalidations_user_of(session) == user)
+               ? session
+               : NULL;
+}
+
 static void deliver(struct tracking_client *client, struct bytes names, struct refbuf *share)
 {
     struct clients *clients = client->session->clients;
@@ -125,14 +143,19 @@ static void deliver(struct tracking_client *client, struct bytes names, struct r
         }
         return;
     }
-    struct session *local = sessions_find_client(clients, target);
+    uint64_t user = invalidations_user_of(client->session);
+    struct session *local = invalidations_find_target(clients, target, user);
     if (local != NULL) {
         push_names(local, names, share);
-    } else if (client->is_redirect_broken || member == clients_view(clients)->self) {
+        return;
+    }
+    bool is_remote = member != clients_view(clients)->self;
+    if (client->is_redirect_broken || !is_remote) {
         invalidations_break_redirect(client);
-    } else {
+    }
+    if (is_remote) { /* A target that had another user may have the client's user by now. */
         tracker_relay(quorum_tracker(clients_quorum(clients), clients->now), (uint16_t)member,
-                      target, names);
+                      target, user, names);
     }
 }
 

@@ -11,6 +11,7 @@
 #include "quorum/record/key_state.h"
 
 struct call;
+struct clients;
 struct refbuf;
 struct session;
 struct tracking_client;
@@ -26,6 +27,12 @@ struct invalidation {
     bool is_of_read;    /* The client's latest read of the key must not be cached. */
 };
 
+/* Return the hash, never 0, by which other nodes recognize the user of a session. */
+uint64_t invalidations_user_of(const struct session *session);
+/* Return this node's client with the id `target` if it has authenticated as `user`, a result of
+ * invalidations_user_of or 0 for any user. Otherwise return NULL. */
+struct session *invalidations_find_target(const struct clients *clients, uint64_t target,
+                                          uint64_t user);
 /* Append the name of an encoded key to the names of one message. */
 void invalidations_put_name(struct buf *names, struct bytes key);
 /* Return the encoding of `names` for many clients, or NULL if copies are cheaper. The caller

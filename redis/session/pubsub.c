@@ -2,6 +2,8 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "redis/acl/acl.h"
+#include "redis/acl/channels.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
 
@@ -258,6 +260,12 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     bool is_pattern = topic->kind == CHANNEL_PATTERN;
     struct encoded_message encoded = {.clients = clients};
     struct reply reply = {.buf = &encoded.buf, .resp = 2};
+    struct bytes key;
+    bool names_key = topic->kind != CHANNEL_SHARD &&
+                     channels_find_key(publication->channel, publication->message, &key);
+    const struct acl_user *checked = NULL;
+    bool is_allowed = true;
+    uint32_t count = 0;
 
     buf_init(&encoded.buf, topic->size + publication->channel.size + size + MESSAGE_SLACK);
     reply_array(&reply, is_pattern ? 4 : 3);
@@ -276,6 +284,14 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     }
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
+        if (names_key && session->user != checked) {
+            checked = session->user;
+            is_allowed = acl_may_read(checked, key);
+        }
+        if (!is_allowed) {
+            continue;
+        }
+        count++;
         /* In RESP2, the messages of a SUBSCRIBE inside MULTI cannot precede the reply of EXEC. */
         if ((session->resp > 2 || !transaction_is_running(session->transaction)) &&
             output_reserve_message(session, encoded.buf.size + size)) {
@@ -283,8 +299,8 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         }
     }
     buf_release(&encoded.buf);
-    clients->pubsub->delivered += topic->count;
-    return topic->count;
+    clients->pubsub->delivered += count;
+    return count;
 }
 
 /* Each pattern may use what is left of the message's budget, and at least an equal part of a
@@ -346,6 +362,11 @@ static uint32_t deliver(struct clients *clients, struct pubsub *pubsub,
 
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication)
 {
+    /* An older node accepts such a message from its clients. */
+    if (publication->kind == CHANNEL_NAME &&
+        channels_is_reserved(clients->options, publication->channel)) {
+        return 0;
+    }
     return deliver(clients, clients->pubsub, publication, false /* skips_wildcards */);
 }
 

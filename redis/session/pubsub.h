@@ -81,7 +81,8 @@ const struct topic *pubsub_first(const struct session *session, enum channel_kin
 
 /* Send a message to the local subscribers of its channel, then to those of matching patterns, and
  * return the number of deliveries. No reply may be half written. The matching work is bounded: the
- * subscribers of a pattern that exceeds the bound are disconnected. */
+ * subscribers of a pattern that exceeds the bound are disconnected. A keyspace notification reaches
+ * only the users who may read its key, and a message on a reserved channel reaches nobody. */
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
 /* Deliver a message of Sentinel to the subscribers of this node, including those of
  * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *

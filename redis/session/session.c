@@ -1,6 +1,8 @@
 #include "redis/session/session.h"
 
+#include "base/glob.h"
 #include "base/map.h"
+#include "redis/acl/acl.h"
 #include "redis/session/transaction.h"
 
 #include <stdio.h>
@@ -243,6 +245,23 @@ void session_set_monitor(struct session *session, bool on)
 {
     session->clients->sessions->monitors_count += (uint32_t)on - session->mode.monitor;
     session->mode.monitor = on;
+}
+
+bool session_may_list(const struct session *session, struct bytes name, bool is_channel)
+{
+    const struct session_nested *nested = session->nested;
+    uint64_t budget = GLOB_STEPS;
+
+    if (nested != NULL && nested->user == NULL) {
+        return true;
+    }
+    const struct acl_user *user =
+        nested != NULL ? acl_find(session->clients->acl, *nested->user) : session->user;
+    if (user == NULL) {
+        return false;
+    }
+    return is_channel ? acl_may_subscribe(user, name, false /* is_pattern */, &budget)
+                      : acl_may_read(user, name);
 }
 
 uint64_t session_active_ns(const struct session *session)

@@ -108,6 +108,7 @@ struct session_nested {
     struct txn_overlay overlay; /* Has the view. */
     int64_t keys_change;        /* What DBSIZE adds to the number of committed keys. */
     bool has_failed;            /* The reply is an error that must abort the transaction. */
+    const struct bytes *user;   /* The user who gets the reply, or NULL if nothing is hidden. */
     /* What key_scan.c has learned from the earlier SCANs of the program. */
     struct scan_history {
         uint32_t wanted;       /* The COUNT of the last one. */
@@ -236,6 +237,9 @@ void sessions_wake(struct clients *clients, enum session_queue queue);
 void session_pause_reading(struct session *session, bool paused);
 /* Turn MONITOR mode on or off. */
 void session_set_monitor(struct session *session, bool on);
+/* Return true if a reply may reveal that a key or channel exists, because the user who gets the
+ * reply may read that key or subscribe to that channel. */
+bool session_may_list(const struct session *session, struct bytes name, bool is_channel);
 /* Return when the session was opened, received bytes or ended a blocking wait, whichever is last.
  */
 uint64_t session_active_ns(const struct session *session);

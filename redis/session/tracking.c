@@ -5,6 +5,7 @@
 #include "base/hash.h"
 #include "base/refbuf.h"
 #include "quorum/notify/tracker.h"
+#include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/hold.h"
 #include "redis/session/invalidations.h"
@@ -56,6 +57,7 @@ struct round_waiter {
     struct call *call;
     uint64_t round;
     uint64_t wanted; /* The id of a REDIRECT target, or 0. */
+    uint64_t user;   /* See invalidations_user_of. */
     bool is_found;
     void (*resume)(struct call *, bool is_found);
 };
@@ -448,6 +450,7 @@ static void announce_each(const struct tracking_prefix *prefix)
         struct key_parts parts;
         if (key_decode(change->invalidation.key, &parts) == OK &&
             begins_with(parts.user, prefix->name) &&
+            acl_may_read(client->session->user, parts.user) &&
             (change->writer != client->id || !client->options.noloop)) {
             change->invalidation.prefix = prefix;
             invalidations_send(client, &change->invalidation);
@@ -456,11 +459,40 @@ static void announce_each(const struct tracking_prefix *prefix)
     client->is_writer = false;
 }
 
+/* The changes of a group that one user may hear of. */
+struct user_changes {
+    struct buf names;
+    struct refbuf *share;
+};
+
+/* Return the entry of `user` in `by_user`, which is made when it is first needed. */
+static const struct user_changes *changes_for(const struct prefix_group *group,
+                                              const struct acl_user *user, struct map *by_user)
+{
+    struct user_changes *own = map_get(by_user, (uintptr_t)user);
+
+    if (own != NULL) {
+        return own;
+    }
+    own = mem_alloc(sizeof(*own));
+    buf_init(&own->names, CLIENTS_BUF_SIZE_MAX);
+    LIST_FOR (item, &group->changes) {
+        struct bytes key = CONTAINER_OF(item, struct change, link)->invalidation.key;
+        struct key_parts parts;
+        if (key_decode(key, &parts) == OK && acl_may_read(user, parts.user)) {
+            invalidations_put_name(&own->names, key);
+        }
+    }
+    own->share = invalidations_share(buf_bytes(&own->names));
+    (void)map_set(by_user, (uintptr_t)user, own);
+    return own;
+}
+
 static void announce_group(struct tracking *tracking, struct prefix_group *group)
 {
-    struct buf names;
+    struct map by_user;
 
-    buf_init(&names, CLIENTS_BUF_SIZE_MAX);
+    map_init(&by_user);
     LIST_FOR (item, &group->changes) {
         const struct change *change = CONTAINER_OF(item, struct change, link);
         struct tracking_client *writer =
@@ -468,21 +500,29 @@ static void announce_group(struct tracking *tracking, struct prefix_group *group
         if (writer != NULL) {
             writer->is_writer = true;
         }
-        invalidations_put_name(&names, change->invalidation.key);
     }
-    struct invalidation all = {.names = buf_bytes(&names)};
-    all.share = invalidations_share(all.names);
     LIST_FOR (item, &group->prefixes) {
         struct tracking_prefix *prefix = CONTAINER_OF(item, struct tracking_prefix, group_link);
         if (prefix->name.size > group->size || may_have_written(prefix->client)) {
             announce_each(prefix);
-        } else {
-            all.prefix = prefix;
-            invalidations_send(prefix->client, &all);
+            continue;
+        }
+        const struct user_changes *own =
+            changes_for(group, prefix->client->session->user, &by_user);
+        if (own->names.size > 0) {
+            invalidations_send(prefix->client,
+                               &(struct invalidation){.names = buf_bytes(&own->names),
+                                                      .share = own->share,
+                                                      .prefix = prefix});
         }
     }
-    refbuf_release(all.share);
-    buf_release(&names);
+    MAP_FOR (i, &by_user) {
+        struct user_changes *own = by_user.slots[i].value;
+        refbuf_release(own->share);
+        buf_release(&own->names);
+        mem_free(own);
+    }
+    map_release(&by_user);
     free_changes(tracking, group);
 }
 
@@ -655,8 +695,11 @@ bool tracking_enable(struct session *session, const struct tracking_options *opt
         session->tracking.client = new_client(session);
     }
     struct tracking_client *client = session->tracking.client;
-    client->is_redirect_broken =
-        client->is_redirect_broken && client->options.target == options->target;
+    struct session *target = sessions_find_client(clients, options->target);
+    if (target != NULL) {
+        target->tracking.is_target = true;
+    }
+    client->is_redirect_broken = false;
     client->options = *options;
     for (uint32_t i = 0; i < count; i++) {
         add_prefix(client, prefixes[i]);
@@ -700,6 +743,27 @@ void tracking_detach(struct session *session)
         invalidations_send_last(client);
     }
     tracking_disable(session);
+}
+
+/* The client would hear nothing more of cached keys that its user may no longer read. Nor does a
+ * target hear anything while its user differs from that of the client. */
+void tracking_on_user_changed(struct session *session, bool is_replaced)
+{
+    struct tracking *tracking = session->clients->tracking;
+    struct tracking_client *client = session->tracking.client;
+
+    if (is_replaced && session->tracking.is_target) {
+        invalidations_push(session, (struct bytes){NULL, 0});
+    }
+    if (client == NULL || (!is_replaced && acl_reads_every_key(session->user))) {
+        return;
+    }
+    (void)map_remove(&tracking->by_id, client->id); /* The table ignores former readers. */
+    client->id = ++tracking->id_last;
+    (void)map_set(&tracking->by_id, client->id, client);
+    client->is_redirect_broken = false; /* The users may be equal again. */
+    invalidations_discard(client);
+    invalidate_all(client);
 }
 
 void tracking_set_caching(struct session *session)
@@ -756,8 +820,11 @@ static void add_waiter(struct call *call, uint64_t wanted,
     struct tracking *tracking = call->clients->tracking;
     struct round_waiter *waiter = mem_alloc(sizeof(*waiter));
 
-    *waiter = (struct round_waiter){
-        .call = call, .round = tracking->round, .wanted = wanted, .resume = resume};
+    *waiter = (struct round_waiter){.call = call,
+                                    .round = tracking->round,
+                                    .wanted = wanted,
+                                    .user = invalidations_user_of(call->session),
+                                    .resume = resume};
     list_push_back(&tracking->waiters, &waiter->link);
 }
 
@@ -776,7 +843,8 @@ void tracking_find_target(struct call *call, uint64_t target,
     struct clients *clients = call->clients;
 
     start(clients);
-    tracker_find_target(tracker_of(clients), (uint16_t)client_id_member(target), target);
+    tracker_find_target(tracker_of(clients), (uint16_t)client_id_member(target), target,
+                        invalidations_user_of(call->session));
     clients->tracking->round = tracker_sync(tracker_of(clients));
     add_waiter(call, target, resume);
 }
@@ -800,11 +868,17 @@ static void on_synced(struct clients *clients)
 
 /* ---- Targets on other nodes ---- */
 
-static void on_target_found(struct clients *clients, uint64_t target)
+static bool is_about_user(const struct tracking_event *event, uint64_t user)
+{
+    return event->hash == 0 || event->hash == user;
+}
+
+static void on_target_found(struct clients *clients, const struct tracking_event *event)
 {
     LIST_FOR (item, &clients->tracking->waiters) {
         struct round_waiter *waiter = CONTAINER_OF(item, struct round_waiter, link);
-        waiter->is_found = waiter->is_found || waiter->wanted == target;
+        waiter->is_found = waiter->is_found ||
+                           (waiter->wanted == event->client && is_about_user(event, waiter->user));
     }
 }
 
@@ -828,24 +902,27 @@ static void on_member_lost(struct clients *clients, uint16_t member)
     }
 }
 
-static void on_target_gone(struct clients *clients, uint64_t target)
+static void on_target_gone(struct clients *clients, const struct tracking_event *event)
 {
     LIST_FOR (item, &clients->tracking->clients) {
-        if (target != 0 && client_at(item)->options.target == target) {
-            invalidations_break_redirect(client_at(item));
+        struct tracking_client *client = client_at(item);
+        if (event->client != 0 && client->options.target == event->client &&
+            !client->is_redirect_broken &&
+            is_about_user(event, invalidations_user_of(client->session))) {
+            invalidations_break_redirect(client);
         }
     }
 }
 
-/* Return true if the client of a TRACKING_FIND_TARGET or TRACKING_RELAYED exists. */
+/* Return true if the client of a TRACKING_FIND_TARGET or TRACKING_RELAYED exists with that user. */
 static bool on_relay(struct clients *clients, const struct tracking_event *event)
 {
-    struct session *session = sessions_find_client(clients, event->client);
+    struct session *session = invalidations_find_target(clients, event->client, event->hash);
 
     if (session == NULL) {
         return false;
     }
-    session->tracking.is_remote_target = true;
+    session->tracking.is_target = session->tracking.is_remote_target = true;
     if (event->kind == TRACKING_RELAYED) {
         invalidations_push(session, event->data);
     }
@@ -904,10 +981,10 @@ bool tracking_on_event(struct clients *clients, const struct tracking_event *eve
         on_synced(clients);
         break;
     case TRACKING_TARGET_FOUND:
-        on_target_found(clients, event->client);
+        on_target_found(clients, event);
         break;
     case TRACKING_TARGET_GONE:
-        on_target_gone(clients, event->client);
+        on_target_gone(clients, event);
         break;
     case TRACKING_MEMBER_LOST:
         on_member_lost(clients, event->member);

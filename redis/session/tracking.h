@@ -53,6 +53,7 @@ struct tracking_client {
 
 struct session_tracking {
     struct tracking_client *client; /* NULL while tracking is off. */
+    bool is_target;                 /* A REDIRECT has named this session. */
     bool is_remote_target;          /* Another node may relay invalidations to this session. */
 };
 
@@ -130,13 +131,17 @@ void tracking_set_caching(struct session *session);
 /* Return false if the other members already report all that the clients have enabled. Otherwise
  * call `resume` once they do, in a later event. The call's session may be closed by then. */
 bool tracking_wait(struct call *call, void (*resume)(struct call *, bool is_found));
-/* Ask another member whether it has the client with the id `target`, and call `resume` likewise.
- * `is_found` is false if that member does not answer. */
+/* Ask another member whether it has the client with the id `target` and the user of the call, whose
+ * session must be open. Call `resume` likewise. `is_found` is false if that member does not answer.
+ */
 void tracking_find_target(struct call *call, uint64_t target,
                           void (*resume)(struct call *, bool is_found));
 
 /* ---- Events ---- */
 
+/* Make the client drop its cache, because the user's rules have changed, or with `is_replaced`
+ * because the session has another user. No reply may be half written. */
+void tracking_on_user_changed(struct session *session, bool is_replaced);
 /* Decide whether the reads of a new call are tracked. Its session must have tracking on. */
 void tracking_on_call(struct call *call);
 /* Send what had to follow the reply of a call. Its session must have tracking on. */

@@ -1,5 +1,6 @@
 #include "redis/types/connection.h"
 
+#include "redis/acl/channels.h"
 #include "redis/host/cluster_view.h"
 #include "redis/types/effects.h"
 
@@ -64,14 +65,27 @@ void apply_time(struct data_call *call)
     reply_bulk_u64(call->reply, (uint64_t)(ms % 1000 * 1000));
 }
 
+bool connection_check_channel(struct reply *reply, const struct options *options,
+                              const struct command *command, struct bytes channel)
+{
+    if (channel.size > KEY_USER_MAX) {
+        reply_error_printf(reply, "ERR the channel name is longer than %d bytes", KEY_USER_MAX);
+        return false;
+    }
+    if (command->variant != CHANNEL_SHARD && channels_is_reserved(options, channel)) {
+        reply_error_with_argument(reply, "ERR only the server can publish on the channel '",
+                                  channel, "'; use another name");
+        return false;
+    }
+    return true;
+}
+
 void apply_publish(struct data_call *call)
 {
     const struct data_host *host = &call->context->host;
     bool is_shard = call->command->variant == CHANNEL_SHARD;
 
-    if (call->argv[1].size > KEY_USER_MAX) {
-        reply_error_printf(call->reply, "ERR the channel name is longer than %d bytes",
-                           KEY_USER_MAX);
+    if (!connection_check_channel(call->reply, host->options, call->command, call->argv[1])) {
         return;
     }
     effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_PUBLISH,

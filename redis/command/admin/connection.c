@@ -103,7 +103,12 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         lifecycle_close_after_replies(session);
         return false;
     }
+    bool is_replaced = session->user != user;
     login_set(session, user, true);
+    if (is_replaced) {
+        tracking_on_user_changed(session, true /* is_replaced */);
+        in->reply = call_reply(in->call);
+    }
     return true;
 }
 

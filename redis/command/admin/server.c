@@ -1,5 +1,6 @@
 #include "redis/command/admin/server.h"
 
+#include "redis/acl/acl.h"
 #include "redis/command/admin/sentinel.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
@@ -74,7 +75,8 @@ enum run run_module_refused(struct invocation *in)
 
 enum run run_script_kill(struct invocation *in)
 {
-    scripts_kill(in->clients->scripts, in->command->variant == 1, &in->reply);
+    scripts_kill(in->clients->scripts, in->command->variant == 1, &in->session->user->name,
+                 &in->reply);
     return RUN_REPLIED;
 }
 

@@ -1,6 +1,7 @@
 /* redis/command/admin/tracking.c - the CLIENT subcommands of client-side caching. */
 #include "redis/command/admin/tracking.h"
 
+#include "redis/session/invalidations.h"
 #include "redis/session/invocation.h"
 
 #define ERROR_NO_TARGET "ERR The client ID you want redirect to does not exist"
@@ -43,8 +44,9 @@ static bool parse_target(struct invocation *in, struct bytes text, struct reques
     if (!invocation_parse_i64(in, text, &id)) {
         return false;
     }
+    uint64_t user = invalidations_user_of(in->session);
     if (request->lookup == LOOKUP_FOUND ||
-        sessions_find_client(in->clients, (uint64_t)id) != NULL) {
+        invalidations_find_target(in->clients, (uint64_t)id, user) != NULL) {
         request->options.target = (uint64_t)id;
         return true;
     }

@@ -4,7 +4,8 @@
 #include "redis/session/env.h"
 
 /* CLIENT TRACKING ON|OFF [option ...]: reply with OK once the other members report changes to this
- * node. The errors are those of Redis, one for too many prefixes, and -LOADING. */
+ * node. The errors are those of Redis, one for too many prefixes, and -LOADING. A REDIRECT target
+ * that has another user counts as missing. */
 enum run run_client_tracking(struct invocation *in);
 /* CLIENT TRACKINGINFO: reply with the connection's flags, its target and its prefixes. */
 enum run run_client_trackinginfo(struct invocation *in);

@@ -441,6 +441,8 @@ static void on_user_changed(void *context, const struct acl_user *user)
             require_login(session); /* The connection was admitted under outdated rules. */
         } else if ((!user->on || was_outdated) && !session->changes_users) {
             lifecycle_close(session);
+        } else {
+            tracking_on_user_changed(session, false /* is_replaced */);
         }
     }
 }

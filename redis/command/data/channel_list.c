@@ -83,7 +83,8 @@ static void release_listing(struct call *call)
     buf_release(&listing->names);
 }
 
-/* Add the new names of a page. Return false if there is no memory for them. */
+/* Add the new names of a page to which the user may subscribe; PUBSUB NUMPAT shows no names, and
+ * takes all. Return false if there is no memory for them. The session must be open. */
 static bool add_names(struct call *call, struct reader *in)
 {
     struct listing *listing = call->state;
@@ -91,7 +92,9 @@ static bool add_names(struct call *call, struct reader *in)
     while (!in->failed && reader_left(in) > 0) {
         struct bytes name = effects_read_string(in);
         uint64_t hash = hash_seeded(name, call->clients->seed) | 1;
-        if (in->failed || map_get(&listing->seen, hash) != NULL) {
+        if (in->failed || map_get(&listing->seen, hash) != NULL ||
+            (call->command->variant != CHANNEL_PATTERN &&
+             !session_may_list(call->session, name, true /* is_channel */))) {
             continue;
         }
         if (!call_keep_bytes(call, name.size + NAME_OVERHEAD)) {

@@ -93,6 +93,11 @@ static uint64_t random_below(struct clients *clients, uint64_t end)
     return number % end;
 }
 
+static bool is_visible(const struct call *call, struct bytes key)
+{
+    return call->session != NULL && session_may_list(call->session, key, false /* is_channel */);
+}
+
 /* One hash tag can hold most keys, and a random position rarely falls into its slot. If the page
  * ends inside the slot of the chosen key, draw again within that slot. The first choice stays if
  * no key follows the new position. */
@@ -100,9 +105,22 @@ static void take_random_key(struct call *call, const struct list_result *result)
 {
     struct key_scan *scan = call->state;
     struct reply found = {.buf = &scan->found, .resp = call->resp};
-    struct bytes key = result->keys[random_below(call->clients, result->keys_count)];
-    uint64_t slot = slot_of(key);
+    struct bytes *visible = ARENA_ARRAY(&call->clients->arena, struct bytes, result->keys_count);
+    uint32_t count = 0;
 
+    for (uint32_t i = 0; i < result->keys_count; i++) {
+        visible[count] = result->keys[i];
+        count += is_visible(call, result->keys[i]);
+    }
+    if (count == 0) {
+        scan->seen = scan->redrawn; /* The search goes on, unless there is a first choice. */
+        if (!scan->redrawn && scan->pages >= SCAN_PAGES_MAX) {
+            scan->error = "ERR too few keys are readable by this user to pick one; use SCAN";
+        }
+        return;
+    }
+    struct bytes key = visible[random_below(call->clients, count)];
+    uint64_t slot = slot_of(key);
     buf_clear(&scan->found);
     reply_bulk(&found, key);
     if (!scan->redrawn && result->position_next >> 32 == slot) {
@@ -210,7 +228,7 @@ static void take_keys(struct call *call, const struct list_result *result)
         enum glob_result match =
             scan->all_keys ? GLOB_MATCH : glob_match(scan->pattern, key, &budget);
         scan->error = match == GLOB_OVER_BUDGET ? ERROR_PATTERN_COST : NULL;
-        if (match == GLOB_MATCH && is_in_buckets(call, key)) {
+        if (match == GLOB_MATCH && is_in_buckets(call, key) && is_visible(call, key)) {
             add_match(call, key);
         }
     }

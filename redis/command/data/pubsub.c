@@ -6,6 +6,7 @@
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/sentinel.h"
+#include "redis/types/connection.h"
 
 /* The channel names of one query to peers. The limit on their number keeps the response small. */
 enum { NUMSUB_SIZE_MAX = 256 * 1024, NUMSUB_NAMES_MAX = 30000 };
@@ -112,9 +113,7 @@ enum run run_unsubscribe(struct invocation *in)
 
 enum run run_publish(struct invocation *in)
 {
-    if (in->argv[1].size > KEY_USER_MAX) {
-        reply_error_printf(&in->reply, "ERR the channel name is longer than %d bytes",
-                           KEY_USER_MAX);
+    if (!connection_check_channel(&in->reply, in->clients->options, in->command, in->argv[1])) {
         return RUN_REPLIED;
     }
     struct publication publication = {
@@ -173,7 +172,9 @@ static void on_counts(struct call *call, const void *answer)
             }
         }
         reply_bulk(&reply, names[i]);
-        reply_integer(&reply, (int64_t)sum);
+        bool is_visible = sum > 0 && call->session != NULL &&
+                          session_may_list(call->session, names[i], true /* is_channel */);
+        reply_integer(&reply, is_visible ? (int64_t)sum : 0);
     }
     call_finish(call);
 }

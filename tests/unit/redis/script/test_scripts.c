@@ -1,5 +1,6 @@
 /* The scripting commands over a view that is a plain map. No clock is used, so the limits and the
  * time slices depend only on the work done. */
+#include "redis/acl/acl.h"
 #include "redis/script/scripts.h"
 
 #include "redis/script/eval.h"
@@ -380,6 +381,35 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     ck_assert(!runner_resume(busy->runner));
     fixture_free(f);
     started_free(busy);
+}
+
+TEST(a_user_with_some_keys_sees_and_kills_only_its_own_function)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("FCALL"), BYTES_LITERAL("f"), BYTES_LITERAL("0"),
+                                 BYTES_LITERAL("hush")};
+    struct fixture *f = fixture_new(false);
+    struct data_context *context = &f->host.context;
+    struct acl *acl = acl_new(&COMMAND_TABLE, "");
+    struct buf error = arena_buf(&f->host.arena, 1024);
+
+    ck_assert(
+        acl_load(acl, BYTES_LITERAL("user a ~a:* +@scripting\nuser b ~b:* +@scripting"), &error));
+    (void)RUN(f, "FUNCTION", "LOAD",
+              "#!lua name=l\nredis.register_function('f', function() while true do end end)");
+    context->host.acl = acl;
+    context->restricted = true;
+    context->user = BYTES_LITERAL("a");
+    struct started *busy = started_new(&f->host, argv, 4);
+    ck_assert(!runner_resume(busy->runner));
+    context->user = BYTES_LITERAL("b");
+    ck_assert_ptr_null(strstr(RUN(f, "FUNCTION", "STATS"), "hush"));
+    expect_part("another user", RUN(f, "FUNCTION", "KILL"), "-NOTBUSY");
+    context->user = BYTES_LITERAL("a");
+    expect_part("the same user", RUN(f, "FUNCTION", "STATS"), "hush");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "KILL"), "+OK");
+    expect_part("killed", finish(f, busy), "killed");
+    fixture_free(f);
+    acl_free(acl);
 }
 
 /* A clock that advances by one time slice whenever it is read. */
@@ -826,7 +856,8 @@ TEST(scripts_have_the_additions_of_redis_7_2_and_valkey)
 }
 END_TEST
 
-UNIT_MAIN(a_cluster_client_can_repeat_a_change_of_the_libraries,
+UNIT_MAIN(a_user_with_some_keys_sees_and_kills_only_its_own_function,
+          a_cluster_client_can_repeat_a_change_of_the_libraries,
           values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
           long_work_is_sliced_and_then_aborted_despite_pcall,

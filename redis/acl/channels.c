@@ -1,0 +1,57 @@
+#include "redis/acl/channels.h"
+
+#include "config/options.h"
+#include "redis/acl/selector.h"
+#include "redis/resp/spec.h"
+
+#include <string.h>
+
+static bool begins_with(struct bytes text, const char *prefix)
+{
+    return text.size >= strlen(prefix) && memcmp(text.data, prefix, strlen(prefix)) == 0;
+}
+
+/* The names are listed, because channels such as "+15550100" belong to applications. */
+static bool is_sentinel_event(struct bytes channel)
+{
+    static const char EVENTS[] =
+        "config-update-from convert-to-replica convert-to-slave dup-sentinel elected-leader "
+        "fix-replica-config fix-slave-config monitor new-epoch odown promoted-replica "
+        "promoted-slave reboot replica reset-master reset-primary role-change sdown "
+        "selected-replica selected-slave sentinel set slave switch-master switch-primary tilt "
+        "try-failover vote-for-leader";
+    static const char *const FAMILIES[] = {"failover-", "replica-reconf-", "script-", "sentinel-",
+                                           "slave-reconf-"};
+
+    if (!begins_with(channel, "+") && !begins_with(channel, "-")) {
+        return false;
+    }
+    struct bytes event = acl_skip(channel, 1);
+    for (size_t i = 0; i < ARRAY_COUNT(FAMILIES); i++) {
+        if (begins_with(event, FAMILIES[i])) {
+            return true;
+        }
+    }
+    return command_has_word(EVENTS, event);
+}
+
+bool channels_is_reserved(const struct options *options, struct bytes channel)
+{
+    return bytes_equal(channel, BYTES_LITERAL("__redis__:invalidate")) ||
+           begins_with(channel, "__sentinel__:") ||
+           (options->sentinel_master_names[0] != '\0' && is_sentinel_event(channel));
+}
+
+bool channels_find_key(struct bytes channel, struct bytes message, struct bytes *key)
+{
+    if (begins_with(channel, "__keyevent@")) {
+        *key = message;
+        return true;
+    }
+    const uint8_t *colon =
+        begins_with(channel, "__keyspace@") ? memchr(channel.data, ':', channel.size) : NULL;
+    if (colon != NULL) {
+        *key = acl_skip(channel, (size_t)(colon + 1 - channel.data));
+    }
+    return colon != NULL;
+}

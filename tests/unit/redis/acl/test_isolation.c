@@ -1,0 +1,118 @@
+/* tests/unit/redis/acl/test_isolation.c - one user can neither observe nor disturb another. */
+#include "tests/lib/fakes/clients_fake.h"
+
+enum { APP = 1, ADMIN = 2 };
+
+static struct fake *fake_with_app(const char *channels)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake_open(fake, ADMIN, LISTENER_STANDALONE);
+    expect(fake,
+           arena_printf(&fake->kept, "ACL SETUSER app on nopass ~app:* %s +@all -@dangerous",
+                        channels),
+           "+OK\r\n");
+    expect(fake, "AUTH app x", "+OK\r\n");
+    return fake;
+}
+
+TEST(no_client_can_publish_on_a_channel_of_the_server)
+{
+    static const char *const CHANNELS[] = {"+switch-master",
+                                           "+sdown",
+                                           "-odown",
+                                           "+slave",
+                                           "+sentinel",
+                                           "+slave-reconf-done",
+                                           "__sentinel__:hello",
+                                           "__redis__:invalidate"};
+    static const char *const FORMS[][2] = {
+        {"PUBLISH ", " m"},
+        {"MULTI\r\nSET app:k v\r\nPUBLISH ", " m\r\nEXEC"},
+        {"EVAL \"return redis.call('publish', ARGV[1], 'm')\" 0 ", ""}};
+    struct fake *fake = fake_with_app("&*");
+
+    fake_ask(fake, ADMIN, "PSUBSCRIBE *");
+    for (size_t i = 0; i < ARRAY_COUNT(CHANNELS); i++) {
+        for (size_t j = 0; j < ARRAY_COUNT(FORMS); j++) {
+            const char *request =
+                arena_printf(&fake->kept, "%s%s%s", FORMS[j][0], CHANNELS[i], FORMS[j][1]);
+            ck_assert_ptr_nonnull(strstr(fake_ask(fake, APP, request), "only the server"));
+        }
+        clients_on_published(fake->clients, fake->now,
+                             &(struct publication){.kind = CHANNEL_NAME,
+                                                   .channel = bytes_of(CHANNELS[i]),
+                                                   .message = BYTES_LITERAL("m")});
+    }
+    ck_assert_str_eq(fake_read(fake, ADMIN), "");
+    ck_assert_uint_eq(fake->published, 0);
+    expect(fake, "PUBLISH +15550100 m", ":1\r\n");
+    fake->options.sentinel_master_names[0] = '\0';
+    expect(fake, "PUBLISH +sdown m", ":1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(keyspace_notifications_follow_the_key_patterns)
+{
+    struct fake *fake = fake_with_app("&*");
+
+    expect_prefix(fake, "PUBLISH __keyevent@0__:expired session:1", "-NOPERM");
+    expect_prefix(fake, "PUBLISH __keyspace@0__:session:1 del", "-NOPERM");
+    expect(fake, "PUBLISH __keyspace@0__:app:1 del", ":0\r\n");
+    expect_of(fake, ADMIN, "CONFIG SET notify-keyspace-events KEA", "+OK\r\n");
+    fake_ask(fake, APP, "PSUBSCRIBE *\r\nSUBSCRIBE __keyevent@0__:set");
+    fake_ask(fake, ADMIN, "SET session:1 v");
+    ck_assert_str_eq(fake_read(fake, APP), "");
+    fake_ask(fake, ADMIN, "SET app:1 v");
+    const char *heard = fake_read(fake, APP);
+    ck_assert_ptr_nonnull(strstr(heard, "__keyspace@0__:app:1\r\n"));
+    ck_assert_ptr_nonnull(strstr(heard, "__keyevent@0__:set\r\n$5\r\napp:1\r\n"));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(listings_show_only_what_the_user_may_read)
+{
+    struct fake *fake = fake_with_app("&app:*");
+
+    for (unsigned i = 0; i < 40; i++) {
+        fake_ask(fake, ADMIN, arena_printf(&fake->kept, "SET session:%u v", i));
+    }
+    expect(fake, "RANDOMKEY", "$-1\r\n");
+    fake_ask(fake, ADMIN, "SET app:1 v\r\nSUBSCRIBE app:c private");
+    for (unsigned i = 0; i < 20; i++) {
+        expect(fake, "RANDOMKEY", "$5\r\napp:1\r\n");
+    }
+    expect(fake, "SCAN 0 COUNT 1000", "*2\r\n$1\r\n0\r\n*1\r\n$5\r\napp:1\r\n");
+    expect(fake, "PUBSUB CHANNELS", "*1\r\n$5\r\napp:c\r\n");
+    expect(fake, "PUBSUB NUMSUB app:c private",
+           "*4\r\n$5\r\napp:c\r\n:1\r\n$7\r\nprivate\r\n:0\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+#define LIBRARY "\"#!lua name=l\\nredis.register_function('f', function() return 1 end)\""
+
+TEST(a_user_with_some_keys_cannot_replace_shared_code)
+{
+    static const char *const REFUSED[] = {"FUNCTION DELETE l", "FUNCTION FLUSH", "SCRIPT FLUSH",
+                                          "FUNCTION RESTORE x FLUSH", "FUNCTION RESTORE x REPLACE"};
+    struct fake *fake = fake_with_app("");
+
+    expect(fake, "FUNCTION LOAD " LIBRARY, "$1\r\nl\r\n");
+    expect_prefix(fake, "FUNCTION LOAD REPLACE " LIBRARY, "-NOPERM");
+    for (size_t i = 0; i < ARRAY_COUNT(REFUSED); i++) {
+        expect_prefix(fake, REFUSED[i], "-NOPERM");
+    }
+    expect(fake, "FCALL f 0", ":1\r\n");
+    expect_of(fake, ADMIN, "ACL SETUSER app \"(~* +function|load)\"", "+OK\r\n");
+    expect(fake, "FUNCTION LOAD REPLACE " LIBRARY, "$1\r\nl\r\n");
+    expect_prefix(fake, "GET private", "-NOPERM");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(no_client_can_publish_on_a_channel_of_the_server,
+          keyspace_notifications_follow_the_key_patterns, listings_show_only_what_the_user_may_read,
+          a_user_with_some_keys_cannot_replace_shared_code)
