@@ -152,7 +152,7 @@ OPTION("allow-open", enum allow_open_option, allow_open, CHOICE("no", "http", "y
     "http-listen only (http), or for all ports (yes).")
 OPTION("log-level", enum log_level_option, log_level, CHOICE("debug", "info", "warning", "error"),
     "info", SET_AT_RUN_TIME,
-    "Lowest level that is logged.")
+    "Lowest level that is logged. The audit log is written at every level.")
 OPTION("log-format", enum log_format, log_format, CHOICE("text", "json"), "text", SET_AT_RUN_TIME,
     "Format of log lines.")
 OPTION("slowlog-log-slower-than", uint32_t, slowlog_slower_than_us,

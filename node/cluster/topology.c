@@ -319,7 +319,7 @@ static void log_member_change(const struct topology *topology, const struct conf
     ASSERT(now->status < ARRAY_COUNT(STATUSES));
     if (was == NULL || was->admitted != now->admitted || was->status != now->status ||
         was->ring.weight != now->ring.weight || strcmp(was->address, now->address) != 0) {
-        node_env_log_change(topology->env, LOG_INFO,
+        node_env_log_change(topology->env, LOG_AUDIT,
                             "configuration %llu: %s %s (address %s, weight %u)",
                             (unsigned long long)next->number, now->ring.name, STATUSES[now->status],
                             now->address, now->ring.weight);
@@ -337,14 +337,14 @@ static void log_changes(const struct topology *topology, const struct configurat
         log_member_change(topology, next, i);
     }
     if (next->n != latest->n || next->r != latest->r || next->w != latest->w) {
-        node_env_log_change(topology->env, LOG_INFO,
+        node_env_log_change(topology->env, LOG_AUDIT,
                             "configuration %llu: n %u, r %u, w %u (was %u, %u, %u)", number,
                             next->n, next->r, next->w, latest->n, latest->r, latest->w);
     }
     if (!region_counts_equal(&next->regions, &latest->regions)) {
         char text[REGION_COUNTS_TEXT_SIZE];
         node_env_log_change(
-            topology->env, LOG_INFO, "configuration %llu: replicas by region: %s", number,
+            topology->env, LOG_AUDIT, "configuration %llu: replicas by region: %s", number,
             next->regions.count > 0 ? region_counts_format(&next->regions, text) : "any");
     }
     if (latest->copies > 0 && next->copies == 0) {
@@ -352,7 +352,7 @@ static void log_changes(const struct topology *topology, const struct configurat
                             "configuration %llu: no replicas are left to copy", number);
     }
     if (next->paused != latest->paused) {
-        node_env_log_change(topology->env, LOG_INFO, "configuration %llu: handoff is %s", number,
+        node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: handoff is %s", number,
                             next->paused ? "paused" : "resumed");
     }
 }

@@ -123,7 +123,7 @@ void node_env_put_meta_u64(struct node_env *env, struct bytes name, uint64_t val
 
 static const char *format_text(struct node_env *env, const char *format, va_list arguments)
 {
-    char text[512];
+    char text[1024];
 
     (void)vsnprintf(text, sizeof(text), format, arguments);
     return node_env_copy_text(env, text);
@@ -134,7 +134,7 @@ static void add_log(struct node_env *env, enum log_level level, bool is_change, 
     node_env_effect(env, EFFECT_LOG)->log =
         (struct effect_log){.level = level, .is_state_change = is_change, .text = text};
     if (is_change) {
-        event_log_add(&env->events, env->now.wall_ms, level, text);
+        event_log_add(&env->events, env->now.wall_ms, level == LOG_AUDIT ? LOG_INFO : level, text);
     }
 }
 

@@ -14,30 +14,27 @@
 _Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
 _Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
 
-static const char *const LEVELS[] = {"debug", "info", "warning", "error"};
+static const char *const LEVELS[] = {"debug", "info", "warning", "error", "info"};
 
 void log_init(struct log *log, const struct options *options)
 {
     memset(log, 0, sizeof(*log));
     log->fd = STDERR_FILENO;
     log->options = options;
+    buf_init(&log->backlog, SIZE_MAX);
 }
 
-/* Return whether the output is a pipe or terminal that is not being read. */
-static bool would_block(const struct log *log)
+/* Return whether the output is a pipe or terminal that has had no room for `wait_ms`. */
+static bool would_block(const struct log *log, int wait_ms)
 {
     struct pollfd out = {.fd = log->fd, .events = POLLOUT};
 
-    return poll(&out, 1, 0) == 0;
+    return poll(&out, 1, wait_ms) == 0;
 }
 
-/* Write a line with one write(2), so that the lines of several processes do not mix. Return false
- * if the line was dropped. */
-static bool write_line(const struct log *log, enum log_level level, const char *text)
+/* Return a line with its time and its newline. The caller releases it. */
+static struct buf format_line(const struct log *log, enum log_level level, const char *text)
 {
-    if (would_block(log)) {
-        return false;
-    }
     struct timespec now;
     clock_gettime(CLOCK_REALTIME, &now);
     struct tm parts;
@@ -59,17 +56,60 @@ static bool write_line(const struct log *log, enum log_level level, const char *
         buf_printf(&line, "%s %s %s %s", when, LEVELS[level], log->options->node_name, text);
     }
     buf_put_u8(&line, '\n');
-    /* A write error cannot be reported anywhere. */
+    return line;
+}
+
+/* Write a line with one write(2), so that the lines of several processes do not mix. */
+static void write_bytes(const struct log *log, struct bytes line)
+{
     ssize_t written = write(log->fd, line.data, line.size);
-    (void)written;
+
+    (void)written; /* A write error cannot be reported anywhere. */
+}
+
+/* Return false if the line was dropped. */
+static bool write_line(const struct log *log, enum log_level level, const char *text)
+{
+    if (would_block(log, 0 /* wait_ms */)) {
+        return false;
+    }
+    struct buf line = format_line(log, level, text);
+    write_bytes(log, buf_bytes(&line));
     buf_release(&line);
     return true;
+}
+
+static void write_backlog(struct log *log, int wait_ms)
+{
+    struct buf *backlog = &log->backlog;
+    size_t at = 0;
+
+    while (at < backlog->size && !would_block(log, wait_ms)) {
+        const uint8_t *end = memchr(backlog->data + at, '\n', backlog->size - at);
+        size_t size = (size_t)(end + 1 - backlog->data) - at;
+        write_bytes(log, (struct bytes){backlog->data + at, size});
+        at += size;
+    }
+    if (at == backlog->size) {
+        buf_release(backlog);
+        buf_init(backlog, SIZE_MAX);
+    } else if (at > 0) {
+        buf_consume(backlog, at);
+    }
 }
 
 static void write_or_count(struct log *log, enum log_level level, const char *text)
 {
     char notice[128];
 
+    if (level == LOG_AUDIT && log->backlog.size < LOG_BACKLOG_SIZE_MAX) {
+        struct buf line = format_line(log, level, text);
+        buf_put_bytes(&log->backlog, buf_bytes(&line));
+        buf_release(&line);
+        write_backlog(log, 0 /* wait_ms */);
+        return;
+    }
+    write_backlog(log, 0 /* wait_ms */);
     snprintf(notice, sizeof(notice),
              "%llu log lines were dropped because the output was not being read",
              (unsigned long long)log->lost);
@@ -167,7 +207,7 @@ void log_line(struct log *log, enum log_level level, const char *format, ...)
     va_start(arguments, format);
     format_text(text, format, arguments);
     va_end(arguments);
-    if (!is_repeated(log, level, text)) {
+    if (level == LOG_AUDIT || !is_repeated(log, level, text)) {
         write_or_count(log, level, text);
     }
 }
@@ -206,6 +246,9 @@ void log_change(struct log *log, enum log_level level, const char *format, ...)
 
 void log_tick(struct log *log, bool all)
 {
+    enum { EXIT_WAIT_MS = 1000 };
+
+    write_backlog(log, all ? EXIT_WAIT_MS : 0);
     uint64_t now = now_ms();
     for (size_t i = 0; i < LOG_RECENT_COUNT; i++) {
         struct log_recent *recent = &log->recent[i];

@@ -5,13 +5,14 @@
  *
  * A line that repeats within a second is counted, and log_tick() writes the count. The node never
  * blocks on its log: if the output is not being read, lines are dropped and their number is logged
- * later. Only log_fatal() and log_last() are thread-safe. Keys, values, passwords and secrets must
- * never be logged. */
+ * later. Lines of LOG_AUDIT are never counted as repetitions, and wait in memory for the output, up
+ * to LOG_BACKLOG_SIZE_MAX bytes. Only log_fatal() and log_last() are thread-safe. Keys, values,
+ * passwords and secrets must never be logged. */
 #pragma once
 
 #include "node/env/event.h"
 
-enum { LOG_RECENT_COUNT = 16, LOG_LINE_MAX = 1024 };
+enum { LOG_RECENT_COUNT = 16, LOG_LINE_MAX = 1024, LOG_BACKLOG_SIZE_MAX = 8 * 1024 * 1024 };
 
 struct log_recent {
     uint64_t hash; /* Hash of level and text; 0 if the entry is free. */
@@ -25,6 +26,7 @@ struct log {
     int fd;
     const struct options *options; /* Borrowed: the level, the format and the node's name. */
     uint64_t lost;                 /* Lines dropped since the last one that was written. */
+    struct buf backlog;            /* Complete audit lines. Has no memory while it is empty. */
     struct log_recent recent[LOG_RECENT_COUNT];
 };
 
@@ -46,8 +48,9 @@ void log_change(struct log *log, enum log_level level, const char *format, ...) 
 /* Write a warning like log_line(). Beyond `limit`, the line has the level LOG_DEBUG. */
 void log_limited(struct log *log, struct log_limit *limit, const char *format, ...)
     PRINTF_LIKE(3, 4);
-/* Write the counts of suppressed lines whose second has passed, or with `all` every count. Call
- * about once a second, and with `all` before exiting. */
+/* Write the waiting audit lines, and the counts of suppressed lines whose second has passed. Call
+ * about once a second, and with `all` before exiting: that writes every count, and waits for an
+ * output that is being read slowly. */
 void log_tick(struct log *log, bool all);
 /* Write an error and exit at once with status 1. If several threads call this, only the first one's
  * line is written. */

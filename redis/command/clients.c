@@ -22,6 +22,7 @@
 #include "redis/command/transact.h"
 #include "redis/command/wait_queue.h"
 #include "redis/info/alerts.h"
+#include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/info/metrics.h"
 #include "redis/script/scripts.h"
@@ -127,6 +128,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     clients->runners = runners_new();
     clients->command_stats = command_stats_new(clients);
+    clients->audit = audit_new(clients);
     clients->activity = activity_new(clients);
     clients->dispatcher = dispatch_new();
     clients->blocked = blocked_new(clients);
@@ -153,6 +155,7 @@ void clients_free(struct clients *clients)
     access_time_free(clients);
     dispatch_free(clients);
     activity_free(clients);
+    audit_free(clients);
     command_stats_free(clients);
     runners_free(clients->runners);
     scripts_free(clients->scripts);
@@ -484,6 +487,7 @@ void clients_drain(struct clients *clients, struct now now, bool was_serving)
     sentinel_check(clients);
     calls_drain(clients);
     blocked_drain(clients);
+    audit_flush(clients);
     leave(clients);
 }
 

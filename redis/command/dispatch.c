@@ -17,6 +17,7 @@
 #include "redis/command/result.h"
 #include "redis/command/transact.h"
 #include "redis/command/unsupported.h"
+#include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
@@ -387,6 +388,7 @@ static void reply_early(struct invocation *in, struct call *call)
 
     if (in->command != NULL) {
         command_stats_add_rejected(in->clients, in->command);
+        audit_on_rejected(in);
     }
     buf_put_bytes(reply.buf, buf_bytes(in->reply.buf));
     call->command = NULL;
@@ -450,9 +452,12 @@ static void run_handler(struct invocation *in)
         in->session->transaction != NULL) {
         tracing_attach(call, tracing_begin(in, call->timing.queued_us));
     }
+    audit_begin(in);
     in->reply = call_reply(call);
     if (!resolve_consistency(in) || run_command(in) == RUN_REPLIED) {
         call_finish(call);
+    } else {
+        audit_on_started(in->clients, call);
     }
     if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
         monitor_feed(in);
@@ -533,7 +538,10 @@ static enum session_block execute_queued(struct session *session, const struct b
 
 #define ABORTED "EXECABORT Transaction discarded because of"
 
-enum { SLICE_NS = 10 * 1000 * 1000 }; /* EXEC yields to the event loop after this time. */
+enum {
+    SLICE_NS = 10 * 1000 * 1000, /* EXEC yields to the event loop after this time. */
+    AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
+};
 
 static bool is_in_program(const struct command *command)
 {
@@ -703,6 +711,7 @@ static bool check_slots(struct invocation *exec)
 static bool survey_queue(const struct invocation *exec, struct survey *survey)
 {
     struct cursor cursor = cursor_of(exec);
+    uint32_t audited_count = 0;
 
     *survey = (struct survey){.waiter = *exec};
     while (cursor_next(&cursor)) {
@@ -711,6 +720,12 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
             continue;
         }
         if (!check_request(in)) {
+            return false;
+        }
+        if (audit_covers(in->clients, in->command) && ++audited_count > AUDITED_MAX) {
+            reply_error_printf(&in->reply,
+                               "ERR a transaction takes at most %d commands such as '%s'",
+                               AUDITED_MAX, in->command->name);
             return false;
         }
         if (cursor.resp != exec->session->resp) { /* A program has one protocol. */
@@ -846,6 +861,7 @@ static enum session_block continue_exec(struct invocation *in)
 
 static void on_committed(struct call *call, const struct bytes *results)
 {
+    audit_end_queued(call, results);
     if (call->session != NULL) {
         struct transaction *transaction = call->session->transaction;
         transaction->aborted = results == NULL;
@@ -867,8 +883,9 @@ static void commit(struct invocation *in, const struct consistency_options *cons
     in->call->consistency = *consistency;
     tracing_attach(in->call, tracing_begin(in, 0 /* queued_us */));
     struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
-    while (cursor_next(&cursor)) {
+    for (uint32_t index = 0; cursor_next(&cursor);) {
         if (is_in_program(cursor.in.command)) {
+            audit_begin_queued(in->call, &cursor.in, cursor.database, index++);
             transact_add(transact, &cursor.in, cursor.database);
         }
     }
@@ -1017,6 +1034,7 @@ void dispatch_on_done(struct call *call)
     if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
         transaction_refuse_watch(call->session);
     }
+    audit_end(call);
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
     /* EXEC is one request, whatever it contains. */

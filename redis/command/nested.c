@@ -1,6 +1,7 @@
 #include "redis/command/nested.h"
 
 #include "redis/acl/acl.h"
+#include "redis/info/audit.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/types/effects.h"
@@ -58,9 +59,20 @@ static struct buf *await_reply(const struct data_call *call, bool is_internal)
     return reply;
 }
 
+static void audit_attempt(const struct data_call *call)
+{
+    struct clients *clients = call->context->host.context;
+
+    if (call->from_script && audit_covers(clients, call->command)) {
+        audit_on_script_attempt(clients, call->command, call->context->database);
+    }
+}
+
 void nested_run(struct data_call *call)
 {
     struct data_context *context = call->context;
+
+    audit_attempt(call);
     struct buf *reply = await_reply(call, false /* is_internal */);
 
     if ((call->command->traits & COMMAND_WRITE) != 0 && reply->data[0] != '-') {
@@ -91,6 +103,8 @@ static size_t read_size(struct reader *in)
 const struct bytes *nested_list_keys(struct data_call *call, size_t *count)
 {
     const struct bytes argv[] = {BYTES_LITERAL("keys"), BYTES_LITERAL("*")};
+
+    audit_attempt(call);
     struct buf *reply = await_reply(
         &(struct data_call){.context = call->context,
                             .command = command_find_full(call->context->host.index, argv[0]),

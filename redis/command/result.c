@@ -3,7 +3,6 @@
 #include "base/refbuf.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/monitor.h"
-#include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
@@ -37,20 +36,6 @@ static uint32_t publish_message(struct call *call, const struct side_effect *eff
     return receivers;
 }
 
-static void audit_flush(struct call *call, const struct side_effect *effect)
-{
-    const struct invocation in = {.clients = call->clients,
-                                  .session = call->session,
-                                  .command =
-                                      command_find_full(&call->clients->index, effect->first),
-                                  .argv = &effect->first,
-                                  .argc = 1};
-
-    if (in.session != NULL && in.command != NULL) {
-        audit_log_command_in(&in, effect->tag);
-    }
-}
-
 /* Publish the effects of one result. Return the number of receivers if the result belongs to a
  * PUBLISH command, and otherwise -1. */
 static int64_t publish_effects(struct call *call, struct bytes effects)
@@ -66,8 +51,6 @@ static int64_t publish_effects(struct call *call, struct bytes effects)
         } else if (effect.kind == EFFECT_PUBLISH) {
             uint32_t receivers = publish_message(call, &effect);
             reply = effect.number == 1 ? receivers : reply;
-        } else if (effect.kind == EFFECT_FLUSH) {
-            audit_flush(call, &effect);
         }
     }
     return reply;

@@ -7,6 +7,7 @@
 #include "redis/command/nested.h"
 #include "redis/command/result.h"
 #include "redis/command/wait_queue.h"
+#include "redis/info/audit.h"
 #include "redis/session/admission.h"
 #include "redis/session/guarantees.h"
 #include "redis/session/invocation.h"
@@ -47,6 +48,7 @@ struct transact {
     void (*on_end)(struct call *, const struct bytes *);
     void (*on_refused)(struct call *); /* See transact_retry. */
     void *owner;
+    struct audit_client client; /* With `has_script`. The session may close before the result. */
 };
 
 static uint32_t keys_count(const struct transact *transact)
@@ -182,7 +184,12 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
         (traits & COMMAND_WRITE) != 0) {
         guess_pushes(transact, in, count);
     }
-    transact->has_script = transact->has_script || (traits & COMMAND_SCRIPT) != 0;
+    if ((traits & COMMAND_SCRIPT) != 0 && !transact->has_script) {
+        transact->has_script = true;
+        transact->client.user = arena_copy_bytes(&transact->arena, in->session->user->name);
+        transact->client.address =
+            arena_copy_bytes(&transact->arena, bytes_of(in->session->address));
+    }
     transact->has_scan =
         transact->has_scan ||
         (in->command->path == PATH_HANDLER && command_accesses_data(in->command)) ||
@@ -248,6 +255,15 @@ static void update_guarantees(const struct transact *transact)
     }
     if (transact->has_script || transact->has_scan) {
         guarantees_record_unknown_keys(session->guarantees);
+    }
+}
+
+static void audit_scripts(const struct transact *transact, struct bytes results)
+{
+    struct program_result result;
+
+    for (struct reader in = reader_of(results); program_next_result(&in, &result);) {
+        audit_on_script_effects(transact->call->clients, &transact->client, result.effects);
     }
 }
 
@@ -318,6 +334,9 @@ static void on_result(struct call *call, const void *answer)
         return;
     }
     update_guarantees(transact);
+    if (transact->has_script && !result->replayed) {
+        audit_scripts(transact, output.body);
+    }
     if (clients->tracking->is_started) {
         result_track(call, output.body, result);
     }

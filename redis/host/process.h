@@ -12,7 +12,8 @@ enum listener_mode {
     LISTENERS_COUNT,
 };
 
-enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR };
+/* LOG_AUDIT is shown as "info", but is above every value of log-level. */
+enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR, LOG_AUDIT };
 
 /* The latest compaction that RF.COMPACT has started. */
 struct compaction_report {

@@ -1,69 +1,552 @@
 #include "redis/info/audit.h"
 
+#include "base/hash.h"
 #include "redis/acl/acl.h"
+#include "redis/session/hold.h"
 #include "redis/session/invocation.h"
+#include "redis/types/effects.h"
+#include "redis/types/program.h"
 
+#include <stdio.h>
 #include <string.h>
 
+#define REDACTED BYTES_LITERAL("(redacted)")
+
 enum {
-    ARGUMENT_SIZE_MAX = 200, /* Longer arguments are truncated. */
-    LINE_SIZE_MAX = 600,     /* Further arguments continue on another line. */
+    NAME_SIZE_MAX = 128,          /* A longer user name is truncated. */
+    PART_SIZE_MAX = 512,          /* A longer command continues on another line. */
+    ADMIN_SIZE_MAX = 1024 * 1024, /* What is shown of an accepted command of an administrator. */
+    SOURCES_MAX = 32,             /* Of each kind of failure, in one period. */
+    SOURCE_LINES_MAX = 10,
+    PERIOD_NS = 1000 * 1000 * 1000,
 };
 
-static bool is_secret(const struct invocation *in, uint32_t index)
-{
-    struct bytes argument = in->argv[index];
+/* The kinds have separate limits, so that a flood of one hides nothing of another. */
+enum failure { FAILURE_LOGIN, FAILURE_AUDITED, FAILURE_OTHER, FAILURES_COUNT };
 
-    if (strcmp(in->command->name, "acl|setuser") == 0) {
-        return index > 2 && argument.size > 0 && strchr("><#!", argument.data[0]) != NULL;
+/* The failures of one user from one host in the current period. */
+struct source {
+    uint64_t hash, count;
+    char name[NAME_SIZE_MAX + 96]; /* "user NAME at HOST" */
+};
+
+struct failures {
+    struct source sources[SOURCES_MAX];
+    unsigned sources_count;
+    uint64_t others_count; /* Those whose source has found no room. */
+};
+
+/* A command whose outcome is not known yet. */
+struct entry {
+    struct list link; /* The other entries of the same call, which follow the first. */
+    struct arena arena;
+    struct audit_client client;
+    const struct command *command;
+    uint8_t database;
+    uint32_t index;             /* Within its transaction. */
+    bool has_started;           /* Its arguments have been accepted. */
+    struct bytes text;          /* The command, escaped and without passwords. */
+    struct bytes rejected_text; /* What may be shown if the arguments are rejected. */
+};
+
+enum coverage { COVERAGE_UNKNOWN, COVERAGE_NO, COVERAGE_YES };
+
+struct audit {
+    enum coverage *coverage; /* By command_number. */
+    struct map entries;      /* The first entry of each call, by the address of the call. */
+    struct failures failures[FAILURES_COUNT];
+    struct timer timer; /* Ends the period. */
+};
+
+/* ---- Which commands ---- */
+
+static bool is_named(const struct command *command, const char *names)
+{
+    return command_has_word(names, bytes_of(command->name));
+}
+
+static bool is_admin(const struct command *command)
+{
+    return command_has_word(command->acl, BYTES_LITERAL("admin"));
+}
+
+static bool is_covered(const struct command *command)
+{
+    static const char OTHERS[] =
+        "flushall flushdb function|delete function|flush function|kill function|load "
+        "function|restore script|flush script|kill swapdb";
+    static const char HARMLESS[] =
+        "acl|dryrun acl|getuser acl|list acl|users client|list client|no-evict "
+        "cluster|count-failure-reports cluster|replicas cluster|slaves commandlog|get "
+        "commandlog|len config|get lastsave latency|doctor latency|graph latency|histogram "
+        "latency|history latency|latest module|list pfdebug pfselftest rf.config|list rf.hpurge "
+        "rf.snapshot|get rf.snapshot|members rf.snapshot|resume rf.snapshot|scan rf.verify role "
+        "slowlog|get slowlog|len";
+
+    return is_named(command, OTHERS) || (is_admin(command) && !is_named(command, HARMLESS) &&
+                                         strcmp(command->group, "sentinel") != 0);
+}
+
+bool audit_covers(const struct clients *clients, const struct command *command)
+{
+    enum coverage *coverage = &clients->audit->coverage[command_number(clients->commands, command)];
+
+    if (*coverage == COVERAGE_UNKNOWN) {
+        *coverage = is_covered(command) ? COVERAGE_YES : COVERAGE_NO;
     }
-    if (strcmp(in->command->name, "rf.join") == 0) {
-        return index > 5 && bytes_equal_nocase(in->argv[index - 1], "PROOF");
+    return *coverage == COVERAGE_YES;
+}
+
+/* ---- Text ---- */
+
+/* Append `word` until `text` has about `size_max` bytes. Each byte that could be mistaken for a
+ * separator, or for the arrow before an outcome, is escaped. */
+static void put_word(struct buf *text, struct bytes word, size_t size_max)
+{
+    size_t i = 0;
+
+    if (word.size == 0) {
+        buf_printf(text, "\"\"");
     }
-    if (strcmp(in->command->name, "config|set") != 0 || index < 3 || index % 2 == 0) {
-        return false;
+    for (; i < word.size && text->size < size_max; i++) {
+        uint8_t byte = word.data[i];
+        if (byte > ' ' && byte <= '~' && byte != '\\' && byte != '>') {
+            buf_put_u8(text, byte);
+        } else {
+            buf_printf(text, "\\x%02x", byte);
+        }
     }
-    struct bytes key = in->argv[index - 1];
-    struct bytes suffix = {key.data + key.size - MIN(key.size, (size_t)4),
-                           MIN(key.size, (size_t)4)};
+    if (i < word.size) {
+        buf_printf(text, "...");
+    }
+}
+
+static bool has_any_of(struct bytes word, const char *characters)
+{
+    for (; *characters != '\0' && word.size > 0; characters++) {
+        if (memchr(word.data, *characters, word.size) != NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool takes_passwords(const struct command *command)
+{
+    return is_named(command, "acl|setuser config|set rf.join");
+}
+
+static bool names_password(struct bytes option)
+{
+    size_t size = MIN(option.size, strlen("pass"));
+    struct bytes suffix = {option.data + option.size - size, size};
+
     return bytes_equal_nocase(suffix, "pass") || bytes_equal_nocase(suffix, "auth");
 }
 
-/* Append an argument, escaping each byte that could be mistaken for a separator. */
-static void put_argument(struct buf *line, struct bytes argument)
+/* Return what the log shows of an argument of a command that was accepted. */
+static struct bytes shown_argument(const struct invocation *in, uint32_t index)
 {
-    buf_printf(line, argument.size == 0 ? " \"\"" : " ");
-    size_t end = line->size + ARGUMENT_SIZE_MAX, i = 0;
-    for (; i < argument.size && line->size < end; i++) {
-        uint8_t byte = argument.data[i];
-        buf_printf(line, byte > ' ' && byte <= '~' && byte != '\\' ? "%c" : "\\x%02x", byte);
+    const char *name = in->command->name;
+    struct bytes word = in->argv[index];
+
+    if (index == 0 || word.size == 0) { /* An empty requirepass removes the password. */
+        return word;
     }
-    if (i < argument.size) {
-        buf_printf(line, "...");
+    if ((strcmp(name, "acl|setuser") == 0 && has_any_of((struct bytes){word.data, 1}, "><#!")) ||
+        (strcmp(name, "rf.join") == 0 && bytes_equal_nocase(in->argv[index - 1], "PROOF")) ||
+        (strcmp(name, "config|set") == 0 && index % 2 == 1 &&
+         names_password(in->argv[index - 1])) ||
+        (strcmp(name, "function|restore") == 0 && index == 2) ||
+        strcmp(name, "rf.bulkwrite") == 0) {
+        return REDACTED;
     }
+    const uint8_t *end = memchr(word.data, '\n', word.size);
+    if (strcmp(name, "function|load") == 0 && end != NULL) {
+        word.size = (size_t)(end - word.data); /* The first line names the library. */
+    }
+    return word;
 }
 
-void audit_log_command(const struct invocation *in)
+/* Return the text of a command, in `arena`. Of a rejected command that takes passwords, only the
+ * name of the user or option is shown. */
+static struct bytes text_of(const struct invocation *in, bool is_accepted, struct arena *arena)
 {
-    audit_log_command_in(in, in->session->database);
+    size_t size_max = is_accepted && is_admin(in->command) ? ADMIN_SIZE_MAX : PART_SIZE_MAX / 2;
+    uint32_t name_index = strchr(in->command->name, '|') != NULL ? 2 : 1;
+    bool hides = !is_accepted && takes_passwords(in->command);
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    for (uint32_t i = 0; i < in->argc; i++) {
+        buf_printf(&text, i > 0 ? " " : "");
+        if (hides && (i > name_index || (i == name_index && has_any_of(in->argv[i], " \t=><")))) {
+            buf_put_bytes(&text, REDACTED);
+            break;
+        }
+        put_word(&text, shown_argument(in, i), size_max);
+        if (text.size > size_max) {
+            break;
+        }
+    }
+    struct bytes copy = arena_copy_bytes(arena, buf_bytes(&text));
+    buf_release(&text);
+    return copy;
 }
 
-void audit_log_command_in(const struct invocation *in, uint8_t database)
+/* Return the outcome for an error without its '-'. An error may quote an argument, so only its
+ * code is shown unless the log has all arguments. */
+static struct bytes outcome_of(const struct command *command, struct bytes error)
 {
-    const struct clients_io *io = &in->clients->io;
+    bool is_brief = takes_passwords(command) || strcmp(command->group, "scripting") == 0;
+    size_t size = 0;
+
+    while (size < MIN(error.size, (size_t)REPLY_LAST_ERROR_SIZE) &&
+           error.data[size] >= (is_brief ? '!' : ' ')) {
+        size++;
+    }
+    return size > 0 ? (struct bytes){error.data, size} : BYTES_LITERAL("ERR");
+}
+
+static void put_client(struct buf *line, struct bytes user, struct bytes address)
+{
+    buf_printf(line, "user ");
+    put_word(line, user, line->size + NAME_SIZE_MAX);
+    buf_printf(line, " at %.*s", (int)address.size, (const char *)address.data);
+}
+
+/* Write the lines of an entry. `outcome` is empty for a command that has only started. */
+static void log_entry(struct clients *clients, const struct entry *entry, struct bytes text,
+                      struct bytes outcome)
+{
     struct buf line;
 
     buf_init(&line, SIZE_MAX);
-    for (uint32_t i = 0; i < in->argc;) {
+    for (size_t at = 0, size; at < text.size; at += size) {
+        size = MIN(text.size - at, (size_t)PART_SIZE_MAX);
+        const uint8_t *space = memrchr(text.data + at, ' ', size);
+        if (at + size < text.size && space != NULL && space > text.data + at) {
+            size = (size_t)(space - text.data) - at;
+        }
         buf_clear(&line);
-        buf_printf(&line, "audit: user");
-        put_argument(&line, in->session->user->name);
-        buf_printf(&line, " at %s, db %u:%s", in->session->address, database, i > 0 ? " ..." : "");
-        for (; i < in->argc && line.size < LINE_SIZE_MAX; i++) {
-            put_argument(&line, is_secret(in, i) ? BYTES_LITERAL("(redacted)") : in->argv[i]);
+        buf_printf(&line, "audit: ");
+        put_client(&line, entry->client.user, entry->client.address);
+        buf_printf(&line, ", db %u: %s", entry->database, at > 0 ? "..." : "");
+        buf_put(&line, text.data + at, size);
+        if (at + size == text.size && outcome.size > 0) {
+            buf_printf(&line, " -> ");
+            buf_put_bytes(&line, outcome);
         }
         buf_put_u8(&line, '\0');
-        io->log(io->context, LOG_INFO, (const char *)line.data);
+        clients_log(clients, LOG_AUDIT, (const char *)line.data);
     }
     buf_release(&line);
+}
+
+/* ---- Failures ---- */
+
+static void log_count(struct clients *clients, enum failure kind, const char *source,
+                      uint64_t count)
+{
+    static const char *const NAMES[] = {
+        [FAILURE_LOGIN] = "failed logins and commands without a login",
+        [FAILURE_AUDITED] = "failed or refused audited commands",
+        [FAILURE_OTHER] = "refusals by ACL",
+    };
+
+    clients_log(clients, LOG_AUDIT,
+                arena_printf(&clients->arena, "audit: %s: %llu more %s", source,
+                             (unsigned long long)count, NAMES[kind]));
+}
+
+void audit_flush(struct clients *clients)
+{
+    for (enum failure kind = 0; kind < FAILURES_COUNT; kind++) {
+        struct failures *failures = &clients->audit->failures[kind];
+        for (unsigned i = 0; i < failures->sources_count; i++) {
+            const struct source *source = &failures->sources[i];
+            if (source->count > SOURCE_LINES_MAX) {
+                log_count(clients, kind, source->name, source->count - SOURCE_LINES_MAX);
+            }
+        }
+        if (failures->others_count > 0) {
+            log_count(clients, kind, "other users and addresses", failures->others_count);
+        }
+        failures->others_count = failures->sources_count = 0;
+    }
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    audit_flush(context);
+}
+
+/* Count a failure, and return true if it gets a line of its own. */
+static bool admit_failure(struct clients *clients, enum failure kind,
+                          const struct audit_client *client)
+{
+    struct failures *failures = &clients->audit->failures[kind];
+    struct bytes host = login_host_of(client->address);
+    uint64_t hash = hash_seeded(client->user, hash_seeded(host, clients->seed));
+    unsigned at = 0;
+
+    timer_set_by(clients->timers, &clients->audit->timer,
+                 clients->now.ns + (hold_is_draining(clients) ? 0 : PERIOD_NS));
+    while (at < failures->sources_count && failures->sources[at].hash != hash) {
+        at++;
+    }
+    if (at == SOURCES_MAX) {
+        failures->others_count++;
+        return false;
+    }
+    struct source *source = &failures->sources[at];
+    if (at == failures->sources_count) {
+        struct buf name = arena_buf(&clients->arena, sizeof(source->name));
+        put_client(&name, client->user, host);
+        *source = (struct source){.hash = hash};
+        memcpy(source->name, name.data, MIN(name.size, sizeof(source->name) - 1));
+        failures->sources_count++;
+    }
+    return ++source->count <= SOURCE_LINES_MAX;
+}
+
+static struct audit_client client_of(const struct session *session)
+{
+    return (struct audit_client){session->user->name, bytes_of(session->address)};
+}
+
+void audit_on_rejected(const struct invocation *in)
+{
+    struct clients *clients = in->clients;
+    struct bytes reply = buf_bytes(in->reply.buf);
+    bool is_audited = audit_covers(clients, in->command);
+
+    if (reply.size == 0 || reply.data[0] != '-' ||
+        (!is_audited && memmem(reply.data, reply.size, "NOPERM ", strlen("NOPERM ")) == NULL)) {
+        return;
+    }
+    const struct entry entry = {.client = client_of(in->session),
+                                .database = in->session->database};
+    enum failure kind = !login_is_authenticated(in->session) ? FAILURE_LOGIN
+                        : is_audited                         ? FAILURE_AUDITED
+                                                             : FAILURE_OTHER;
+    if (admit_failure(clients, kind, &entry.client)) {
+        /* The arguments of other commands are keys and values. */
+        log_entry(clients, &entry,
+                  is_audited ? text_of(in, false /* is_accepted */, &clients->arena)
+                             : bytes_of(in->command->name),
+                  outcome_of(in->command, (struct bytes){reply.data + 1, reply.size - 1}));
+    }
+}
+
+void audit_on_failed_login(const struct session *session, struct bytes name)
+{
+    struct clients *clients = session->clients;
+    struct entry entry = {.client = client_of(session), .database = session->database};
+
+    entry.client.user = acl_find(clients->acl, name) != NULL ? name : BYTES_LITERAL("(unknown)");
+    if (admit_failure(clients, FAILURE_LOGIN, &entry.client)) {
+        log_entry(clients, &entry, BYTES_LITERAL("AUTH (redacted)"),
+                  BYTES_LITERAL("WRONGPASS failed login"));
+    }
+}
+
+/* ---- Commands of clients ---- */
+
+static struct entry *add_entry(const struct call *call, const struct invocation *in,
+                               uint8_t database)
+{
+    struct map *entries = &in->clients->audit->entries;
+    struct entry *entry = mem_alloc_zero(1, sizeof(*entry));
+    struct entry *first = map_get(entries, (uintptr_t)call);
+
+    arena_init(&entry->arena, 256);
+    entry->client.user = arena_copy_bytes(&entry->arena, in->session->user->name);
+    entry->client.address = arena_copy_bytes(&entry->arena, bytes_of(in->session->address));
+    entry->command = in->command;
+    entry->database = database;
+    entry->text = text_of(in, true /* is_accepted */, &entry->arena);
+    entry->rejected_text = text_of(in, false /* is_accepted */, &entry->arena);
+    list_init(&entry->link);
+    if (first != NULL) {
+        list_insert_before(&first->link, &entry->link);
+    } else {
+        (void)map_set(entries, (uintptr_t)call, entry);
+    }
+    return entry;
+}
+
+/* Free the first entry of a call, and return the next one or NULL. */
+static struct entry *free_entry(struct entry *entry)
+{
+    struct entry *next =
+        list_empty(&entry->link) ? NULL : CONTAINER_OF(entry->link.next, struct entry, link);
+
+    list_remove(&entry->link);
+    arena_release(&entry->arena);
+    mem_free(entry);
+    return next;
+}
+
+static struct entry *take_entries(const struct call *call)
+{
+    struct map *entries = &call->clients->audit->entries;
+
+    return entries->count == 0 ? NULL : map_remove(entries, (uintptr_t)call);
+}
+
+void audit_begin(const struct invocation *in)
+{
+    /* RF.BULKLOAD stands for the batches that follow it. */
+    if (audit_covers(in->clients, in->command) &&
+        !(in->session->mode.bulk_load && is_named(in->command, "rf.bulkwrite"))) {
+        (void)add_entry(in->call, in, in->session->database);
+    }
+}
+
+static void log_start(struct clients *clients, struct entry *entry)
+{
+    entry->has_started = true;
+    log_entry(clients, entry, entry->text, BYTES_LITERAL(""));
+}
+
+void audit_on_started(struct clients *clients, const struct call *call)
+{
+    const struct map *entries = &clients->audit->entries;
+    struct entry *entry = entries->count == 0 ? NULL : map_get(entries, (uintptr_t)call);
+
+    if (entry != NULL && !entry->has_started) {
+        log_start(clients, entry);
+    }
+}
+
+void audit_omit(const struct call *call)
+{
+    for (struct entry *entry = take_entries(call); entry != NULL;) {
+        entry = free_entry(entry);
+    }
+}
+
+/* A call's error is the last one that was written, also if CLIENT REPLY discards it. */
+static struct bytes error_of(const struct call *call, const struct command *command)
+{
+    return outcome_of(command, bytes_of(call->clients->errors.last));
+}
+
+void audit_end(const struct call *call)
+{
+    struct clients *clients = call->clients;
+
+    for (struct entry *entry = take_entries(call); entry != NULL; entry = free_entry(entry)) {
+        if (!call->failed) {
+            log_entry(clients, entry, entry->text, BYTES_LITERAL("OK"));
+        } else if (entry->has_started) {
+            log_entry(clients, entry, entry->text, error_of(call, entry->command));
+        } else if (admit_failure(clients, FAILURE_AUDITED, &entry->client)) {
+            log_entry(clients, entry, entry->rejected_text, error_of(call, entry->command));
+        }
+    }
+}
+
+void audit_begin_queued(const struct call *exec, const struct invocation *in, uint8_t database,
+                        uint32_t index)
+{
+    if (audit_covers(in->clients, in->command)) {
+        struct entry *entry = add_entry(exec, in, database);
+        entry->index = index;
+        log_start(in->clients, entry);
+    }
+}
+
+void audit_end_queued(const struct call *exec, const struct bytes *results)
+{
+    struct reader in = reader_of(results != NULL ? *results : BYTES_LITERAL(""));
+    struct program_result result = {0};
+    uint32_t read_count = 0;
+
+    for (struct entry *entry = take_entries(exec); entry != NULL; entry = free_entry(entry)) {
+        while (read_count <= entry->index && program_next_result(&in, &result)) {
+            read_count++;
+        }
+        struct bytes outcome = BYTES_LITERAL("OK");
+        if (read_count <= entry->index) {
+            outcome = exec->failed ? error_of(exec, entry->command)
+                                   : BYTES_LITERAL("EXECABORT a watched key has changed");
+        } else if (result.reply.data[0] == '-') {
+            outcome = outcome_of(entry->command,
+                                 (struct bytes){result.reply.data + 1, result.reply.size - 1});
+        }
+        log_entry(exec->clients, entry, entry->text, outcome);
+    }
+}
+
+/* ---- Commands of scripts ---- */
+
+void audit_on_script_attempt(struct clients *clients, const struct command *command,
+                             uint8_t database)
+{
+    char text[128];
+
+    snprintf(text, sizeof(text), "audit: a script, db %u: %s -> attempted", database,
+             command->name);
+    clients_log(clients, LOG_AUDIT, text);
+}
+
+static void log_script_call(struct clients *clients, const struct audit_client *client,
+                            const struct side_effect *effect, bool is_denied)
+{
+    const struct command *command = command_find_full(&clients->index, effect->first);
+    bool is_audited = command != NULL && audit_covers(clients, command);
+
+    if (command == NULL || (!is_audited && !is_denied) ||
+        (effect->tag != EFFECT_CALL_OK &&
+         !admit_failure(clients, is_audited ? FAILURE_AUDITED : FAILURE_OTHER, client))) {
+        return;
+    }
+    log_entry(clients, &(struct entry){.client = *client, .database = (uint8_t)effect->number},
+              bytes_of(arena_printf(&clients->arena, "%s (in a script)", command->name)),
+              bytes_of(effect->tag == EFFECT_CALL_OK ? "OK"
+                       : is_denied                   ? "NOPERM"
+                                                     : "ERR"));
+}
+
+void audit_on_script_effects(struct clients *clients, const struct audit_client *client,
+                             struct bytes effects)
+{
+    struct side_effect effect;
+    bool is_denied = false; /* An EFFECT_DENIED precedes the EFFECT_CALL of its command. */
+
+    for (struct reader in = reader_of(effects); effects_next(&in, &effect);) {
+        if (effect.kind == EFFECT_CALL) {
+            log_script_call(clients, client, &effect, is_denied);
+        }
+        is_denied = effect.kind == EFFECT_DENIED;
+    }
+}
+
+/* ---- The module ---- */
+
+struct audit *audit_new(struct clients *clients)
+{
+    struct audit *audit = mem_alloc_zero(1, sizeof(*audit));
+
+    audit->coverage = mem_alloc_zero(clients->commands->count, sizeof(*audit->coverage));
+    map_init(&audit->entries);
+    audit->timer = (struct timer){.fire = on_timer, .context = clients};
+    return audit;
+}
+
+void audit_free(struct clients *clients)
+{
+    struct audit *audit = clients->audit;
+
+    MAP_FOR (i, &audit->entries) {
+        for (struct entry *entry = audit->entries.slots[i].value; entry != NULL;) {
+            entry = free_entry(entry);
+        }
+    }
+    map_release(&audit->entries);
+    mem_free(audit->coverage);
+    mem_free(audit);
 }

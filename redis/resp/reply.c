@@ -72,6 +72,8 @@ static void count_error(struct reply_errors *errors, struct bytes text)
         prefix[size] = (char)text.data[size];
         size++;
     }
+    snprintf(errors->last, sizeof(errors->last), "%.*s",
+             (int)MIN(text.size, sizeof(errors->last) - 1), (const char *)text.data);
     errors->total++;
     errors->by_kind[error_kind_of(prefix)]++;
     for (unsigned i = 0; i < errors->count; i++) {

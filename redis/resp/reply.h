@@ -23,6 +23,8 @@ enum error_kind {
     ERROR_KINDS_COUNT,
 };
 
+enum { REPLY_LAST_ERROR_SIZE = 160 };
+
 /* The number of error replies per prefix, for INFO errorstats. */
 struct reply_errors {
     struct {
@@ -32,6 +34,7 @@ struct reply_errors {
     unsigned count;
     uint64_t total; /* All errors, including those whose prefix did not fit in `items`. */
     uint64_t by_kind[ERROR_KINDS_COUNT];
+    char last[REPLY_LAST_ERROR_SIZE]; /* The beginning of the latest error, for the audit log. */
 };
 
 struct reply {

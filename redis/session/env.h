@@ -128,6 +128,7 @@ struct clients {
     struct scripts *scripts; /* The interpreters of transactions. */
     struct runners *runners; /* The fibers of transactions. */
     struct command_stats *command_stats;
+    struct audit *audit;
     struct dispatcher *dispatcher;
     struct blocked *blocked;
     struct wait_queues *wait_queues; /* wait_queue.c */

@@ -99,6 +99,13 @@ bool login_is_subcommand(const char *address)
     return strncmp(address, V4, sizeof(V4) - 1) == 0 || strncmp(address, V6, sizeof(V6) - 1) == 0;
 }
 
+struct bytes login_host_of(struct bytes address)
+{
+    const uint8_t *colon = memrchr(address.data, ':', address.size);
+
+    return colon == NULL ? address : (struct bytes){address.data, (size_t)(colon - address.data)};
+}
+
 static uint32_t slots_for(const struct clients *clients, const char *address)
 {
     return clients->options->max_clients + (login_is_subcommand(address) ? LOGIN_CLI_SLOTS : 0);
@@ -133,9 +140,7 @@ const struct list *login_unauthenticated(const struct clients *clients)
 static struct login_source *source_of(struct session *session)
 {
     if (session->login.source == NULL) {
-        const char *port = strrchr(session->address, ':');
-        struct bytes host = bytes_of(session->address);
-        host.size = port == NULL ? host.size : (size_t)(port - session->address);
+        struct bytes host = login_host_of(bytes_of(session->address));
         uint64_t hash = hash_seeded(host, session->clients->seed);
         session->login.source = &session->clients->logins->sources[hash % SOURCES_COUNT];
     }

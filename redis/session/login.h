@@ -49,6 +49,8 @@ void login_reset(struct session *session);
 
 /* Return true if `address` (host:port) is that of a subcommand on this machine. */
 bool login_is_subcommand(const char *address);
+/* Return `address` (host:port) without its port. */
+struct bytes login_host_of(struct bytes address);
 /* Return true if max-clients allows another authenticated connection from `address` (host:port). */
 bool login_has_slot(const struct clients *clients, const char *address);
 /* Return the unauthenticated session that must be closed before a connection from `address` is

@@ -24,7 +24,7 @@ enum side_effect_kind {
     EFFECT_BLOCK,
     EFFECT_UNDO,    /* second: the packed command that reverses a blocking pop. */
     EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
-    EFFECT_FLUSH,   /* For the audit log. tag: the current database; first: the command's name. */
+    EFFECT_FLUSH,   /* For the audit log of 1.0. tag: the database; first: the command's name. */
     EFFECT_EXPIRED_FIELDS, /* number: the expired hash fields that were removed. */
     /* The client has tracking on (tracked.h). tag: enum tracked_use; number: the stored expiry
      * time; first: the encoded key; second: its stored state. */

@@ -1,6 +1,7 @@
 #include "redis/command/admin/acl_log.h"
 
 #include "redis/command/admin/client.h"
+#include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 
 #include <stdio.h>
@@ -136,6 +137,7 @@ enum run run_acl_log(struct invocation *in)
         reply_ok(&in->reply);
         return RUN_REPLIED;
     }
+    audit_omit(in->call);
     if (in->argc == 3 && !invocation_parse_i64(in, in->argv[2], &wanted)) {
         return RUN_REPLIED;
     }

@@ -1,5 +1,6 @@
 #include "redis/command/admin/compact.h"
 
+#include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 
 enum run run_rf_compact(struct invocation *in)
@@ -14,7 +15,9 @@ enum run run_rf_compact(struct invocation *in)
 
     if (starts || bytes_equal_nocase(in->argv[1], "cancel")) {
         io->compact(io->context, starts);
-    } else if (!bytes_equal_nocase(in->argv[1], "status")) {
+    } else if (bytes_equal_nocase(in->argv[1], "status")) {
+        audit_omit(in->call);
+    } else {
         return invocation_syntax_error(in);
     }
     const struct compaction_report *report = &io->shell_stats(io->context)->compaction;

@@ -9,7 +9,6 @@
 #include "redis/command/admin/output_limits.h"
 #include "redis/command/admin/users.h"
 #include "redis/info/alerts.h"
-#include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/session/admission.h"
 #include "redis/session/invocation.h"
@@ -667,7 +666,6 @@ static enum run commit_set(struct invocation *in, struct changed *changed, struc
     if ((is_shared && !users_check_cluster(in)) || !apply_tls(in, &changed->options.tls, error)) {
         return RUN_REPLIED;
     }
-    audit_log_command(in);
     if (changed->names_local_option) {
         apply_locally(in->clients, &changed->options);
     }
@@ -874,7 +872,6 @@ enum run run_rf_config_reset(struct invocation *in)
     if (!check_reset(in, names, in->argc - 2) || !users_check_cluster(in)) {
         return RUN_REPLIED;
     }
-    audit_log_command(in);
     return users_change_settings(
         in, &(struct settings_change){.words = names, .words_count = in->argc - 2, .resets = true});
 }

@@ -3,6 +3,7 @@
 #include "redis/acl/acl.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/client.h"
+#include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
@@ -94,6 +95,7 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
     login_on_tried(session, user != NULL);
     if (user == NULL) {
         acl_log_add(in, ACL_ALLOWED, name, in->argv[0]);
+        audit_on_failed_login(session, name);
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }

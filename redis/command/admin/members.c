@@ -83,11 +83,12 @@ static bool change(struct invocation *in, struct change_request *request, unsign
     }
     if (!plan_only) {
         io->change(io->context, request, result);
-        if (result->proposed) {
-            audit_log_command(in);
+        if (!result->proposed && result->problem == NULL) { /* The client polls the progress. */
+            audit_omit(in->call);
         }
         return !reply_if_error(in, request, result->problem);
     }
+    audit_omit(in->call);
     request->force = true; /* The plan itself reports missing copies. */
     buf_init(&text, SIZE_MAX);
     if (!reply_if_error(in, request, io->plan(io->context, request, &text))) {
@@ -217,7 +218,6 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
     }
     if (settings.words_count > 0 && in->argc == args_count && can_store_settings(view) &&
         change_request_error(view->agreed, request) == NULL) {
-        audit_log_command(in);
         return users_change_settings(in, &settings);
     }
     if (change(in, request, args_count, &result)) {
@@ -498,8 +498,8 @@ enum run run_rf_recover(struct invocation *in)
     } else {
         reply_verbatim(&in->reply, buf_bytes(&text));
     }
-    if (problem == NULL && accept) {
-        audit_log_command(in);
+    if (!accept) {
+        audit_omit(in->call);
     }
     buf_release(&text);
     return RUN_REPLIED;

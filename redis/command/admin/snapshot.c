@@ -2,7 +2,6 @@
 
 #include "config/address.h"
 #include "quorum/snapshot/request.h"
-#include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 
@@ -62,9 +61,6 @@ enum run run_rf_snapshot(struct invocation *in)
     const struct snapshot_request request = {(enum snapshot_action)in->command->variant,
                                              invocation_arg(in, 2), invocation_arg(in, 3)};
 
-    if (request.action == SNAPSHOT_CREATE) {
-        audit_log_command(in);
-    }
     struct cluster_query query = {CLUSTER_QUERY_SNAPSHOT, .snapshot = {in->session->id, &request}};
     operation_query(in->call, query, on_reply,
                     &(struct snapshot_reply){.error = "BUSY too many requests in flight"});

@@ -5,7 +5,6 @@
 #include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
-#include "redis/info/audit.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"
@@ -332,7 +331,6 @@ enum run run_acl_change(struct invocation *in)
     if (error.size > 0) {
         return RUN_REPLIED;
     }
-    audit_log_command(in);
     struct bytes *argv = arena_copy(&in->clients->arena, in->argv, in->argc * sizeof(*argv));
     for (uint32_t i = 3; i < in->argc && bytes_equal_nocase(argv[1], "setuser"); i++) {
         argv[i] = without_password(&in->clients->arena, argv[i]);

@@ -2,7 +2,6 @@
 
 #include "redis/command/data/fanout.h"
 #include "redis/command/data/key_scan.h"
-#include "redis/info/audit.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/consistency.h"
 #include "redis/session/invocation.h"
@@ -63,7 +62,6 @@ enum run run_flush(struct invocation *in)
         return database == KEY_DATABASE_ALL ? key_scan_flush(in, 0, QUORUM_DATABASES - 1)
                                             : key_scan_flush(in, database, database);
     }
-    audit_log_command(in);
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct fanout *fanout = fanout_new(in->call, partitions);
     uint32_t count = 0;

@@ -83,6 +83,7 @@ struct fake {
     bool large_leaves;      /* A large message is in flight to other nodes. */
     uint64_t large_number;  /* The number of the last large message. */
     struct buf other_nodes; /* A log of the messages sent to other nodes. */
+    struct buf audit;       /* The lines of the audit log. */
     struct op last;         /* The last operation. Its borrowed fields are invalid. */
     /* The outcome of operations on `outcome_key`, or of all operations if that is NULL. */
     enum outcome outcome;
@@ -538,9 +539,11 @@ static inline void fake_io_random(void *context, uint8_t *out, size_t size)
 static inline void fake_io_log(void *context, enum log_level level, const char *text)
 {
     struct fake *fake = context;
-    (void)level;
     ck_assert(strlen(text) > 0);
     fake->logged++;
+    if (level == LOG_AUDIT) {
+        buf_printf(&fake->audit, "%s\n", text);
+    }
 }
 
 static inline void fake_io_stop(void *context)
@@ -734,6 +737,7 @@ static inline struct fake *fake_new(uint64_t seed)
     prng_init(&fake->prng, seed);
     arena_init(&fake->kept, 4096);
     buf_init(&fake->other_nodes, 1 << 20);
+    buf_init(&fake->audit, SIZE_MAX);
     buf_init(&fake->token, 1 << 20);
     buf_init(&fake->token_output, 1 << 20);
     fake->now = (struct now){.ns = 1000000000, .wall_ms = 1700000000123};
@@ -803,6 +807,7 @@ static inline void fake_free(struct fake *fake)
     configuration_release(&fake->agreed);
     arena_release(&fake->kept);
     buf_release(&fake->other_nodes);
+    buf_release(&fake->audit);
     buf_release(&fake->token);
     buf_release(&fake->token_output);
     mem_free(fake);

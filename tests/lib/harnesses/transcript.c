@@ -635,6 +635,10 @@ static bool do_show(struct world *world, const struct line *line, bool on)
         world->hide_connections = !on;
         return true;
     }
+    if (bytes_equal(line->words[1], bytes_of("outcomes"))) {
+        world->show_outcomes = on;
+        return true;
+    }
     if (bytes_equal(line->words[1], bytes_of("probes"))) {
         world->hide_probes = !on;
         return true;

@@ -67,6 +67,7 @@
  *     show clocks | hide clocks print version vector exchanges or not; also `hello`
  *     hide replication          print no syncs, and no messages but those of the scheduler
  *     hide connections          print no log lines about members that connect or go down
+ *     show outcomes             print the lines of the audit log that have an outcome
  *     hide probes               print no probes of slow members
  *     disk                      print the contents of every disk
  *     reads                     print the number of disk reads since the last `reads`

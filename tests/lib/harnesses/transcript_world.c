@@ -334,7 +334,8 @@ static void on_log(struct world *world, struct world_node *node, const struct ef
 {
     note_actor(world, effect->text);
     node->serving = node->serving || strncmp(effect->text, "serving", 7) == 0;
-    if (effect->level >= LOG_INFO &&
+    bool is_outcome = effect->level == LOG_AUDIT && strstr(effect->text, " -> ") != NULL;
+    if (effect->level >= LOG_INFO && (world->show_outcomes || !is_outcome) &&
         !(world->hide_connections && is_about_connection(effect->text))) {
         print_line(world, "%s: %s", node->name, effect->text);
     }

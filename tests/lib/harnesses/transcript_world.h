@@ -43,6 +43,7 @@ struct world {
     uint64_t origin_ns;   /* The time that is printed as 0. */
     struct route routes[WORLD_NODES_MAX][WORLD_NODES_MAX];
     bool quiet, show_clocks, show_hello, hide_replication, hide_probes, hide_connections;
+    bool show_outcomes;
     bool linearizable_clients;         /* See `nodes` in transcript.h. */
     uint64_t actors[WORLD_ACTORS_MAX]; /* In order of first appearance. */
     unsigned actors_count;

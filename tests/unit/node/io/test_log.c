@@ -11,7 +11,9 @@ static int ends[2];
 
 static void begin(enum log_level level)
 {
-    struct options options = {.log_level = (enum log_level_option)level, .node_name = "n1"};
+    static struct options options;
+
+    options = (struct options){.log_level = (enum log_level_option)level, .node_name = "n1"};
     ck_assert_int_eq(pipe(ends), 0);
     log_init(&log_out, &options);
     log_out.fd = ends[1];
@@ -83,6 +85,22 @@ TEST(an_unread_log_does_not_block)
     ck_assert_uint_eq(end("log lines were dropped because the output was not being read"), 1);
 }
 
+TEST(audit_lines_survive_the_log_level_repetition_and_an_unread_output)
+{
+    char read_so_far[65536];
+
+    begin(LOG_ERROR);
+    while (log_out.lost == 0) {
+        log_change(&log_out, LOG_ERROR, "line %0200d", 0);
+    }
+    for (int i = 0; i < 3; i++) {
+        log_line(&log_out, LOG_AUDIT, "audit: FLUSHALL");
+    }
+    ck_assert_int_gt(read(ends[0], read_so_far, sizeof(read_so_far)), 0);
+    log_tick(&log_out, false);
+    ck_assert_uint_eq(end(" info n1 audit: FLUSHALL\n"), 3);
+}
+
 TEST(control_characters_and_invalid_utf8_are_replaced)
 {
     begin(LOG_INFO);
@@ -91,6 +109,7 @@ TEST(control_characters_and_invalid_utf8_are_replaced)
     ck_assert_uint_eq(end("<?\?|?\?|?\?\?|?\?\?|\xc3\xa9|?\?\n"), 1);
 }
 
-UNIT_MAIN(control_characters_and_invalid_utf8_are_replaced,
+UNIT_MAIN(audit_lines_survive_the_log_level_repetition_and_an_unread_output,
+          control_characters_and_invalid_utf8_are_replaced,
           a_line_repeated_within_a_second_is_counted, a_change_of_state_is_never_suppressed,
           a_line_below_the_log_level_is_not_written, an_unread_log_does_not_block)
