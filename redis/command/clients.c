@@ -401,7 +401,9 @@ void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message)
 {
     enter(clients, now);
-    pubsub_deliver(clients, message);
+    if (!sentinel_on_published(clients, message)) {
+        pubsub_deliver(clients, message);
+    }
     leave(clients);
 }
 

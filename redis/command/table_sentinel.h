@@ -43,7 +43,7 @@
      "master-name:string", PATH_HANDLER, run_sentinel_master, 0},
     {"sentinel|replicas", 3, COMMAND_NO_PAUSE, "admin noscript loading stale",
      "admin slow dangerous", 0, 0, 0, NULL, "", "5.0.0", "sentinel",
-     "Returns an empty list, because every node is a master.",
+     "Describes up to 8 other hosts that are ready, as replicas of the master.",
      "master-name:string", PATH_HANDLER, run_sentinel_replicas, 0},
     {"sentinel|sentinels", 3, COMMAND_NO_PAUSE, "admin noscript loading stale",
      "admin slow dangerous", 0, 0, 0, NULL, "", "2.8.4", "sentinel",

@@ -3,6 +3,7 @@
 #include "redis/info/format.h"
 #include "redis/info/metric_table.h"
 #include "redis/info/redis_sections.h"
+#include "redis/session/session.h"
 
 typedef unsigned long long ull;
 
@@ -16,7 +17,7 @@ static const struct {
     {"memory", "Memory", redis_sections_put_memory},
     {"persistence", "Persistence", redis_sections_put_persistence},
     {"stats", "Stats", redis_sections_put_stats},
-    {"replication", "Replication", redis_sections_put_replication},
+    {"replication", "Replication", NULL},
     {"cpu", "CPU", redis_sections_put_cpu},
     {"modules", "Modules", NULL},
     {"commandstats", "Commandstats", redis_sections_put_commandstats},
@@ -116,9 +117,11 @@ static void put_field(const struct metric *metric, const struct figures *figures
     }
 }
 
-void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
-              const struct count_result *counts, struct buf *out)
+void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
+              struct buf *out)
 {
+    struct clients *clients = session->clients;
+    enum listener_mode listener_mode = session->listener_mode;
     const struct figures *figures = sections >= INFO_RINGFORT ? figures_take(clients) : NULL;
     bool first = true;
 
@@ -132,6 +135,8 @@ void info_put(struct clients *clients, enum listener_mode listener_mode, unsigne
             SECTIONS[i].put(clients, out);
         } else if (1U << i == INFO_SERVER) {
             redis_sections_put_server(clients, listener_mode, out);
+        } else if (1U << i == INFO_REPLICATION) {
+            redis_sections_put_replication(session, out);
         } else if (1U << i == INFO_CLUSTER) {
             buf_printf(out, "cluster_enabled:%d\r\n", listener_mode == LISTENER_CLUSTER);
         } else if (1U << i == INFO_KEYSPACE) {

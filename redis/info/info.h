@@ -34,7 +34,7 @@ enum info_section {
 unsigned info_sections(const struct bytes *names, uint32_t count);
 /* Append the selected sections with their headings. `counts` holds the cluster's key counts, or
  * is NULL if they are unknown. */
-void info_put(struct clients *clients, enum listener_mode listener_mode, unsigned sections,
-              const struct count_result *counts, struct buf *out);
+void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
+              struct buf *out);
 /* Append a description of the fields of Ringfort's own sections, as Markdown or as plain text. */
 void info_put_reference(struct buf *out, bool markdown);

@@ -5,6 +5,7 @@
 #include "redis/script/scripts.h"
 #include "redis/session/hold.h"
 #include "redis/session/limits.h"
+#include "redis/session/sentinel.h"
 #include "redis/session/session.h"
 #include "ring/slot.h"
 
@@ -135,12 +136,21 @@ void redis_sections_put_clients(struct clients *clients, struct buf *out)
                clients->stats.clients_peak);
 }
 
-void redis_sections_put_replication(struct clients *clients, struct buf *out)
+void redis_sections_put_replication(const struct session *session, struct buf *out)
 {
-    const struct cluster_view *view = clients_view(clients);
+    const struct cluster_view *view = clients_view(session->clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
+    const struct view_member *master = sentinel_master_for(session);
 
-    buf_printf(out, "role:master\r\nconnected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
+    if (master != NULL) {
+        buf_printf(out,
+                   "role:slave\r\nmaster_host:%s\r\nmaster_port:%u\r\nmaster_link_status:up\r\n"
+                   "master_sync_in_progress:0\r\nslave_repl_offset:0\r\nslave_read_only:0\r\n",
+                   master->client_host, sentinel_client_port(view, master));
+    } else {
+        buf_printf(out, "role:master\r\n");
+    }
+    buf_printf(out, "connected_slaves:0\r\nmaster_failover_state:no-failover\r\n");
     buf_printf(out,
                "master_replid:%s\r\nmaster_replid2:%040d\r\nmaster_repl_offset:0\r\nsecond_repl_"
                "offset:-1\r\n",

@@ -1,5 +1,6 @@
 #include "redis/session/sentinel.h"
 
+#include "base/hash.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 
@@ -8,6 +9,11 @@
 
 enum { CHECK_MS = 100, RECONNECT_MS = 1000, NAMES_MAX = 16, NAME_SIZE = 128 };
 
+enum { ASKERS_COUNT = 1024, ASKED_MS = 3000, ASKED_REPEAT_MS = 1000 };
+
+#define ASKED_CHANNEL BYTES_LITERAL("__sentinel__:asked-for-replicas")
+
+static const uint64_t MS = 1000000;
 static const char SEPARATORS[] = " ,\t\r\n";
 
 struct master {
@@ -16,7 +22,15 @@ struct master {
     uint16_t port; /* 0 if there has been no master yet. */
 };
 
+/* A machine that has asked for replicas. One that loses its place is refused by its client library,
+ * which then asks again. */
+struct asker {
+    uint64_t hash;
+    uint64_t until_ns;
+};
+
 struct sentinel {
+    struct asker askers[ASKERS_COUNT]; /* By the hash of the host. */
     struct timer check;
     bool is_watching;
     struct master announced;
@@ -88,6 +102,69 @@ uint16_t sentinel_client_port(const struct cluster_view *view, const struct view
         }
     }
     return member->client_port;
+}
+
+/* ---- The replicas ---- */
+
+bool sentinel_is_replica(const struct cluster_view *view, const struct view_member *member,
+                         const struct view_member *master)
+{
+    return master != NULL && is_ready(view, member) && member->weight > 0 &&
+           member->status == MEMBER_ACTIVE && member->is_off_map == master->is_off_map &&
+           host_is_first(member->name) && !host_is_same(member->name, master->name);
+}
+
+/* Record a question from `host`. Return false if one has been recorded just before. */
+static bool record_asker(struct clients *clients, struct bytes host)
+{
+    uint64_t hash = hash_seeded(host, clients->seed), until_ns = clients->now.ns + ASKED_MS * MS;
+    struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
+
+    if (asker->hash == hash && asker->until_ns + ASKED_REPEAT_MS * MS > until_ns) {
+        return false;
+    }
+    *asker = (struct asker){hash, until_ns};
+    return true;
+}
+
+void sentinel_on_replicas_named(struct session *session)
+{
+    const struct clients_io *io = &session->clients->io;
+    struct bytes host = login_host_of(bytes_of(session->address));
+
+    if (record_asker(session->clients, host)) {
+        (void)io->publish(
+            io->context,
+            &(struct publication){.kind = CHANNEL_NAME, .channel = ASKED_CHANNEL, .message = host});
+    }
+}
+
+bool sentinel_on_published(struct clients *clients, const struct publication *message)
+{
+    if (message->kind != CHANNEL_NAME || !bytes_equal(message->channel, ASKED_CHANNEL)) {
+        return false;
+    }
+    (void)record_asker(clients, message->message);
+    return true;
+}
+
+const struct view_member *sentinel_master_for(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+    uint64_t hash = hash_seeded(login_host_of(bytes_of(session->address)), clients->seed);
+    const struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
+
+    if (session->listener_mode != LISTENER_STANDALONE || asker->hash != hash ||
+        clients->now.ns >= MIN(asker->until_ns, session->opened_ns + ASKED_MS * MS)) {
+        return NULL;
+    }
+    const struct cluster_view *view = clients_view(clients);
+    const struct view_member *master = sentinel_master(view);
+    if (master == NULL || host_is_same(master->name, view->members[view->self].name)) {
+        return NULL;
+    }
+    /* Another node may already name this one in place of a master that has become silent. */
+    return master->pong_ms_ago < clients->options->peer_alive_ms / 2 ? master : NULL;
 }
 
 /* ---- Names ---- */

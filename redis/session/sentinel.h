@@ -11,7 +11,13 @@
  *     +switch-master   NAME OLD-HOST OLD-PORT NEW-HOST NEW-PORT
  *     +slave           slave OLD OLD-HOST OLD-PORT @ NAME NEW-HOST NEW-PORT
  *
- * The last one is what node-redis reacts to. Pure. */
+ * The last one is what node-redis reacts to.
+ *
+ * The other hosts that are ready are named as *replicas*. Many clients refuse a replica that calls
+ * itself a master, and clients without Sentinel refuse the opposite. A node other than the master
+ * therefore reports the role of a replica only on the new connections of a machine that has just
+ * asked some node for replicas. The nodes tell each other of such machines on a reserved channel.
+ * The role changes nothing else. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
@@ -26,6 +32,9 @@ void sentinel_free(struct clients *clients);
 const struct view_member *sentinel_master(const struct cluster_view *view);
 /* Return the port for the clients of a member: the shared one if its host has several members. */
 uint16_t sentinel_client_port(const struct cluster_view *view, const struct view_member *member);
+/* Return true if `member` is named as a replica of `master`, which may be NULL. */
+bool sentinel_is_replica(const struct cluster_view *view, const struct view_member *member,
+                         const struct view_member *master);
 /* Take the next name from `*names`, a value of sentinel-master-names. Return false at the end. */
 bool sentinel_next_name(const char **names, struct bytes *out);
 
@@ -35,3 +44,10 @@ void sentinel_remember_name(struct clients *clients, struct bytes name);
 void sentinel_on_subscribe(struct session *session, struct bytes name);
 /* Announce a change of the master at once, if it is being watched. No reply may be half written. */
 void sentinel_check(struct clients *clients);
+
+/* Record on all nodes that the session's machine has been given replicas. */
+void sentinel_on_replicas_named(struct session *session);
+/* Handle a message from another node. Return false if it is not one of this module. */
+bool sentinel_on_published(struct clients *clients, const struct publication *message);
+/* Return the master whose replica this node is to the session, or NULL if it is a master. */
+const struct view_member *sentinel_master_for(const struct session *session);

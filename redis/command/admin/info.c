@@ -23,7 +23,7 @@ static void reply_info(struct call *call, unsigned sections, const struct count_
     struct buf text;
 
     buf_init(&text, INFO_TEXT_MAX);
-    info_put(call->clients, call->session->listener_mode, sections, counts, &text);
+    info_put(call->session, sections, counts, &text);
     reply_verbatim(&reply, buf_bytes(&text));
     buf_release(&text);
 }

@@ -89,6 +89,25 @@ static unsigned count_other_sentinels(const struct cluster_view *view, bool only
     return count;
 }
 
+/* Store up to SENTINELS_MAX replicas in `out`, unless that is NULL, and return their number. Each
+ * node begins with itself, so that the nodes of a large cluster name different ones. */
+static unsigned list_replicas(const struct cluster_view *view, const struct view_member **out)
+{
+    const struct view_member *master = sentinel_master(view);
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < view->members_count && count < SENTINELS_MAX; i++) {
+        const struct view_member *member = &view->members[(view->self + i) % view->members_count];
+        if (sentinel_is_replica(view, member, master)) {
+            if (out != NULL) {
+                out[count] = member;
+            }
+            count++;
+        }
+    }
+    return count;
+}
+
 /* ---- Descriptions ---- */
 
 struct instance {
@@ -159,7 +178,7 @@ static void reply_master(struct invocation *in, struct bytes name)
     reply_text(reply, "role-reported", "master");
     reply_number(reply, "role-reported-time", master.member->since_ms);
     reply_number(reply, "config-epoch", 0);
-    reply_number(reply, "num-slaves", 0);
+    reply_number(reply, "num-slaves", list_replicas(view, NULL));
     reply_number(reply, "num-other-sentinels", others_count);
     reply_number(reply, "quorum", (others_count + 1) / 2 + 1);
     reply_number(reply, "failover-timeout", in->clients->options->peer_alive_ms);
@@ -220,7 +239,36 @@ enum run run_sentinel_master(struct invocation *in)
 
 enum run run_sentinel_replicas(struct invocation *in)
 {
-    reply_array(&in->reply, 0);
+    const struct cluster_view *view = clients_view(in->clients);
+    const struct instance master = master_of(view, in->argv[2]);
+    const struct view_member *replicas[SENTINELS_MAX];
+    unsigned count = list_replicas(view, replicas);
+    struct reply *reply = &in->reply;
+
+    sentinel_remember_name(in->clients, in->argv[2]);
+    if (count > 0) {
+        sentinel_on_replicas_named(in->session);
+    }
+    reply_array(reply, count);
+    for (unsigned i = 0; i < count; i++) {
+        struct instance replica = {.member = replicas[i],
+                                   .host = replicas[i]->client_host,
+                                   .port = sentinel_client_port(view, replicas[i]),
+                                   .flags = "slave"};
+        replica.name =
+            bytes_of(arena_printf(&in->clients->arena, "%s:%u", replica.host, replica.port));
+        reply_instance(in, &replica, 10);
+        reply_number(reply, "info-refresh", 0);
+        reply_text(reply, "role-reported", "slave");
+        reply_number(reply, "role-reported-time", replica.member->since_ms);
+        reply_number(reply, "master-link-down-time", 0);
+        reply_text(reply, "master-link-status", "ok");
+        reply_text(reply, "master-host", master.host);
+        reply_number(reply, "master-port", master.port);
+        reply_number(reply, "slave-priority", 100);
+        reply_number(reply, "slave-repl-offset", 0);
+        reply_number(reply, "replica-announced", 1);
+    }
     return RUN_REPLIED;
 }
 
@@ -296,9 +344,10 @@ enum run sentinel_reply_info(struct invocation *in)
                "\r\n# Sentinel\r\nsentinel_masters:%zu\r\nsentinel_tilt:0\r\n",
                REDIS_VERSION, self->id, self->sentinel_port, count_names(options));
     for (unsigned i = 0; sentinel_next_name(&names, &master.name); i++) {
-        buf_printf(&text, "master%u:name=%.*s,status=%s,address=%s:%u,slaves=0,sentinels=%u\r\n", i,
-                   (int)master.name.size, master.name.data,
+        buf_printf(&text, "master%u:name=%.*s,status=%s,address=%s:%u,slaves=%u,sentinels=%u\r\n",
+                   i, (int)master.name.size, master.name.data,
                    sentinel_master(view) != NULL ? "ok" : "sdown", master.host, master.port,
+                   list_replicas(view, NULL),
                    1 + count_other_sentinels(view, false /* only_live */));
     }
     reply_verbatim(&in->reply, buf_bytes(&text));

@@ -1,7 +1,7 @@
 /* redis/command/admin/sentinel.h - the SENTINEL command, and what a client may do on
  * sentinel-listen.
  *
- * Each host appears as a Sentinel that monitors one master without replicas, under any name.
+ * Each host appears as a Sentinel that monitors one master and its replicas, under any name.
  * redis/session/sentinel.h chooses the master. Both client-listen and sentinel-listen answer the
  * command. It is unknown in cluster mode, and on client-listen if sentinel-master-names is empty.
  *
@@ -24,7 +24,7 @@ enum run run_sentinel_address(struct invocation *in);
 enum run run_sentinel_masters(struct invocation *in);
 /* SENTINEL MASTER name: describe the master, or reply with -LOADING if this node knows none. */
 enum run run_sentinel_master(struct invocation *in);
-/* SENTINEL REPLICAS name: reply with an empty list. */
+/* SENTINEL REPLICAS name: describe at most 8 hosts that are ready, other than the master's. */
 enum run run_sentinel_replicas(struct invocation *in);
 /* SENTINEL SENTINELS name: describe at most 8 other hosts, the live ones first. */
 enum run run_sentinel_sentinels(struct invocation *in);

@@ -4,6 +4,7 @@
 #include "redis/command/admin/sentinel.h"
 #include "redis/script/scripts.h"
 #include "redis/session/invocation.h"
+#include "redis/session/sentinel.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -12,6 +13,16 @@ enum run run_role(struct invocation *in)
 {
     if (in->session->listener_mode == LISTENER_SENTINEL) {
         return sentinel_reply_role(in);
+    }
+    const struct view_member *master = sentinel_master_for(in->session);
+    if (master != NULL) {
+        reply_array(&in->reply, 5);
+        reply_bulk_text(&in->reply, "slave");
+        reply_bulk_text(&in->reply, master->client_host);
+        reply_integer(&in->reply, sentinel_client_port(clients_view(in->clients), master));
+        reply_bulk_text(&in->reply, "connected");
+        reply_integer(&in->reply, 0);
+        return RUN_REPLIED;
     }
     reply_array(&in->reply, 3);
     reply_bulk_text(&in->reply, "master");

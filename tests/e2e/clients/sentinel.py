@@ -48,8 +48,11 @@ def redis_py_fails_over_when_the_master_is_killed(cluster, _):
                                sentinel_kwargs={"password": PASSWORD})
     on_sentinel_ports = Sentinel([("127.0.0.1", sentinel_port(node)) for node in cluster])
     clients = [on_client_ports.master_for("mymaster", password=PASSWORD),
-               on_sentinel_ports.master_for("mymaster", password=PASSWORD),
-               on_sentinel_ports.slave_for("mymaster", password=PASSWORD)]
+               on_sentinel_ports.master_for("mymaster", password=PASSWORD)]
+    replica_ports = {cluster[1].port, cluster[2].port}
+    eventually(lambda: {port for _, port in on_sentinel_ports.discover_slaves("mymaster")} == replica_ports, "both replicas are named")
+    reader = on_sentinel_ports.slave_for("mymaster", password=PASSWORD)
+    check_equal(reader.info("server")["tcp_port"] in replica_ports, True, "slave_for uses a replica")
     for client in clients:
         check_equal(client.info("server")["tcp_port"], cluster[0].port, "the first master")
     eventually(lambda: clients[0].set("key", "kept"), "SET")

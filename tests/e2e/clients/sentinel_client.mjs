@@ -61,4 +61,12 @@ async function ioredis_leaves_a_master_that_hangs() {
   await follow([client], "pause", "resume");
 }
 
-await run([ioredis_and_node_redis_fail_over_when_the_master_is_killed, ioredis_leaves_a_master_that_hangs]);
+// ioredis closes a connection whose INFO shows another role than the one that it has asked for.
+async function ioredis_connects_to_a_replica() {
+  const client = new Redis({ name: "mymaster", role: "slave", password: "secret", sentinels: addresses(sentinelPorts) });
+  client.on("error", () => {});
+  await until(30, async () => equal(plainPorts.slice(1).includes(await portOf(client)), true, "the node is a replica"));
+  client.disconnect();
+}
+
+await run([ioredis_connects_to_a_replica, ioredis_and_node_redis_fail_over_when_the_master_is_killed, ioredis_leaves_a_master_that_hangs]);

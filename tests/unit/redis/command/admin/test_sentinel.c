@@ -133,7 +133,46 @@ TEST(a_switch_does_not_reach_an_application_that_subscribes_to_everything)
 }
 END_TEST
 
-UNIT_MAIN(the_master_is_the_first_member_that_is_ready_and_stays,
+TEST(the_other_hosts_that_are_ready_are_the_replicas)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    expect_prefix(fake, "SENTINEL REPLICAS any",
+                  "*2\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7002");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "SENTINEL MASTERS"), "num-slaves\r\n$1\r\n2"));
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
+    fake->members[1].live = false;
+    expect_prefix(fake, "SENTINEL SLAVES any", "*1\r\n*42\r\n$4\r\nname\r\n$14\r\n127.0.0.1:7003");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(only_a_machine_that_has_just_asked_for_replicas_finds_one)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->members[0].weight = 0; /* n2 is the master. */
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
+    expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
+    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave\r\n$9\r\n127.0.0.1\r\n:7002\r\n");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO replication"), "role:slave\r\n"));
+    fake->members[1].pong_ms_ago = 750;
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
+    fake->members[1].pong_ms_ago = 0;
+    clients_on_open(fake->clients, fake->now, 2, LISTENER_STANDALONE, "10.0.0.2:1");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 2, "INFO replication"), "role:master\r\n"));
+    fake->now.ns += 3000000000;
+    fake_open(fake, 3, LISTENER_STANDALONE);
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 3, "ROLE"), "master"));
+    expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster"); /* The connection is not new. */
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(the_other_hosts_that_are_ready_are_the_replicas,
+          only_a_machine_that_has_just_asked_for_replicas_finds_one,
+          the_master_is_the_first_member_that_is_ready_and_stays,
           a_host_with_several_members_is_named_by_its_shared_port,
           masters_lists_the_configured_names_and_none_hides_the_command,
           sentinel_listen_needs_no_password_and_reveals_no_data,
