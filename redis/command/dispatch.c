@@ -160,38 +160,30 @@ static bool check_session(struct invocation *in)
     return true;
 }
 
-static bool has_space(enum disk_space space, bool is_delete)
+static bool any_member_has_space(const struct cluster_view *view)
 {
-    return space == DISK_SPACE_OK || (space == DISK_SPACE_LOW && is_delete);
-}
-
-/* Return true if another member could coordinate the write. The coordinator checks for each key
- * whether enough replicas have space. */
-static bool peer_has_space(const struct cluster_view *view, bool is_delete)
-{
-    for (unsigned i = 0; i < view->members_count; i++) {
+    for (unsigned i = 0; view->disk_space != DISK_SPACE_OK && i < view->members_count; i++) {
         const struct view_member *member = &view->members[i];
-        if (!member->self && member->live && has_space(member->disk_space, is_delete)) {
+        if (!member->self && member->live && member->disk_space == DISK_SPACE_OK) {
             return true;
         }
     }
-    return false;
+    return view->disk_space == DISK_SPACE_OK;
 }
 
+/* Refuse a command that adds data if no member could store it. Otherwise its coordinator checks for
+ * each key whether enough replicas have space. */
 static bool check_disk_space(struct invocation *in, const struct cluster_view *view)
 {
     const struct shell_stats *shell = in->clients->io.shell_stats(in->clients->io.context);
     const struct options *options = in->clients->options;
-    bool is_delete = has_trait(in, COMMAND_DELETE);
 
-    if (has_space(view->disk_space, is_delete) || shell == NULL ||
-        peer_has_space(view, is_delete)) {
+    if (any_member_has_space(view) || shell == NULL) {
         return true;
     }
     reply_error_printf(&in->reply,
-                       "MISCONF %s are refused: %llu MB free%s on %s, disk-reserve is %llu MB; "
+                       "MISCONF writes are refused: %llu MB free%s on %s, disk-reserve is %llu MB; "
                        "free some space or lower disk-reserve",
-                       is_delete ? "deletes" : "writes",
                        (unsigned long long)shell->disk_free_bytes >> 20,
                        shell->disk_free_bytes == 0 ? " (or no inodes)" : "", options->data_dir,
                        (unsigned long long)options->disk_reserve_bytes >> 20);
@@ -229,7 +221,7 @@ static bool check_node(struct invocation *in)
         return false;
     }
     if (hold_may_serve(in->session, in->call, view)) {
-        return !has_trait(in, COMMAND_WRITE) || check_disk_space(in, view);
+        return !has_trait(in, COMMAND_DENYOOM) || check_disk_space(in, view);
     }
     in->must_hold = hold_should_wait(in->session, in->call, view);
     if (!in->must_hold) {

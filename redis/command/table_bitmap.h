@@ -8,7 +8,7 @@
      "key:key [index(start:integer [end_index(end:integer [index_unit<=byte:BYTE|"
      "=bit:BIT>@7.0.0])])]",
      PATH_READ, run_read, 0, apply_bitcount},
-    {"bitfield", -2, WRITE, "write denyoom", "write bitmap slow", 1, 1, 1,
+    {"bitfield", -2, GROW, "write", "write bitmap slow", 1, 1, 1,
      "RW access update variable_flags", "", "3.2.0", "bitmap",
      "Reads, writes and increments integers of any width inside a value.",
      "key:key [operation<GET=encoding_offset(encoding:string offset:integer)|"
@@ -21,7 +21,7 @@
      "Reads integers of any width inside a value.",
      "key:key [GET=encoding_offset(encoding:string offset:integer)+++]",
      PATH_READ, run_read, 1, apply_bitfield},
-    {"bitop", -4, WRITE, "write denyoom", "write bitmap slow", 2, -1, 1, "OW update", "", "2.6.0",
+    {"bitop", -4, GROW, "write", "write bitmap slow", 2, -1, 1, "OW update", "", "2.6.0",
      "bitmap",
      "Stores the bitwise AND, OR, XOR, NOT, ONE, DIFF, DIFF1 or ANDOR of values.",
      "operation:string destkey:key key:key1...",
@@ -35,7 +35,7 @@
      "bitmap",
      "Reads one bit of a value.",
      "key:key offset:integer", PATH_READ, run_read, 0, apply_getbit},
-    {"setbit", 4, WRITE, "write denyoom", "write bitmap slow", 1, 1, 1, "RW access update", "",
+    {"setbit", 4, GROW, "write", "write bitmap slow", 1, 1, 1, "RW access update", "",
      "2.2.0", "bitmap",
      "Changes one bit of a value and returns the previous bit.",
      "key:key offset:integer value:integer", PATH_TRANSACTION, NULL, 0, apply_setbit},

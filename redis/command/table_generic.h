@@ -2,12 +2,12 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"copy", -3, WRITE, "write denyoom", "keyspace write slow", 1, 2, 1, "RO access", "", "6.2.0",
+    {"copy", -3, GROW, "write", "keyspace write slow", 1, 2, 1, "RO access", "", "6.2.0",
      "generic",
      "Copies a value and its TTL to another key.",
      "source:key destination:key1 [DB=destination-db:integer] [=replace:REPLACE]",
      PATH_TRANSACTION, NULL, 0, apply_copy, "OW update"},
-    {"del", -2, DELETE, "write", "keyspace write slow", 1, -1, 1, "RM delete",
+    {"del", -2, WRITE, "write", "keyspace write slow", 1, -1, 1, "RM delete",
      "request_policy:multi_shard response_policy:agg_sum", "1.0.0", "generic",
      "Deletes keys and returns how many existed.",
      "key:key...", PATH_TRANSACTION, NULL, 0, apply_del, .run_in_quorum_database = run_del},
@@ -98,7 +98,7 @@
      "1.0.0", "generic",
      "Moves a value and its TTL to another key that does not exist.",
      "key:key newkey:key1", PATH_TRANSACTION, NULL, 1, apply_rename, "OW insert"},
-    {"restore", -4, WRITE | COMMAND_RESTORE, "write denyoom", "keyspace write slow dangerous", 1, 1,
+    {"restore", -4, GROW | COMMAND_RESTORE, "write", "keyspace write slow dangerous", 1, 1,
      1, "OW update", "", "2.6.0", "generic",
      "Writes a key from the output of DUMP.",
      "key:key ttl:integer serialized-value:string [=replace:REPLACE@3.0.0] "
@@ -110,7 +110,7 @@
      "Lists the keys in pages. Start with cursor 0 and stop when 0 is returned.",
      "cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] [TYPE=type:string@6.0.0]",
      PATH_HANDLER, run_scan, 0},
-    {"sort", -2, WRITE | EXCLUSIVE, "write denyoom movablekeys",
+    {"sort", -2, GROW | EXCLUSIVE, "write movablekeys",
      "write set sortedset list slow dangerous", 1, 1, 1, "RO access", "", "1.0.0", "generic",
      "Sorts a list, set or sorted set, and returns or stores the result.",
      "key:key [BY=pattern:pattern1] [LIMIT=offset_count(offset:integer count:integer)] "
@@ -135,7 +135,7 @@
      "generic",
      "Returns a key's data type, or none.",
      "key:key", PATH_READ, run_read, 0, apply_type},
-    {"unlink", -2, DELETE, "write fast", "keyspace write fast", 1, -1, 1, "RM delete",
+    {"unlink", -2, WRITE, "write fast", "keyspace write fast", 1, -1, 1, "RM delete",
      "request_policy:multi_shard response_policy:agg_sum", "4.0.0", "generic",
      "An alias of DEL.",
      "key:key...", PATH_TRANSACTION, NULL, 0, apply_del, .run_in_quorum_database = run_del},

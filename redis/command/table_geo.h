@@ -2,7 +2,7 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"geoadd", -5, WRITE | BY_NAME, "write denyoom", "write geo slow", 1, 1, 1, "RW update", "",
+    {"geoadd", -5, GROW | BY_NAME, "write", "write geo slow", 1, 1, 1, "RW update", "",
      "3.2.0", "geo",
      "Stores the positions of members in a sorted set.",
      "key:key [condition<=nx:NX|=xx:XX>@6.2.0] [=change:CH@6.2.0] "
@@ -21,7 +21,7 @@
      "geo",
      "Reads the positions of members.",
      "key:key member:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_geopos},
-    {"georadius", -6, WRITE, "write denyoom movablekeys", "write geo slow", 1, 1, 1, "RO access",
+    {"georadius", -6, GROW, "write movablekeys", "write geo slow", 1, 1, 1, "RO access",
      "", "3.2.0", "geo",
      "Lists or stores the members in a circle around a position.",
      "key:key longitude:double latitude:double radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> "
@@ -36,7 +36,7 @@
      "[=withcoord:WITHCOORD] [=withdist:WITHDIST] [=withhash:WITHHASH] [count(COUNT=count:integer "
      "[=any:ANY@6.2.0])] [order<=asc:ASC|=desc:DESC>]",
      PATH_COLLECTION_READ, run_read_head, GEO_RADIUS, apply_geosearch},
-    {"georadiusbymember", -5, WRITE, "write denyoom movablekeys", "write geo slow", 1, 1, 1,
+    {"georadiusbymember", -5, GROW, "write movablekeys", "write geo slow", 1, 1, 1,
      "RO access", "", "3.2.0", "geo",
      "Lists or stores the members in a circle around a member.",
      "key:key member:string radius:double unit<=m:M|=km:KM|=ft:FT|=mi:MI> [=withcoord:WITHCOORD] "
@@ -62,7 +62,7 @@
      "[count(COUNT=count:integer [=any:ANY])] [=withcoord:WITHCOORD] "
      "[=withdist:WITHDIST] [=withhash:WITHHASH]",
      PATH_COLLECTION_READ, run_read_head, GEO_SEARCH, apply_geosearch},
-    {"geosearchstore", -8, WRITE, "write denyoom", "write geo slow", 1, 2, 1, "OW update", "",
+    {"geosearchstore", -8, GROW, "write", "write geo slow", 1, 2, 1, "OW update", "",
      "6.2.0", "geo",
      "Writes the result of GEOSEARCH to a key.",
      "destination:key source:key1 "

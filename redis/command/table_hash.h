@@ -2,7 +2,7 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"hdel", -3, DELETE | BY_NAME, "write fast", "write hash fast", 1, 1, 1, "RW delete", "",
+    {"hdel", -3, WRITE | BY_NAME, "write fast", "write hash fast", 1, 1, 1, "RW delete", "",
      "2.0.0", "hash",
      "Removes fields from a hash.",
      "key:key field:string...", PATH_TRANSACTION, NULL, 0, apply_hdel,
@@ -36,7 +36,7 @@
      "nondeterministic_output_order", "2.0.0", "hash",
      "Returns all fields and values of a hash.",
      "key:key", PATH_COLLECTION_READ, run_read_head, HASH_FIELDS | HASH_VALUES, apply_hgetall},
-    {"hgetdel", -5, DELETE | SINGLE_WINNER, "write fast", "write hash fast", 1, 1, 1,
+    {"hgetdel", -5, WRITE | SINGLE_WINNER, "write fast", "write hash fast", 1, 1, 1,
      "RW access delete", "", "8.0.0", "hash",
      "Reads fields of a hash and removes them.",
      "key:key FIELDS=fields(numfields:integer field:string...)",
@@ -48,12 +48,12 @@
      "EXAT=unix-time-seconds:unix-time|PXAT=unix-time-milliseconds:unix-time|=persist:PERSIST>] "
      "FIELDS=fields(numfields:integer field:string...)",
      PATH_TRANSACTION, NULL, 0, apply_hgetex},
-    {"hincrby", 4, WRITE | BY_NAME, "write denyoom fast", "write hash fast", 1, 1, 1,
+    {"hincrby", 4, GROW | BY_NAME, "write fast", "write hash fast", 1, 1, 1,
      "RW access update", "", "2.0.0", "hash",
      "Adds an integer to a field, which starts at 0.",
      "key:key field:string increment:integer", PATH_TRANSACTION, NULL, 0, apply_hincrby,
      .run_in_quorum_database = run_edit},
-    {"hincrbyfloat", 4, WRITE | BY_NAME, "write denyoom fast", "write hash fast", 1, 1, 1,
+    {"hincrbyfloat", 4, GROW | BY_NAME, "write fast", "write hash fast", 1, 1, 1,
      "RW access update", "", "2.6.0", "hash",
      "Adds a floating-point number to a field, which starts at 0.",
      "key:key field:string increment:double", PATH_TRANSACTION, NULL, 0, apply_hincrbyfloat,
@@ -69,7 +69,7 @@
      "2.0.0", "hash",
      "Returns the values of several fields.",
      "key:key field:string...", PATH_COLLECTION_READ, run_read_head, 0, apply_hmget},
-    {"hmset", -4, WRITE | BY_NAME, "write denyoom fast", "write hash fast", 1, 1, 1, "RW update",
+    {"hmset", -4, GROW | BY_NAME, "write fast", "write hash fast", 1, 1, 1, "RW update",
      "", "2.0.0", "hash",
      "Writes fields like HSET, and replies with OK.",
      "key:key field_value(field:string value:string)...",
@@ -112,12 +112,12 @@
      "key:key cursor:integer [MATCH=pattern:pattern] [COUNT=count:integer] "
      "[=novalues:NOVALUES@7.4.0]",
      PATH_COLLECTION_READ, run_read_head, 0, apply_hscan},
-    {"hset", -4, WRITE | BY_NAME, "write denyoom fast", "write hash fast", 1, 1, 1, "RW update", "",
+    {"hset", -4, GROW | BY_NAME, "write fast", "write hash fast", 1, 1, 1, "RW update", "",
      "2.0.0", "hash",
      "Writes fields of a hash and counts the new ones.",
      "key:key field_value(field:string value:string)...",
      PATH_TRANSACTION, NULL, HASH_HSET, apply_hset, .run_in_quorum_database = run_edit},
-    {"hsetex", -6, WRITE | FIELD_TTLS, "write denyoom fast", "write hash fast", 1, 1, 1,
+    {"hsetex", -6, GROW | FIELD_TTLS, "write fast", "write hash fast", 1, 1, 1,
      "RW update", "", "8.0.0", "hash",
      "Writes fields of a hash, optionally with a TTL or under a condition.",
      "key:key [key-condition<=nx:NX|=xx:XX>] [fields-condition<=fnx:FNX|=fxx:FXX>] "
@@ -125,7 +125,7 @@
      "PXAT=unix-time-milliseconds:unix-time|=keepttl:KEEPTTL>] "
      "FIELDS=fields(numfields:integer data(field:string value:string)...)",
      PATH_TRANSACTION, NULL, 0, apply_hsetex},
-    {"hsetnx", 4, WRITE | SINGLE_WINNER, "write denyoom fast", "write hash fast", 1, 1, 1,
+    {"hsetnx", 4, GROW | SINGLE_WINNER, "write fast", "write hash fast", 1, 1, 1,
      "RW insert", "", "2.0.0", "hash",
      "Writes a field unless it exists.",
      "key:key field:string value:string", PATH_TRANSACTION, NULL, 0, apply_hsetnx},

@@ -10,7 +10,7 @@
      0, 0, 0, NULL, "", "1.0.0", "module",
      "Raises this connection's limits, on behalf of ringfort restore and ringfort import.",
      "", PATH_HANDLER, run_rf_bulkload, 0},
-    {"rf.bulkwrite", 2, COMMAND_WRITE, "write denyoom admin noscript no_multi",
+    {"rf.bulkwrite", 2, COMMAND_WRITE | COMMAND_DENYOOM, "write admin noscript no_multi",
      "write admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0", "module",
      "Replaces many keys of one partition, on behalf of ringfort restore and ringfort import.",
      "batch:string", PATH_HANDLER, run_rf_bulkwrite, 0},
@@ -53,7 +53,7 @@
      "[R=r:integer] [W=w:integer] [SCOPE=scope<=region:REGION|=global:GLOBAL>] "
      "[consistency<=linearizable:LINEARIZABLE|=quorum:QUORUM|"
      "=sloppy:SLOPPY|=default:DEFAULT>]", PATH_HANDLER, run_rf_consistency_set, 0},
-    {"rf.del", -2, DELETE, "write", "keyspace write slow", 1, 1, 1, "RW delete", "", "1.0.0",
+    {"rf.del", -2, WRITE, "write", "keyspace write slow", 1, 1, 1, "RW delete", "", "1.0.0",
      "module",
      "Deletes the siblings that the context covers. Concurrent writes survive.",
      "key:key [CONTEXT=context:string]", PATH_HANDLER, run_rf_del, 0},
@@ -68,7 +68,7 @@
      "module",
      "Reads all siblings of a key, and a context for RF.SET or RF.DEL.",
      "key:key", PATH_HANDLER, run_rf_get, 0},
-    {"rf.hpurge", 4, DELETE, "write admin noscript", "write hash admin slow dangerous", 1, 1, 1,
+    {"rf.hpurge", 4, WRITE, "write admin noscript", "write hash admin slow dangerous", 1, 1, 1,
      "RW delete", "", "1.0.0", "module",
      "Removes some of the expired fields of a hash. The nodes run this command themselves.",
      "key:key unix-time-milliseconds:unix-time bytes:integer",
@@ -120,7 +120,7 @@
      NULL, "", "1.0.0", "module",
      "Returns or resumes a session token, for read-your-writes and monotonic reads across nodes.",
      "[session:string]", PATH_HANDLER, run_rf_session, 0},
-    {"rf.set", -3, WRITE, "write denyoom", "write string slow", 1, 1, 1, "RW update", "", "1.0.0",
+    {"rf.set", -3, GROW, "write", "write string slow", 1, 1, 1, "RW update", "", "1.0.0",
      "module",
      "Writes a value that replaces the siblings that the context covers.",
      "key:key value:string [CONTEXT=context:string] [expiration<EX=seconds:integer|"
@@ -177,7 +177,7 @@
      "[SCOPE=scope<=region:REGION|=global:GLOBAL>] [TIMEOUT=milliseconds:integer] "
      "[TOKEN=id:string] [trace(=trace:TRACE [=json:JSON])] [TRACEPARENT=traceparent:string] "
      "command:string arg:string...", PATH_HANDLER, NULL, 0},
-    {"rf.xrestore", -6, WRITE, "write denyoom", "write stream slow dangerous", 1, 1, 1, "RW update",
+    {"rf.xrestore", -6, GROW, "write", "write stream slow dangerous", 1, 1, 1, "RW update",
      "", "1.0.0", "module",
      "Restores a consumer of a stream's group, and some of its pending entries.",
      "key:key group:string consumer:string seen-time:unix-time active-time:unix-time "

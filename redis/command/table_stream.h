@@ -2,17 +2,17 @@
  *
  * This file is part of the initializer in redis/command/table.c, which describes the columns. */
 /* clang-format off */
-    {"xack", -4, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW update", "", "5.0.0",
+    {"xack", -4, WRITE, "write fast", "write stream fast", 1, 1, 1, "RW update", "", "5.0.0",
      "stream",
      "Acknowledges entries, so that they are no longer pending in a consumer group.",
      "key:key group:string id:string...", PATH_TRANSACTION, NULL, 0, apply_xack},
-    {"xackdel", -6, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW update delete", "",
+    {"xackdel", -6, WRITE, "write fast", "write stream fast", 1, 1, 1, "RW update delete", "",
      "8.2.0", "stream",
      "Acknowledges entries in a consumer group, and removes them from the stream.",
      "key:key group:string [condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>] "
      "IDS=ids(numids:integer id:string...)",
      PATH_TRANSACTION, NULL, XDELEX_ACKNOWLEDGE, apply_xdelex},
-    {"xadd", -5, WRITE, "write denyoom fast", "write stream fast", 1, 1, 1, "RW update",
+    {"xadd", -5, GROW, "write fast", "write stream fast", 1, 1, 1, "RW update",
      "nondeterministic_output", "5.0.0", "stream",
      "Appends an entry to a stream, and can trim the stream.",
      "key:key [=nomkstream:NOMKSTREAM@6.2.0] "
@@ -32,11 +32,11 @@
      "key:key group:string consumer:string min-idle-time:string id:string... [IDLE=ms:integer] "
      "[TIME=unix-time-milliseconds:unix-time] [RETRYCOUNT=count:integer] [=force:FORCE] "
      "[=justid:JUSTID] [LASTID=id:string]", PATH_TRANSACTION, NULL, 0, apply_xclaim},
-    {"xdel", -3, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW delete", "", "5.0.0",
+    {"xdel", -3, WRITE, "write fast", "write stream fast", 1, 1, 1, "RW delete", "", "5.0.0",
      "stream",
      "Removes entries from a stream by ID.",
      "key:key id:string...", PATH_TRANSACTION, NULL, 0, apply_xdel},
-    {"xdelex", -5, DELETE, "write fast", "write stream fast", 1, 1, 1, "RW delete", "", "8.2.0",
+    {"xdelex", -5, WRITE, "write fast", "write stream fast", 1, 1, 1, "RW delete", "", "8.2.0",
      "stream",
      "Removes entries by ID, with a choice of how to treat those that a group still needs.",
      "key:key [condition<=keepref:KEEPREF|=delref:DELREF|=acked:ACKED>] "
@@ -44,22 +44,22 @@
     {"xgroup", -2, CONTAINER, "", "slow", 0, 0, 0, NULL, "", "5.0.0", "stream",
      "Manages the consumer groups of a stream.",
      "", PATH_HANDLER, NULL, 0},
-    {"xgroup|create", -5, WRITE, "write denyoom", "write stream slow", 2, 2, 1, "RW insert", "",
+    {"xgroup|create", -5, GROW, "write", "write stream slow", 2, 2, 1, "RW insert", "",
      "5.0.0", "stream",
      "Adds a consumer group that reads the entries after an ID.",
      "key:key groupname:string id<id:string|=new_id:$> [=mkstream:MKSTREAM] "
      "[ENTRIESREAD=entries_read:integer]", PATH_TRANSACTION, NULL, 0, apply_xgroup_create},
-    {"xgroup|createconsumer", 5, WRITE, "write denyoom", "write stream slow", 2, 2, 1, "RW insert",
+    {"xgroup|createconsumer", 5, GROW, "write", "write stream slow", 2, 2, 1, "RW insert",
      "", "6.2.0", "stream",
      "Adds a consumer to a group.",
      "key:key groupname:string consumername:string",
      PATH_TRANSACTION, NULL, 0, apply_xgroup_createconsumer},
-    {"xgroup|delconsumer", 5, DELETE, "write", "write stream slow", 2, 2, 1, "RW delete", "",
+    {"xgroup|delconsumer", 5, WRITE, "write", "write stream slow", 2, 2, 1, "RW delete", "",
      "5.0.0", "stream",
      "Removes a consumer and its pending entries from a group.",
      "key:key groupname:string consumername:string",
      PATH_TRANSACTION, NULL, 0, apply_xgroup_delconsumer},
-    {"xgroup|destroy", 4, DELETE, "write", "write stream slow", 2, 2, 1, "RW delete", "", "5.0.0",
+    {"xgroup|destroy", 4, WRITE, "write", "write stream slow", 2, 2, 1, "RW delete", "", "5.0.0",
      "stream",
      "Removes a group with its consumers and pending entries.",
      "key:key groupname:string", PATH_TRANSACTION, NULL, 0, apply_xgroup_destroy},
@@ -119,12 +119,12 @@
      "Returns the entries between two IDs, newest first.",
      "key:key end:string start:string [COUNT=count:integer]",
      PATH_COLLECTION_READ, run_read_head, XRANGE_REVERSE, apply_xrange},
-    {"xsetid", -3, WRITE, "write denyoom fast", "write stream fast", 1, 1, 1, "RW update", "",
+    {"xsetid", -3, GROW, "write fast", "write stream fast", 1, 1, 1, "RW update", "",
      "5.0.0", "stream",
      "Sets the last ID and the counters of a stream.",
      "key:key last-id:string [ENTRIESADDED=entries_added:integer@7.0.0] "
      "[MAXDELETEDID=max_deleted_entry_id:string@7.0.0]", PATH_TRANSACTION, NULL, 0, apply_xsetid},
-    {"xtrim", -4, DELETE, "write", "write stream slow", 1, 1, 1, "RW delete",
+    {"xtrim", -4, WRITE, "write", "write stream slow", 1, 1, 1, "RW delete",
      "nondeterministic_output", "5.0.0", "stream",
      "Removes the oldest entries of a stream, down to a length or an ID.",
      "key:key trim(strategy<=maxlen:MAXLEN|=minid:MINID@6.2.0> [operator<=equal:=|"

@@ -150,14 +150,11 @@ static void guess_pushes(struct transact *transact, const struct invocation *in,
 
     if (is_script) {
         transact->scripts = hash_seeded(in->argv[1], transact->scripts);
-    } else if (!command_has_word(command->flags, BYTES_LITERAL("denyoom"))) {
+    } else if ((command->traits & COMMAND_DENYOOM) == 0) {
         return;
     }
     for (uint32_t i = 0; i < count; i++) {
-        const char *flags = i > 0 && command->other_key_flags != NULL ? command->other_key_flags
-                                                                      : command->key_flags;
-        if (is_script || (!command_has_word(flags, BYTES_LITERAL("RO")) &&
-                          !command_has_word(flags, BYTES_LITERAL("delete")))) {
+        if (is_script || command_key_may_grow(command, in->argv, in->argc, i)) {
             const struct push push = {keys_count(transact) + i,
                                       is_script ? 1 : MAX(in->argc - 1 - count, 1U), is_script};
             buf_put(&transact->pushes, &push, sizeof(push));

@@ -323,6 +323,15 @@ const char *command_key_flags(const struct command *command, const struct bytes 
     return "OW update";
 }
 
+bool command_key_may_grow(const struct command *command, const struct bytes *argv, uint32_t argc,
+                          uint32_t key)
+{
+    const char *flags = command_key_flags(command, argv, argc, key);
+
+    return !command_has_word(flags, BYTES_LITERAL("RO")) &&
+           !command_has_word(flags, BYTES_LITERAL("delete"));
+}
+
 enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc)
 {
     if (argc != required_args(command)) {

@@ -24,7 +24,7 @@ enum command_trait {
     /* Data access. A node that is not serving refuses reads and writes. */
     COMMAND_READ = 1 << 4,
     COMMAND_WRITE = 1 << 5,
-    COMMAND_DELETE = 1 << 6,  /* A write that is still allowed when disk space is low. */
+    COMMAND_DENYOOM = 1 << 6, /* A write that adds data, and is refused below disk-reserve. */
     COMMAND_PUBLISH = 1 << 7, /* Publishes argument 2 on the channel in argument 1. */
 
     /* On a convergent collection (redis/types/generic/convergent.h). */
@@ -128,7 +128,7 @@ struct command {
     const char *name;      /* Lower case. A subcommand is named like "client|id". */
     int arity;             /* Number of arguments including the name; -n means at least n. */
     unsigned traits;       /* Bits of enum command_trait. */
-    const char *flags;     /* Flags for COMMAND INFO, separated by spaces. */
+    const char *flags;     /* Flags for COMMAND INFO but denyoom, separated by spaces. */
     const char *acl;       /* ACL categories without '@', separated by spaces. */
     int first, last, step; /* Key positions; first is 0 without keys, last -1 means the end. */
     const char *key_flags; /* Flags of the key specification, or NULL without keys. */
@@ -213,6 +213,10 @@ uint32_t command_options_index(const struct command *command);
  * flags of SET and BITFIELD depend on their options. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
                               uint32_t argc, uint32_t key);
+/* Return true if a request with COMMAND_DENYOOM can add data to its key number `key`, and does not
+ * only read from it or take from it. */
+bool command_key_may_grow(const struct command *command, const struct bytes *argv, uint32_t argc,
+                          uint32_t key);
 /* Return the kind of operation that a request of `argc` arguments can share with others. */
 enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t argc);
 

@@ -196,14 +196,28 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
     }
 }
 
+/* As in Redis, denyoom follows write, which is the first flag. */
+static void reply_flags(struct reply *reply, const struct command *command)
+{
+    const char *flags = command->flags;
+    bool is_denyoom = (command->traits & COMMAND_DENYOOM) != 0;
+
+    reply_set(reply, count_words(flags) + is_denyoom);
+    if (is_denyoom) {
+        ASSERT(strncmp(flags, "write", strlen("write")) == 0);
+        reply_words(reply, "write denyoom", "", false);
+        flags += MIN(strlen(flags), strlen("write "));
+    }
+    reply_words(reply, flags, "", false);
+}
+
 static void reply_command(const struct command_table *commands, struct reply *reply,
                           const struct command *command)
 {
     reply_array(reply, 10);
     reply_bulk_text(reply, command->name);
     reply_integer(reply, command->arity);
-    reply_set(reply, count_words(command->flags));
-    reply_words(reply, command->flags, "", false);
+    reply_flags(reply, command);
     reply_integer(reply, command->first);
     reply_integer(reply, command->last);
     reply_integer(reply, command->step);

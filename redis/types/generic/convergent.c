@@ -230,7 +230,7 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
         check_stored_size(call, run);
     }
     written = edit->replaces ? all : written;
-    size_t checked_count = (call->command->traits & COMMAND_DELETE) != 0 ? run->loaded_count : 0;
+    size_t checked_count = (call->command->traits & COMMAND_DENYOOM) == 0 ? run->loaded_count : 0;
     edit->changes = run->changes =
         ARENA_ARRAY(run->arena, struct edit_change, checked_count + written.count);
     edit->sets_expiry = edit->replaces;
