@@ -182,8 +182,9 @@ static bool ports_are_free(struct service *service)
     return result == 0;
 }
 
-/* Name the members, and find those that have left. Return false after logging an error. */
-static bool list_members(struct service *service)
+/* Name the members, and find those that have left. Return RUNNING, or the exit status of the
+ * service after logging an error. */
+static int list_members(struct service *service)
 {
     const struct options *options = service->options;
     char directory[INSTANCES_PATH_SIZE];
@@ -192,9 +193,10 @@ static bool list_members(struct service *service)
     if (error != 0) {
         log_line(&service->log, LOG_ERROR, "data-dir %s cannot be used: %s", options->data_dir,
                  strerror(error));
-        return false;
+        return 1;
     }
-    for (unsigned i = 0; i < options->instances && !service->members[0].has_left; i++) {
+    int status = 2; /* systemd does not restart the service after this status. */
+    for (unsigned i = 0; i < options->instances; i++) {
         struct member *member = &service->members[i];
         host_member_name(options->node_name, i, member->name);
         instances_directory(options, i, directory);
@@ -204,8 +206,11 @@ static bool list_members(struct service *service)
                      "%s has left the cluster and is not started; to let it join again, empty %s",
                      member->name, directory);
         }
+        /* The first member can finish its handoff before the others, but no new one joins then. */
+        member->has_left |= service->members[0].has_left && !has_file(options, i, "store");
+        status = member->has_left ? status : RUNNING;
     }
-    return !service->members[0].has_left;
+    return status;
 }
 
 static void delay_start(struct member *member, uint64_t now_ms)
@@ -409,8 +414,8 @@ int service_run(const struct options *options, const char *subcommand, int count
     log_init(&service->log, options);
     umask(077);
     signal(SIGHUP, SIG_IGN);
-    int status =
-        ports_are_free(service) && list_members(service) ? supervise(service, subcommand) : 1;
+    int status = ports_are_free(service) ? list_members(service) : 1;
+    status = status == RUNNING ? supervise(service, subcommand) : status;
     log_tick(&service->log, true /* all */);
     mem_free(service->arguments);
     mem_free(service);

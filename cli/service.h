@@ -5,7 +5,7 @@
  * the members: it receives their readiness and keep-alives, and reports the sum to systemd.
  *
  *     How a member ends              What the service does
- *     it has left the cluster        continues without it, and exits with 0 after the last one
+ *     it has left, or was removed    continues without it, and exits with 0 after the last one
  *     SHUTDOWN                       stops the others and exits with 0
  *     bad options at the start       stops the others and exits with 2
  *     anything else                  starts it again after a delay that doubles up to 30 s; exits

@@ -29,6 +29,7 @@ void removed_fail(struct removed *removed, struct bytes client_address)
     char address[128] = "", host[128];
     uint16_t port;
 
+    removed->stop_at_ns = node_env_after_ns(removed->env, LINGER_MS); /* For removed_has_left. */
     if (client_address.size > 0 && client_address.size < sizeof(address)) {
         memcpy(address, client_address.data, client_address.size);
     }

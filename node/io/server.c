@@ -128,6 +128,11 @@ static void execute_disk(struct server *server, const struct effect *effect)
     }
 }
 
+static bool is_instance(const struct server *server)
+{
+    return server->options->host.client_listen[0] != '\0';
+}
+
 static void execute(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
@@ -190,7 +195,8 @@ static void execute(struct server *server, const struct effect *effect)
         break;
     case EFFECT_FATAL:
         log_tick(&server->log, true /* all */);
-        log_fatal(&server->log, "%s", effect->fatal.text);
+        log_last(&server->log, "%s", effect->fatal.text);
+        _exit(is_instance(server) && node_has_left(server->node) ? SERVER_LEFT : 1);
     }
 }
 
@@ -433,11 +439,6 @@ static void on_iteration_end(void *context)
         loop_again(&server->loop);
     }
     loop_deadline(&server->loop, server->deadline_ns);
-}
-
-static bool is_instance(const struct server *server)
-{
-    return server->options->host.client_listen[0] != '\0';
 }
 
 static void on_share(uv_timer_t *handle)

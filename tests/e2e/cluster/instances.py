@@ -181,6 +181,15 @@ def a_host_joins_and_leaves_under_its_name(a, _, __, d):
     check_keys(a)
 
 
+def the_members_of_a_former_host_are_not_restarted(a, _, __, d):
+    command = d.command(2, "join", f"127.0.0.1:{a.port}")
+    status, output = exit_of(command)
+    check(status == 2 and "d+1 has left the cluster and is not started" in output, f"systemd must not try again: {output}")
+    os.unlink(f"{d.directory}/instance-1/store/left")  # As if the member had been down when it left.
+    status, output = exit_of(command)
+    check(status == 0 and output.count("'d+1' has left this cluster") == 1, f"the member is started once: {output}")
+
+
 def a_member_with_data_cannot_be_left_out(a, _, c, __):
     c.terminate()
     status, output = exit_of(c.command(1))
@@ -215,6 +224,7 @@ def body():
                         a_backup_through_the_shared_port_has_all_keys, repair_and_compact_cover_every_member_of_the_host,
                         a_killed_member_is_started_again,
                         a_killed_host_leaves_no_process_and_all_keys_available, a_host_joins_and_leaves_under_its_name,
+                        the_members_of_a_former_host_are_not_restarted,
                         a_member_with_data_cannot_be_left_out, a_service_that_is_not_admitted_gives_up], *hosts)
             for host in hosts[:3]:
                 host.terminate()
