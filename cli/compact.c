@@ -115,9 +115,8 @@ static bool compact_member(const struct member_list *members, size_t index)
         fprintf(stderr, "ringfort compact: %s: %s\n", label, failure_of(&report));
         return false;
     }
-    printf("%s: compacted in %llu s, %.1f MB freed\n", label,
-           (unsigned long long)(process_now_ms() - began_ms) / 1000,
-           (double)report.freed_bytes / MEGABYTE);
+    printf("%s: compacted in %.1f s, %.1f MB freed\n", label,
+           (double)(process_now_ms() - began_ms) / 1000, (double)report.freed_bytes / MEGABYTE);
     fflush(stdout);
     return true;
 }

@@ -157,9 +157,9 @@ static int repair_run(const struct repair *repair, struct redis_client *redis)
     if (!watch(repair, redis, &progress, partitions)) {
         return 1;
     }
-    printf("done in %lld s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
+    printf("done in %.1f s: of %lld slots, %lld are identical on all replicas, %lld differ, and "
            "%lld could not be compared (they changed, or a replica is down)\n",
-           ((long long)process_now_ms() - begun) / 1000,
+           (double)((long long)process_now_ms() - begun) / 1000,
            progress.identical + progress.differing + progress.unknown, progress.identical,
            progress.differing, progress.unknown);
     return progress.differing + progress.unknown == 0 ? 0 : 1;

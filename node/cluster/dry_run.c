@@ -62,11 +62,18 @@ static void put_copies(const struct dry_run *dry_run, const struct forecast *for
     uint64_t rate = MAX(dry_run->env->options.transfer_bytes_per_second, (uint64_t)1);
 
     ASSERT(forecast->active_count > 0);
-    buf_printf(
-        out,
-        "copies:%u partition copies to make, about %llu MB, at least %llu s (longer under load)\n",
-        copies, (ull)(copies * each / MEGABYTE),
-        (ull)(copies * each / (rate * forecast->active_count)));
+    uint64_t megabytes = copies * each / MEGABYTE;
+    uint64_t seconds = copies * each / (rate * forecast->active_count);
+    buf_printf(out, "copies:%u partition copies to make", copies);
+    if (megabytes > 0) {
+        buf_printf(out, ", about %llu MB", (ull)megabytes);
+    } else if (copies > 0) {
+        buf_printf(out, ", less than 1 MB");
+    }
+    if (seconds > 0) {
+        buf_printf(out, ", at least %llu s (longer under load)", (ull)seconds);
+    }
+    buf_printf(out, "\n");
 }
 
 /* Append the range of `counts` relative to the fair shares. */

@@ -73,7 +73,7 @@ static void put_eta(uint32_t eta_s, struct buf *out)
     if (eta_s == ETA_UNKNOWN) {
         buf_printf(out, ", remaining time unknown\n");
     } else {
-        buf_printf(out, ", about %u s remaining\n", eta_s);
+        buf_printf(out, ", about %u s remaining\n", MAX(eta_s, 1U));
     }
 }
 
