@@ -10,7 +10,9 @@
 
 enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
 
-/* A condition that the node evaluates, and how the text and the JSON say that it holds. */
+/* A condition that the node evaluates, and how the text and the JSON say that it holds. A rolling
+ * upgrade runs this subcommand against other releases, so these strings and those of is_healthy
+ * must not change. */
 struct check {
     const char *name, *text, *json;
 };

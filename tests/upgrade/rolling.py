@@ -68,6 +68,8 @@ def baseline(ringfort):
 def replace_program(chaos, index, program, action, stop, verify):
     """Follow docs/operating/upgrade.md for one node. The other nodes must serve while it is down."""
     node = chaos.nodes[index]
+    run([program, "status", "-h", node.host, "-p", str(node.port), "--check", "restart", "--wait", "60"], 90,
+        env={**os.environ, "REDISCLI_AUTH": node.password})
     with chaos.phase(f"{node.name} is down to be {action}", chaos.others(index)):
         stop(index)
     node.binary = program
