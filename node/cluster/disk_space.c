@@ -10,17 +10,20 @@ enum {
 enum disk_space disk_space_level(enum disk_space previous, uint64_t free_bytes,
                                  uint64_t reserve_bytes)
 {
+    /* A level begins below so many sixteenths of the reserve. With the default sizes, CRITICAL
+     * leaves a little more than the 3/8 that a compaction needs to free deleted data. */
+    static const uint64_t SIXTEENTHS[] = {
+        [DISK_SPACE_LOW] = 16, [DISK_SPACE_CRITICAL] = 7, [DISK_SPACE_FULL] = 4};
     uint64_t recovery_bytes = reserve_bytes + reserve_bytes / 8;
+    enum disk_space level = DISK_SPACE_FULL;
 
     ASSERT(previous <= DISK_SPACE_FULL);
-    if (free_bytes < reserve_bytes / 4 ||
-        (previous == DISK_SPACE_FULL && free_bytes < recovery_bytes / 4)) {
-        return DISK_SPACE_FULL;
+    while (level != DISK_SPACE_OK &&
+           free_bytes >=
+               (previous >= level ? recovery_bytes : reserve_bytes) * SIXTEENTHS[level] / 16) {
+        level--;
     }
-    if (free_bytes < reserve_bytes || (previous != DISK_SPACE_OK && free_bytes < recovery_bytes)) {
-        return DISK_SPACE_LOW;
-    }
-    return DISK_SPACE_OK;
+    return level;
 }
 
 enum write_stall disk_space_stall(const struct storage_stats *storage, enum disk_space level,
@@ -44,6 +47,8 @@ static void log_level_change(const struct disk_space_monitor *disk)
     static const char *const CONSEQUENCES[] = {
         [DISK_SPACE_OK] = "this node accepts writes again",
         [DISK_SPACE_LOW] = "this node stores no new values; reads and deletes continue",
+        [DISK_SPACE_CRITICAL] =
+            "this node stores no new values, even from scripts; reads and deletes continue",
         [DISK_SPACE_FULL] = "this node stores no new values and no deletes; reads continue",
     };
     struct node_env *env = disk->env;
@@ -109,6 +114,7 @@ void disk_space_on_peer(struct disk_space_monitor *disk, uint16_t member, enum d
     static const char *const MESSAGES[] = {
         [DISK_SPACE_OK] = "has enough free disk space again",
         [DISK_SPACE_LOW] = "accepts no writes: its disk is nearly full",
+        [DISK_SPACE_CRITICAL] = "accepts no writes, even from scripts: its disk is nearly full",
         [DISK_SPACE_FULL] = "accepts no writes and no deletes: its disk is full",
     };
     enum disk_space level = disk_space_of(disk, member);

@@ -1,14 +1,14 @@
 /* node/cluster/disk_space.h - restricts writes when the disk is nearly full or the store stalls.
  *
- *            free < reserve             free < reserve / 4
- *       OK ------------------> LOW   --------------------------> FULL
- *          <------------------       <--------------------------
- *          free >= 9/8 reserve       free >= 9/8 reserve / 4
+ *          free < reserve        free < 7/16 reserve           free < reserve / 4
+ *     OK ----------------> LOW --------------------> CRITICAL --------------------> FULL
  *
- * At LOW the node writes no values, but accepts deletes and read repair. At FULL it refuses those
- * too, because a tombstone uses space before it frees any, and the store needs the last quarter of
- * `disk-reserve` for flushes and compactions. Reads are always served. The hysteresis keeps the
- * level from flapping. Every control frame reports the level to the peers.
+ * At LOW the commands that add data are refused, but pops, deletes, read repair and the scripts
+ * that Redis exempts are accepted. At CRITICAL those scripts can add no data either, so that some
+ * space remains for removing it. At FULL nothing is stored, because a tombstone uses space before
+ * it frees any, and the store needs the last quarter of `disk-reserve` for flushes and compactions.
+ * Reads are always served. A level ends an eighth above the free space at which it begins, which
+ * keeps it from flapping. Every control frame reports the level to the peers.
  *
  * Compactions grow while they are behind, and can outgrow the reserve. Writes therefore also stall
  * while the largest one would leave less than half of the reserve. */

@@ -30,8 +30,9 @@ enum {
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
     FLAG_UNSYNCED = 0x400,
-    FLAGS_DISK = 0x3000,
-    FLAGS_DISK_SHIFT = 12,
+    FLAG_DISK_LOW = 0x1000,
+    FLAG_DISK_FULL = 0x2000,
+    FLAG_DISK_CRITICAL = 0x4000, /* Only with FLAG_DISK_LOW. Version 1.0 ignores it. */
 };
 
 static struct link_peer *peer_of(struct links *links, uint16_t member)
@@ -102,9 +103,13 @@ void link_on_listening(struct links *links, enum err err)
 void link_send_control(struct links *links, struct connection *connection, struct control control)
 {
     struct peer_status own = links->events.status(links->events.context);
+    static const unsigned DISK_FLAGS[] = {[DISK_SPACE_LOW] = FLAG_DISK_LOW,
+                                          [DISK_SPACE_CRITICAL] =
+                                              FLAG_DISK_LOW | FLAG_DISK_CRITICAL,
+                                          [DISK_SPACE_FULL] = FLAG_DISK_FULL};
     unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
                      (own.is_unsynced ? FLAG_UNSYNCED : 0U) | (own.stopping ? FLAG_STOPPING : 0U) |
-                     (unsigned)own.disk << FLAGS_DISK_SHIFT;
+                     DISK_FLAGS[own.disk];
 
     ASSERT(connection->state >= CONNECTION_GREETED || control.type == WIRE_HELLO ||
            control.type == WIRE_REFUSED);
@@ -277,8 +282,10 @@ struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t
         .rebuilding = (flags & FLAG_REBUILDING) != 0,
         .is_unsynced = (flags & FLAG_UNSYNCED) != 0,
         .stopping = (flags & FLAG_STOPPING) != 0,
-        .disk =
-            (enum disk_space)MIN((flags & FLAGS_DISK) >> FLAGS_DISK_SHIFT, (int)DISK_SPACE_FULL),
+        .disk = (flags & FLAG_DISK_FULL) != 0       ? DISK_SPACE_FULL
+                : (flags & FLAG_DISK_LOW) == 0      ? DISK_SPACE_OK
+                : (flags & FLAG_DISK_CRITICAL) != 0 ? DISK_SPACE_CRITICAL
+                                                    : DISK_SPACE_LOW,
     };
     return before;
 }

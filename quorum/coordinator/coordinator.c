@@ -393,7 +393,7 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
         .vnodes = coordinator->vnodes,
         .plan = {.partition = request->partition,
                  .order = FORWARD_SPREAD,
-                 .fullest = request_is_small(request) ? DISK_SPACE_LOW : DISK_SPACE_OK,
+                 .fullest = request_is_small(request) ? DISK_SPACE_CRITICAL : DISK_SPACE_OK,
                  .regional = request->round.options.scope == ROUND_REGIONAL,
                  .repeatable = !op_is_write(op->kind)},
     };

@@ -464,8 +464,9 @@ bool request_is_sloppy(const struct request *request)
 bool request_is_small(const struct request *request)
 {
     return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
-           request->op.kind == OP_DELETE_EXPIRED || request->op.removes ||
-           key_is_range_tombstone(request->op.key) || !request_writes(request);
+           request->op.kind == OP_DELETE_EXPIRED || request->op.kind == OP_EXPIRE ||
+           request->op.removes || key_is_range_tombstone(request->op.key) ||
+           !request_writes(request);
 }
 
 uint32_t request_writable(const struct request *request)

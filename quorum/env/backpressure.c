@@ -4,7 +4,6 @@
 
 #include "quorum/env/env.h"
 #include "quorum/record/convergent.h"
-#include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
 enum {
@@ -13,7 +12,7 @@ enum {
 
 static bool space_suffices(enum disk_space space, bool deletes)
 {
-    return space == DISK_SPACE_OK || (deletes && space == DISK_SPACE_LOW);
+    return space == DISK_SPACE_OK || (deletes && space != DISK_SPACE_FULL);
 }
 
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes)
@@ -27,12 +26,6 @@ bool disk_space_here(const struct env *env, bool deletes)
     return disk_space_at(env, env->options.self, deletes);
 }
 
-bool disk_space_is_new_page(const struct message *message)
-{
-    return message->type == MESSAGE_WRITE && message->write.versions[0].kind == VERSION_VALUE &&
-           message->write.replaced_count == 0 && key_is_page(message->key);
-}
-
 bool disk_space_refuses(const struct env *env, const struct message *message)
 {
     if (message->type == MESSAGE_WRITE || message->type == MESSAGE_HINT) {
@@ -42,10 +35,10 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
         if (written->kind == VERSION_CONVERGENT) {
             return !disk_space_here(env, false) && !disk_space_here(env, !convergent_adds(written));
         }
-        /* A transaction is admitted by the replica that issues its intent, and must then finish. */
-        bool small =
-            written->kind != VERSION_VALUE || (written->flags & VERSION_TRANSACTIONAL) != 0;
-        return !disk_space_here(env, small && !disk_space_is_new_page(message));
+        /* The coordinator of a transaction has checked its commands, and a TTL adds no data. */
+        bool small = written->kind != VERSION_VALUE ||
+                     (written->flags & (VERSION_TRANSACTIONAL | VERSION_TTL_UPDATE)) != 0;
+        return !disk_space_here(env, small);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
 }

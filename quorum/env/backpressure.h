@@ -10,15 +10,12 @@ struct message;
 /* Record the write stall state of the local storage engine. */
 void write_stall_set(struct env *env, enum write_stall stall);
 /* Return true if `member` last reported enough disk space for a value, or with `deletes` for a
- * delete. */
+ * write that may use disk-reserve. */
 bool disk_space_at(const struct env *env, uint16_t member, bool deletes);
 /* Return disk_space_at for this node. */
 bool disk_space_here(const struct env *env, bool deletes);
 /* Return true if a write stall forbids coordinating a new write now. */
 bool write_stall_refuses(const struct env *env);
-/* Return true if `message` is the direct write of a page. It replaces no intent, so it needs as
- * much free space as a plain write. */
-bool disk_space_is_new_page(const struct message *message);
 /* Return true if `message` is a write, hint or read repair for which this node lacks disk space. */
 bool disk_space_refuses(const struct env *env, const struct message *message);
 /* Record that a client or another coordinator has just sent a request. */

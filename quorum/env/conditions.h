@@ -11,11 +11,12 @@ enum reach {
     REACH_LIVE,    /* The connection works and its send queue is not full. */
 };
 
-/* The free disk space of a member. */
+/* The free disk space of a member. Each level refuses what the previous ones do. */
 enum disk_space {
     DISK_SPACE_OK,
-    DISK_SPACE_LOW, /* Only deletes and read repair are accepted. */
-    DISK_SPACE_FULL,
+    DISK_SPACE_LOW,      /* Commands that add data are refused, except in some scripts. */
+    DISK_SPACE_CRITICAL, /* They are refused in all scripts too. */
+    DISK_SPACE_FULL,     /* Nothing is stored, not even a delete or a read repair. */
 };
 
 /* The write stall state of the local storage engine. */

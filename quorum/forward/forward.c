@@ -47,7 +47,7 @@ static uint32_t candidates_of(const struct vnodes *vnodes, const struct forward_
         ready |= (uint32_t)replica_is_ready(vnodes, plan->partition, i) << i;
         staying |= (uint32_t)stays << i;
         roomy |= (uint32_t)(member->disk_space <= plan->fullest) << i;
-        not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_LOW)) << i;
+        not_full |= (uint32_t)(member->disk_space <= MAX(plan->fullest, DISK_SPACE_CRITICAL)) << i;
     }
     ready &= ~excluded;
     if (plan->regional && (replicas->local & complete) != 0 && !MUTANT(region_forwards_anywhere)) {

@@ -7,6 +7,7 @@
 #include "quorum/scheduler/executor.h"
 #include "quorum/scheduler/reservation.h"
 #include "quorum/scheduler/route.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
     BATCH_WEIGHT_MAX = 4096, /* Programs plus keys. A batch at this weight takes no more jobs. */
@@ -173,6 +174,15 @@ static void on_attempt_prepared(void *context, uint64_t id)
     struct txn_batch *batch = context;
 
     txn_queue_set_prepared(&batch->entry, id, on_unblocked);
+}
+
+/* A partition without any quorum is left to the commit, which reports that cause. */
+static bool has_space(void *context, uint16_t partition, enum disk_space fullest)
+{
+    const struct txn_batch *batch = context;
+    const struct vnodes *vnodes = batch->batches->routes->vnodes;
+
+    return vnode_has_space(vnodes, partition, fullest) || !vnode_has_quorum(vnodes, partition);
 }
 
 static void on_attempt_evict(void *context, struct txn_job *job)
@@ -492,7 +502,7 @@ static bool begin_attempt(struct txn_batch *batch)
     }
     txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs, batch->conflicts > 0,
                       (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict,
-                                                  on_attempt_prepared, batch});
+                                                  on_attempt_prepared, has_space, batch});
     batch->attempt.predecessor = follows ? batch->entry.predecessor->prepared : 0;
     batch->has_followed |= follows;
     batch->attempting = true;

@@ -58,6 +58,18 @@ static enum outcome on_view_growth(void *context)
     return claim_memory(context, 0);
 }
 
+static bool has_space(void *context, struct bytes key, enum disk_space fullest)
+{
+    struct txn_executor *executor = context;
+    uint16_t partition = partition_of_key(executor->env, key);
+
+    if (executor->hooks.has_space(executor->hooks.context, partition, fullest)) {
+        return true;
+    }
+    executor->full_partition = partition;
+    return false;
+}
+
 /* -- Loading. */
 
 /* Charge a wait for the commit protocol, of which `disk_us` were disk time. */
@@ -390,7 +402,8 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         program->outcome = store_token(executor, job);
     }
     if (program->outcome != OUTCOME_DONE) {
-        program->partition = failed_partition(executor);
+        program->partition = program->outcome == OUTCOME_DISK_FULL ? executor->full_partition
+                                                                   : failed_partition(executor);
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
         drop_output(job, program->output_start);
     }
@@ -633,6 +646,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .load = on_record_needed,
         .claim = on_view_growth,
         .wait = on_wait,
+        .has_space = has_space,
         .context = executor,
     };
 

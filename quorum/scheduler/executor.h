@@ -29,6 +29,8 @@ struct txn_executor_hooks {
     void (*on_evict)(void *context, struct txn_job *job);
     /* The attempt is being decided, and others may follow it under this id (txn/commit.h). */
     void (*on_prepared)(void *context, uint64_t id);
+    /* Return the answer of txn_view_has_space for the keys of a partition. */
+    bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
     void *context;
 };
 
@@ -65,10 +67,11 @@ struct txn_executor {
     enum outcome load_failure; /* Of the last failed read; else OUTCOME_DONE. */
 
     /* The position of the execution. */
-    struct list *cursor; /* The current job, or `jobs` at the end. */
-    uint32_t program;    /* The current program of that job. */
-    bool resuming;       /* The current program has yielded. */
-    bool checks_token;   /* The record of its token has yet to be looked up. */
+    struct list *cursor;     /* The current job, or `jobs` at the end. */
+    uint32_t program;        /* The current program of that job. */
+    bool resuming;           /* The current program has yielded. */
+    bool checks_token;       /* The record of its token has yet to be looked up. */
+    uint16_t full_partition; /* The last one for which txn_view_has_space was false. */
     struct txn_savepoint job_start, program_start;
     uint64_t claimed; /* The part of txn_view_memory that the earlier jobs have claimed. */
 

@@ -213,11 +213,13 @@ static bool stores_no_partition(const struct env *env)
     return true;
 }
 
-/* Let a client's job that writes be forwarded whatever its size, if this node stores nothing. */
+/* Let a client's job that writes be forwarded whatever its size, if this node stores nothing: it
+ * has no partition, or its disk is too full for a decision. */
 static void forward_as_router(const struct txn_scheduler *scheduler, struct txn_job *job)
 {
-    if (!txn_can_coordinate(scheduler->protocol) && !job->read_only && !job->was_forwarded &&
-        job->hops == 0 && stores_no_partition(scheduler->env)) {
+    if (!job->read_only && !job->was_forwarded && job->hops == 0 &&
+        (!disk_space_here(scheduler->env, true /* deletes */) ||
+         (!txn_can_coordinate(scheduler->protocol) && stores_no_partition(scheduler->env)))) {
         job->from_router = true;
         job->local = false;
     }

@@ -586,6 +586,12 @@ bool txn_view_hold(struct txn_view *view, uint64_t size)
     return view->outcome == OUTCOME_DONE && claim(view);
 }
 
+bool txn_view_has_space(struct txn_view *view, struct bytes key, enum disk_space fullest)
+{
+    return view->options.has_space == NULL ||
+           view->options.has_space(view->options.context, key, fullest);
+}
+
 static bool report_wait(struct txn_view *view, enum txn_wait_event event)
 {
     enum outcome outcome = view->options.wait != NULL

@@ -10,6 +10,7 @@
 #pragma once
 
 #include "base/prng.h"
+#include "quorum/env/conditions.h"
 #include "quorum/record/txn_request.h"
 #include "quorum/txn/record.h"
 
@@ -112,6 +113,9 @@ void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key);
  * the transaction is repeated. That happens only once, or a value whose parts keep expiring could
  * never be read, unless the program `extends` the life of the part. */
 void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms, bool extends);
+/* Return false if `key` has a quorum only with replicas whose disks are fuller than `fullest`. The
+ * commit uses any disk that is not full, so a program must ask before it adds data. */
+bool txn_view_has_space(struct txn_view *view, struct bytes key, enum disk_space fullest);
 /* Return the splices of the running program (txn_request.splices), or NULL. */
 const struct splices *txn_view_splices(const struct txn_view *view);
 /* Return the time of the transaction in Unix ms. It does not change during an execution. */
@@ -170,6 +174,8 @@ struct txn_view_options {
     /* Called for txn_view_begin_wait and the two functions after it. An outcome other than
      * OUTCOME_DONE fails the running program. May be NULL. */
     enum outcome (*wait)(void *context, enum txn_wait_event event);
+    /* Answers txn_view_has_space. If NULL, there always is space. */
+    bool (*has_space)(void *context, struct bytes key, enum disk_space fullest);
     void *context;
 };
 

@@ -5,6 +5,8 @@
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/intent.h"
+#include "quorum/record/key.h"
 #include "quorum/vnode/layer.h"
 
 static const struct round_owner OWNER;
@@ -126,11 +128,18 @@ void txn_op_load_later(struct txn_op *op, uint64_t delay_ns, txn_step *next)
 
 /* -- Writes. */
 
-enum outcome txn_op_admit(const struct txn_op *op, bool small)
+/* A replica below disk-reserve stores a value only if there is no quorum without it. */
+static bool may_use_reserve(const struct txn_op *op, bool has_value)
+{
+    return !has_value || !vnode_has_space(&op->ops->layer->vnodes, op->partition, DISK_SPACE_OK);
+}
+
+enum outcome txn_op_admit(const struct txn_op *op, bool has_value)
 {
     const struct round *round = &op->round;
     struct tally need = tally_max(round->r, round->w);
-    uint32_t ready = round_ready(round), writable = round_with_space(round, small);
+    uint32_t ready = round_ready(round);
+    uint32_t writable = round_with_space(round, may_use_reserve(op, has_value));
 
     if (!tally_is_met(need, ready)) {
         return tally_is_met(need, ready | round_suspects(round)) ? OUTCOME_CONFLICT
@@ -175,16 +184,27 @@ static struct tally quorum_of(const struct txn_op *op, const struct object *obje
     return op->kind == TXN_ROUND_WRITE_BACK ? round->w : tally_max(round->r, round->w);
 }
 
+/* Return true if the round writes a value of a key, or the intent of one. */
+static bool writes_value(const struct txn_op *op)
+{
+    struct intent intent;
+
+    if (op->write == NULL || op->write->type != MESSAGE_WRITE || key_is_decision(op->key)) {
+        return false;
+    }
+    const struct version *version = &op->write->write.versions[0];
+    return version->kind == VERSION_VALUE || (intent_decode(version, &intent) && intent.live);
+}
+
 static void begin_round(struct txn_op *op, const struct object *object)
 {
     static const struct object EMPTY;
     struct round *round = &op->round;
-    /* The issuer has admitted the transaction, which must then finish. */
-    const struct round_write write = {
-        .message = op->write,
-        .short_form = op->kind == TXN_ROUND_ACKS ? op->short_form : NULL,
-        .sequence = op->sequence,
-        .small = op->write == NULL || !disk_space_is_new_page(op->write)};
+    const struct round_write write = {.message = op->write,
+                                      .short_form =
+                                          op->kind == TXN_ROUND_ACKS ? op->short_form : NULL,
+                                      .sequence = op->sequence,
+                                      .small = may_use_reserve(op, writes_value(op))};
 
     if (op->has_sent) {
         round_renumber(round);

@@ -71,9 +71,10 @@ uint32_t txn_op_charge_wait(struct txn_op *op);
 void txn_op_load(struct txn_op *op, txn_step *next);
 /* As txn_op_load, after `delay_ns`. */
 void txn_op_load_later(struct txn_op *op, uint64_t delay_ns, txn_step *next);
-/* Return OUTCOME_DONE if max(R, W) replicas are ready and have disk space for a write, which is
- * `small` if it adds no value. Otherwise return the outcome with which to refuse the write. */
-enum outcome txn_op_admit(const struct txn_op *op, bool small);
+/* Return OUTCOME_DONE if max(R, W) replicas are ready and have disk space for a write, and this
+ * replica is one of them. `has_value` is false for a delete and for a decision. Otherwise return
+ * the outcome with which to refuse the write. */
+enum outcome txn_op_admit(const struct txn_op *op, bool has_value);
 /* Give `version` a new dot, and apply it to `object`, our record, replacing `count` dots. Return
  * the replicated write. The payload and the dots must live in the operation's arena. */
 struct message *txn_op_issue(struct txn_op *op, const struct object *object, struct version version,

@@ -266,7 +266,7 @@ static void serve_intend(struct txn_op *op, const struct object *stored)
         conflict(op);
         return;
     }
-    enum outcome admitted = txn_op_admit(op, !write->live);
+    enum outcome admitted = txn_op_admit(op, write->live);
     if (admitted != OUTCOME_DONE) {
         finish(op, admitted);
         return;
@@ -298,7 +298,7 @@ static void serve_write(struct txn_op *op, const struct object *object)
 {
     struct service *service = service_of(op);
     const struct txn_record *write = &service->call.access.write;
-    enum outcome admitted = txn_op_admit(op, !write->live);
+    enum outcome admitted = txn_op_admit(op, write->live);
     struct version version = {.kind = write->live ? VERSION_VALUE : VERSION_TOMBSTONE,
                               .type = write->type,
                               .expiry_ms = write->expiry_ms,

@@ -269,7 +269,7 @@ static void attempt(struct txn_op *op, const struct object *object)
         return;
     }
     uint64_t ballot = MAX(proposer->highest.timestamp, decision_ballot(&proposal->name, 0)) + 1;
-    enum outcome admitted = txn_op_admit(op, true);
+    enum outcome admitted = txn_op_admit(op, false /* has_value */);
     if (ballot == decision_ballot(&proposal->name, DECISION_ROUND_DELETED) ||
         admitted != OUTCOME_DONE) {
         fail(op, OUTCOME_NO_QUORUM);
@@ -288,7 +288,7 @@ static void attempt(struct txn_op *op, const struct object *object)
 static void propose_first(struct txn_op *op, const struct object *object)
 {
     struct proposer *proposer = CONTAINER_OF(op, struct proposer, op);
-    enum outcome admitted = txn_op_admit(op, true);
+    enum outcome admitted = txn_op_admit(op, false /* has_value */);
 
     ASSERT(proposer->is_coordinator);
     ASSERT(!proposer->proposed);

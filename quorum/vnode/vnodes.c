@@ -560,6 +560,20 @@ bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition)
     return has_quorum(vnodes, partition, true /* with_suspects */);
 }
 
+bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_space fullest)
+{
+    const struct env *env = vnodes->env;
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t roomy = 0;
+
+    for (unsigned i = 0; i < list->count; i++) {
+        roomy |= (uint32_t)(env->members[list->members[i]].disk_space <= fullest) << i;
+    }
+    return replica_count(roomy) == list->count ||
+           tally_is_met(default_quorum(env, partition),
+                        roomy & ready_replicas(vnodes, partition, false /* with_suspects */));
+}
+
 void vnode_set_transfer(struct vnodes *vnodes, uint16_t partition,
                         const struct transfer_progress *transfer)
 {

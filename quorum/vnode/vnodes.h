@@ -3,6 +3,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "quorum/env/conditions.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
@@ -157,6 +158,9 @@ bool vnode_has_regional_quorum(const struct vnodes *vnodes, uint16_t partition);
 bool vnode_is_served(const struct vnodes *vnodes, uint16_t partition);
 /* As vnode_has_quorum, but suspect replicas count too. */
 bool vnode_may_have_quorum(const struct vnodes *vnodes, uint16_t partition);
+/* Return true if no replica has a disk that is fuller than `fullest`, or if the ready replicas form
+ * a quorum without those that have. */
+bool vnode_has_space(const struct vnodes *vnodes, uint16_t partition, enum disk_space fullest);
 /* Return true if the replica with this index is live and, as far as known, counts toward quorums.
  */
 bool replica_is_ready(const struct vnodes *vnodes, uint16_t partition, unsigned replica);

@@ -579,9 +579,11 @@ void transact_retry(struct call *call, struct bytes command, const struct bytes 
 void transact_follow_up(struct call *call, struct bytes command,
                         void (*on_end)(struct call *, const struct bytes *))
 {
-    struct txn_request request = rebuild(call, command, ATTEMPT_NONE);
+    struct transact *transact = call->state;
 
-    ((struct transact *)call->state)->on_end = on_end;
+    transact->header.is_undo = true;
+    transact->on_end = on_end;
+    struct txn_request request = rebuild(call, command, ATTEMPT_NONE);
     operation_transact(call, &request, on_result);
 }
 

@@ -45,7 +45,7 @@ MUST_CHECK bool transact_new_attempt(struct invocation *in, void *owner);
  * written. */
 void transact_retry(struct call *call, struct bytes command, const struct bytes *keys,
                     uint32_t more_count, void (*on_refused)(struct call *));
-/* Run another packed `command` on the keys of a call whose last attempt has ended. */
+/* Run the packed `command` that undoes the last attempt of a call. It may use disk-reserve. */
 void transact_follow_up(struct call *call, struct bytes command,
                         void (*on_end)(struct call *, const struct bytes *results));
 /* Return the `owner` of transact_new_attempt. */

@@ -417,6 +417,34 @@ static void check_down(struct collector *to, uint16_t index, bool awaited)
     }
 }
 
+/* Return what to do about a member whose disk holds up a handoff. If it leaves, the other members
+ * must store its data. */
+static const char *advice_for_full(struct collector *to, const struct view_member *full)
+{
+    struct change_request request = {.kind = CHANGE_LEAVE};
+    bool others_have_space = true;
+
+    for (unsigned i = 0; i < to->view->members_count; i++) {
+        const struct view_member *other = &to->view->members[i];
+        others_have_space &= other == full || !other->live || other->weight == 0 ||
+                             other->status > MEMBER_ACTIVE || other->disk_space == DISK_SPACE_OK;
+    }
+    snprintf(request.member.ring.name, sizeof(request.member.ring.name), "%s", full->name);
+    return others_have_space && full->status == MEMBER_ACTIVE &&
+                   change_request_error(to->view->agreed, &request) == NULL
+               ? "free disk space on it, or run `ringfort leave` for it"
+               : "free disk space on it, or lower its disk-reserve";
+}
+
+/* A member may use disk-reserve to merge the data of a former replica, but not to copy one. */
+static bool lacks_space_for_handoff(const struct cluster_view *view,
+                                    const struct view_member *member)
+{
+    return member->disk_space == DISK_SPACE_FULL ||
+           (member->disk_space != DISK_SPACE_OK &&
+            (member->incoming > 0 || change_replication_copies_left(view->agreed) > 0));
+}
+
 /* The sizes are extrapolated from this node's own partitions. */
 static void check_space(struct collector *to, const struct view_member *member, bool awaited)
 {
@@ -435,13 +463,10 @@ static void check_space(struct collector *to, const struct view_member *member, 
                          "%s has too little disk space for its %u incoming partitions: free about "
                          "%llu MB on it",
                          member->name, member->incoming, missing_mb));
-    } else if (member->disk_space != DISK_SPACE_OK && awaited) {
+    } else if (awaited && lacks_space_for_handoff(to->view, member)) {
         add(to, ALERT_HANDOFF_BLOCKED,
             arena_printf(to->arena, "handoff is waiting for %s, whose disk is nearly full: %s",
-                         member->name,
-                         member->status == MEMBER_ACTIVE
-                             ? "free disk space on it, or run `ringfort leave` for it"
-                             : "the member is still handing off its partitions"));
+                         member->name, advice_for_full(to, member)));
     }
     if (member->disk_space != DISK_SPACE_OK && member->self && shell != NULL) {
         add(to, ALERT_DISK_FULL,
@@ -450,7 +475,7 @@ static void check_space(struct collector *to, const struct view_member *member, 
                          "%s: free disk space",
                          (ull)shell->disk_free_bytes >> 20,
                          (ull)to->clients->options->disk_reserve_bytes >> 20,
-                         member->disk_space == DISK_SPACE_LOW ? "only deletes" : "nothing"));
+                         member->disk_space != DISK_SPACE_FULL ? "only deletes" : "nothing"));
     } else if (member->disk_space != DISK_SPACE_OK) {
         add(to, ALERT_DISK_FULL,
             arena_printf(to->arena, "%s has less than disk-reserve free: free disk space on it",

@@ -9,7 +9,7 @@
 
 #include <string.h>
 
-static const char *const DISK_SPACE_NAMES[] = {"ok", "low", "full"};
+static const char *const DISK_SPACE_NAMES[] = {"ok", "low", "critical", "full"};
 
 static uint64_t known_if_positive(uint64_t figure)
 {

@@ -172,9 +172,10 @@
         "Free space on the file system of the data directory.") \
     SAMPLED(disk_reserve_bytes, clients->options->disk_reserve_bytes, GAUGE, RINGFORT, \
         "ringfort_disk_reserve_bytes", \
-        "The effective disk-reserve. With less free space, the node stores only deletes.") \
+        "The effective disk-reserve. With less free space, commands that add data are refused.") \
     SAMPLED(disk_space_level, DISK_SPACE_NAMES[view->disk_space], TEXT, RINGFORT, NULL, \
-        "One of ok, low (only deletes are stored) and full (nothing is stored).") \
+        "One of ok, low (commands that add data are refused), critical (in all scripts too) and " \
+        "full (nothing is stored).") \
     SAMPLED(disk_shortfall_bytes, self->missing, GAUGE, RINGFORT, NULL, \
         "Additional space needed for incoming partitions.") \
     SAMPLED(fsyncs, shell->syncs, COUNTER, RINGFORT, NULL, "Syncs of the write-ahead log.") \

@@ -191,7 +191,7 @@ static bool compile(lua_State *lua, struct script *script)
 
 static void execute(lua_State *lua, const struct script *script, uint32_t keys_count)
 {
-    if (!script->has_shebang || sandbox_apply_flags(lua, script->flags)) {
+    if (!script->has_shebang || sandbox_apply_flags(lua, script->flags, keys_count)) {
         sandbox_call(lua, script->sha, keys_count);
     }
 }

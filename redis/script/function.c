@@ -76,7 +76,8 @@ static int fcall(lua_State *lua)
         reply_error(&run->reply, "ERR Function not found");
         run->context->skipped_count++;
     } else if (sandbox_parse_keys_count(lua, "ERR Bad number of keys provided", &keys_count) &&
-               sandbox_apply_flags(lua, function->flags) && push_callbacks(lua, &callee)) {
+               sandbox_apply_flags(lua, function->flags, keys_count) &&
+               push_callbacks(lua, &callee)) {
         vm_push_bytes(lua, function->name);
         lua_pushvalue(lua, -1);
         lua_rawget(lua, -3);

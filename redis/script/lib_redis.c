@@ -75,6 +75,7 @@ static bool execute(lua_State *lua)
     struct data_call call = {.context = run->context,
                              .from_script = true,
                              .read_only = run->read_only,
+                             .may_use_reserve = run->allows_oom || run->has_written,
                              .reply = &run->call_reply};
     const char *error = read_arguments(lua, &call);
 
@@ -83,6 +84,9 @@ static bool execute(lua_State *lua)
     }
     buf_clear(call.reply->buf);
     data_execute(&call);
+    run->lacks_space |= call.lacks_space;
+    run->has_written |=
+        call.command != NULL && (call.command->traits & COMMAND_WRITE) != 0 && !call.lacks_space;
     vm_charge(lua, 512);
     lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
     /* Short elements take several times as much memory in Lua as in RESP. */

@@ -132,7 +132,23 @@ bool sandbox_parse_keys_count(lua_State *lua, const char *not_a_number, uint32_t
     return false;
 }
 
-bool sandbox_apply_flags(lua_State *lua, unsigned flags)
+/* A script without keys counts as a write to the empty key. */
+static void require_space(lua_State *lua, uint32_t keys_count)
+{
+    struct script_run *run = script_run_of(lua);
+    struct data_context *context = run->context;
+
+    for (uint32_t i = 0; i < MAX(keys_count, 1U); i++) {
+        struct bytes name = keys_count > 0 ? run->argv[3 + i] : BYTES_LITERAL("");
+        if (!data_has_space(context, name, DISK_SPACE_OK)) {
+            txn_view_fail(context->view, OUTCOME_DISK_FULL);
+            vm_fail(lua);
+        }
+        vm_charge(lua, 4);
+    }
+}
+
+bool sandbox_apply_flags(lua_State *lua, unsigned flags, uint32_t keys_count)
 {
     struct script_run *run = script_run_of(lua);
 
@@ -146,6 +162,10 @@ bool sandbox_apply_flags(lua_State *lua, unsigned flags)
         return false;
     }
     run->read_only = (flags & SANDBOX_NO_WRITES) != 0;
+    run->allows_oom = (flags & SANDBOX_ALLOW_OOM) != 0;
+    if (!run->read_only && !run->allows_oom) {
+        require_space(lua, keys_count);
+    }
     return true;
 }
 
@@ -241,6 +261,7 @@ void sandbox_call(lua_State *lua, const char *name, uint32_t keys_count)
         }
         convert_push_wrapped(lua, "err", bytes_of(text));
     }
+    run->context->skipped_count += run->lacks_space && !run->has_written;
     convert_to_reply(lua, run->call_reply.resp, &run->reply);
     lua_pushnil(lua);
     lua_pushnil(lua);

@@ -10,6 +10,7 @@
 /* Flags of a script's first line, or of redis.register_function. The numbers are stored. */
 enum sandbox_flag {
     SANDBOX_NO_WRITES = 1 << 0,
+    SANDBOX_ALLOW_OOM = 1 << 1,
     SANDBOX_NO_CLUSTER = 1 << 3,
     SANDBOX_FLAGS_COUNT = 5, /* The other flags concern states that a node is never in. */
 };
@@ -33,8 +34,9 @@ void sandbox_push_globals(struct lua_State *lua);
  * argument is no integer, and return false. */
 bool sandbox_parse_keys_count(struct lua_State *lua, const char *not_a_number, uint32_t *count);
 /* Apply the flags that a script or function has declared. If they forbid this call, reply with an
- * error and return false. */
-bool sandbox_apply_flags(struct lua_State *lua, unsigned flags);
+ * error and return false. The transaction fails with OUTCOME_DISK_FULL if the script has neither
+ * no-writes nor allow-oom, and one of its `keys_count` keys lacks space above disk-reserve. */
+bool sandbox_apply_flags(struct lua_State *lua, unsigned flags, uint32_t keys_count);
 /* Call the function on top of the stack with the command's keys and arguments, and reply with its
  * result or its error. `name` identifies the script in errors. */
 void sandbox_call(struct lua_State *lua, const char *name, uint32_t keys_count);

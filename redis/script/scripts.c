@@ -510,10 +510,12 @@ void script_record_request_lookup(struct lua_State *lua, const char *kind, const
 
 bool script_record_is_writable(struct lua_State *lua, const char *kind, const char *name)
 {
+    struct bytes key = record_key(lua, kind, name);
     struct txn_lookup read;
 
-    (void)look_up(lua, record_key(lua, kind, name), &read);
-    return read.certainty != TXN_UNCONFIRMED;
+    (void)look_up(lua, key, &read);
+    return read.certainty != TXN_UNCONFIRMED &&
+           txn_view_has_space(script_run_of(lua)->context->view, key, DISK_SPACE_CRITICAL);
 }
 
 bool script_local_put(struct lua_State *lua, const char *kind, const char *name, struct bytes value)

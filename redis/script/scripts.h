@@ -39,6 +39,9 @@ struct script_run {
     struct reply reply;      /* The command's reply, in a buffer of its own. */
     struct reply call_reply; /* The reply of the current redis.call. */
     bool read_only;          /* The script may not call commands that write. */
+    bool allows_oom;         /* The script has the flag allow-oom. */
+    bool has_written;        /* The script has called a command that writes. */
+    bool lacks_space;        /* A command has been refused for lack of disk space. */
     bool is_function;        /* FCALL, as opposed to EVAL. */
     struct library *loading; /* The library whose top-level code is running, or NULL. */
 };
@@ -96,7 +99,7 @@ bool script_record_lookup(struct lua_State *lua, const char *kind, const char *n
                           struct bytes *value);
 /* Begin to load a record for script_record_lookup or script_record_is_writable. */
 void script_record_request_lookup(struct lua_State *lua, const char *kind, const char *name);
-/* Return false if a transaction on the record would fail, because it needs a missing quorum. */
+/* Return false if a transaction on the record would fail, for lack of a quorum or of space. */
 bool script_record_is_writable(struct lua_State *lua, const char *kind, const char *name);
 /* Keep `value` in this node's memory, in place of a record. Return false if it is too large. */
 bool script_local_put(struct lua_State *lua, const char *kind, const char *name,

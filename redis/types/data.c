@@ -122,6 +122,49 @@ static bool check_keys(struct data_call *call)
     return true;
 }
 
+bool data_has_space(struct data_context *context, struct bytes name, enum disk_space fullest)
+{
+    arena_reset(context->scratch);
+    return txn_view_has_space(context->view, key_encode(context->scratch, context->database, name),
+                              fullest);
+}
+
+/* A command without keys counts as a write to the empty key. */
+static bool has_space(struct data_call *call, enum disk_space fullest)
+{
+    struct command_keys keys = command_keys(call->command, call->argv, call->argc);
+
+    for (uint32_t i = 0; i < MAX(keys.count, 1U); i++) {
+        struct bytes name =
+            keys.count > 0 ? call->argv[command_key_index(&keys, i)] : BYTES_LITERAL("");
+        if (!data_has_space(call->context, name, fullest) &&
+            (keys.count == 0 || command_key_may_grow(call->command, call->argv, call->argc, i))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool check_space(struct data_call *call)
+{
+    struct data_context *context = call->context;
+
+    if ((call->command->traits & COMMAND_DENYOOM) == 0 || context->is_undo ||
+        has_space(call, call->may_use_reserve ? DISK_SPACE_LOW : DISK_SPACE_OK)) {
+        return true;
+    }
+    if (!call->from_script || call->may_use_reserve) {
+        txn_view_fail(context->view, OUTCOME_DISK_FULL);
+        data_suspend(context);
+    }
+    call->lacks_space = true;
+    reply_error_printf(call->reply,
+                       "MISCONF '%s' is refused: too few replicas have free space above "
+                       "disk-reserve",
+                       call->command->name);
+    return false;
+}
+
 /* ---- Executing ---- */
 
 /* A script need not declare its keys, and a command would wait for each of them in turn. */
@@ -199,7 +242,8 @@ void data_execute(struct data_call *call)
 
     ASSERT(call->argc > 0);
     ASSERT(context->view != NULL);
-    if (!look_up(call) || (call->from_script && !check_script_call(call)) || !check_keys(call)) {
+    if (!look_up(call) || (call->from_script && !check_script_call(call)) || !check_keys(call) ||
+        !check_space(call)) {
         record_call(call, EFFECT_CALL_REJECTED, database);
     } else {
         arena_reset(context->scratch);

@@ -94,13 +94,14 @@ struct data_context {
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
     bool is_tracked;   /* The client has tracking on, and its node wants EFFECT_TRACKED. */
+    bool is_undo;      /* The program puts back what a blocking pop has taken. */
     enum attempt attempt;
     uint32_t notify_events;   /* The enum notify_class bits that are published. */
     uint64_t hits, misses;    /* Key lookups of the running command, for INFO. */
     struct buf *effects;      /* Side effects of the running command; NULL discards them. */
     size_t reply_start;       /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
-    uint32_t skipped_count;   /* Commands that did not run because their script is unknown. */
+    uint32_t skipped_count;   /* Scripts that were unknown, or were refused before any write. */
     uint64_t script_size;     /* Bytes that the running script holds. */
     uint64_t claimed;         /* The memory of the execution is counted again above this size. */
     uint64_t expected_size;   /* Of the last data_expect_output. */
@@ -121,6 +122,8 @@ struct data_call {
     uint32_t argc;
     bool from_script;          /* The caller is redis.call. */
     bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
+    bool may_use_reserve;      /* The script has the flag allow-oom, or has begun to write. */
+    bool lacks_space;          /* Set by data_execute if it replies with -MISCONF. */
     struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
     struct collection *opened; /* The collection that the command opened last. */
     uint64_t expired_count;    /* The expired hash fields that the command has removed. */
@@ -129,12 +132,19 @@ struct data_call {
 /* Look up call->argv, check it, and run it. `argc` must be positive. An unknown command, a wrong
  * arity, an over-long key, and a database that is not linearizable are error replies. With
  * `from_script`, so are a command that scripts may not call, an ACL denial and a write with
- * `read_only`; the texts are those of Redis 7.0. */
+ * `read_only`; the texts are those of Redis 7.0.
+ *
+ * A command with COMMAND_DENYOOM needs disks above disk-reserve, or with `may_use_reserve` above
+ * DISK_SPACE_CRITICAL. Otherwise the transaction fails with OUTCOME_DISK_FULL, except that a script
+ * without `may_use_reserve` gets an error reply, as it does from Redis. */
 void data_execute(struct data_call *call);
 /* Run call->command, which only reads, over context->fetched, without a view or a fiber. Return
  * false, with nothing appended to the reply, if the command needs a transaction after all: for a
  * page, for another key, or to report a failure. */
 MUST_CHECK bool data_execute_fetched(struct data_call *call);
+/* Return txn_view_has_space for the key `name` of the current database. This resets
+ * context->scratch, as the start of a command does. */
+bool data_has_space(struct data_context *context, struct bytes name, enum disk_space fullest);
 /* Return true if the transaction has failed, so that its suspended command must not be resumed. */
 bool data_has_failed(const struct data_context *context);
 

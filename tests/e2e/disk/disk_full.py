@@ -99,6 +99,29 @@ class SmallDiskCluster(Cluster):
             super().clean_up()
 
 
+class SmallDisksCluster(Cluster):
+    """Three nodes, each on a small disk of its own."""
+
+    def __init__(self, binary, megabytes, options=None):
+        super().__init__(binary, options=options)
+        self.disks = [SmallDisk(self.root, f"n{i + 1}", megabytes) for i in range(self.nodes_count)]
+
+    def __enter__(self):
+        os.mkdir(self.directory)
+        for disk in self.disks:
+            disk.__enter__()
+            os.symlink(disk.data, os.path.join(self.directory, os.path.basename(disk.data)))
+        return super().__enter__()
+
+    def clean_up(self):
+        try:
+            self.end_processes()
+        finally:
+            for disk in self.disks:
+                disk.__exit__()
+            super().clean_up()
+
+
 def value_of(key):
     """Return an incompressible value that begins with its key."""
     return (key + ":").encode() + random.Random(key).randbytes(VALUE_SIZE)

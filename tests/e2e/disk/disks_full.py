@@ -11,9 +11,9 @@ import sys
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Error, Failed, arguments, check, check_equal, count, main, run_claims, tail,
+from cluster import (Error, Failed, arguments, check, check_equal, count, main, run_claims, tail,
                      wait_until)
-from disk_full import SmallDisk, starts
+from disk_full import SmallDisksCluster, starts
 import load
 
 IMAGE_MB = 80
@@ -21,29 +21,6 @@ QUIET_S = 5       # The disks count as full when no write succeeds for this long
 ROUNDS = 2
 VALUE_BYTES = 4000
 PIPELINE = 20
-
-
-class SmallDisksCluster(Cluster):
-    """Three nodes, each on a small disk of its own."""
-
-    def __init__(self, binary):
-        super().__init__(binary)
-        self.disks = [SmallDisk(self.root, f"n{i + 1}", IMAGE_MB) for i in range(self.nodes_count)]
-
-    def __enter__(self):
-        os.mkdir(self.directory)
-        for disk in self.disks:
-            disk.__enter__()
-            os.symlink(disk.data, os.path.join(self.directory, os.path.basename(disk.data)))
-        return super().__enter__()
-
-    def clean_up(self):
-        try:
-            self.end_processes()
-        finally:
-            for disk in self.disks:
-                disk.__exit__()
-            super().clean_up()
 
 
 class Writer(load.Client):
@@ -196,7 +173,7 @@ def audited(cluster, writers):
 
 def body():
     given = arguments()
-    with SmallDisksCluster(given.ringfort) as cluster:
+    with SmallDisksCluster(given.ringfort, IMAGE_MB) as cluster:
         cluster.wait_all_live()
         run_claims([small_disks_take_writes, clients_fill_the_disks_and_no_node_exits], cluster)
         writers = load.Load(cluster, Writer)

@@ -72,7 +72,8 @@ struct fake {
     unsigned values_count;
     struct fake_pending pending[FAKE_PENDING_MAX];
     unsigned pending_count, pending_peak;
-    bool later; /* Operations stay pending until fake_answer. */
+    bool lacks_space; /* Transactions find too few replicas above disk-reserve. */
+    bool later;       /* Operations stay pending until fake_answer. */
     bool stopped;
     bool counted; /* Reads report that the value has been incremented. */
     unsigned started, logged;
@@ -434,6 +435,12 @@ static inline enum outcome fake_txn_outcome(const struct fake *fake, const struc
     return fake->txn_outcome != OUTCOME_DONE ? fake->txn_outcome : txn_view_outcome(view);
 }
 
+static inline bool fake_has_space(void *context, struct bytes key, enum disk_space fullest)
+{
+    (void)key, (void)fullest;
+    return !((const struct fake_txn *)context)->fake->lacks_space;
+}
+
 static inline enum outcome fake_execute(struct fake *fake, struct bytes program, struct buf *output)
 {
     struct fake_txn txn = {.fake = fake};
@@ -445,6 +452,7 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
                                                        .prng = &prng,
                                                        .load = fake_load,
                                                        .wait = fake_refuse_wait,
+                                                       .has_space = fake_has_space,
                                                        .context = &txn});
     do {
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);

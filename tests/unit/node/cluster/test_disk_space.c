@@ -10,8 +10,11 @@ TEST(each_threshold_is_exact_as_the_disk_fills)
     ck_assert_int_eq(disk_space_level(DISK_SPACE_OK, RESERVE + 1, RESERVE), DISK_SPACE_OK);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_OK, RESERVE, RESERVE), DISK_SPACE_OK);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_OK, RESERVE - 1, RESERVE), DISK_SPACE_LOW);
-    ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, QUARTER + 1, RESERVE), DISK_SPACE_LOW);
-    ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, QUARTER, RESERVE), DISK_SPACE_LOW);
+    ck_assert(disk_space_level(DISK_SPACE_LOW, RESERVE / 16 * 7, RESERVE) == DISK_SPACE_LOW);
+    ck_assert(disk_space_level(DISK_SPACE_LOW, RESERVE / 16 * 7 - 1, RESERVE) ==
+              DISK_SPACE_CRITICAL);
+    ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, QUARTER + 1, RESERVE), DISK_SPACE_CRITICAL);
+    ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, QUARTER, RESERVE), DISK_SPACE_CRITICAL);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, QUARTER - 1, RESERVE), DISK_SPACE_FULL);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_OK, 0, RESERVE), DISK_SPACE_FULL);
 }
@@ -22,7 +25,7 @@ TEST(a_level_improves_only_an_eighth_above_its_threshold)
 
     ck_assert_int_eq(disk_space_level(DISK_SPACE_FULL, QUARTER, RESERVE), DISK_SPACE_FULL);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_FULL, recovery / 4 - 1, RESERVE), DISK_SPACE_FULL);
-    ck_assert_int_eq(disk_space_level(DISK_SPACE_FULL, recovery / 4, RESERVE), DISK_SPACE_LOW);
+    ck_assert_int_eq(disk_space_level(DISK_SPACE_FULL, recovery / 4, RESERVE), DISK_SPACE_CRITICAL);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, recovery - 1, RESERVE), DISK_SPACE_LOW);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_LOW, recovery, RESERVE), DISK_SPACE_OK);
     ck_assert_int_eq(disk_space_level(DISK_SPACE_FULL, recovery, RESERVE), DISK_SPACE_OK);

@@ -592,32 +592,21 @@ TEST(the_pages_of_a_coordinator_that_dies_before_its_decision_are_collected)
     txn_cluster_free(cluster);
 }
 
-static enum fate park_descriptor(const struct txn_cluster *cluster, const struct envelope *e)
-{
-    (void)cluster;
-    return is_about_descriptor(e) ? FATE_PARK : FATE_DELIVER;
-}
-
-TEST(new_pages_leave_the_disk_reserve_alone)
+TEST(new_pages_use_the_disk_reserve_only_if_a_quorum_needs_it)
 {
     struct txn_cluster *cluster = cluster_of(3);
 
-    /* Only the third replica knows yet that it is short of space. */
-    quorum_set_disk_space(cluster->nodes[third].quorum, third, DISK_SPACE_LOW);
-    ck_assert(upload(cluster, first, 3)->ok);
-    ck_assert_uint_eq(pages_on(cluster, third), 1); /* The descriptor. */
-
-    txn_cluster_filter(cluster, park_descriptor);
-    const struct outcome_of *outcome = upload(cluster, first, 3);
     for (uint16_t i = 0; i < 3; i++) {
-        quorum_set_disk_space(cluster->nodes[i].quorum, second, DISK_SPACE_LOW);
         quorum_set_disk_space(cluster->nodes[i].quorum, third, DISK_SPACE_LOW);
     }
-    txn_cluster_filter(cluster, NULL);
-    txn_cluster_run(cluster, 100);
-    ck_assert(outcome->done);
-    ck_assert_int_eq(outcome->outcome, OUTCOME_DISK_FULL);
-    ck_assert_uint_eq(pages_on(cluster, first), 4);
+    ck_assert(upload(cluster, first, 3)->ok);
+    ck_assert_uint_eq(pages_on(cluster, third), 0);
+
+    for (uint16_t i = 0; i < 3; i++) {
+        quorum_set_disk_space(cluster->nodes[i].quorum, second, DISK_SPACE_LOW);
+    }
+    ck_assert(upload(cluster, first, 3)->ok);
+    ck_assert_uint_eq(pages_on(cluster, third), 4);
     txn_cluster_free(cluster);
 }
 
@@ -846,7 +835,7 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           a_new_page_is_sent_to_each_replica_once_and_so_is_its_delete,
           a_head_is_not_committed_before_its_pages_are_on_a_quorum,
           the_pages_of_a_coordinator_that_dies_before_its_decision_are_collected,
-          new_pages_leave_the_disk_reserve_alone,
+          new_pages_use_the_disk_reserve_only_if_a_quorum_needs_it,
           more_page_tombstones_than_the_queue_holds_are_collected,
           a_replica_that_missed_many_pages_needs_one_more_attempt,
           each_scenario_passes_and_fails_with_its_mutant)

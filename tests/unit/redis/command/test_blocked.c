@@ -293,6 +293,7 @@ TEST(elements_taken_for_a_disconnected_client_are_put_back)
 {
     struct fake *fake = during_attempt("BLMPOP 0 1 k RIGHT COUNT 2", "RPUSH k a b c");
 
+    fake->lacks_space = true; /* A client's push would be refused. */
     clients_on_ended(fake->clients, fake->now, 2);
     ck_assert(fake->of[2].closed);
     fake_answer_all(fake);
