@@ -222,7 +222,8 @@ static bool may_use(void *context, struct txn_job *job, struct bytes key)
 
 /* -- Reservations. */
 
-static void announce(struct txn_batch *batch, uint32_t hold_ms)
+/* Return the time in ns for which the reservation lasts. */
+static uint64_t announce(struct txn_batch *batch, uint32_t hold_ms)
 {
     const struct txn_reservation reservation = {
         .member = batch->batches->env->options.self,
@@ -236,10 +237,12 @@ static void announce(struct txn_batch *batch, uint32_t hold_ms)
     ASSERT(batch->reserved != NULL);
     ASSERT(batch->conflicts > 0);
     txn_reservations_announce(batch->batches->reservations, &reservation);
+    return txn_reservation_ns(batch->batches->env, &reservation);
 }
 
-/* Reserve the keys of the attempt that has just failed, for long enough to cover the next one. */
-static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
+/* Reserve the keys of the attempt that has just failed, for long enough to cover the next one.
+ * Return that time in ns. */
+static uint64_t reserve(struct txn_batch *batch, uint64_t backoff_ns)
 {
     const struct txn_executor *attempt = &batch->attempt;
     struct env *env = batch->batches->env;
@@ -251,7 +254,7 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
     ASSERT(attempt->outcome == OUTCOME_CONFLICT);
     if (batch->reserved_attempts >= RESERVATION_ATTEMPTS_MAX &&
         env->now.ns - batch->reserved_since_ns >= RESERVATION_PATIENCE_NS) {
-        announce(batch, 0 /* hold_ms */);
+        (void)announce(batch, 0 /* hold_ms */);
         batch->reserved_attempts = 0;
     }
     if (batch->reserved_attempts++ == 0) {
@@ -266,7 +269,8 @@ static void reserve(struct txn_batch *batch, uint64_t backoff_ns)
                 : attempt->stale[i];
     }
     uint64_t hold_ns = backoff_ns + 4 * (env->now.ns - batch->attempt_began_ns);
-    announce(batch, (uint32_t)MIN(RESERVATION_MIN_MS + hold_ns / 1000000, (uint64_t)UINT32_MAX));
+    return announce(batch,
+                    (uint32_t)MIN(RESERVATION_MIN_MS + hold_ns / 1000000, (uint64_t)UINT32_MAX));
 }
 
 static bool is_blocked(struct txn_batch *batch)
@@ -286,7 +290,7 @@ static bool is_blocked(struct txn_batch *batch)
 static void batch_finish(struct txn_batch *batch)
 {
     if (batch->reserved != NULL) {
-        announce(batch, 0 /* hold_ms */);
+        (void)announce(batch, 0 /* hold_ms */);
     }
     batch_free(batch, on_unblocked);
 }
@@ -301,12 +305,17 @@ static void prepare_retry(struct txn_batch *batch)
     }
 }
 
-/* Give the jobs back the time of a slow attempt that other writers have made useless. */
-static void extend_deadlines(struct txn_batch *batch, uint64_t lost_ns)
+/* Give the jobs back the time of a slow attempt that other writers have made useless. The
+ * sender of a forwarded job extends its wait only to the end of the reservation. */
+static void extend_deadlines(struct txn_batch *batch, uint64_t lost_ns, uint64_t reserved_ns)
 {
+    struct env *env = batch->batches->env;
+
     LIST_FOR (item, &batch->jobs) {
         struct txn_job *job = job_at(item);
-        txn_job_set_deadline(job, batch->batches->env, job->pending.deadline_ns + lost_ns);
+        uint64_t awaited_ns =
+            job->hops > 0 ? MAX(job->deadline_ns, env->now.ns + reserved_ns) : UINT64_MAX;
+        txn_job_set_deadline(job, env, MIN(job->deadline_ns + lost_ns, awaited_ns));
     }
 }
 
@@ -316,7 +325,7 @@ static void on_conflict(struct txn_batch *batch)
     struct txn_batches *batches = batch->batches;
     struct env *env = batches->env;
     uint64_t backoff_ns = 0, attempt_ns = env->now.ns - batch->attempt_began_ns;
-    /* A long pause has ended the time of the writes, and they must not get it back. */
+    /* An attempt that spans a long pause says nothing about the duration of the next one. */
     bool is_slow = attempt_ns >= TXN_SLOW_ATTEMPT_MS * 1000000ULL && attempt->stale_count > 0 &&
                    !env_is_overdue(env, batch->attempt_began_ns);
 
@@ -339,12 +348,13 @@ static void on_conflict(struct txn_batch *batch)
         /* The writes that began before the reservation must end before the keys are read. */
         backoff_ns = MAX(backoff_ns, MIN(attempt_ns / 4, (uint64_t)SLOW_BACKOFF_MAX_NS));
     }
-    if (is_slow && ++batch->slow_conflicts <= SLOW_CONFLICTS_MAX) {
-        extend_deadlines(batch, attempt_ns + backoff_ns);
-    }
+    batch->slow_conflicts += is_slow;
     if (is_slow ||
         (batch->conflicts >= RESERVE_AFTER_CONFLICTS && attempt->blocker != env->options.self)) {
-        reserve(batch, backoff_ns);
+        uint64_t reserved_ns = reserve(batch, backoff_ns);
+        if (is_slow && batch->slow_conflicts <= SLOW_CONFLICTS_MAX) {
+            extend_deadlines(batch, attempt_ns + backoff_ns, reserved_ns);
+        }
     }
     prepare_retry(batch);
     timer_set(env->timers, &batch->backoff, env->now.ns + MAX(backoff_ns, 1U));
@@ -478,7 +488,7 @@ static bool begin_attempt(struct txn_batch *batch)
     txn_queue_close(&batch->entry);
     LIST_FOR_SAFE (item, after, &batch->jobs) {
         struct txn_job *job = job_at(item);
-        if (job->pending.deadline_ns <= env->now.ns ||
+        if (job->deadline_ns <= env->now.ns ||
             txn_routes_choose(batches->routes, job, true /* can_commit */) != env->options.self) {
             list_remove(item);
             batches->hooks.on_evict(batches->hooks.context, job);

@@ -237,7 +237,7 @@ static bool is_loading(const struct txn_executor *executor)
  * gets their allowance as it uses them. The sender of a forwarded job would not wait that long. */
 static bool is_late(const struct txn_executor *executor, struct txn_job *job)
 {
-    if (job->pending.deadline_ns <= executor->env->now.ns) {
+    if (job->deadline_ns <= executor->env->now.ns) {
         return true;
     }
     if (job->has_waited && job->hops == 0) {
@@ -247,7 +247,7 @@ static bool is_late(const struct txn_executor *executor, struct txn_job *job)
             uint32_t more = count - job->keys_count - job->allowed_keys;
             job->allowed_keys += more;
             txn_job_set_deadline(job, executor->env,
-                                 job->pending.deadline_ns + (uint64_t)more * ALLOWANCE_PER_KEY_NS);
+                                 job->deadline_ns + (uint64_t)more * ALLOWANCE_PER_KEY_NS);
         }
     }
     return false;
@@ -535,6 +535,18 @@ static void on_prepared(void *context, uint64_t id)
     executor->hooks.on_prepared(executor->hooks.context, id);
 }
 
+static bool may_propose(void *context)
+{
+    const struct txn_executor *executor = context;
+
+    LIST_FOR (item, executor->jobs) {
+        if (CONTAINER_OF(item, struct txn_job, link)->cutoff_ns <= executor->env->now.ns) {
+            return MUTANT(commit_ignores_cutoff);
+        }
+    }
+    return true;
+}
+
 static struct txn_access access_of(const struct txn_view_entry *entry)
 {
     ASSERT(entry->read || entry->written);
@@ -608,7 +620,8 @@ static void commit(struct txn_executor *executor)
                (struct txn_commit_waiter){.on_done = on_commit,
                                           .context = executor,
                                           .predecessor = executor->predecessor,
-                                          .on_prepared = on_prepared});
+                                          .on_prepared = on_prepared,
+                                          .may_propose = may_propose});
 }
 
 /* -- The attempt. */

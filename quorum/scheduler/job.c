@@ -18,6 +18,7 @@ struct txn_job *txn_job_new(void)
     list_init(&job->link);
     list_init(&job->all);
     job->origin.member = QUORUM_MEMBER_NONE;
+    job->cutoff_ns = UINT64_MAX;
     return job;
 }
 
@@ -164,16 +165,23 @@ bool txn_job_is_repeatable(const struct txn_job *job)
 
 void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns)
 {
-    struct pending_request *pending = &job->pending;
-
-    if (pending->id != 0) {
-        pending_set_deadline(env, pending, deadline_ns);
-    } else {
-        uint64_t outer = tracer_enter(&env->tracer, pending->trace.span);
-        trace_scope_stage(&pending->trace, NULL);
-        pending_add(env, pending, pending->kind, pending->context, deadline_ns);
-        tracer_leave(&env->tracer, outer);
+    job->deadline_ns = MIN(deadline_ns, MIN(job->cutoff_ns, env->drain_ns));
+    if (job->pending.id != 0) {
+        pending_set_deadline(env, &job->pending, job->deadline_ns);
     }
+}
+
+void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns)
+{
+    if (!job->read_only && at_ns < job->cutoff_ns) {
+        job->cutoff_ns = at_ns;
+        txn_job_set_deadline(job, env, job->deadline_ns);
+    }
+}
+
+bool txn_job_has_cutoff(const struct txn_job *job)
+{
+    return job->cutoff_ns != UINT64_MAX;
 }
 
 void txn_job_charge(struct txn_job *job, uint64_t now_ns)

@@ -52,7 +52,10 @@ struct txn_job {
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;
     int64_t started_ms; /* Unix ms. The older job wins when reservations overlap. */
-    /* A job leaves the table at its deadline. The owner of the job then ends it. */
+    /* No program runs after the deadline, which can be extended up to the cut-off. No commit is
+     * proposed after the cut-off, which only moves earlier (guarantee 16). */
+    uint64_t deadline_ns, cutoff_ns;
+    /* A job stays in the table after its deadline, because later events can still cut it off. */
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
     bool read_only, local, has_script;
@@ -103,8 +106,13 @@ void txn_job_remove_token(struct txn_job *job);
  * has failed. A script may have caused the failure, and would then stop one node after the other.
  */
 bool txn_job_is_repeatable(const struct txn_job *job);
-/* Move the deadline of a job that the scheduler has admitted, even if it has passed. */
+/* Move the deadline of a job that the scheduler has admitted, even if it has passed. The cut-off
+ * and the deadline of a shutdown limit it. */
 void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns);
+/* Keep an admitted job from being applied after `at_ns`. Do nothing if the job only reads. */
+void txn_job_cut_off(struct txn_job *job, struct env *env, uint64_t at_ns);
+/* Return true if the job has a cut-off, which need not have passed. */
+bool txn_job_has_cutoff(const struct txn_job *job);
 /* Charge the time up to `now_ns` to what the job waits for in its current state. */
 void txn_job_charge(struct txn_job *job, uint64_t now_ns);
 /* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no

@@ -78,7 +78,8 @@ bool txn_route_may_forward(const struct env *env, const struct txn_job *job)
 {
     size_t key_sizes = job->from_router ? KEY_ENCODING_SIZE_MAX * (size_t)job->keys_count : 0;
 
-    return !job->local && job->hops < TXN_ROUTE_HOPS_MAX &&
+    /* A peer would take the cut-off for a deadline, and could extend it. */
+    return !job->local && !txn_job_has_cutoff(job) && job->hops < TXN_ROUTE_HOPS_MAX &&
            job->size + key_sizes <= txn_route_size_max(env, job) &&
            (job->keys_count <= TXN_ROUTE_KEYS_MAX || job->from_router);
 }

@@ -95,14 +95,13 @@ static void deliver(struct env *env, const struct callback *waiter, const struct
 static void resume_awaiting_memory(struct txn_scheduler *scheduler)
 {
     struct env *env = scheduler->env;
-    uint64_t deadline_ns =
-        MIN(env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS, env->drain_ns);
+    uint64_t deadline_ns = env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS;
     struct txn_job *first = CONTAINER_OF(scheduler->awaiting_memory.next, struct txn_job, link);
 
     LIST_FOR (item, &scheduler->awaiting_memory) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        if (!job->has_awaited_memory && job->pending.deadline_ns > env->now.ns) {
-            txn_job_set_deadline(job, env, MAX(job->pending.deadline_ns, deadline_ns));
+        if (!job->has_awaited_memory && job->deadline_ns > env->now.ns) {
+            txn_job_set_deadline(job, env, MAX(job->deadline_ns, deadline_ns));
         }
     }
     first->has_awaited_memory = true;
@@ -172,7 +171,7 @@ static bool has_only_outcome(const struct txn_job *job, enum outcome outcome)
 static bool awaits_memory(const struct txn_scheduler *scheduler, const struct txn_job *job)
 {
     if (!has_only_outcome(job, OUTCOME_NO_MEMORY) || job->origin.member != QUORUM_MEMBER_NONE ||
-        job->pending.deadline_ns <= scheduler->env->now.ns) {
+        job->deadline_ns <= scheduler->env->now.ns) {
         return false;
     }
     LIST_FOR (item, &scheduler->jobs) {
@@ -188,7 +187,7 @@ static bool awaits_memory(const struct txn_scheduler *scheduler, const struct tx
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
 static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 {
-    if (env->now.ns >= MIN(job->suspects_until_ns, job->pending.deadline_ns) ||
+    if (env->now.ns >= MIN(job->suspects_until_ns, job->deadline_ns) ||
         env->drain_ns != UINT64_MAX || !has_only_outcome(job, OUTCOME_NO_QUORUM)) {
         return false;
     }
@@ -242,7 +241,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
     }
     forward_as_router(scheduler, job);
     if (job->origin.member != QUORUM_MEMBER_NONE || job->read_only ||
-        !txn_route_may_forward(env, job) || at_ns >= job->pending.deadline_ns ||
+        !txn_route_may_forward(env, job) || at_ns >= job->deadline_ns ||
         txn_can_coordinate(scheduler->protocol) ||
         job->programs[0].partition >= env->options.partitions_count ||
         !vnode_has_quorum(scheduler->routes.vnodes, job->programs[0].partition)) {
@@ -308,11 +307,11 @@ static struct txn_job *job_of(struct forward *forward)
     return CONTAINER_OF(forward, struct txn_job, forward);
 }
 
-/* Return until when the answer to a job is awaited. A peer may still be committing at the job's
- * deadline. */
-static uint64_t answer_deadline_ns(const struct txn_job *job)
+/* Return until when the answer to a job is awaited. A peer may still be committing at the deadline
+ * that the job has there. */
+static uint64_t answer_deadline_ns(const struct txn_job *job, uint64_t deadline_ns)
 {
-    return job->pending.deadline_ns + txn_allowance_ns(job->keys_count) +
+    return deadline_ns + txn_allowance_ns(job->keys_count) +
            ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS;
 }
 
@@ -349,7 +348,7 @@ static void send_job(struct forward *forward, uint16_t member)
     struct txn_scheduler *scheduler = forward->owner;
     struct txn_job *job = job_of(forward);
     struct env *env = scheduler->env;
-    uint64_t left_ns = job->pending.deadline_ns - MIN(job->pending.deadline_ns, env->now.ns);
+    uint64_t left_ns = job->deadline_ns - MIN(job->deadline_ns, env->now.ns);
 
     ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
     if (member == env->options.self) {
@@ -455,7 +454,7 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
                                     .vnodes = scheduler->routes.vnodes,
                                     .plan = txn_route_plan(scheduler->env, job, can_commit)};
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
-    forward_start(&job->forward, target, answer_deadline_ns(job));
+    forward_start(&job->forward, target, answer_deadline_ns(job, job->deadline_ns));
     tracer_leave(&scheduler->env->tracer, outer);
 }
 
@@ -471,7 +470,7 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
         finish(scheduler, job, (struct message_txn_result){.declined = true});
         return;
     }
-    if (job->pending.deadline_ns <= env->now.ns) {
+    if (job->deadline_ns <= env->now.ns) {
         expire(scheduler, job);
         return;
     }
@@ -533,7 +532,11 @@ static void on_job_timeout(struct pending_request *request)
     struct txn_scheduler *scheduler = request->context;
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
 
-    pending_remove(scheduler->env, request);
+    if (scheduler->env->now.ns < scheduler->env->drain_ns) {
+        pending_set_deadline(scheduler->env, request, UINT64_MAX);
+    } else {
+        pending_remove(scheduler->env, request);
+    }
     if (job->state == TXN_JOB_QUEUED) {
         expire(scheduler, job);
     } else {
@@ -541,18 +544,22 @@ static void on_job_timeout(struct pending_request *request)
     }
 }
 
+/* A member that has lost touch with this node soon reports its jobs as uncertain. They must not be
+ * applied long after that, over the later writes of their clients. */
+static void on_origin_lost(struct env *env, struct txn_job *job)
+{
+    txn_job_cut_off(job, env, env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS);
+}
+
 static void on_job_member(struct pending_request *request, struct member_change change)
 {
     struct txn_scheduler *scheduler = request->context;
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
     struct env *env = scheduler->env;
-    uint64_t soon_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
 
-    /* A member that has lost touch with this node soon reports its jobs as uncertain. They must not
-     * be applied long after that, over the later writes of their clients. */
-    if (job->origin.member == change.member && !job->read_only &&
+    if (job->origin.member == change.member &&
         (!member_is_live(env, change.member) || change.reconnected)) {
-        pending_set_deadline(env, request, MIN(request->deadline_ns, soon_ns));
+        on_origin_lost(env, job);
     }
     if (job->state == TXN_JOB_SUSPENDED) {
         submit(scheduler, job);
@@ -563,29 +570,32 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
 {
     struct env *env = ((struct txn_scheduler *)request->context)->env;
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
-    uint64_t deadline_ns = request->deadline_ns;
+    uint64_t deadline_ns = job->deadline_ns;
 
-    if (job->origin.member != QUORUM_MEMBER_NONE) {
-        deadline_ns -= MIN(paused_ns, deadline_ns); /* The time of the sender has run on. */
-    } else {
+    if (job->origin.member == QUORUM_MEMBER_NONE) { /* The time of a sender has run on. */
+        deadline_ns += paused_ns;
         job->suspects_until_ns += paused_ns;
+    } else if (paused_ns >= (uint64_t)job->timeout_ms * NS_PER_MS) {
+        on_origin_lost(env, job); /* The sender waits no longer than that for a suspect member. */
     }
     if (job->state == TXN_JOB_SUSPENDED) {
         pending_wake_at(env, request, job->suspects_until_ns);
     }
-    if (!job->read_only && env_pause_is_long(paused_ns)) { /* No further attempt begins. */
-        deadline_ns = MIN(deadline_ns, env->now.ns);
+    if (env_pause_is_long(paused_ns)) {
+        txn_job_cut_off(job, env, env->now.ns);
     }
-    pending_set_deadline(env, request, deadline_ns);
+    txn_job_set_deadline(job, env, deadline_ns);
 }
 
 /* A stopping node does not wait for suspect replicas. */
 static void on_job_drain(struct pending_request *pending)
 {
+    struct txn_scheduler *scheduler = pending->context;
     struct txn_job *job = CONTAINER_OF(pending, struct txn_job, pending);
 
+    txn_job_set_deadline(job, scheduler->env, job->deadline_ns);
     if (job->state == TXN_JOB_SUSPENDED) {
-        submit(pending->context, job);
+        submit(scheduler, job);
     }
 }
 
@@ -616,6 +626,7 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     ASSERT(job->programs_count > 0);
     ASSERT(list_empty(&job->all));
     pending_add(scheduler->env, &job->pending, &JOB, scheduler, deadline_ns);
+    job->deadline_ns = job->pending.deadline_ns;
     job->stopwatch = stopwatch_start(scheduler->env->now.ns);
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
@@ -641,7 +652,8 @@ static enum outcome admit(const struct txn_scheduler *scheduler, const struct tx
 static bool can_append(const struct txn_job *job, const struct txn_request *request)
 {
     ASSERT(job->follower == NULL);
-    return !job->sealed && (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
+    return !job->sealed && !txn_job_has_cutoff(job) &&
+           (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
            (!job->read_only ||
             job->has_script == request->has_script) && /* See txn_job_is_repeatable. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX &&
@@ -720,6 +732,9 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     job->origin = origin;
     job->sealed = true;
     adopt(scheduler, job, forward_start_by_ns(env, from, message, body->sent_ms, body->left_ms));
+    if (!member_is_live(env, from)) {
+        on_origin_lost(env, job);
+    }
     submit(scheduler, job);
 }
 
@@ -731,14 +746,14 @@ static void await_reservation(struct txn_scheduler *scheduler,
                               const struct txn_reservation *reservation)
 {
     struct env *env = scheduler->env;
-    uint64_t until_ns = MIN(env->now.ns + txn_reservation_ns(env, reservation), env->drain_ns);
+    uint64_t until_ns = env->now.ns + txn_reservation_ns(env, reservation);
 
     LIST_FOR (item, &scheduler->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
         if (job->state == TXN_JOB_FORWARDED && job->started_ms >= reservation->started_ms &&
-            job->pending.deadline_ns < until_ns) {
+            job->deadline_ns < until_ns) {
             txn_job_set_deadline(job, env, until_ns);
-            forward_extend(&job->forward, answer_deadline_ns(job));
+            forward_extend(&job->forward, answer_deadline_ns(job, until_ns));
         }
     }
 }

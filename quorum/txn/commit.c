@@ -599,12 +599,18 @@ static bool run_phase(struct transaction *txn)
     return txn->next == txn->count && txn->in_flight == 0;
 }
 
+static bool may_propose(const struct transaction *txn)
+{
+    return !txn->attempt.is_overdue &&
+           (txn->waiter.may_propose == NULL || txn->waiter.may_propose(txn->waiter.context));
+}
+
 static void run_phases(struct transaction *txn)
 {
     txn->advancing = true;
     while (txn->phase != DECIDING && !awaits_predecessor(txn) && run_phase(txn)) {
-        if (txn->attempt.is_overdue && txn->phase != RESOLVING && txn->decision != NULL &&
-            txn->result.outcome == OUTCOME_DONE) {
+        if (txn->phase == FOLLOWING && txn->decision != NULL &&
+            txn->result.outcome == OUTCOME_DONE && !may_propose(txn)) {
             txn->result.outcome = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
         }
         bool good = txn->result.outcome == OUTCOME_DONE;

@@ -85,6 +85,9 @@ struct txn_commit_waiter {
     /* Optional: the commit is prepared, and others may name `id` as their predecessor. Large
      * commits do not call it. It must not call the protocol. */
     void (*on_prepared)(void *context, uint64_t id);
+    /* Optional: return false if it has become too late to apply the writes. The outcome is then
+     * OUTCOME_CONFLICT. It must not call the protocol. */
+    bool (*may_propose)(void *context);
 };
 
 /* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
