@@ -136,6 +136,11 @@
     X(expiry_time_ignored, 5, "a later time reported by a peer applies to expiry")                 \
     X(expiry_not_rechecked, 5, "a read restarts if the value expired during the query")            \
     X(expiry_small_quorum, 5, "a read of a value about to expire queries more replicas")           \
+    X(retry_ignores_field_expiry, 5, "every attempt must precede the expiry of its fields")        \
+    X(moved_fields_unchecked, 5, "RENAME, MOVE and COPY depend on the TTLs of all fields")         \
+    X(watch_ignores_field_expiry, 5, "the expiry of a field is a change for WATCH")                \
+    X(no_lead, 0, "a batch that keeps meeting expiries runs ahead of the clock")                   \
+    X(lead_not_awaited, 5, "a transaction that runs ahead commits only at its time")               \
     X(startup_uses_own_clock, 13, "a starting node waits for the cluster time to expire keys")     \
     /* Version vectors, read repair and anti-entropy. */                                           \
     X(replaced_dots_added, 1, "replaced dots stay out of the version vector")                      \

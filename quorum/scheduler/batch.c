@@ -2,6 +2,7 @@
 #include "quorum/scheduler/batch.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/scheduler/executor.h"
@@ -15,6 +16,7 @@ enum {
     REQUEUES_MAX = 3,        /* After that, a job relies on the commit protocol for its keys. */
     LEARNED_KEYS_MAX = 16,   /* Undeclared keys that one eviction adds to a job. */
     RESUMED_PER_TURN = 2,
+    LEAD_AFTER_EXPIRIES = 2, /* A single field that expires needs only a second attempt. */
     RESERVE_AFTER_CONFLICTS = 2,
     RESERVE_ALL_KEYS_MAX = 64, /* A larger batch at first reserves only the keys that were stale. */
     RESERVE_ALL_AFTER_CONFLICTS = 4,
@@ -45,6 +47,8 @@ struct txn_batch {
     int64_t started_ms; /* Of the oldest job. */
     uint32_t conflicts;
     uint32_t slow_conflicts; /* Those that made a slow attempt useless. */
+    uint32_t expiries;       /* Those after which a field that the attempt found had expired. */
+    struct txn_lead lead;    /* Of the next attempt. */
     uint32_t learned;   /* Keys added to the running job since its attempt or the last eviction. */
     uint64_t *reserved; /* The hashes of the reserved keys; NULL without a reservation. */
     uint32_t reserved_count;
@@ -331,6 +335,10 @@ static void on_conflict(struct txn_batch *batch)
 
     env->stats.txn_retries++;
     batch->conflicts++;
+    if (txn_executor_has_met_expiry(attempt) && ++batch->expiries >= LEAD_AFTER_EXPIRIES &&
+        !env_is_overdue(env, batch->attempt_began_ns) && !MUTANT(no_lead)) {
+        batch->lead = txn_executor_lead_needed(attempt);
+    }
     LIST_FOR (item, &batch->jobs) {
         trace_scope_fail(&job_at(item)->pending.trace, "conflict");
         txn_routes_learn_job(batches->routes, job_at(item), attempt->blocker);
@@ -510,7 +518,7 @@ static bool begin_attempt(struct txn_batch *batch)
         batch->span = tracer_prefer(batch->span, job_at(item)->pending.trace.stage);
         job_at(item)->sealed = true;
     }
-    txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs, batch->conflicts > 0,
+    txn_executor_init(&batch->attempt, env, batches->protocol, &batch->jobs, batch->lead,
                       (struct txn_executor_hooks){on_attempt_wake, may_use, on_attempt_evict,
                                                   on_attempt_prepared, has_space, batch});
     batch->attempt.predecessor = follows ? batch->entry.predecessor->prepared : 0;
@@ -562,6 +570,9 @@ bool txn_batches_run_next(struct txn_batches *batches, unsigned *yields)
     case TXN_EXECUTOR_YIELDED:
         list_push_back(&batches->yielded, &batch->link);
         ++*yields;
+        break;
+    case TXN_EXECUTOR_EARLY:
+        timer_set(batches->env->timers, &batch->backoff, batch->attempt.commit_from_ns);
         break;
     case TXN_EXECUTOR_ENDED:
         on_attempt_end(batch);

@@ -23,6 +23,7 @@ enum {
     OWN_TOKEN_MARGIN_MS = 30000, /* How long a node's own token outlives the deadline of its job. */
     ALLOWANCE_PER_KEY_NS = 1000000,
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
+    LEAD_MIN_NS = 2000000,       /* Expiry times and clocks are rounded to milliseconds. */
 };
 
 uint64_t txn_allowance_ns(size_t keys_count)
@@ -606,7 +607,8 @@ static void commit(struct txn_executor *executor)
         accesses[i].role = role_of(executor, &accesses[i]);
     }
     executor->accessed_count = count;
-    if (count == 0 && executor->predecessor == 0) {
+    int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
+    if (count == 0 && executor->predecessor == 0 && time_ms == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
         executor->outcome = OUTCOME_DONE;
         return;
@@ -615,11 +617,14 @@ static void commit(struct txn_executor *executor)
     stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
     /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
     uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
-    txn_commit(executor->protocol, accesses, count,
-               deadline_ns(executor, txn_allowance_ns(count) + transfer_ns),
+    uint64_t until_ns = deadline_ns(executor, txn_allowance_ns(count) + transfer_ns);
+    executor->commit_from_ns = executor->env->now.ns;
+    executor->commit_timeout_ns = until_ns - MIN(until_ns, executor->env->now.ns);
+    txn_commit(executor->protocol, accesses, count, until_ns,
                (struct txn_commit_waiter){.on_done = on_commit,
                                           .context = executor,
                                           .predecessor = executor->predecessor,
+                                          .time_ms = time_ms,
                                           .on_prepared = on_prepared,
                                           .may_propose = may_propose});
 }
@@ -645,13 +650,12 @@ static void prefetch_likely_keys(struct txn_executor *executor)
 }
 
 void txn_executor_init(struct txn_executor *executor, struct env *env,
-                       struct txn_protocol *protocol, struct list *jobs, bool is_retry,
+                       struct txn_protocol *protocol, struct list *jobs, struct txn_lead lead,
                        struct txn_executor_hooks hooks)
 {
     const struct txn_view_options options = {
-        .now_ms = env->now.wall_ms,
+        .now_ms = env->now.wall_ms + (int64_t)((lead.execution_ns + lead.preparation_ns) / 1000000),
         .began_ns = env->now.ns,
-        .is_retry = is_retry,
         .hash_seed = env->options.hash_seed,
         .prng = &env->prng,
         .keys_max = env->config->txn_keys_max,
@@ -670,6 +674,9 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
         .jobs = jobs,
         .stopwatch = stopwatch_start(env->now.ns),
         .view = txn_view_new(&options),
+        .lead = lead,
+        .began_ns = env->now.ns,
+        .commit_from_ns = env->now.ns + lead.execution_ns,
         .cursor = jobs->next,
     };
     LIST_FOR (item, jobs) {
@@ -692,6 +699,32 @@ void txn_executor_release(struct txn_executor *executor)
     mem_free(executor->wanted);
 }
 
+bool txn_executor_has_met_expiry(const struct txn_executor *executor)
+{
+    for (uint32_t i = 0; i < executor->accessed_count; i++) {
+        int64_t stale_ms = txn_view_entry(executor->view, executor->accessed[i])->stale_ms;
+        if (stale_ms != 0 && stale_ms <= executor->env->now.wall_ms) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A preparation that has failed early understates the time needed. The estimate doubles with each
+ * failure, and begins higher if attempts are expensive. Half of the commit's time remains for the
+ * validation. */
+struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor)
+{
+    uint64_t execution_ns = executor->executed_ns - executor->began_ns;
+    uint64_t preparation_ns =
+        2 * (executor->env->now.ns - executor->commit_from_ns) + execution_ns / 8;
+
+    ASSERT(executor->outcome == OUTCOME_CONFLICT);
+    return (struct txn_lead){
+        .execution_ns = execution_ns + execution_ns / 2,
+        .preparation_ns = LEAD_MIN_NS + MIN(preparation_ns, executor->commit_timeout_ns / 2)};
+}
+
 static enum txn_executor_progress run(struct txn_executor *executor)
 {
     if (executor->phase == TXN_EXECUTOR_EXECUTING) {
@@ -708,6 +741,11 @@ static enum txn_executor_progress run(struct txn_executor *executor)
         }
         if (executor->wanted_count > 0 || executor->cursor != executor->jobs) {
             return TXN_EXECUTOR_YIELDED;
+        }
+        const struct env *env = executor->env;
+        executor->executed_ns = executor->executed_ns != 0 ? executor->executed_ns : env->now.ns;
+        if (env->now.ns < executor->commit_from_ns && !list_empty(executor->jobs)) {
+            return TXN_EXECUTOR_EARLY;
         }
         commit(executor);
     }

@@ -7,6 +7,10 @@
  *
  * A retry also loads the other keys that the failed attempt has read, before it executes anything.
  *
+ * An attempt conflicts if a hash field that it has found expires before it is prepared. If fields
+ * keep expiring, only an attempt with a *lead* can succeed. Its programs run at a time in the near
+ * future, and its commit waits for that time (model/field_expiry_model.py).
+ *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's record.
  * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
@@ -37,6 +41,7 @@ struct txn_executor_hooks {
 enum txn_executor_progress {
     TXN_EXECUTOR_WAITING, /* hooks.wake will be called. */
     TXN_EXECUTOR_YIELDED, /* Run the attempt again on a later turn of the event loop. */
+    TXN_EXECUTOR_EARLY,   /* Run the attempt again at `commit_from_ns`. */
     TXN_EXECUTOR_ENDED,   /* The result is valid. */
 };
 
@@ -44,6 +49,11 @@ enum txn_executor_phase {
     TXN_EXECUTOR_EXECUTING,
     TXN_EXECUTOR_COMMITTING,
     TXN_EXECUTOR_DECIDED,
+};
+
+/* The time of an attempt is ahead of the clock by the sum of these estimates. Zero: no lead. */
+struct txn_lead {
+    uint64_t execution_ns, preparation_ns;
 };
 
 struct txn_executor {
@@ -58,6 +68,11 @@ struct txn_executor {
     bool running;        /* txn_executor_run is on the stack. */
     uint64_t timeout_ns; /* For one read, and for the commit. */
     uint32_t declared;   /* The entries of the view below this index are declared keys. */
+
+    struct txn_lead lead;
+    uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
+    uint64_t commit_from_ns;        /* An earlier commit would hold its intents while it waits. */
+    uint64_t commit_timeout_ns;
 
     /* Loads. `wanted` is a queue of the entries whose read has not started. */
     uint32_t *wanted;
@@ -85,14 +100,17 @@ struct txn_executor {
 };
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,
- * except by eviction. The attempt must stay at its address. `is_retry` tells that an earlier
- * attempt has ended with a conflict. */
+ * except by eviction. The attempt must stay at its address. */
 void txn_executor_init(struct txn_executor *executor, struct env *env,
-                       struct txn_protocol *protocol, struct list *jobs, bool is_retry,
+                       struct txn_protocol *protocol, struct list *jobs, struct txn_lead lead,
                        struct txn_executor_hooks hooks);
 /* Free an attempt that has ended, or whose protocol will call no more waiters. */
 void txn_executor_release(struct txn_executor *executor);
 /* Continue the attempt. A job whose deadline has passed before its execution ends is evicted. */
 enum txn_executor_progress txn_executor_run(struct txn_executor *executor);
+/* Return true if a hash field that the attempt has found has expired by now. */
+bool txn_executor_has_met_expiry(const struct txn_executor *executor);
+/* Return a lead that would have been enough for an attempt that has just ended with a conflict. */
+struct txn_lead txn_executor_lead_needed(const struct txn_executor *executor);
 /* Return the extra time in ns that a transaction of `keys_count` keys is given. */
 uint64_t txn_allowance_ns(size_t keys_count);

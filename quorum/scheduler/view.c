@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "base/hash.h"
 #include "quorum/record/key.h"
+#include "quorum/record/page.h"
 #include "quorum/record/rank.h"
 
 enum {
@@ -546,16 +547,17 @@ void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key)
     view->entries[index].has_new_id = true;
 }
 
-void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms, bool extends)
+void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms)
 {
     uint32_t index = index_of(view, key);
     struct txn_view_entry *entry = &view->entries[index];
+    /* Other clients see only the stored fields, so no time before their first one matters. */
+    int64_t first_ms = page_head_ttls(entry->base.type, entry->base.value).first_ms;
+    int64_t stale_ms = MAX(expiry_ms, first_ms);
 
     ASSERT(expiry_ms > 0);
-    /* An expiry time that this view has set moves with each attempt. */
-    if (((extends && !entry->written) || !view->options.is_retry) &&
-        (entry->stale_ms == 0 || expiry_ms < entry->stale_ms)) {
-        entry->stale_ms = expiry_ms;
+    if (first_ms != 0 && (entry->stale_ms == 0 || stale_ms < entry->stale_ms)) {
+        entry->stale_ms = stale_ms;
     }
 }
 

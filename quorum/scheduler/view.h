@@ -108,11 +108,10 @@ enum txn_get txn_view_check_stamp(struct txn_view *view, struct bytes key,
 void txn_view_expect_size(struct txn_view *view, struct bytes key, uint32_t size);
 /* Note that the program has just invented the collection id in the key of this descriptor. */
 void txn_view_note_new_id(struct txn_view *view, struct bytes descriptor_key);
-/* Note that the program has found a part of the value of `key` that expires at `expiry_ms`, in Unix
+/* Note that the program has found a field of the hash `key` that expires at `expiry_ms`, in Unix
  * ms. If a replica has reached that time at the commit, another client may have seen the expiry, so
- * the transaction is repeated. That happens only once, or a value whose parts keep expiring could
- * never be read, unless the program `extends` the life of the part. */
-void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms, bool extends);
+ * the transaction conflicts. */
+void txn_view_note_expiry(struct txn_view *view, struct bytes key, int64_t expiry_ms);
 /* Return false if `key` has a quorum only with replicas whose disks are fuller than `fullest`. The
  * commit uses any disk that is not full, so a program must ask before it adds data. */
 bool txn_view_has_space(struct txn_view *view, struct bytes key, enum disk_space fullest);
@@ -159,7 +158,6 @@ enum txn_wait_event { TXN_WAIT_BEGIN, TXN_WAIT_CONTINUE, TXN_WAIT_END };
 struct txn_view_options {
     int64_t now_ms;
     uint64_t began_ns; /* See txn_view_began_ns. */
-    bool is_retry;     /* An earlier attempt has learned the time of the replicas. */
     uint64_t hash_seed;
     struct prng *prng;  /* Borrowed. May be NULL if no program calls txn_view_random. */
     uint32_t keys_max;  /* Distinct keys of one program; 0: no limit. */

@@ -6,7 +6,11 @@
  *         +--------------+---------------+------- any failure --------+
  *
  * FOLLOWING and DECIDING make no calls, and the other phases at most one per key. Direct writes are
- * part of PREPARING. */
+ * part of PREPARING.
+ *
+ * A commit with a `time_ms` has the phase RECHECKING after PREPARING. It proves that all intents
+ * and watches were in place before any `stale_ms`. VALIDATING then begins at `time_ms`, tells that
+ * time to the replicas, and ignores `stale_ms` (model/field_expiry_model.py). */
 #include "quorum/txn/commit.h"
 
 #include "base/coverage.h"
@@ -36,7 +40,7 @@ enum {
     STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
 };
 
-enum phase { PREPARING, VALIDATING, FOLLOWING, DECIDING, RESOLVING };
+enum phase { PREPARING, RECHECKING, VALIDATING, FOLLOWING, DECIDING, RESOLVING };
 
 struct item {
     struct txn_access access;
@@ -323,7 +327,7 @@ static bool needs_intent(const struct txn_access *access)
 
 static bool is_sole(const struct transaction *txn)
 {
-    return txn->count - txn->direct_count == 1;
+    return txn->count - txn->direct_count == 1 && txn->waiter.time_ms == 0;
 }
 
 static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
@@ -364,9 +368,16 @@ static enum txn_call_kind call_kind(const struct transaction *txn, const struct 
     if (txn->phase == PREPARING) {
         return item->access.writes ? TXN_CALL_INTEND : TXN_CALL_CONFIRM;
     }
+    if (txn->phase == RECHECKING) {
+        bool rechecks = !item->access.writes && item->access.stale_ms != 0 && txn->count > 1;
+        return rechecks ? TXN_CALL_CONFIRM : TXN_CALL_KINDS;
+    }
+    if (txn->phase == VALIDATING && item->access.writes) {
+        bool tells_time = txn->waiter.time_ms != 0 && item->access.write.type == VALUE_HASH;
+        return tells_time ? TXN_CALL_REFRESH : TXN_CALL_KINDS;
+    }
     if (txn->phase == VALIDATING) {
-        bool validates = !item->access.writes && !is_sole(txn) && !MUTANT(txn_no_validation);
-        return validates ? TXN_CALL_VALIDATE : TXN_CALL_KINDS;
+        return !is_sole(txn) && !MUTANT(txn_no_validation) ? TXN_CALL_VALIDATE : TXN_CALL_KINDS;
     }
     if (item->watch != 0) {
         return TXN_CALL_UNWATCH;
@@ -392,15 +403,17 @@ static bool defers_resolution(const struct transaction *txn)
 static uint64_t call_item(struct transaction *txn, uint32_t index)
 {
     struct item *item = &txn->items[index];
+    bool is_after_time = txn->phase == VALIDATING && txn->waiter.time_ms != 0;
+    bool keeps_watch = txn->phase == RECHECKING; /* A sole confirmation begins no other. */
     struct txn_call call = {
         .kind = call_kind(txn, item),
         .access.read = item->access.read,
-        .access.stale_ms = item->access.stale_ms,
-        .sole = is_sole(txn),
+        .access.stale_ms = is_after_time ? 0 : item->access.stale_ms,
+        .sole = is_sole(txn) || keeps_watch,
         .dot = item->dot,
         .after = item->after,
         .deferred = txn->phase == RESOLVING && defers_resolution(txn),
-        .watch = item->watch,
+        .watch = keeps_watch ? 0 : item->watch,
         .deadline_ns = txn->phase == RESOLVING
                            ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
                            : txn->attempt.deadline_ns,
@@ -415,7 +428,7 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
     if (call.kind == TXN_CALL_INTEND) {
         call.decision = txn->decision->name;
     }
-    item->watch = 0;
+    item->watch = keeps_watch ? item->watch : 0;
     item->called = true;
     txn->in_flight++;
     txn->in_flight_size += size_of(item);
@@ -429,7 +442,8 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
 /* A deferred resolution is left out of the trace, which would otherwise wait for its sync. */
 static void trace_phase(struct transaction *txn, enum phase phase)
 {
-    static const char *const NAMES[] = {[VALIDATING] = "validate",
+    static const char *const NAMES[] = {[RECHECKING] = "validate",
+                                        [VALIDATING] = "validate",
                                         [FOLLOWING] = "wait for predecessor",
                                         [DECIDING] = "decide",
                                         [RESOLVING] = "resolve"};
@@ -599,6 +613,24 @@ static bool run_phase(struct transaction *txn)
     return txn->next == txn->count && txn->in_flight == 0;
 }
 
+/* Return true if the validation has to wait for the time of the transaction. */
+static bool awaits_time(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+
+    if (txn->waiter.time_ms == 0 || txn->phase != VALIDATING || txn->next > 0 ||
+        txn->waiter.time_ms <= env->now.wall_ms || MUTANT(lead_not_awaited)) {
+        return false;
+    }
+    uint64_t at_ns = env->now.ns + (uint64_t)(txn->waiter.time_ms - env->now.wall_ms) * MS;
+    if (at_ns >= txn->attempt.deadline_ns) { /* The clock has been set back. */
+        txn->result.outcome = OUTCOME_CONFLICT;
+        return false;
+    }
+    pending_wake_at(env, &txn->attempt.pending, at_ns);
+    return true;
+}
+
 static bool may_propose(const struct transaction *txn)
 {
     return !txn->attempt.is_overdue &&
@@ -608,7 +640,8 @@ static bool may_propose(const struct transaction *txn)
 static void run_phases(struct transaction *txn)
 {
     txn->advancing = true;
-    while (txn->phase != DECIDING && !awaits_predecessor(txn) && run_phase(txn)) {
+    while (txn->phase != DECIDING && !awaits_predecessor(txn) && !awaits_time(txn) &&
+           run_phase(txn)) {
         if (txn->phase == FOLLOWING && txn->decision != NULL &&
             txn->result.outcome == OUTCOME_DONE && !may_propose(txn)) {
             txn->result.outcome = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
@@ -624,7 +657,9 @@ static void run_phases(struct transaction *txn)
             attempt_free(&txn->attempt);
             return;
         }
-        if (good && txn->phase == PREPARING) {
+        if (good && txn->phase == PREPARING && txn->waiter.time_ms != 0) {
+            enter(txn, RECHECKING);
+        } else if (good && txn->phase < VALIDATING) {
             enter(txn, VALIDATING);
         } else if (good && txn->phase == VALIDATING) {
             enter(txn, FOLLOWING);
@@ -690,6 +725,9 @@ static void join_decision(struct transaction *txn)
     }
     if (first == NULL || txn->result.outcome != OUTCOME_DONE) {
         return;
+    }
+    if (txn->waiter.time_ms != 0) { /* Others would not wait, so the decision is not shared. */
+        size = MAX(size, (uint64_t)TXN_BULK_SIZE);
     }
     txn->first_partition = partition_of_key(protocol->env, first->read.key);
     txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size,

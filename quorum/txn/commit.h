@@ -82,6 +82,9 @@ struct txn_commit_waiter {
     void *context;
     uint64_t token;
     uint64_t predecessor; /* 0: none. If it does not commit, the outcome is OUTCOME_CONFLICT. */
+    /* 0, or a Unix ms that may be in the future, and at which the transaction takes effect. Every
+     * `stale_ms` is later. The commit waits for this time between preparation and validation. */
+    int64_t time_ms;
     /* Optional: the commit is prepared, and others may name `id` as their predecessor. Large
      * commits do not call it. It must not call the protocol. */
     void (*on_prepared)(void *context, uint64_t id);

@@ -178,8 +178,9 @@ static struct tally quorum_of(const struct txn_op *op, const struct object *obje
     const struct round *round = &op->round;
 
     if (op->kind == TXN_ROUND_READ) {
-        return round_expires_soon(round, object) ? tally_max(round->r, tally_of_majority(round->r))
-                                                 : round->r;
+        /* An intent does not show when its value expires. */
+        bool tells_time = round_expires_soon(round, object) || intent_is_present(object);
+        return tells_time ? tally_max(round->r, tally_of_majority(round->r)) : round->r;
     }
     return op->kind == TXN_ROUND_WRITE_BACK ? round->w : tally_max(round->r, round->w);
 }

@@ -438,16 +438,9 @@ bool data_has_expired(struct data_call *call, const struct data_key *key, int64_
         return true;
     }
     if (context->view != NULL) {
-        txn_view_note_expiry(context->view, encoded_key(call, key->database, key->name), expiry_ms,
-                             false /* extends */);
+        txn_view_note_expiry(context->view, encoded_key(call, key->database, key->name), expiry_ms);
     }
     return false;
-}
-
-void data_extend(struct data_call *call, const struct data_key *key, int64_t expiry_ms)
-{
-    txn_view_note_expiry(data_view(call->context), encoded_key(call, key->database, key->name),
-                         expiry_ms, true /* extends */);
 }
 
 struct data_key data_get_in(struct data_call *call, uint8_t database, struct bytes name,

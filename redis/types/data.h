@@ -182,9 +182,6 @@ void data_prefetch(struct data_call *call, struct bytes name);
  * command whose result depends on that must ask here. Then no later command, on any node, finds a
  * field that this one has reported as expired (txn_view_note_expiry). */
 bool data_has_expired(struct data_call *call, const struct data_key *key, int64_t expiry_ms);
-/* Note that the command lets a field of `key` live beyond `expiry_ms`, which is positive. The
- * transaction commits only before that time. */
-void data_extend(struct data_call *call, const struct data_key *key, int64_t expiry_ms);
 /* Return a key for a write that does not depend on the old value. The key is read only if the event
  * "new" is enabled. */
 struct data_key data_get_for_overwrite(struct data_call *call, struct bytes name);

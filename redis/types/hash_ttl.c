@@ -136,9 +136,6 @@ static bool has_passed(const struct data_call *call, int64_t expiry_ms)
 static void change_field(struct data_call *call, struct collection *hash, struct bytes name,
                          struct member field, int64_t expiry_ms)
 {
-    if (field.expiry_ms != 0 && (expiry_ms == 0 || expiry_ms > field.expiry_ms)) {
-        data_extend(call, collection_key(hash), field.expiry_ms);
-    }
     (void)member_store(call, hash, name, (struct member){field.value, expiry_ms});
 }
 
@@ -303,12 +300,8 @@ static bool field_conditions_hold(struct data_call *call, struct collection *has
     unsigned condition = request->options & (OPTION_FNX | OPTION_FXX);
 
     for (uint32_t i = request->first; condition != 0 && i < call->argc; i += 2) {
-        struct member field = {0};
-        if (member_find(call, hash, call->argv[i], &field) != (condition == OPTION_FXX)) {
+        if (member_get(call, hash, call->argv[i], NULL) != (condition == OPTION_FXX)) {
             return false;
-        }
-        if (field.expiry_ms != 0 && (request->options & OPTION_KEEPTTL) == 0) {
-            data_extend(call, collection_key(hash), field.expiry_ms);
         }
     }
     return true;

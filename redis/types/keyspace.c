@@ -1,7 +1,8 @@
 #include "redis/types/keyspace.h"
 
-#include "redis/types/collection.h"
+#include "base/mutant.h"
 #include "redis/types/connection.h"
+#include "redis/types/member.h"
 
 #define ERROR_SAME_OBJECT "ERR source and destination objects are the same"
 
@@ -45,6 +46,10 @@ static bool get_both(struct data_call *call, unsigned access, struct data_key *s
                      struct data_key *target)
 {
     *source = data_get(call, call->argv[1], access);
+    if (!MUTANT(moved_fields_unchecked)) {
+        /* The replicas of the target must learn of every expiry that those of the source know. */
+        (void)member_count_expired(call, source);
+    }
     target->value = source->value;
     return data_get_in(call, target->database, target->name, 0).found;
 }

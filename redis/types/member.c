@@ -208,20 +208,35 @@ static uint64_t count_members(struct collection *collection, const struct member
     return ttl_index_rank(collection) / type->elements_per_member;
 }
 
-uint64_t member_count(struct data_call *call, struct collection *collection,
-                      const struct member_type *type)
+/* Return the number of stored members that have expired. */
+static uint64_t count_hidden(struct data_call *call, struct collection *collection)
 {
     const struct field_ttls *ttls = collection_ttls(collection);
 
     if (!data_has_expired(call, collection_key(collection), ttls->first_ms)) {
-        return count_members(collection, type);
+        return 0;
     }
     uint64_t expired = count_expired(call, collection, call->context->now_ms);
     if (expired < ttls->count) { /* The result holds until the next member expires. */
         struct bytes next = collection_at(collection, ttl_index_rank(collection) + expired).key;
         (void)data_has_expired(call, collection_key(collection), ttl_key_time(collection, next));
     }
-    return count_members(collection, type) - expired;
+    return expired;
+}
+
+uint64_t member_count(struct data_call *call, struct collection *collection,
+                      const struct member_type *type)
+{
+    return count_members(collection, type) - count_hidden(call, collection);
+}
+
+uint64_t member_count_expired(struct data_call *call, const struct data_key *key)
+{
+    int64_t first_ms = page_head_ttls(key->value.type, key->value.bytes).first_ms;
+
+    return data_has_expired(call, key, first_ms)
+               ? count_hidden(call, collection_open_found(call, key))
+               : 0;
 }
 
 /* Iterate in the order of the tree over those of `count` stored members that have not expired. */

@@ -122,6 +122,9 @@ bool member_find(struct data_call *call, struct collection *collection, struct b
 /* Write a member like member_put, with an expiry time, which may have passed. */
 bool member_store(struct data_call *call, struct collection *collection, struct bytes name,
                   struct member member);
+/* Return the number of expired members that a key of any type still stores. The transaction then
+ * depends on the expiry times of all members. If some have expired, this reads O(log n) pages. */
+uint64_t member_count_expired(struct data_call *call, const struct data_key *key);
 /* Decode a stored value. A malformed one ends the transaction. */
 struct member member_decode(struct collection *collection, struct bytes stored);
 /* Remove members that expire by `until_ms`, earliest first, until the command has used about

@@ -1,8 +1,10 @@
 #include "redis/types/program.h"
 
+#include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "redis/types/blocking.h"
 #include "redis/types/effects.h"
+#include "redis/types/member.h"
 #include "redis/types/runner.h"
 #include "redis/types/tracked.h"
 
@@ -149,15 +151,28 @@ static bool is_pending(enum txn_get got)
     return got == TXN_GET_NOT_LOADED || got == TXN_GET_FAILED;
 }
 
-/* Return true if a watched key no longer has its stamp. */
-static bool has_watch_changed(struct data_context *context, struct bytes watches)
+/* The expiry of a field changes a hash without a write, so a watch combines the stamp with the
+ * number of expired fields. A second call undoes that unless more fields have expired. */
+static void toggle_expired_fields(struct data_call *call, uint8_t database, struct bytes name,
+                                  struct txn_stamp *stamp)
 {
-    struct reader in = reader_of(watches);
+    arena_reset(data_arena(call));
+    const struct data_key key = data_get_in(call, database, name, DATA_ENDED);
+    stamp->others ^= MUTANT(watch_ignores_field_expiry) ? 0 : member_count_expired(call, &key);
+}
+
+/* Return true if a watched key no longer has its stamp. */
+static bool has_watch_changed(struct execution *execution)
+{
+    struct data_context *context = &execution->context;
+    struct data_call call = {.context = context, .reply = &execution->reply};
+    struct reader in = reader_of(execution->watches);
     struct program_watch watch;
     bool unchanged = true;
 
     while (unchanged && program_next_watch(&in, &watch)) {
         struct bytes key = txn_view_key(context->view, watch.database, watch.key);
+        toggle_expired_fields(&call, watch.database, watch.key, &watch.stamp);
         while (is_pending(txn_view_check_stamp(context->view, key, &watch.stamp, &unchanged))) {
             data_suspend(context);
         }
@@ -236,7 +251,7 @@ static void run_program(void *state)
     struct execution *execution = state;
     uint32_t count = 0;
 
-    execution->watch_changed = has_watch_changed(&execution->context, execution->watches);
+    execution->watch_changed = has_watch_changed(execution);
     while (!execution->watch_changed && !reader_done(&execution->commands)) {
         if (!begin_command(execution)) {
             data_abort(&execution->context, BYTES_LITERAL(ERROR_MALFORMED));
@@ -329,6 +344,7 @@ void apply_watch(struct data_call *call)
         while (is_pending(txn_view_stamp(context->view, key, &stamp))) {
             data_suspend(context);
         }
+        toggle_expired_fields(call, context->database, call->argv[i], &stamp);
         txn_stamp_encode(&stamp, out);
     }
     buf_put_bytes(out, BYTES_LITERAL("\r\n"));

@@ -1,0 +1,141 @@
+#!/usr/bin/env python3
+"""Model of transactions on a hash whose fields expire: no field returns, and no transaction starves.
+
+txn_model.py specifies the commit protocol. Here a key has one committed value and at most one intent, and every step on
+it exchanges times with a majority of its replicas, as in expiry_model.py. A transaction reads the hash `h`, removes the
+TTLs that end next, and writes the result to `h` itself, to another key `x`, or nowhere.
+  1. An attempt has a time T, and finds the fields that expire after T. The first of these expiry times is `stale`.
+  2. In every attempt, the steps that prepare, confirm or validate `h` fail if a replica has reached `stale`.
+  3. If fields keep expiring, rule 2 fails every attempt whose T is the present. After two such failures, T has a lead
+     over the clock, which doubles with each further failure.
+  4. An attempt with a lead that has only read `h` confirms it again, under rule 2, once all its intents are in place.
+  5. It then waits until T, and tells T to the replicas of `h`. It validates its read in that step, without rule 2.
+
+The checker requires an order of the committed transactions that agrees with real time and with the versions read, and
+in which no transaction finds a field that an earlier one has found expired.
+
+Mutants: retry_unchecked (rule 2 only in the first attempt), no_lead, no_recheck, lead_not_awaited, time_not_told.
+
+Usage: field_expiry_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
+"""
+import itertools
+import random
+
+import seeds
+
+MUTANTS = set()
+CAUGHT_BY = {"retry_unchecked": 6, "no_lead": 83, "no_recheck": 146, "lead_not_awaited": 3, "time_not_told": 8}
+NEVER, NODES, ATTEMPTS_MAX = 10**9, 3, 12
+
+
+class Conflict(Exception):
+    pass
+
+
+class Key:
+    def __init__(self, value):
+        self.value, self.version, self.intent = value, 0, None
+
+
+class Sim:
+    def __init__(self, seed):
+        self.rnd = random.Random(seed)
+        self.t, self.step, self.done, self.failure = 0, 0, [], None
+        self.offsets = [self.rnd.choice([0, 0, 5, 20]) for _ in range(NODES + 2)]  # The last two nodes are no replicas.
+        self.keys = {"h": Key({field: field for field in range(0, 1200, self.rnd.choice([3, 10, 30, 30]))}), "x": Key(None)}
+
+    def time(self, node):
+        return self.t + self.offsets[node]
+
+    def exchange(self, node):
+        """Bring a majority of the replicas up to the time of `node`, and then `node` up to theirs."""
+        sent = self.offsets[node]
+        for replica in self.rnd.sample(range(NODES), NODES // 2 + 1):
+            self.offsets[replica] = max(self.offsets[replica], sent)
+            self.offsets[node] = max(self.offsets[node], self.offsets[replica])
+
+    def check(self, txn, node, name, read, stale, writes=False):
+        for _ in range(self.rnd.choice([1, 1, 1, 1, 1, 25])):
+            yield
+        key = self.keys[name]
+        if name == "h":
+            self.exchange(node)
+        if (key.intent is not None and key.intent is not txn) or key.version != read[name] or (name == "h" and stale <= self.time(node)):
+            raise Conflict
+        key.intent = txn if writes else key.intent
+
+    def attempt(self, txn, node, target, lead, is_retry):
+        time = self.time(node) + lead
+        read = {name: key.version for name, key in self.keys.items()}
+        fields = self.keys["h"].value
+        found = {field for field, expiry in fields.items() if expiry > time}
+        txn["stale"] = stale = min((fields[field] for field in found), default=NEVER)
+        if is_retry and "retry_unchecked" in MUTANTS:
+            stale = NEVER
+        for name in self.rnd.sample(sorted(read), 2):
+            yield from self.check(txn, node, name, read, stale, name == target)
+        if lead and target != "h" and "no_recheck" not in MUTANTS:
+            yield from self.check(txn, node, "h", read, stale)
+        while self.time(node) < time and "lead_not_awaited" not in MUTANTS:
+            if self.rnd.random() < 0.05:
+                self.offsets[node] += time - self.time(node)     # A leap of this clock ends the wait.
+            yield
+        for name in read:
+            if name != target or (lead and "time_not_told" not in MUTANTS):
+                yield from self.check(txn, node, name, read, NEVER if lead else stale)
+        yield
+        if target:
+            key = self.keys[target]
+            key.value = {field: NEVER if time < expiry < time + 10 else expiry for field, expiry in fields.items()}
+            key.version += 1
+        txn.update(read=read, target=target, found=found, expired=set(fields) - found)
+
+    def transaction(self, node, target):
+        txn, lead, expiries = {"begun": self.step}, 0, 0
+        for attempts in itertools.count():
+            began = self.t
+            try:
+                yield from self.attempt(txn, node, target, lead, attempts > 0)
+                return self.done.append(dict(txn, ended=self.step))
+            except Conflict:
+                expiries += txn["stale"] <= self.time(node)
+                if expiries >= 2 and txn["stale"] <= self.time(node) and "no_lead" not in MUTANTS:
+                    lead = 2 + 2 * (self.t - began)
+            finally:
+                for key in self.keys.values():
+                    key.intent = None if key.intent is txn else key.intent
+            if expiries > ATTEMPTS_MAX and self.is_alone:
+                self.failure = "a transaction without rivals has met %d expiries" % expiries
+            for _ in range(self.rnd.randrange(10)):
+                yield
+
+    def precedes(self, a, b):
+        wrote_first = a["target"] and a["read"][a["target"]] < b["read"][a["target"]]
+        read_first = b["target"] and a["read"][b["target"]] <= b["read"][b["target"]]
+        return a["ended"] < b["begun"] or wrote_first or read_first or a["found"] & b["expired"]
+
+    def run(self):
+        self.is_alone = self.rnd.random() < 0.2
+        running, left = [], 8
+        while (running or left) and not self.failure:
+            self.step += 1
+            self.t += self.rnd.random() < 0.5
+            if not self.is_alone and self.rnd.random() < 0.03:
+                self.offsets[self.rnd.randrange(NODES + 2)] += 20     # A clock leaps ahead.
+            if left and (not running or (not self.is_alone and self.rnd.random() < 0.05)):
+                running.append(self.transaction(self.rnd.randrange(NODES + 2), self.rnd.choice([None, None, "h", "x"])))
+                left -= 1
+            txn = self.rnd.choice(running)
+            if next(txn, "ended") == "ended":
+                running.remove(txn)
+        rest = self.done
+        while rest and not self.failure:
+            later = [b for b in rest if any(a is not b and self.precedes(a, b) for a in rest)]
+            if len(later) == len(rest):
+                self.failure = "the transactions have no serial order in which expired fields stay expired"
+            rest = later
+        return self.failure
+
+
+if __name__ == "__main__":
+    raise SystemExit(seeds.main(lambda seed: Sim(seed).run(), MUTANTS, CAUGHT_BY))
