@@ -75,6 +75,10 @@ TEST(every_command_answers_arbitrary_arguments)
             fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
             timers_run(fake->clients->timers, fake->now);
         }
+        if (strcmp(command->group, "scripting") == 0) {
+            fake->now.ns += 60ULL * 1000000000; /* A change of code waits for the other nodes. */
+            timers_run(fake->clients->timers, fake->now);
+        }
         ck_assert(clients_are_idle(fake->clients));
         ck_assert_msg(fake->of[1].out.size > 0 || fake->of[1].closed, "%.*s", (int)in.size,
                       in.data);
