@@ -5,7 +5,7 @@ The replica's version vector still covers the lost versions, so the replica repo
 looks the same after tombstone GC. The coordinator classifies such a denial as follows:
   - Explained: the denying replica holds a version that replaces the denied one, either of higher rank or a later sum
     of the same counter. Otherwise the replacing tombstone was collected, so every replica must have applied it.
-  - Refuted: a replica that holds the version has applied everything that the denier has, so nothing replaced it.
+  - Refuted: a replica that holds the version has applied everything that the denier has, so one record is wrong.
   - Doubtful: neither, and no second replica confirms it. The denier does not count towards this request's quorum,
     since R other replicas know every acknowledged write. A doubtful coordinator forwards the request.
 
@@ -21,9 +21,14 @@ A replica may answer a GET from the digest of the key's slot, without reading it
 write updates, so it still includes what the disk has lost. The coordinator offers its digest only for a single plain
 value that it has just read from its disk. Such a read does not notice a loss at the other replica, but is correct.
 
-A disk can also return an earlier state of the record. In the runs with that fault, a GET by digest at that replica may
-return the earlier value, and is left out of the history. No other operation may be affected, including the next GET
-that finds the record cached.
+A disk can also return any earlier state of the record, even after its tombstone was collected. The holder of a version
+can therefore be the one that is wrong:
+  - A holder that has lost a later version of the denier refutes nothing. That settles most cases without a third replica.
+  - Otherwise a refuted denial is disputed. The coordinator awaits all replicas, and the majority decides. An outvoted
+    sum is left out of the result, but stays stored until the scrub has decided.
+  - Anti-entropy leaves a key to another replica if the sender's record accounts for fewer writes than its log.
+A GET by digest at that replica may return an earlier plain value, and is left out of the history. No other operation may
+be affected, including the next GET that finds the record cached.
 
 Clients set, delete, increment, expire and read one key through any coordinator, and write a second key so that
 version vectors differ. Messages are late or lost. One record is lost: at any time if the scrub detects it, otherwise
@@ -32,7 +37,8 @@ once all replicas have it. The history must be linearizable, and the intact repl
 Mutants: gone (every denial counts), asked_once (doubtful denials count), held_explains (any held version explains a
 denial), later_proves (refuted without comparing vectors), state_believed, digest_not_compared,
 digest_for_absent, digest_for_counters, digest_for_writes, digest_when_cached (the rules for digests); with the
-scrub: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors).
+scrub: unnoticed, lost_counts, lost_is_joined, dots_believed, content_alone (compared at unequal vectors); with an
+earlier state: earlier_sum_explains, dispute_not_settled, outdated_holder_believed, outdated_sender_believed.
 
 Usage: NRW=3,2,2 silent_loss_model.py [RUNS [SEED [MUTANT,...]]], or --mutants to check that every mutant is caught.
 """
@@ -52,13 +58,17 @@ N, R, W = map(int, os.environ.get("NRW", "3,2,2").split(","))
 KEY, OTHER = "k", "x"
 
 
+def is_later_sum(x, d):
+    return x[0] == d[0] and (x[1] > d[1] or "earlier_sum_explains" in MUTANTS)
+
+
 def explained(store, d, v):
     """Return whether `store` holds a version that could have replaced version (d, v)."""
     if "held_explains" in MUTANTS:
         return bool(store)
     for x, w in store.items():
         if counts(v):
-            if w[0][0] > v[1] if is_span(w) else (x[0][0] == d[0][0] if counts(w) else
+            if w[0][0] > v[1] if is_span(w) else (is_later_sum(x, d) if counts(w) else
                                                   w[1] > v[1] or w[0] is None and w[1] == v[1]):
                 return True
         elif not counts(w) and not is_span(w) and (not v[2] or tag(x, w) > tag(d, v)):
@@ -82,27 +92,43 @@ class Response:
         return d not in self.store and (d in self.clock or d in self.residual)
 
 
+def is_outdated(holder, denier, v):
+    """Return whether `holder` has lost a version of `denier` that is later than v."""
+    return "outdated_holder_believed" not in MUTANTS and any(
+        w[0] is not None and w[1] > v[1] and x in holder.clock and x not in holder.store
+        and not explained(holder.store, x, w) for x, w in denier.store.items())
+
+
 def merge_responses(answers, out):
-    """Return (kept versions, dropped dots, doubtful replicas) for `answers`, {node: Response}. `out` is already
-    excluded."""
+    """Return (kept versions, dropped dots, doubtful replicas, whether a version is disputed) for `answers`,
+    {node: Response}. `out` is already excluded."""
     merged = {d: v for a in answers.values() for d, v in a.store.items()}
-    kept, doubted = {}, set()
+    kept, doubted, outvoted, disputed = {}, set(), set(), False
     for d, v in merged.items():
-        gone, alone = False, []
+        gone, alone, against = False, [], []
+        holders = [b for b in answers.values() if d in b.store]
         for n, a in answers.items():
             if not a.denies(d):
                 continue
-            if d not in a.clock or explained(a.store, d, v) or "gone" in MUTANTS:
+            sound = [b for b in holders if not is_outdated(b, a, v)]
+            if d not in a.clock or explained(a.store, d, v) or not sound or "gone" in MUTANTS:
                 gone = True
-            elif not any(d in b.store and (a.clock <= b.clock or "later_proves" in MUTANTS) for b in answers.values()):
+            elif not any(a.clock <= b.clock or "later_proves" in MUTANTS for b in sound):
                 alone.append(n)
+            if v[0] is not None and not a.unsure and not any(explained({d: v}, x, w) for x, w in a.store.items()):
+                against += [] if "dispute_not_settled" in MUTANTS else [n]
+        if len(against) > len(holders) and not gone and len(alone) < 2:
+            gone = True
+            if counts(v):
+                outvoted.add(d)
         if len(alone) > 1 or v[0] is None or "asked_once" in MUTANTS:
             gone = gone or bool(alone)
         elif not gone:
             doubted |= set(alone) - out
         if not gone:
             kept[d] = v
-    return kept, set(merged) - set(kept), doubted
+            disputed = disputed or len(against) == len(holders) and against != alone
+    return kept, set(merged) - set(kept) - outvoted, doubted, disputed
 
 
 def ranked(versions):
@@ -151,7 +177,8 @@ class Sim:
             r.drift = collections.Counter()                  # the digest minus the contents of the disk
         self.caching = random.Random(seed + 0.5)
         self.reverts = not self.noticed and self.caching.random() < 0.3
-        self.earlier = []                                    # plain values that all replicas have held
+        self.earlier = []                                    # the states that all replicas have held
+        self.doubted = {}                                    # node -> the sender whose record it has left alone
         self.net, self.hist, self.t, self.lost_at = [], [], 0, None
         self.loss = self.rnd.choice([0, 0.1, 0.3, 0.3] if self.noticed else [0, 0, 0.1, 0.3])
 
@@ -175,7 +202,7 @@ class Sim:
         answers, state = {}, dict(over=False, out=set())
         own, from_disk = dict(self.reps[c].store.get(KEY, {})), self.caching.random() < 0.5
         offered = not self.reps[c].lost and offers_digest(o["kind"], own, from_disk) and digest(self.reps[c])
-        reverted = any(self.reps[c].drift[d] < 0 for d in own)
+        reverted = self.reverts and any(self.reps[c].drift.values())
 
         def respond(n):
             r, a = self.reps[n], Response(self.reps[n])
@@ -188,7 +215,9 @@ class Sim:
             if state["over"] or len(set(answers) - state["out"]) + 1 < R:
                 return
             every = {**answers, c: Response(self.reps[c])}
-            kept, lost, doubted = merge_responses(every, state["out"])
+            kept, lost, doubted, disputed = merge_responses(every, state["out"])
+            if disputed and len(every) < N:
+                return
             doubted |= {n for n, a in every.items() if a.unsure} - state["out"]
             if c in doubted:
                 state["over"] = True
@@ -277,6 +306,22 @@ class Sim:
                     self.send(lambda: on_ack(n))
                 self.send(deliver)
 
+    def is_doubtful(self, a, b, answer):
+        """Return whether b's record lacks a logged write that a can get from a third replica, and nothing later
+        accounts for that. The code asks only once, and the next response is final."""
+        theirs, omitted = answer[3].get(KEY, ({}, ()))[0], set()
+        for d in (d for d in b.log if b.log[d] == KEY and d not in a.clock):
+            if not counts(theirs[d]) if d in theirs else d in a.residual.get(KEY, ()):
+                omitted = set()
+            elif not any(x[0] == d[0] and x[1] >= d[1] for x in theirs):
+                omitted.add(d)
+        has_source = any(omitted <= q.clock for q in self.reps.values() if q not in (a, b))
+        doubtful = theirs and omitted and has_source and self.doubted.get(a.node, b.node) == b.node
+        self.doubted.pop(a.node, None)
+        if doubtful and "outdated_sender_believed" not in MUTANTS:
+            self.doubted[a.node] = b.node
+        return a.node in self.doubted
+
     def exchange(self, a, b):
         """Run anti-entropy: a requests from b the keys for which it lacks dots."""
         ans = b.answer(a.clock)
@@ -285,6 +330,8 @@ class Sim:
                 a.join(b.full())
             return
         if not ans or ans[0] <= a.clock:
+            return
+        if self.is_doubtful(a, b, ans):
             return
         mine, known = dict(a.store.get(KEY, {})), set(a.clock)
         gone = set(a.residual.get(KEY, ()))
@@ -310,19 +357,18 @@ class Sim:
         held = r.store.get(KEY, {})
         everywhere = all(q.store.get(KEY, {}) == held for q in self.reps.values())
         if self.reverts:
-            if not everywhere or not offers_digest("get", held, True) or any(counts(v) for v in held.values()):
+            if held and everywhere and held not in self.earlier:
+                self.earlier.append(dict(held))
+            if not everywhere or self.earlier[:1] in ([], [held]) or self.caching.random() < 0.7:
                 return
-            self.earlier.append(dict(held))
-            if self.earlier[0] == held:
-                return
-        if held and (everywhere != self.noticed or self.noticed and self.rnd.random() < 0.1):
+        if (held or self.reverts) and (everywhere != self.noticed or self.noticed and self.rnd.random() < 0.1):
             self.lost_at = r.node
             r.lost = self.noticed and "unnoticed" not in MUTANTS
             r.drift.update(live(r).keys())
-            r.store.pop(KEY)
+            r.store.pop(KEY, None)
             r.residual.pop(KEY, None)
             if self.reverts:
-                r.store[KEY] = self.earlier[0]
+                r.store[KEY] = self.caching.choice([state for state in self.earlier if state != held])
                 r.drift.subtract(live(r).keys())
 
     def compare(self):
@@ -414,6 +460,56 @@ def linearizable(hist):
     return go(frozenset(range(len(ops))), None)
 
 
+def outdate(*states):
+    """Return a run in which replica a wrote `states`, lists of (coordinator, kind, value), and returned to the first."""
+    sim = Sim(1, False)
+    sim.loss, a = 0, sim.reps["a"]
+    for i, commands in enumerate(states):
+        for c, kind, val in commands:
+            sim.ask(dict(kind=kind, val=val, ret=None), c, set())
+            while sim.net:
+                sim.net.pop(0)[1]()
+            for r in sim.reps.values():
+                r.seen = {n: set(q.clock) for n, q in sim.reps.items() if q is not r}
+                r.collect(sim.names)
+        earlier = dict(a.store[KEY]) if i == 0 else earlier
+    a.store[KEY] = earlier
+    return sim
+
+
+def two_replicas_suffice():
+    """The key was deleted and counted again, and the third replica is down."""
+    sim = outdate([("b", "incr", 1)], [("b", "del", None), ("c", "incr", 2)])
+    kept = merge_responses({n: Response(sim.reps[n]) for n in "ab"}, set())[0]
+    return show(ranked(kept)) != 2 and "a deleted sum counts again"
+
+
+def deleted_counter_stays_deleted():
+    sim = outdate([("b", "incr", 1)], [("b", "del", None)])
+    read = dict(kind="get", val=None, ret=None)
+    sim.ask(read, "b", set())
+    while sim.net:
+        sim.net.pop(0)[1]()
+    return read["res"] is not None and "a deleted counter has returned"
+
+
+def missed_write_arrives():
+    """Replica c has missed the write that a has lost, and pulls from a first."""
+    sim = outdate([("a", "incr", 1)])
+    a, b, c = (sim.reps[n] for n in "abc")
+    earlier = dict(a.store[KEY])
+    a.apply(b.increment(KEY, 2)[0])
+    a.store[KEY] = earlier
+    sim.exchange(c, a)
+    sim.exchange(c, b)
+    return show(c.store[KEY]) != 3 and "anti-entropy has spread an outdated record"
+
+
+def schedule_failure():
+    schedules = (two_replicas_suffice, deleted_counter_stays_deleted, missed_write_arrives) if (N, R, W) == (3, 2, 2) else ()
+    return next(filter(None, (schedule() for schedule in schedules)), None)
+
+
 def first_failure(runs, base, noticed=None):
     for s in range(base, base + runs):
         failure = Sim(s, noticed).run()
@@ -426,7 +522,8 @@ def first_failure(runs, base, noticed=None):
 DETECTED = {"gone": False, "asked_once": False, "held_explains": False, "later_proves": False, "state_believed": False,
           "unnoticed": True, "lost_counts": True, "lost_is_joined": True, "dots_believed": True,
           "content_alone": True, "digest_not_compared": False, "digest_for_absent": False, "digest_for_counters": False,
-          "digest_for_writes": False, "digest_when_cached": False}
+          "digest_for_writes": False, "digest_when_cached": False, "earlier_sum_explains": False,
+          "dispute_not_settled": False, "outdated_holder_believed": False, "outdated_sender_believed": False}
 # The first seed to try, for mutants that are rarely caught.
 FIRST_SEEDS = {"asked_once": 1340, "later_proves": 290, "unnoticed": 300, "lost_is_joined": 300, "lost_counts": 410, "dots_believed": 1030,
        "content_alone": 9930}
@@ -435,10 +532,10 @@ if __name__ == "__main__":
     if CHECK_MUTANTS:
         for mutant, noticed in DETECTED.items():
             MUTANTS = {mutant}
-            found = first_failure(20000, FIRST_SEEDS.get(mutant, 1), noticed)
-            print("%s: %s" % (mutant, "seed %d" % found[0] if found else "NOT CAUGHT"))
+            found = schedule_failure() or first_failure(20000, FIRST_SEEDS.get(mutant, 1), noticed)
+            print("%s: %s" % (mutant, "NOT CAUGHT" if not found else found if isinstance(found, str) else "seed %d" % found[0]))
             if not found:
                 sys.exit(1)
         sys.exit(0)
     sys.argv = argv
-    sys.exit(seeds.go(lambda seed: Sim(seed, None).run()))
+    sys.exit(schedule_failure() or seeds.go(lambda seed: Sim(seed, None).run()))
