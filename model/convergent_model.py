@@ -652,6 +652,8 @@ SCENARIOS = [
     ("a removal ends a sum that it saw", "B increment x 5, split, A remove x, B increment x 1", {}, False),
     ("a new sum survives a removal", "A put x 4, split, A remove x, B increment x 2", {"x": 2}, False),
     ("DEL removes only what is older", "A put x 1, split, B put y 2, A del, B put z 3", {"z": 3}, False),
+    ("DEL ends an older sum, with its later increments",
+     "B increment x 5, split, A del, B increment x 1, B increment y 2", {"y": 2}, False),
     ("EXPIRE covers a concurrent add", "A put x 1, split, A expire 50, B put y 2", {"x": 1, "y": 2}, True),
     ("the later TTL wins", "A put x 1, split, A expire 50, B expire 3, wait 5", {}, False),
     ("an add after the expiry stays", "A put x 1, split, A expire 3, B put y 2, wait 5, B put z 3", {"z": 3}, False),
