@@ -266,6 +266,11 @@
     X(comparison_ignored, 6, "a replica that differs from the majority is rebuilt")                \
     X(flush_skips_corrupt, 6, "a range tombstone also applies to a corrupt record")                \
     X(silent_loss_as_delete, 6, "a missing version needs a replacement to count as deleted")       \
+    X(earlier_sum_explains, 6, "only a later sum of an actor explains a missing one")              \
+    X(dispute_not_settled, 6, "a further replica tells a lost record from an outdated one")        \
+    X(applied_version_explains, 6, "a write that a holder has applied explains no denial")         \
+    X(outdated_holder_believed, 6, "a holder that has lost a later version refutes nothing")       \
+    X(outdated_sender_believed, 6, "anti-entropy asks another replica about a doubtful key")       \
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
     X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \

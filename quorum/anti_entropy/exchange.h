@@ -61,11 +61,13 @@ enum {
 /* What one vnode lacks of the other replicas' writes. Masks have bit i set for replica i. */
 struct pull_state {
     uint64_t missing_since_ns[VNODE_REPLICAS_MAX]; /* By replica; 0: nothing is missing. */
-    uint64_t requested_ns; /* When the open request was sent; 0: there is none. */
-    uint32_t truncated_by; /* The replica's log no longer has the missed writes. */
-    uint32_t unverified;   /* The replica has a write's dot, but no trace of its version. */
-    uint64_t merged_bytes; /* Of the current response, with 1 KB per unit of its lookups. */
-    bool is_paused;        /* The pull is open, and its next request to `source` has to wait. */
+    uint64_t requested_ns;  /* When the open request was sent; 0: there is none. */
+    uint32_t truncated_by;  /* The replica's log no longer has the missed writes. */
+    uint32_t unverified;    /* The replica has a write's dot, but no trace of its version. */
+    uint32_t doubted;       /* The replica has sent a record that may be outdated. */
+    bool is_second_opinion; /* The last request was sent after that, and its response is final. */
+    uint64_t merged_bytes;  /* Of the current response, with 1 KB per unit of its lookups. */
+    bool is_paused;         /* The pull is open, and its next request to `source` has to wait. */
     uint16_t source;
 };
 

@@ -99,6 +99,7 @@ uint64_t pull_update_lag(struct anti_entropy *anti_entropy, uint16_t index)
         }
     }
     pull->unverified = lacks ? pull->unverified : 0;
+    pull->doubted = lacks ? pull->doubted : 0;
     vnode_set_lags(partition, lacks);
     return missing;
 }
@@ -164,6 +165,7 @@ static void send_pull(struct anti_entropy *anti_entropy, uint16_t index, uint16_
     ASSERT(!vnode_is_untrusted(anti_entropy->vnodes, index));
     set_paused(anti_entropy, &anti_entropy->pulls[index], false);
     pull_open(anti_entropy, &anti_entropy->pulls[index]);
+    anti_entropy->pulls[index].is_second_opinion = anti_entropy->pulls[index].doubted != 0;
     if (is_paced(anti_entropy)) {
         throttle_begin(anti_entropy->env, &anti_entropy->stream);
         message.pull.units_max = throttle_step_lookups(anti_entropy->env, UINT32_MAX);
@@ -188,6 +190,9 @@ static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_
             !dotset_covers(&partition->vector, &partition->reports[i])) {
             sources |= 1U << i;
         }
+    }
+    if (!pull->is_second_opinion && (sources & ~pull->doubted) != 0) {
+        sources &= ~pull->doubted;
     }
     bool stays = (sources & replicas->local & ~(pull->truncated_by | pull->unverified)) != 0 &&
                  anti_entropy->vnodes->round % ANY_REGION_ROUNDS != 0;
@@ -405,7 +410,7 @@ static struct object effective_versions(struct anti_entropy *anti_entropy,
         const struct version *version = &own->versions[i];
         bool plain = ((version->flags & VERSION_CAUSAL) == 0 || lacks) &&
                      (version->flags & VERSION_IMPLIED) == 0 && version->kind != VERSION_TOMBSTONE;
-        if (plain && !excluded && version_may_be_lost(version, &listed, lacks)) {
+        if (plain && !excluded && version_may_be_lost(version, &listed, lacks, NULL)) {
             held.versions[held.versions_count++] = *version;
         }
     }
@@ -478,6 +483,140 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
     store_save(anti_entropy->store, key->key, &object, before);
     return merged_all;
 }
+
+/* -- Outdated records.
+ *
+ * A disk can return an earlier state of a record. With the dots of the later writes in its dot set,
+ * this vnode would accept them from no other replica, and would confirm that they were replaced.
+ * Concurrent writes leave the same signs, so a doubtful key is merely left to the next response,
+ * which comes from another replica. */
+
+/* Return true if the write of `version` can have replaced that of another actor. */
+static bool replaces_others(const struct version *version)
+{
+    return version->kind != VERSION_COUNTER || (version->flags & VERSION_COMPACTED) != 0;
+}
+
+/* Return true if the sender has logged a write to the key that nothing later in its record accounts
+ * for. `first` begins the key's chain in `index`. */
+static bool omits_logged_write(const struct vnode *partition, const struct message *response,
+                               const struct logged_index *index, uint32_t first,
+                               const struct message_key *key, const struct object *own)
+{
+    unsigned unlogged = 0; /* The new versions that come after all entries of the response. */
+    bool omits = false;
+
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        const struct version *version = &key->versions[i];
+        if ((version->flags & VERSION_IMPLIED) != 0) {
+            return false;
+        }
+        unlogged += replaces_others(version) && !dotset_has(&partition->vector, version->dot);
+    }
+    for (uint32_t i = first; i != 0; i = index->next[i - 1]) {
+        const struct message_logged *logged = &response->pull_response.logged[i - 1];
+        if (!bytes_equal(logged->key, key->key) || dotset_has(&partition->vector, logged->dot)) {
+            continue;
+        }
+        const struct version *held = NULL;
+        /* The record has this write, or a later one of its actor. A collection that has arrived
+         * here without replacing the write need not include it. */
+        bool is_shown = false;
+        for (uint32_t j = 0; j < key->versions_count; j++) {
+            struct dot dot = key->versions[j].dot;
+            held = dot_equal(dot, logged->dot) ? &key->versions[j] : held;
+            is_shown |= dot.actor == logged->dot.actor && dot.counter >= logged->dot.counter &&
+                        (key->versions[j].kind != VERSION_CONVERGENT ||
+                         !dotset_has(&partition->vector, dot));
+        }
+        if (held != NULL ? replaces_others(held) : object_residual_has(own, logged->dot)) {
+            unlogged -= held != NULL && unlogged > 0;
+            omits = false;
+        } else {
+            omits = omits || !is_shown;
+        }
+    }
+    return omits && unlogged == 0;
+}
+
+/* Return true if the sender lacks `sibling`, and holds an earlier version that is obsolete here. */
+static bool holds_predecessor(const struct vnode *partition, const struct message_key *key,
+                              const struct object *own, const struct version *sibling)
+{
+    bool found = false;
+
+    for (uint32_t i = 0; i < key->versions_count; i++) {
+        const struct version *version = &key->versions[i];
+        if (dot_equal(version->dot, sibling->dot)) {
+            return false;
+        }
+        found = found || (version_compare_rank(version, sibling) < 0 &&
+                          dotset_has(&partition->vector, version->dot) &&
+                          object_find(own, version->dot) == NULL);
+    }
+    return found;
+}
+
+/* Return true if the sender lacks a local sibling although none of the versions that it has since
+ * got outranks it, or although it still has an earlier version that was replaced here. */
+static bool omits_own_sibling(const struct vnode *partition, const struct message *response,
+                              const struct message_key *key, const struct object *own)
+{
+    for (uint32_t i = 0; i < own->versions_count; i++) {
+        const struct version *version = &own->versions[i];
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) != 0 &&
+            dotset_has(&response->pull_response.vector->vector, version->dot) &&
+            (version_may_be_lost(version, key, false /* may_lack */, &partition->vector) ||
+             holds_predecessor(partition, key, own, version))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return true if a live replica besides the sender has reported all writes to the key that the
+ * response shows. */
+static bool has_other_source(const struct anti_entropy *anti_entropy, int sender,
+                             const struct message *response, const struct message_key *key)
+{
+    const struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
+    const struct replica_list *replicas = &anti_entropy->env->replicas[response->partition];
+    uint32_t unable = anti_entropy->pulls[response->partition].truncated_by | 1U << sender;
+    bool found = false;
+
+    for (unsigned i = 0; i < replicas->count && !found; i++) {
+        found = (unable >> i & 1) == 0 && partition->report_valid[i] &&
+                member_is_live(anti_entropy->env, replicas->members[i]);
+        for (uint32_t j = 0; j < key->versions_count && found; j++) {
+            found = dotset_has(&partition->reports[i], key->versions[j].dot);
+        }
+        for (uint32_t j = 0; j < response->pull_response.logged_count && found; j++) {
+            const struct message_logged *logged = &response->pull_response.logged[j];
+            found = !bytes_equal(logged->key, key->key) ||
+                    dotset_has(&partition->reports[i], logged->dot);
+        }
+    }
+    return found;
+}
+
+/* Return true if the sender's record may be outdated, and another replica can be asked instead. */
+static bool is_doubtful(const struct anti_entropy *anti_entropy, int sender,
+                        const struct message *response, const struct logged_index *index,
+                        const struct message_key *key, const struct object *own)
+{
+    const struct vnode *partition = &anti_entropy->vnodes->partitions[response->partition];
+    uint32_t first = index->first[bucket_of(anti_entropy->env, key->key)];
+
+    /* merge_key has the rules for an empty record. */
+    return key->versions_count > 0 && !key_is_decision(key->key) &&
+           !anti_entropy->pulls[response->partition].is_second_opinion &&
+           (omits_logged_write(partition, response, index, first, key, own) ||
+            omits_own_sibling(partition, response, key, own)) &&
+           has_other_source(anti_entropy, sender, response, key) &&
+           !MUTANT(outdated_sender_believed);
+}
+
+/* -- Merging a response. */
 
 /* Return true if all other replicas have already failed to explain a missing write. */
 static bool is_last_source(const struct anti_entropy *anti_entropy, uint16_t index, int replica)
@@ -568,7 +707,11 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
         /* The other replicas lack the dots, or their logs do. */
         begin_transfer_if_needed(anti_entropy, response->partition);
     }
-    if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed) {
+    if (pull->is_second_opinion && response->pull_response.complete) {
+        pull->doubted = 0;
+    }
+    if (!response->pull_response.complete && response->pull_response.keys_count > 0 && progressed &&
+        (pull->doubted == 0 || pull->is_second_opinion)) {
         pull_continue(anti_entropy, response->partition, from);
         return;
     }
@@ -613,9 +756,11 @@ void pull_on_response(struct anti_entropy *anti_entropy, uint16_t from,
                          rest.pull_response.keys_count, PRELOAD_BYTES_MAX, &waiter);
             return;
         }
-        if (!merge_key(anti_entropy, response, index, &response->pull_response.keys[i], &object,
-                       last_source) &&
-            has_new_dots(partition, response)) {
+        const struct message_key *key = &response->pull_response.keys[i];
+        if (is_doubtful(anti_entropy, replica, response, index, key, &object)) {
+            pull->doubted |= 1U << replica;
+        } else if (!merge_key(anti_entropy, response, index, key, &object, last_source) &&
+                   has_new_dots(partition, response)) {
             pull->unverified |= 1U << replica;
         }
         rest.pull_response.keys_count = 1;

@@ -221,7 +221,7 @@ static bool may_write_single_phase(struct coordinator *coordinator, struct reque
 {
     if (request->state == REQUEST_DECIDING) { /* The query below has completed. */
         notfound_on_responses(coordinator, request, local->object);
-    } else if (notfound_must_query(coordinator, request, local->object)) {
+    } else if (notfound_must_query(coordinator, request, local)) {
         query_start(coordinator, request, local);
         return false;
     }

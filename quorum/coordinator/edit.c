@@ -29,11 +29,14 @@ static struct prepared_edit *prepare(struct coordinator *coordinator, struct req
     return prepared;
 }
 
-/* Return a write with a new dot and without a version. It replaces what the query has merged. */
+/* Return a write with a new dot and without a version. It replaces what the query has merged, and
+ * the obsolete collections, which an outdated record may hold although nothing supersedes them. */
 static struct new_version begin_write(struct coordinator *coordinator, struct request *request,
-                                      const struct object *merged)
+                                      const struct query_result *found)
 {
-    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, merged->versions_count);
+    const struct object *merged = &found->merged.object;
+    struct dot *dots =
+        ARENA_ARRAY(&request->arena, struct dot, merged->versions_count + found->merged.lost_count);
     struct new_version write = {
         .version.dot = vnode_next_dot(&coordinator->vnodes->partitions[request->partition],
                                       coordinator->env->options.actor),
@@ -43,6 +46,13 @@ static struct new_version begin_write(struct coordinator *coordinator, struct re
     for (uint32_t i = 0; i < merged->versions_count; i++) {
         const struct version *version = &merged->versions[i];
         if (version->kind != VERSION_INTENT && (version->flags & VERSION_IMPLIED) == 0) {
+            dots[write.replaced_count++] = version->dot;
+        }
+    }
+    for (uint32_t i = 0; i < found->merged.lost_count; i++) {
+        const struct version *version =
+            round_find_version(&request->round, found->local.object, found->merged.lost[i]);
+        if (version != NULL && version->kind == VERSION_CONVERGENT) {
             dots[write.replaced_count++] = version->dot;
         }
     }
@@ -89,7 +99,7 @@ static struct new_version edit_build(struct coordinator *coordinator, struct req
                                      const struct query_result *found)
 {
     const struct prepared_edit *prepared = request->prepared;
-    struct new_version write = begin_write(coordinator, request, &found->merged.object);
+    struct new_version write = begin_write(coordinator, request, found);
     uint64_t after = MAX(found->merged.timestamp_max, convergent_timestamp(prepared->joined));
 
     request->result.removed = 1;
@@ -145,14 +155,13 @@ static enum decision compact_decide(struct coordinator *coordinator, struct requ
 static struct new_version compact_build(struct coordinator *coordinator, struct request *request,
                                         const struct query_result *found)
 {
-    const struct object *merged = &found->merged.object;
     struct prepared_edit *prepared = request->prepared;
 
     if (prepared->shown != NULL) { /* Some elements are later than the end of the TTL. */
         prepared->edit.type = prepared->shown->type;
         return edit_build(coordinator, request, found);
     }
-    struct new_version write = begin_write(coordinator, request, merged);
+    struct new_version write = begin_write(coordinator, request, found);
     write.version.kind = VERSION_TOMBSTONE;
     write.version.timestamp = found->merged.timestamp_max;
     return write;

@@ -59,9 +59,10 @@ bool expiry_needs_restart(const struct coordinator *coordinator, const struct re
  *
  * Siblings need more care, because any sibling may have replaced any other. A replica that lost a
  * record and then stored a new sibling would report the lost ones as replaced, and the others would
- * delete them. So the coordinator of a causal write to a missing key queries another replica first,
- * unless the key's slot is empty. The write also lists the remaining siblings, so that other
- * replicas can detect their own loss. model/sibling_model.py is the specification. */
+ * delete them. The same holds for an outdated record. So the coordinator of a causal write queries
+ * another replica first if the key is missing or was read from the disk, unless its slot is empty.
+ * The write also lists the remaining siblings, so that other replicas can detect their own loss.
+ * model/sibling_model.py is the specification. */
 
 /* Return true if the read would be answered from this node alone, which holds nothing. */
 static bool needs_confirmation(struct coordinator *coordinator, const struct request *request,
@@ -77,12 +78,13 @@ static bool needs_confirmation(struct coordinator *coordinator, const struct req
 }
 
 bool notfound_must_query(struct coordinator *coordinator, struct request *request,
-                         const struct object *object)
+                         const struct local_record *local)
 {
     uint16_t partition = request->partition;
+    bool is_empty = local->object->versions_count == 0;
 
     ASSERT(request_is_single_phase(request));
-    if (!request_is_causal(request) || object->versions_count > 0 ||
+    if (!request_is_causal(request) || !(is_empty || local->from_disk) ||
         key_is_range_tombstone(request->op.key) ||
         summary_slot_is_empty(coordinator->summary, request->op.key) ||
         health_may_lack_siblings(coordinator->health, partition) || MUTANT(siblings_not_queried)) {
@@ -92,7 +94,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
         return false; /* The only replica of a region trusts its disk, as that of a cluster does. */
     }
     bool others = request_has_other_replica(request);
-    if (!others) {
+    if (!others && is_empty) {
         health_suspect_loss(coordinator->health, partition, false);
     }
     return others;
@@ -107,12 +109,8 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
     for (unsigned i = 0; i < request->round.replicas_count; i++) {
         const struct response *response = &request->round.responses[i];
         confirmed = confirmed || (response->answered && !response->may_lack);
-        /* A replica that has applied all local writes cannot hold a version that they replaced. */
-        bool certain = response->vector != NULL &&
-                       dotset_covers(response->vector,
-                                     &coordinator->vnodes->partitions[request->partition].vector);
         lost_record_check(coordinator->health, request->partition, object, response->versions,
-                          response->versions_count, certain);
+                          response->versions_count, response->vector);
     }
     if (!confirmed && object->versions_count == 0) {
         health_suspect_loss(coordinator->health, request->partition, false);

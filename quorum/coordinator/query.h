@@ -19,10 +19,10 @@ bool query_without_differing(struct coordinator *coordinator, struct request *re
  * seen it expire, so the request must restart. */
 bool expiry_needs_restart(const struct coordinator *coordinator, const struct request *request,
                           const struct object *object);
-/* Return true if a causal write must first ask another replica whether the key exists. If no other
- * replica is ready, the partition is marked for verification instead. */
+/* Return true if a causal write must first ask another replica for the key's siblings. If the key
+ * is missing and no other replica is ready, the partition is marked for verification instead. */
 bool notfound_must_query(struct coordinator *coordinator, struct request *request,
-                         const struct object *object);
+                         const struct local_record *local);
 /* Check the responses to that query for versions that the local disk has lost. */
 void notfound_on_responses(struct coordinator *coordinator, const struct request *request,
                            const struct object *object);

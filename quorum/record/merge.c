@@ -96,61 +96,71 @@ static void gather(const struct object *own, const struct response *responses, u
     }
 }
 
-/* Return true if a replica holds `dot` and has applied every write in `denier`. */
-static bool is_covered(const struct merge_own *own, const struct response *responses,
-                       unsigned count, const struct dotset *denier, struct dot dot)
-{
-    bool covered = object_find(own->object, dot) != NULL && dotset_covers(own->applied, denier);
+/* What a held version says about the absence of another one. */
+enum explanation {
+    EXPLAINS_NOTHING,
+    EXPLAINS_POSSIBLY,  /* Its write may have listed the other version as replaced. */
+    EXPLAINS_CERTAINLY, /* No record holds both. */
+};
 
-    for (unsigned i = 0; i < count && !covered; i++) {
-        const struct response *response = &responses[i];
-        bool reported = false;
-        covered = response->answered && response->vector != NULL &&
-                  response_status(response, dot, &reported) == DOT_HELD &&
-                  dotset_covers(response->vector, denier);
+static enum explanation explains_counter(const struct version *held, const struct version *counter)
+{
+    bool certain = false, possible = false;
+
+    if (held->kind == VERSION_COUNTER) { /* Only the issuing node replaces a counter. */
+        bool same_node = dot_issuer(held->dot) == dot_issuer(counter->dot);
+        if (held->dot.actor == counter->dot.actor) {
+            certain = held->dot.counter > counter->dot.counter || MUTANT(earlier_sum_explains);
+        } else {
+            certain = same_node && MUTANT(new_actor_hides_lost_counter);
+            possible = same_node && (held->flags & VERSION_COMPACTED) != 0;
+        }
+    } else if (held->kind == VERSION_COUNTER_TTL) { /* It ends what its predecessor hid. */
+        certain = counter_ttl_floor(held) > counter->timestamp || MUTANT(ttl_hides_lost_counter);
+        possible = held->payload_absent;
+    } else {
+        certain = held->timestamp > counter->timestamp;
+        possible = held->timestamp == counter->timestamp && held->kind != VERSION_VALUE;
     }
-    return covered;
+    return certain ? EXPLAINS_CERTAINLY : possible ? EXPLAINS_POSSIBLY : EXPLAINS_NOTHING;
 }
 
-/* Return true if `held` could have replaced `version`. */
-static bool explains(const struct version *held, const struct version *version)
+static enum explanation explains(const struct version *held, const struct version *version)
 {
+    bool is_causal = (version->flags & VERSION_CAUSAL) != 0;
+    bool outranks = version_compare_rank(held, version) > 0, certain;
+
     if (held->kind == VERSION_CONVERGENT || version->kind == VERSION_CONVERGENT) {
-        return convergent_supersedes(held, version);
+        certain = convergent_supersedes(held, version);
+    } else if (held->kind == VERSION_INTENT ||
+               (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
+        certain = false;
+    } else if (version->kind == VERSION_COUNTER) {
+        return explains_counter(held, version);
+    } else if (held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL) {
+        certain = held->kind == version->kind && outranks;
+    } else if (is_causal && version->kind == VERSION_VALUE) {
+        /* A write outranks the siblings that it replaces. */
+        return outranks ? EXPLAINS_POSSIBLY : EXPLAINS_NOTHING;
+    } else {
+        certain = is_causal || outranks;
     }
-    if (held->kind == VERSION_INTENT ||
-        (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
-        return false;
-    }
-    if (held->kind == VERSION_COUNTER) { /* Only the issuing node replaces a counter. */
-        bool compacted =
-            (held->flags & VERSION_COMPACTED) != 0 || MUTANT(new_actor_hides_lost_counter);
-        return version->kind == VERSION_COUNTER &&
-               (held->dot.actor == version->dot.actor ||
-                (compacted && dot_issuer(held->dot) == dot_issuer(version->dot)));
-    }
-    if (held->kind == VERSION_COUNTER_TTL) { /* It ends the counters that its predecessor hid. */
-        bool ends = held->payload_absent || counter_ttl_floor(held) > version->timestamp ||
-                    MUTANT(ttl_hides_lost_counter);
-        return version->kind == VERSION_COUNTER_TTL ? version_compare_rank(held, version) > 0
-                                                    : version->kind == VERSION_COUNTER && ends;
-    }
-    if (version->kind == VERSION_COUNTER) {
-        return held->timestamp > version->timestamp ||
-               (held->timestamp == version->timestamp && held->kind != VERSION_VALUE);
-    }
-    return (version->flags & VERSION_CAUSAL) != 0 || version_compare_rank(held, version) > 0;
+    return certain ? EXPLAINS_CERTAINLY : EXPLAINS_NOTHING;
 }
 
 bool version_may_be_lost(const struct version *version, const struct message_key *copy,
-                         bool may_lack)
+                         bool may_lack, const struct dotset *holder)
 {
     /* A sibling explains nothing here: it may have arrived after the other one was lost. */
     bool unreliable = may_lack && (version->flags & VERSION_CAUSAL) != 0;
 
     for (uint32_t i = 0; i < copy->versions_count; i++) {
         const struct version *held = &copy->versions[i];
-        if (dot_equal(held->dot, version->dot) || (explains(held, version) && !unreliable)) {
+        bool is_applied =
+            holder != NULL && dotset_has(holder, held->dot) && !MUTANT(applied_version_explains);
+        enum explanation needed = is_applied ? EXPLAINS_CERTAINLY : EXPLAINS_POSSIBLY;
+        if (dot_equal(held->dot, version->dot) ||
+            (explains(held, version) >= needed && !unreliable)) {
             return false;
         }
     }
@@ -163,63 +173,6 @@ bool version_may_be_lost(const struct version *version, const struct message_key
     return !is_aborted && !MUTANT(silent_loss_as_delete);
 }
 
-/* A replica that covers a version's dot and does not hold the version. */
-struct denier {
-    const struct dotset *vector;
-    const struct object *held;
-    bool may_lack; /* The replica may have silently lost versions. */
-};
-
-enum denial {
-    DENIAL_FALSE,       /* No write replaced the version: the replica has lost its record. */
-    DENIAL_UNCONFIRMED, /* The replica may have lost its record. */
-    DENIAL_TRUSTED,     /* The version is obsolete. */
-};
-
-/* Decide whether to trust a replica that reports `version` as replaced. The replica should hold the
- * replacing write or a successor, unless that was a tombstone and has been collected; in that case
- * no replica that has applied the same writes still holds the version. So the record is lost if the
- * denier holds nothing that explains the removal and a holder has applied all of the denier's
- * writes. See model/silent_loss_model.py. */
-static enum denial weigh_denial(const struct merge_own *own, const struct response *responses,
-                                unsigned count, const struct denier *denier,
-                                const struct version *version)
-{
-    const struct message_key copy = {.versions = denier->held->versions,
-                                     .versions_count = denier->held->versions_count};
-    const struct version *top = version->kind == VERSION_INTENT ? object_top(denier->held) : NULL;
-
-    /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
-    if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
-        version_compare_rank(top, version) > 0 && denier->vector != NULL &&
-        !dotset_has(denier->vector, version->dot)) {
-        return DENIAL_FALSE;
-    }
-
-    ASSERT(object_find(denier->held, version->dot) == NULL);
-    if (denier->vector == NULL || !dotset_has(denier->vector, version->dot) ||
-        !version_may_be_lost(version, &copy, denier->may_lack)) {
-        return DENIAL_TRUSTED;
-    }
-    return is_covered(own, responses, count, denier->vector, version->dot) ? DENIAL_FALSE
-                                                                           : DENIAL_UNCONFIRMED;
-}
-
-/* Return the versions of `all` that `response` holds. */
-static struct object held_of(const struct object *all, const struct response *response,
-                             struct arena *arena)
-{
-    struct object held = {.versions = ARENA_ARRAY(arena, struct version, all->versions_count)};
-
-    for (uint32_t i = 0; i < all->versions_count; i++) {
-        bool reported = false;
-        if (response_status(response, all->versions[i].dot, &reported) == DOT_HELD) {
-            held.versions[held.versions_count++] = all->versions[i];
-        }
-    }
-    return held;
-}
-
 bool version_is_persistent(const struct version *version)
 {
     return version->kind == VERSION_CONVERGENT ||
@@ -227,58 +180,252 @@ bool version_is_persistent(const struct version *version)
             (version->kind == VERSION_VALUE || version->kind == VERSION_COUNTER));
 }
 
-/* Return true if a trusted denial makes `version` obsolete. Record untrusted denials in `out`. */
-static bool is_obsolete(const struct merge_own *own, const struct response *responses,
-                        unsigned count, const struct object *all, const struct version *version,
-                        struct arena *arena, struct merged *out)
-{
-    struct dot dot = version->dot;
-    unsigned unconfirmed = 0;
-    uint32_t unverified = 0;
-    bool own_unverified = false;
+/* -- Denials. A replica denies a version if it covers the dot and does not hold the version. */
 
-    if (object_find(own->object, dot) == NULL && object_covers(own->object, own->vector, dot)) {
-        const struct denier self = {own->applied, own->object, own->may_lack};
-        enum denial denial = weigh_denial(own, responses, count, &self, version);
-        if (denial == DENIAL_TRUSTED) {
-            return true;
-        }
-        own_unverified = denial == DENIAL_UNCONFIRMED;
-        out->falsely_denied = out->falsely_denied || denial == DENIAL_FALSE;
-        out->own_loss_detected =
-            out->own_loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
-        unconfirmed += own_unverified;
-    }
+/* What one replica has of the key. */
+struct copy {
+    struct object held;
+    const struct dotset *vector; /* NULL if it was not sent. */
+    bool may_lack;               /* The replica may have silently lost versions. */
+};
+
+/* The inputs of a merge. Copy i is that of response i, and the coordinator's comes last. */
+struct evidence {
+    const struct merge_own *own;
+    const struct response *responses;
+    unsigned count; /* Of the responses. */
+    const struct copy *copies;
+};
+
+static struct evidence evidence_of(const struct merge_own *own, const struct response *responses,
+                                   unsigned count, const struct object *all, struct arena *arena)
+{
+    struct copy *copies = arena_alloc_zero(arena, (count + 1) * sizeof(*copies));
+
     for (unsigned i = 0; i < count; i++) {
-        const struct response *response = &responses[i];
-        bool reported = false;
-        enum dot_status status =
-            response->answered ? response_status(response, dot, &reported) : DOT_HELD;
-        if (status != DOT_OBSOLETE) {
+        if (!responses[i].answered) {
             continue;
         }
-        const struct object held = held_of(all, response, arena);
-        const struct denier denier = {response->vector, &held, response->may_lack};
-        enum denial denial = weigh_denial(own, responses, count, &denier, version);
-        if (denial == DENIAL_TRUSTED) {
-            return true;
+        struct object *held = &copies[i].held;
+        held->versions = ARENA_ARRAY(arena, struct version, all->versions_count);
+        for (uint32_t j = 0; j < all->versions_count; j++) {
+            bool reported = false;
+            if (response_status(&responses[i], all->versions[j].dot, &reported) == DOT_HELD) {
+                held->versions[held->versions_count++] = all->versions[j];
+            }
         }
-        out->falsely_denied = out->falsely_denied || denial == DENIAL_FALSE;
-        out->loss_detected =
-            out->loss_detected || (denial == DENIAL_FALSE && version_is_persistent(version));
-        unconfirmed += denial == DENIAL_UNCONFIRMED;
-        unverified |= (uint32_t)(denial == DENIAL_UNCONFIRMED && !response->left_out) << i;
+        copies[i].vector = responses[i].vector;
+        copies[i].may_lack = responses[i].may_lack;
     }
-    if (unconfirmed > 1 ||
-        (version_is_gone(version, own->wall_ms) && !version_is_persistent(version))) {
-        /* Two denials confirm each other. One suffices for a version without a value. */
-        return unconfirmed > 0;
+    copies[count] = (struct copy){*own->object, own->applied, own->may_lack};
+    return (struct evidence){own, responses, count, copies};
+}
+
+static bool denies(const struct evidence *evidence, unsigned index, struct dot dot)
+{
+    const struct merge_own *own = evidence->own;
+    bool reported = false;
+
+    if (index == evidence->count) {
+        return object_find(own->object, dot) == NULL &&
+               object_covers(own->object, own->vector, dot);
     }
-    ASSERT(replica_count(unverified) + own_unverified <= 1);
-    out->unverified |= unverified;
-    out->own_unverified = out->own_unverified || own_unverified;
+    const struct response *response = &evidence->responses[index];
+    enum dot_status status =
+        response->answered ? response_status(response, dot, &reported) : DOT_HELD;
+    if (status == DOT_UNKNOWN && !reported && own->arbitrates && response->vector != NULL) {
+        return dotset_has(response->vector, dot);
+    }
+    return status == DOT_OBSOLETE;
+}
+
+/* Return true if the replica has applied `version`, and version_may_be_lost holds for its copy. */
+static bool may_have_lost(const struct copy *copy, const struct version *version,
+                          const struct dotset *holder)
+{
+    const struct message_key listed = {.versions = copy->held.versions,
+                                       .versions_count = copy->held.versions_count};
+
+    return copy->vector != NULL && dotset_has(copy->vector, version->dot) &&
+           version_may_be_lost(version, &listed, copy->may_lack, holder);
+}
+
+/* Return true if the version affects what clients read, so that its return would be an error. */
+static bool is_effective(const struct merge_own *own, const struct version *version)
+{
+    if (version->kind == VERSION_VALUE) {
+        return !version_is_gone(version, own->wall_ms) && !own->is_decision;
+    }
+    return version->kind == VERSION_COUNTER || version->kind == VERSION_COUNTER_TTL ||
+           version->kind == VERSION_CONVERGENT;
+}
+
+/* Return true if `holder` has lost a version of `denier` that is later than `version`. Whatever
+ * deleted the later version would have deleted this one too, so the holder's record is wrong. */
+static bool holder_is_outdated(const struct merge_own *own, const struct copy *holder,
+                               const struct copy *denier, const struct version *version)
+{
+    for (uint32_t i = 0; i < denier->held.versions_count; i++) {
+        const struct version *later = &denier->held.versions[i];
+        if (later->timestamp > version->timestamp && is_effective(own, later) &&
+            may_have_lost(holder, later, NULL)) {
+            return (version->flags & VERSION_CAUSAL) == 0 && !MUTANT(outdated_holder_believed);
+        }
+    }
     return false;
 }
+
+/* Return true if `version` supersedes one that `denier` holds, whose record is therefore wrong. */
+static bool denier_is_outdated(const struct merge_own *own, const struct copy *denier,
+                               const struct version *version)
+{
+    for (uint32_t i = 0; i < denier->held.versions_count; i++) {
+        const struct version *held = &denier->held.versions[i];
+        if (is_effective(own, held) && explains(version, held) == EXPLAINS_CERTAINLY) {
+            return true;
+        }
+    }
+    return false;
+}
+
+enum denial {
+    DENIAL_REFUTED,     /* A holder has applied all of the denier's writes: one record is wrong. */
+    DENIAL_UNCONFIRMED, /* The replica may have lost its record. */
+    DENIAL_PLAUSIBLE,   /* The version is obsolete, unless a second holder contradicts. */
+    DENIAL_TRUSTED,     /* The version is obsolete. */
+};
+
+/* Decide whether to trust a replica that reports `version` as replaced. The replica should hold the
+ * replacing write or a successor, unless that was a tombstone and has been collected; in that case
+ * no replica that has applied the same writes still holds the version. A holder that has applied
+ * the supposed replacement contradicts it, but may only have missed a write between the two. See
+ * model/silent_loss_model.py. */
+static enum denial weigh_denial(const struct evidence *evidence, const struct copy *denier,
+                                const struct version *version)
+{
+    const struct version *top = version->kind == VERSION_INTENT ? object_top(&denier->held) : NULL;
+    unsigned contradictions = 0;
+    bool refuted = false;
+
+    /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
+    if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
+        version_compare_rank(top, version) > 0 && denier->vector != NULL &&
+        !dotset_has(denier->vector, version->dot)) {
+        return DENIAL_REFUTED;
+    }
+    ASSERT(object_find(&denier->held, version->dot) == NULL);
+    for (unsigned i = 0; i <= evidence->count; i++) {
+        const struct copy *holder = &evidence->copies[i];
+        if (object_find(&holder->held, version->dot) != NULL &&
+            may_have_lost(denier, version, holder->vector) &&
+            !holder_is_outdated(evidence->own, holder, denier, version)) {
+            contradictions++;
+            refuted = refuted ||
+                      (holder->vector != NULL && dotset_covers(holder->vector, denier->vector));
+        }
+    }
+    if (contradictions == 0) {
+        return DENIAL_TRUSTED;
+    }
+    if (refuted) {
+        return DENIAL_REFUTED;
+    }
+    return contradictions > 1 || may_have_lost(denier, version, NULL) ? DENIAL_UNCONFIRMED
+                                                                      : DENIAL_PLAUSIBLE;
+}
+
+/* What the replicas say about one version. In the masks, bit i stands for copy i. */
+struct votes {
+    unsigned holders;
+    uint64_t denials[DENIAL_TRUSTED + 1]; /* By enum denial. */
+    uint64_t sound;                       /* The deniers whose records show no sign of damage. */
+    uint64_t unexplained; /* The deniers that hold nothing which could have replaced it. */
+};
+
+static struct votes count_votes(const struct evidence *evidence, const struct version *version)
+{
+    struct votes votes = {0};
+
+    for (unsigned i = 0; i <= evidence->count && votes.denials[DENIAL_TRUSTED] == 0; i++) {
+        const struct copy *copy = &evidence->copies[i];
+        votes.holders += object_find(&copy->held, version->dot) != NULL;
+        if (denies(evidence, i, version->dot)) {
+            votes.denials[weigh_denial(evidence, copy, version)] |= 1ULL << i;
+            bool is_sound = !copy->may_lack && !denier_is_outdated(evidence->own, copy, version);
+            votes.sound |= (uint64_t)is_sound << i;
+            votes.unexplained |= (uint64_t)may_have_lost(copy, version, NULL) << i;
+        }
+    }
+    return votes;
+}
+
+/* Record in `out` what follows for the replicas that deny a version which is kept. */
+static void blame_deniers(const struct evidence *evidence, const struct version *version,
+                          const struct votes *votes, struct merged *out)
+{
+    uint64_t own = 1ULL << evidence->count;
+    uint64_t refuted = votes->denials[DENIAL_REFUTED];
+    uint64_t unconfirmed = votes->denials[DENIAL_UNCONFIRMED];
+    uint64_t lost = version_is_persistent(version) && !evidence->own->is_decision ? refuted : 0;
+
+    lost &= votes->holders > 1 ? UINT64_MAX : votes->unexplained;
+    out->falsely_denied = out->falsely_denied || refuted != 0;
+    out->own_loss_detected = out->own_loss_detected || (lost & own) != 0;
+    out->loss_detected = out->loss_detected || (lost & ~own) != 0;
+    out->own_unverified = out->own_unverified || (unconfirmed & own) != 0;
+    for (unsigned i = 0; i < evidence->count; i++) {
+        out->unverified |= (uint32_t)((unconfirmed >> i & 1) && !evidence->responses[i].left_out)
+                           << i;
+    }
+}
+
+enum fate {
+    FATE_KEPT,
+    FATE_OBSOLETE,
+    /* The version is left out, but not removed. The majority can be wrong, because a replica that
+     * has missed a write can take its dot from one that has lost it. The scrub decides. */
+    FATE_OUTVOTED,
+};
+
+/* Weigh the denials of `version`, and record in `out` what they say about the replicas. A record
+ * that has lost a version cannot be told from an outdated one that still has it, so the majority
+ * decides, and a tie keeps the version. */
+static enum fate judge(const struct evidence *evidence, const struct version *version,
+                       struct merged *out)
+{
+    const struct merge_own *own = evidence->own;
+    const struct votes votes = count_votes(evidence, version);
+    bool has_effect = is_effective(own, version);
+    bool is_gone = version_is_gone(version, own->wall_ms) && !has_effect;
+    bool may_dispute = has_effect && !MUTANT(dispute_not_settled);
+    unsigned against = may_dispute ? (unsigned)__builtin_popcountll(votes.sound) : 0;
+
+    /* Two unconfirmed denials confirm each other. One suffices for a version without a value. */
+    if (votes.denials[DENIAL_TRUSTED] != 0 ||
+        __builtin_popcountll(votes.denials[DENIAL_UNCONFIRMED]) > (is_gone ? 0 : 1)) {
+        return FATE_OBSOLETE;
+    }
+    if (votes.denials[DENIAL_PLAUSIBLE] != 0) {
+        out->disputed = out->disputed || (may_dispute && against <= votes.holders);
+        return FATE_OBSOLETE;
+    }
+    if (against > votes.holders) {
+        /* A transaction acts on the repaired record, so a plain value cannot stay in it. */
+        if (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) == 0) {
+            return FATE_OBSOLETE;
+        }
+        bool is_own = object_find(own->object, version->dot) != NULL;
+        out->own_outvoted = out->own_outvoted || is_own;
+        out->loss_detected = out->loss_detected || !is_own;
+        return FATE_OUTVOTED;
+    }
+    out->disputed = out->disputed || ((votes.denials[DENIAL_REFUTED] & votes.sound) != 0 &&
+                                      against == votes.holders);
+    blame_deniers(evidence, version, &votes, out);
+    return FATE_KEPT;
+}
+
+/* -- The merge. */
 
 /* Return the mask of the responses that do not mention `version`. Counters and convergent
  * collections are exempt: a replica that has ended one returns the version that ended it, and a
@@ -377,11 +524,14 @@ void merge_read_responses(const struct merge_own *own, const struct response *re
     }
     gather(object, responses, count, arena, out);
     const struct object all = object_clone(&out->object, arena);
+    const struct evidence evidence = evidence_of(own, responses, count, &all, arena);
     uint32_t kept = 0, unreported_any = 0, unreported_shown = 0;
     for (uint32_t i = 0; i < all.versions_count; i++) {
         const struct version *version = &all.versions[i];
-        if (is_obsolete(own, responses, count, &all, version, arena, out)) {
-            if ((version->flags & VERSION_IMPLIED) == 0) { /* See object_drop. */
+        enum fate fate = judge(&evidence, version, out);
+        if (fate != FATE_KEPT) {
+            /* For an implied tombstone, see object_drop. */
+            if (fate == FATE_OBSOLETE && (version->flags & VERSION_IMPLIED) == 0) {
                 out->lost[out->lost_count++] = version->dot;
             }
             continue; /* One trusted denial suffices, so no replica is asked again. */

@@ -5,8 +5,9 @@
  * versions that the replica holds. A dot outside both groups may be shown only after the replica
  * has been asked again, so comparing each response with the coordinator's copy is not enough.
  *
- * A replica that has silently lost a record looks like one that has seen a delete. merge.c
- * therefore checks each denial against the other responses (model/silent_loss_model.py). Pure. */
+ * A replica that has silently lost a record, or whose disk returns an outdated one, looks like one
+ * that has seen a delete. merge.c therefore checks each denial against the other responses
+ * (model/silent_loss_model.py). Pure. */
 #pragma once
 
 #include "quorum/record/counter.h"
@@ -41,10 +42,14 @@ struct merged {
     uint32_t requery;       /* These replicas must be asked again, about all held dots. */
     /* These replicas may have lost a version, so another replica should be asked instead. */
     uint32_t unverified;
+    /* Either the holder or the denier of a version has a wrong record, and further responses could
+     * tell which. Without them, the other fields are the best guess. */
+    bool disputed;
+    bool own_outvoted;      /* Most replicas deny a version that the coordinator holds. */
     bool own_unverified;    /* The coordinator's record may have lost a version. */
     bool own_loss_detected; /* The coordinator has certainly lost a version. */
     bool falsely_denied;    /* A replica lacks a version that no write has replaced. */
-    bool loss_detected;     /* Another replica has certainly lost a version. */
+    bool loss_detected;     /* Another replica has lost a version, or is outvoted. */
     /* These replicas may have lost records, but a healthy replica has applied all of their writes.
      * Their responses count if no other replica is available. */
     uint32_t vouched;
@@ -57,6 +62,10 @@ struct merge_own {
     const struct dotset *applied; /* The vnode's dot set. */
     int64_t wall_ms;
     bool may_lack; /* The coordinator may have silently lost versions. */
+    /* The record is a decision. A late ballot can reach a replica that has collected its tombstone,
+     * while that tombstone has hidden the ballot elsewhere, so a difference proves no damage. */
+    bool is_decision;
+    bool arbitrates; /* A response with a dot set denies the dots in it that it does not mention. */
 };
 
 /* Merge `count` responses with the coordinator's copy, skipping those not yet answered. `out`
@@ -71,10 +80,12 @@ const struct version *merged_winner(const struct merged *merged, int64_t wall_ms
 enum dot_status response_status(const struct response *response, struct dot dot, bool *reported);
 /* Decide between "replaced" and "lost" for a replica that has applied `version`. Return true if its
  * `copy` of the key has neither the version, nor its residual dot, nor a version that could have
- * replaced it. `may_lack` states that the replica is already suspected of losses. The caller must
- * still rule out a collected tombstone. See model/silent_loss_model.py. */
+ * replaced it. `may_lack` states that the replica is already suspected of losses. `holder` is NULL,
+ * or the dot set of a replica that still holds the version: the writes in it then count as
+ * replacements only if their rank proves it. The caller must still rule out a collected tombstone.
+ * See model/silent_loss_model.py. */
 bool version_may_be_lost(const struct version *version, const struct message_key *copy,
-                         bool may_lack);
+                         bool may_lack, const struct dotset *holder);
 /* Return true if `version` is a convergent collection, or a value or counter without a TTL. Only
  * a write can remove these. */
 bool version_is_persistent(const struct version *version);

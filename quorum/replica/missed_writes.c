@@ -189,17 +189,23 @@ static bool key_holds(const struct message_key *key, struct dot dot)
 }
 
 /* List the chosen dots of the response's keys. From a complete response the receiver takes the dots
- * of all versions, so these need no entry. */
+ * of all versions, so these need no entry, unless it is to show that a later write is missing. */
 static void list_dots(struct env *env, const struct key_set *set,
                       struct message_pull_response *response)
 {
     struct message_logged *logged = ARENA_ARRAY(&env->step, struct message_logged, set->dots_count);
+    uint32_t *gone_end = arena_alloc_zero(&env->step, (set->count + 1) * sizeof(*gone_end));
 
+    for (uint32_t i = 0; i < set->dots_count; i++) { /* By key: the end of its last absent write. */
+        const struct missed_dot *missed = &set->dots[i];
+        if (!response->complete || !key_holds(&set->keys[missed->key_index], missed->dot)) {
+            gone_end[missed->key_index] = i + 1;
+        }
+    }
     for (uint32_t i = 0; i < set->dots_count; i++) {
         const struct missed_dot *missed = &set->dots[i];
         const struct message_key *key = &set->keys[missed->key_index];
-        if (missed->key_index < response->keys_count &&
-            !(response->complete && key_holds(key, missed->dot))) {
+        if (missed->key_index < response->keys_count && i < gone_end[missed->key_index]) {
             logged[response->logged_count++] = (struct message_logged){missed->dot, key->key};
         }
     }

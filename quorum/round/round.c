@@ -563,7 +563,7 @@ static bool complete_if_met(struct round *round)
 
 static void stop_preferring(struct round *round)
 {
-    ASSERT(round->kind == ROUND_QUERY);
+    ASSERT(round->kind == ROUND_QUERY || round->kind == ROUND_WRITE_AND_QUERY);
     round->need = round->query.need;
     round->preferred_until_ns = UINT64_MAX;
 }
@@ -697,6 +697,21 @@ static void prepare_reads(struct round *round, const struct object *local,
     round->responses = arena_alloc_zero(arena, round->responses_count * sizeof(struct response));
 }
 
+/* Await all ready replicas, for at most half of the remaining time, and ask for their dot sets. */
+static void prepare_arbitration(struct round *round)
+{
+    uint64_t now_ns = round->rounds->env->now.ns;
+    struct tally all = round->need;
+
+    for (unsigned i = 0; i < ARRAY_COUNT(all.sets); i++) {
+        all.needed[i] = (uint8_t)replica_count(all.sets[i] & round_ready(round));
+    }
+    round->need = tally_max(round->need, all);
+    round->preferred_until_ns = now_ns / 2 + MAX(now_ns, round->pending.deadline_ns) / 2;
+    round->query.want_vector = true;
+    round->digest = 0;
+}
+
 static bool start_query(struct round *round, const struct object *local,
                         const struct round_query *query)
 {
@@ -713,6 +728,9 @@ static bool start_query(struct round *round, const struct object *local,
         uint64_t left_ns = round->pending.deadline_ns - MIN(now_ns, round->pending.deadline_ns);
         round->need = query->preferred;
         round->preferred_until_ns = now_ns + MIN(PREFERRED_MS * MS, left_ns / 2);
+    }
+    if (round->arbitrates) {
+        prepare_arbitration(round);
     }
     uint32_t slow = 0;
     if (query->all || !has_quorum(round)) {
@@ -824,6 +842,9 @@ void round_write_and_query(struct round *round, const struct round_write *write,
     begin(round, ROUND_WRITE_AND_QUERY, need);
     prepare_reads(round, local, written, written_count);
     round->query = (struct round_query){.need = need, .want_payloads = true};
+    if (round->arbitrates) {
+        prepare_arbitration(round);
+    }
     start_write(round, write);
 }
 
@@ -1039,6 +1060,13 @@ void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *
 
 /* -- The responses of a complete query. */
 
+/* Return true if the responses dispute a version, and a third replica may yet settle that. */
+static bool needs_arbitration(const struct round *round, const struct merged *merged)
+{
+    return merged->disputed && !round->arbitrates &&
+           replica_count(round_ready(round) & tally_members(round->need)) > 2;
+}
+
 bool round_merge(struct round *round, const struct object *local, int64_t wall_ms,
                  struct merged *merged)
 {
@@ -1052,6 +1080,8 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
         .applied = &layer->vnodes.partitions[partition].vector,
         .wall_ms = wall_ms,
         .may_lack = health_may_lack(&layer->health, partition, local),
+        .is_decision = key_is_decision(round->options.key),
+        .arbitrates = round->arbitrates,
     };
 
     ASSERT(round->complete);
@@ -1062,11 +1092,11 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
     merge_read_responses(&own, round->responses, round->responses_count, &rounds->env->step,
                          merged);
     dotset_release(&scratch);
-    /* A late ballot can reach replicas that have collected the decision's tombstone. Here the
-     * tombstone has hidden that ballot, so its absence proves no loss. */
-    merged->own_loss_detected = merged->own_loss_detected && !key_is_decision(round->options.key);
+    merged->own_loss_detected = merged->own_loss_detected && !needs_arbitration(round, merged);
     if (merged->own_loss_detected) {
         lost_record_confirm(&layer->health, partition);
+    } else if (merged->own_outvoted) {
+        health_suspect_loss(&layer->health, partition, false /* sure */);
     }
     return rounds->fence->promised == 0 || merged->same ||
            actor_fence_admits(rounds->fence, partition, &merged->object);
@@ -1114,6 +1144,11 @@ bool round_replace_untrusted(struct round *round, const struct merged *merged)
 {
     uint32_t untrusted = merged->unverified;
 
+    if (needs_arbitration(round, merged)) {
+        round->arbitrates = true;
+        restart(round);
+        return true;
+    }
     if (merged->vouched != 0 && suffices_without(round, untrusted | merged->vouched, round->need)) {
         untrusted |= merged->vouched;
     }

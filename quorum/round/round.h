@@ -14,6 +14,7 @@
  *     a replica refuses            asks another                      goes on without it
  *     a replica is unreachable     asks another                      is sent again on its return
  *     a replica has lost data      discards its response             discards its acknowledgement
+ *     two records contradict       restarts, and asks all            -
  *     the epoch changes            restarts                          goes to the new replicas
  *     this copy will be rebuilt    restarts                          goes on
  *     this copy is discarded       fails                             fails
@@ -142,6 +143,7 @@ struct round {
     bool wakes_owner; /* The timer was last set by round_wake_at. */
 
     struct round_query query;
+    bool arbitrates; /* Responses have disputed a version (merge.h), so all replicas are awaited. */
     uint64_t timed_ns;      /* When the first read requests were sent; 0 once others followed. */
     uint16_t read_number;   /* The number of the last read request. */
     const struct dot *dots; /* The dots that read requests carry. */
@@ -239,7 +241,8 @@ MUST_CHECK bool round_merge(struct round *round, const struct object *local, int
 bool round_repair_local(struct round *round, const struct object *local,
                         const struct merged *merged, struct object *repaired);
 /* Return true if responses must be replaced, because their replicas may have silently lost a
- * version. The round then continues without them, and may call back. */
+ * version. The round then continues without them, and may call back. Also return true, after
+ * on_restart, if they dispute a version on which a third replica can report. */
 bool round_replace_untrusted(struct round *round, const struct merged *merged);
 /* Return true if replicas have not reported on a dot that another response revealed. The round then
  * asks them again, and may call back. */

@@ -1571,7 +1571,7 @@ static void keep_own_versions(struct transfers *transfers, const struct transfer
         const struct version *version = &own->versions[i];
         if (version->kind != VERSION_TOMBSTONE && version->kind != VERSION_RANGE_TOMBSTONE &&
             dotset_has(vector, version->dot) &&
-            version_may_be_lost(version, theirs, false /* may_lack */)) {
+            version_may_be_lost(version, theirs, false /* may_lack */, NULL)) {
             held[count++] = *version;
         }
     }

@@ -17,6 +17,7 @@
 #include "tests/sim/check/transactions.h"
 #include "tests/sim/faults/clone.h"
 #include "tests/sim/faults/members.h"
+#include "tests/sim/faults/outdated.h"
 #include "tests/sim/faults/regions.h"
 #include "tests/sim/faults/replica_moves.h"
 #include "tests/sim/faults/swarm.h"
@@ -115,6 +116,7 @@ struct sim {
     struct sim_regions *regions;       /* Likewise. */
     struct sim_invariants invariants;
     struct sim_hints hints;
+    struct sim_outdated outdated;
     struct {
         bool made;
         unsigned of;               /* Index of the original node. */

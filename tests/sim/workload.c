@@ -186,7 +186,7 @@ void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored
 bool workload_is_silently_lost(struct sim *sim, struct bytes stored)
 {
     const struct sim_key *key = sim->swarm.faults[FAULT_SILENT_LOSS] ? key_of(sim, stored) : NULL;
-    return key != NULL && key->silently_lost;
+    return sim->swarm.reverts_records || (key != NULL && key->silently_lost);
 }
 
 /* -- Commands. */

@@ -218,7 +218,11 @@ static void inject(struct sim *sim, enum fault_kind kind)
         break;
     case FAULT_CORRUPTION:
     case FAULT_SILENT_LOSS:
-        damage_record(sim, kind == FAULT_SILENT_LOSS);
+        if (kind == FAULT_SILENT_LOSS && sim->swarm.reverts_records) {
+            outdated_inject(sim);
+        } else {
+            damage_record(sim, kind == FAULT_SILENT_LOSS);
+        }
         break;
     case FAULT_CLONE:
         clone_inject(sim);

@@ -509,6 +509,23 @@ static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any
     swarm->anti_entropy_interval_ms = 200;
 }
 
+/* A disk returns earlier states of the records of a `quorum` database. No other node fails, because
+ * only a third replica can tell an outdated record from a lost one. */
+static void profile_outdated(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_silent_loss(swarm, prng, any_shape);
+    only_keys(swarm, KEY_COUNTER, 6);
+    swarm->keys[KEY_CAUSAL] = swarm->keys[KEY_QUORUM] = 2;
+    only_faults(swarm, 1U << FAULT_SILENT_LOSS);
+    swarm->reverts_records = true;
+    swarm->think_ns = (5 + prng_below(prng, 60)) * MS;
+    swarm->write_percent = 60;
+    swarm->delete_percent = 40;
+    swarm->ttl_percent = (unsigned)prng_below(prng, 2) * 15;
+    swarm->wall_spread_ms = 5;
+    swarm->wall_drift_ppm = MIN(swarm->wall_drift_ppm, (int64_t)50);
+}
+
 /* Restarts and partitions let the original and the clone reach different nodes. */
 static void profile_clone(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -910,6 +927,7 @@ static const struct {
     [PROFILE_CACHES] = {"caches", profile_caches},
     [PROFILE_CONVERGENT] = {"convergent", profile_convergent},
     [PROFILE_REGIONS] = {"regions", profile_regions},
+    [PROFILE_OUTDATED] = {"outdated", profile_outdated},
     [PROFILE_SCANS] = {"scans", profile_transactions},
 };
 

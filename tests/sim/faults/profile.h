@@ -51,6 +51,7 @@ enum profile {
     PROFILE_SCANS,           /* Scans meet the faults that the seed generates. */
     PROFILE_CONVERGENT,      /* Convergent collections meet the faults that the seed generates. */
     PROFILE_REGIONS,         /* Regions are split, stopped, added and removed. */
+    PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
     PROFILES_COUNT,
 };
 

@@ -394,7 +394,7 @@ static void draw_convergent(struct swarm *swarm, enum profile profile)
         swarm->convergent_clients = 6;
         swarm->timed_clients =
             swarm->layout.is_calm && swarm->layout.change == LAYOUT_FIXED ? 2 : 0;
-    } else if (profile == PROFILE_CONVERGENT ||
+    } else if (profile == PROFILE_CONVERGENT || profile == PROFILE_OUTDATED ||
                (profile == PROFILE_RANDOM && prng_chance(&prng, CONVERGENT_ONE_IN))) {
         swarm->convergent_clients = 4;
     }

@@ -120,6 +120,7 @@ struct swarm {
     unsigned database, quorum_database; /* The second has consistency = quorum. */
     bool one_slot;                      /* All keys share one slot, and so one replica set. */
     bool has_caches;                    /* Further clients use CLIENT TRACKING: check/caches.h. */
+    bool reverts_records;               /* In place of losing them: faults/outdated.h. */
     bool has_scans;                     /* A further client scans its keys: check/scans.h. */
     bool locality;                      /* Each client prefers one node. */
     /* The clients after the first `clients_count`: check/convergent.h, then check/latency.h. */
