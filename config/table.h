@@ -290,9 +290,9 @@ OPTION("transfer-bytes-per-second", uint64_t, transfer_bytes_per_second,
     "Maximum rate at which this node sends partition transfers.")
 OPTION("background-min-rate", uint32_t, background_min_rate, RANGE(NUMBER, 100, 100000000), "5000",
     SET_AT_RUN_TIME,
-    "Rate that partition transfers, long catch-ups and mass expiry keep however much they delay "
-    "clients, in keys plus kilobytes per second. A higher value ends them sooner, at the cost of "
-    "latency.")
+    "Rate that partition transfers, long catch-ups and backlogs of tombstones keep however much "
+    "they delay clients, in keys plus kilobytes per second. A higher value ends them sooner, at "
+    "the cost of latency.")
 OPTION("scrub-bytes-per-second", uint64_t, scrub_bytes_per_second, RANGE(SIZE, 4 * KB, 64 * GB),
     "4mb", SET_AT_RUN_TIME,
     "Maximum rate at which scrubbing reads stored data to detect corruption.")

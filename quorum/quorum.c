@@ -133,7 +133,6 @@ void quorum_serve(struct quorum *quorum, struct now now)
         disk_scan_serve(&quorum->disk_scan);
     }
     env_serve(&quorum->env);
-    sweep_serve(&quorum->sweep);
     page_gc_serve(&quorum->page_gc);
     hints_drop_corrupt(&quorum->hints);
     for (uint32_t p = 0; p < quorum->env.options.partitions_count; p++) {

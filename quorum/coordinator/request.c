@@ -220,9 +220,11 @@ static void deliver_result(struct env *env, const struct request *request)
             .result = *result,
         };
         forward_reply(env, request->origin, &message);
-    } else if (request->op.kind != OP_DELETE_EXPIRED) {
-        callback_run(&request->waiter, result);
-    } else if (result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
+        return;
+    }
+    callback_run(&request->waiter, result);
+    if (request->op.kind == OP_DELETE_EXPIRED && result->outcome == OUTCOME_DONE &&
+        result->dot.counter != 0 && !result->found) {
         env->stats.versions_expired++;
         env->options.io.expired(env->options.io.context, request->op.key);
     }

@@ -1,6 +1,7 @@
 /* quorum/gc/field_expiry.c - active expiry of hash fields. */
 #include "quorum/gc/field_expiry.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -23,7 +24,9 @@ static void start(struct field_expiry *expiry, uint32_t index)
     const struct bytes key = arena_copy_bytes(&expiry->env->step, buf_bytes(&purge->key));
     struct buf program;
 
-    purge->is_waiting = purge->is_visited = false;
+    purge->is_visited = false;
+    purge->began_ns = expiry->env->now.ns;
+    purge->resume_ns = 0;
     buf_init(&program, SIZE_MAX);
     io->purge_program(io->context, key, sweep_schedule_expired_ms(expiry->schedule),
                       MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), &program);
@@ -36,7 +39,10 @@ static void start(struct field_expiry *expiry, uint32_t index)
 static void end(struct field_expiry *expiry, struct field_purge *purge)
 {
     buf_clear_shrink(&purge->key, 1024);
-    if (expiry->count-- == FIELD_PURGES_MAX) {
+    while (expiry->used > 0 && expiry->purges[expiry->used - 1].key.size == 0) {
+        expiry->used--;
+    }
+    if (expiry->count-- >= FIELD_PURGES_SHARE) {
         callback_run(&expiry->on_room, NULL);
     }
 }
@@ -54,13 +60,11 @@ static void on_result(void *context, uint64_t index, const void *answer)
         return;
     }
     const struct purge_result purged = io->purged(io->context, result->output);
-    if (purged.has_more) {
-        throttle_begin(expiry->env, &expiry->stream);
-        throttle_end(&expiry->stream, MIN(purged.removed_count, (uint64_t)SIZE_SHARED));
-    }
-    if (purged.has_more && expiry->count < FIELD_PURGES_MAX) {
-        purge->is_waiting = true;
-        timer_set_by(expiry->env->background, &expiry->timer, expiry->env->now.ns);
+    if (purged.has_more && expiry->count < FIELD_PURGES_SHARE) {
+        uint64_t now_ns = expiry->env->now.ns;
+        uint64_t pause_ns = throttle_delays_clients(expiry->env) ? now_ns - purge->began_ns : 0;
+        purge->resume_ns = now_ns + MAX(pause_ns, (uint64_t)1);
+        timer_set_by(expiry->env->background, &expiry->timer, purge->resume_ns);
         return;
     }
     if (purged.has_more || purge->is_visited) { /* The hashes that wait for a slot go first. */
@@ -72,24 +76,24 @@ static void on_result(void *context, uint64_t index, const void *answer)
 static void on_timer(void *context, struct timer *timer)
 {
     struct field_expiry *expiry = context;
-    uint64_t retry_ns = expiry->env->now.ns;
+    bool has_started = false;
 
-    for (uint32_t i = 1; i <= FIELD_PURGES_MAX; i++) {
-        uint32_t index = (expiry->turn + i) % FIELD_PURGES_MAX;
-        if (expiry->purges[index].is_waiting) {
-            if (throttle_permits(expiry->env, &expiry->stream, &retry_ns)) {
-                expiry->turn = index;
-                start(expiry, index);
-            }
-            timer_set_by(expiry->env->background, timer, retry_ns);
-            return;
+    /* Other events pass between two transactions. */
+    for (uint32_t i = 0; i < expiry->used; i++) {
+        uint64_t resume_ns = expiry->purges[i].resume_ns;
+        if (resume_ns != 0 && resume_ns <= expiry->env->now.ns && !has_started) {
+            has_started = true;
+            start(expiry, i);
+        } else if (resume_ns != 0) {
+            timer_set_by(expiry->env->background, timer, resume_ns);
         }
     }
 }
 
 void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
 {
-    uint32_t free_index = FIELD_PURGES_MAX;
+    uint32_t free_index = expiry->used;
+    uint64_t key_hash = hash_xxh3(key);
 
     if (!MUTANT(field_expiry_no_retry)) {
         sweep_schedule_retry_key(expiry->schedule, key);
@@ -97,9 +101,9 @@ void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
     if (!vnode_runs_deletes(expiry->vnodes, partition_of_key(expiry->env, key))) {
         return;
     }
-    for (uint32_t i = FIELD_PURGES_MAX; i-- > 0;) {
+    for (uint32_t i = expiry->used; i-- > 0;) {
         struct field_purge *purge = &expiry->purges[i];
-        if (bytes_equal(buf_bytes(&purge->key), key)) {
+        if (purge->key_hash == key_hash && bytes_equal(buf_bytes(&purge->key), key)) {
             purge->is_visited = true;
             return;
         }
@@ -107,14 +111,18 @@ void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
     }
     if (free_index < FIELD_PURGES_MAX) {
         buf_put_bytes(&expiry->purges[free_index].key, key);
+        expiry->purges[free_index].key_hash = key_hash;
+        expiry->used = MAX(expiry->used, free_index + 1);
         expiry->count++;
         start(expiry, free_index);
     }
 }
 
-uint32_t field_expiry_room(const struct field_expiry *expiry)
+uint32_t field_expiry_room(const struct field_expiry *expiry, uint32_t credit)
 {
-    return FIELD_PURGES_MAX - expiry->count;
+    uint32_t limit = MIN(FIELD_PURGES_SHARE + credit, (uint32_t)FIELD_PURGES_MAX);
+
+    return limit - MIN(limit, expiry->count);
 }
 
 void field_expiry_init(struct field_expiry *expiry, struct vnode_layer *layer,

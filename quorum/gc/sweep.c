@@ -19,24 +19,28 @@
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 
+static const uint64_t MS = 1000000;
+
 enum {
     SWEEP_PERIOD_MS = 10,   /* The pause between scans while there is work. */
-    SWEEP_LATE_MS = 1,      /* The pause once work is overdue by SWEEP_IDLE_MS. */
-    DELETES_PER_MS = 2,     /* The rate of quorum deletes while work is overdue. */
+    SWEEP_LATE_MS = 1,      /* The pause while work is left over. */
     SWEEP_FAILED_MS = 1000, /* The pause after a failed scan. */
     SWEEP_IDLE_MS = 250,    /* The polling interval while nothing is due. */
 };
 
 enum {
+    KEYS_SHARE =
+        256, /* The keys of a batch beyond its credit. Each may cause a read and a write. */
+    CREDIT_MAX = 2048, /* Of each lane. */
+    KEYS_FEW = 32,     /* The loads of sweep_key, and the least credit that is worth a batch. */
+    BUSY_MS = 200,     /* Clients count as active for this long after a request. */
+};
+
+enum {
     DELETE_TIMEOUT_MS = 5000,
-    KEYS_DUE = 128,      /* The keys per batch. Each may cause a read and a write. */
-    KEYS_DUE_BUSY = 32,  /* The keys per batch while clients are active. */
-    DOUBLE_MS = 300,     /* That limit doubles each time the sweep has been busy for this long. */
-    DOUBLE_MAX = 4,      /* The most doublings. */
-    DOUBLE_LATE_MAX = 6, /* The most doublings while expiry is overdue. */
-    BUSY_MS = 200,       /* Clients count as active for this long after a request. */
-    CREDIT_MAX = KEYS_DUE_BUSY << DOUBLE_LATE_MAX,
-    CREDIT_PER_ENTRY = 2, /* An expired key may need a second visit, for its tombstone. */
+    DELETES_WINDOW = 256, /* While more quorum deletes are in flight, ... */
+    DELETES_PER_MS = 2,   /* ... those beyond the credit begin at this rate. */
+    DELETES_DIVISOR = 8,  /* The deletes take at most this part of requests-max. */
 };
 
 static void on_timer(void *context, struct timer *timer);
@@ -55,15 +59,19 @@ static void set_next(struct sweep *sweep, uint64_t at_ns)
     timer_set(sweep->env->background, &sweep->timer, at_ns);
 }
 
-static void on_fields_room(void *context, uint64_t token, const void *result)
+/* End a wait for the commands in flight. */
+static void wake(struct sweep *sweep)
 {
-    struct sweep *sweep = context;
-
-    (void)token, (void)result;
     if (!sweep->reader.busy) {
         timer_set_by(sweep->env->background, &sweep->timer,
-                     sweep->env->now.ns + (uint64_t)SWEEP_PERIOD_MS * 1000000);
+                     MAX(sweep->env->now.ns + SWEEP_LATE_MS * MS, sweep->resume_ns));
     }
+}
+
+static void on_fields_room(void *context, uint64_t token, const void *result)
+{
+    (void)token, (void)result;
+    wake(context);
 }
 
 void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinator *coordinator,
@@ -85,7 +93,6 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
                    .on_entry = on_entry,
                    .on_end = on_batch_end,
                    .context = sweep},
-        .credit = CREDIT_MAX,
     };
     vnodes_observe(sweep->vnodes,
                    (struct vnode_observer){.context = sweep, .on_scrubbed = on_scrubbed});
@@ -109,6 +116,27 @@ static bool has_value(const struct object *object)
         }
     }
     return false;
+}
+
+static void on_deleted(void *context, uint64_t token, const void *result)
+{
+    struct sweep *sweep = context;
+
+    (void)token, (void)result;
+    ASSERT(sweep->deletes > 0);
+    if (--sweep->deletes == DELETES_WINDOW) {
+        wake(sweep);
+    }
+}
+
+/* The caller has scheduled another attempt, in case this one is left out or fails. */
+static void start_delete(struct sweep *sweep, const struct op *op)
+{
+    if (sweep->deletes <= sweep->env->config->requests_max / DELETES_DIVISOR) {
+        sweep->deletes++;
+        sweep->batch.deletes++;
+        coordinator_start(sweep->coordinator, op, (struct callback){on_deleted, sweep, 0});
+    }
 }
 
 /* Delete the counters of an expired value with a quorum write. Only the first ready replica does
@@ -137,8 +165,7 @@ static void delete_expired(struct sweep *sweep, uint16_t partition, struct bytes
     }
     sweep_schedule_retry_key(sweep->schedule, key);
     if (first == self) {
-        sweep->deletes++;
-        coordinator_start(sweep->coordinator, &op, (struct callback){0});
+        start_delete(sweep, &op);
     }
 }
 
@@ -158,8 +185,7 @@ static void compact(struct sweep *sweep, uint16_t partition, struct bytes key)
     }
     sweep_schedule_retry_key(sweep->schedule, key);
     if (sweep->env->replicas[partition].self == 0) {
-        sweep->deletes++;
-        coordinator_start(sweep->coordinator, &op, (struct callback){0});
+        start_delete(sweep, &op);
     }
 }
 
@@ -299,101 +325,132 @@ static void on_entry(void *context, const struct due_entry *entry)
     struct object object;
     uint64_t sequence;
 
-    sweep->visits++;
+    sweep->batch.visits++;
     if (store_load(sweep->store, entry->key, waiter, &object, &sequence) == LOAD_READY) {
         visit_and_count(sweep, entry->time, entry->key);
+    } else {
+        sweep->batch.loads++;
     }
 }
 
-static bool is_late(const struct sweep *sweep)
+/* -- Pacing. */
+
+/* Return true if the throttle paces the visits of a lane that no write has paid for. That includes
+ * expiry while the store is about to refuse the writes of clients. */
+static bool is_throttled(const struct sweep *sweep, enum sweep_lane lane)
 {
-    return sweep_schedule_lag_ms(sweep->schedule) >= SWEEP_IDLE_MS;
+    return lane == SWEEP_BACKLOGS || sweep->env->write_stall != WRITE_STALL_NONE;
+}
+
+/* Return the part of a count of the current batch that exceeds the credit. */
+static uint32_t unpaid(const struct sweep *sweep, uint32_t count)
+{
+    return count - MIN(count, sweep->credit[sweep->batch.lane]);
+}
+
+/* The reads of clients wait behind those of a batch. If the clients are slow, they then have the
+ * disk to themselves for as long as the batch has had it. */
+static uint64_t pause_after_batch_ns(struct sweep *sweep)
+{
+    const struct sweep_batch *batch = &sweep->batch;
+    uint64_t took_ns = MIN(sweep->env->now.ns - batch->began_ns, SWEEP_IDLE_MS * MS);
+    uint32_t loads = unpaid(sweep, batch->loads);
+
+    if (sweep->reader.more && loads > 0 && !is_throttled(sweep, batch->lane) &&
+        throttle_delays_clients(sweep->env)) {
+        return MAX(took_ns * loads / batch->visits, SWEEP_LATE_MS * MS);
+    }
+    /* The last batch of a backlog is often tiny, and each partition has one. */
+    bool hurries = sweep->reader.more || batch->lane == SWEEP_BACKLOGS ||
+                   sweep_schedule_lag_ms(sweep->schedule) >= SWEEP_IDLE_MS;
+    return (hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS) * MS;
 }
 
 static void on_batch_end(void *context, enum err err)
 {
     struct sweep *sweep = context;
-    /* The last batch of a backlog is often tiny, and each partition has one. */
-    bool hurries = is_late(sweep) || (sweep->reader.queue >= DUE_TOMBSTONES && !sweep->reader.more);
-    uint64_t pause_ms =
-        MAX(hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS, sweep->deletes / DELETES_PER_MS);
+    const struct sweep_batch *batch = &sweep->batch;
+    uint64_t now_ns = sweep->env->now.ns;
+    uint32_t deletes = sweep->deletes > DELETES_WINDOW ? unpaid(sweep, batch->deletes) : 0;
 
-    if (sweep->visits > sweep->credit) {
+    sweep->resume_ns = now_ns + pause_after_batch_ns(sweep);
+    if (is_throttled(sweep, batch->lane) && unpaid(sweep, batch->visits) > 0) {
         throttle_begin(sweep->env, &sweep->stream);
-        throttle_end(&sweep->stream, (sweep->visits - sweep->credit) * THROTTLE_LOOKUP_UNITS);
+        throttle_end(&sweep->stream, unpaid(sweep, batch->visits) * THROTTLE_LOOKUP_UNITS);
     }
-    sweep->credit -= MIN(sweep->credit, sweep->visits);
+    sweep->credit[batch->lane] -= MIN(sweep->credit[batch->lane], batch->visits);
     if (err != OK) {
         if (!sweep->health->file_corrupt) {
             env_log(sweep->env, 3, "the due index cannot be read: %s", err_text(err));
         }
         vnodes_notify_scan_failed(sweep->vnodes, err);
-        pause_ms = SWEEP_FAILED_MS;
+        sweep->resume_ns = now_ns + SWEEP_FAILED_MS * MS;
     }
-    set_next(sweep, sweep->env->now.ns + pause_ms * 1000000);
+    set_next(sweep, MAX(sweep->resume_ns, now_ns + deletes / DELETES_PER_MS * MS));
 }
 
 bool sweep_has_clients(const struct sweep *sweep)
 {
-    return sweep->env->now.ns - sweep->env->last_request_ns < (uint64_t)BUSY_MS * 1000000;
+    return sweep->env->now.ns - sweep->env->last_request_ns < BUSY_MS * MS;
 }
 
-/* Return the keys of the next batch. The limit grows while the sweep falls behind. */
-static uint32_t batch_keys_max(const struct sweep *sweep)
-{
-    uint64_t doublings = (sweep->env->now.ns - sweep->idle_ns) / (DOUBLE_MS * 1000000ULL);
-    uint64_t doublings_max = is_late(sweep) ? DOUBLE_LATE_MAX : DOUBLE_MAX;
-    uint32_t keys = (uint32_t)KEYS_DUE_BUSY << MIN(doublings, doublings_max);
-
-    ASSERT(sweep->idle_ns <= sweep->env->now.ns);
-    return sweep_has_clients(sweep) ? keys : MAX(keys, (uint32_t)KEYS_DUE);
-}
-
-/* Return the keys that the credit and the throttle allow now, at most `keys_max`. If that is 0, set
- * `*retry_ns`. */
-static uint32_t allowed_keys(struct sweep *sweep, uint32_t keys_max, uint64_t *retry_ns)
+/* An entry can lead to a visit in each lane: an expired counter is retried, and leaves a tombstone.
+ */
+static void earn_credit(struct sweep *sweep)
 {
     uint64_t added_count = due_index_added_count(sweep->reader.index);
-    uint64_t earned = CREDIT_PER_ENTRY * (added_count - sweep->added_count);
 
+    for (unsigned i = 0; i < SWEEP_LANES; i++) {
+        uint64_t credit = sweep->credit[i] + added_count - sweep->added_count;
+        sweep->credit[i] = (uint32_t)MIN(credit, (uint64_t)CREDIT_MAX);
+    }
     sweep->added_count = added_count;
-    sweep->credit = (uint32_t)MIN(sweep->credit + earned, (uint64_t)CREDIT_MAX);
-    if (sweep->credit >= keys_max) {
-        return keys_max;
-    }
-    if (throttle_permits(sweep->env, &sweep->stream, retry_ns)) {
-        return MIN(keys_max, sweep->credit + throttle_step_lookups(sweep->env, keys_max));
-    }
-    return sweep->credit >= KEYS_DUE_BUSY ? sweep->credit : 0;
 }
 
-/* Start a batch, or set the timer for it, if `queue` may have an entry up to the time `until`. */
-static bool read_queue(struct sweep *sweep, uint16_t queue, int64_t until)
+/* Return the keys that a batch of `lane` may have now. If that is 0, the timer or `wake` ends the
+ * wait. */
+static uint32_t allowed_keys(struct sweep *sweep, enum sweep_lane lane)
+{
+    struct env *env = sweep->env;
+    uint32_t credit = sweep->credit[lane], keys = credit + KEYS_SHARE;
+    uint64_t retry_ns;
+
+    if (is_throttled(sweep, lane) && throttle_permits(env, &sweep->stream, &retry_ns)) {
+        keys = credit + throttle_step_lookups(env, KEYS_SHARE);
+    } else if (is_throttled(sweep, lane)) {
+        keys = credit >= KEYS_FEW ? credit : 0;
+        timer_set_by(env->background, &sweep->timer, retry_ns);
+    }
+    return lane == SWEEP_FIELDS ? MIN(keys, field_expiry_room(&sweep->fields, credit)) : keys;
+}
+
+/* Start a batch and return true, if `queue` may have an entry up to the time `until` and its lane
+ * need not wait. */
+static bool read_queue(struct sweep *sweep, enum sweep_lane lane, uint16_t queue, int64_t until)
 {
     if (due_index_cursor(sweep->reader.index, queue) > until) {
+        sweep->credit[lane] = 0; /* The lane is not behind, so its batches can be small. */
         return false;
     }
-    uint64_t retry_ns = 0;
-    uint32_t room = queue == DUE_FIELDS ? field_expiry_room(&sweep->fields) : UINT32_MAX;
-    uint32_t keys = allowed_keys(sweep, MIN(batch_keys_max(sweep), room), &retry_ns);
+    uint32_t keys = allowed_keys(sweep, lane);
     if (keys == 0) {
-        set_next(sweep, retry_ns);
-        return true;
+        return false;
     }
-    sweep->deletes = sweep->visits = 0;
+    timer_cancel(sweep->env->background, &sweep->timer);
+    sweep->batch = (struct sweep_batch){.lane = lane, .began_ns = sweep->env->now.ns};
     due_reader_start(&sweep->reader, queue, until, keys);
     return true;
 }
 
 static bool read_expiries(struct sweep *sweep)
 {
-    return read_queue(sweep, DUE_EXPIRY, sweep_schedule_expired_ms(sweep->schedule));
+    return read_queue(sweep, SWEEP_EXPIRIES, DUE_EXPIRY,
+                      sweep_schedule_expired_ms(sweep->schedule));
 }
 
 static bool read_fields(struct sweep *sweep)
 {
-    return field_expiry_room(&sweep->fields) > 0 &&
-           read_queue(sweep, DUE_FIELDS, sweep_schedule_expired_ms(sweep->schedule));
+    return read_queue(sweep, SWEEP_FIELDS, DUE_FIELDS, sweep_schedule_expired_ms(sweep->schedule));
 }
 
 static bool read_retries(struct sweep *sweep)
@@ -402,7 +459,7 @@ static bool read_retries(struct sweep *sweep)
     bool was_set_back =
         due_index_cursor(sweep->reader.index, DUE_RETRY) > now_ms + SWEEP_RETRY_MAX_MS;
 
-    return read_queue(sweep, DUE_RETRY, was_set_back ? DUE_TIME_MAX : now_ms);
+    return read_queue(sweep, SWEEP_RETRIES, DUE_RETRY, was_set_back ? DUE_TIME_MAX : now_ms);
 }
 
 static bool read_backlogs(struct sweep *sweep)
@@ -413,8 +470,9 @@ static bool read_backlogs(struct sweep *sweep)
     for (uint32_t i = 1; i <= count; i++) {
         uint16_t partition = (uint16_t)((sweep->partition + i) % count);
         if (sweep_schedule_backlog_is_due(sweep->schedule, partition, &until)) {
-            sweep->partition = partition;
-            return read_queue(sweep, DUE_TOMBSTONES + partition, until);
+            bool started = read_queue(sweep, SWEEP_BACKLOGS, DUE_TOMBSTONES + partition, until);
+            sweep->partition = started ? partition : sweep->partition;
+            return started;
         }
     }
     return false;
@@ -422,25 +480,17 @@ static bool read_backlogs(struct sweep *sweep)
 
 static void on_timer(void *context, struct timer *timer)
 {
-    static bool (*const READERS[])(struct sweep *) = {read_expiries, read_fields, read_retries,
-                                                      read_backlogs};
+    static bool (*const READERS[SWEEP_LANES])(struct sweep *) = {read_expiries, read_fields,
+                                                                 read_retries, read_backlogs};
     struct sweep *sweep = context;
 
-    (void)timer;
-    for (size_t i = 0; i < ARRAY_COUNT(READERS); i++) {
-        if (READERS[sweep->turn++ % ARRAY_COUNT(READERS)](sweep)) {
-            sweep->turn -= !sweep->reader.busy; /* A queue that has to wait keeps its turn. */
+    earn_credit(sweep);
+    for (unsigned i = 0; i < SWEEP_LANES; i++) {
+        if (READERS[sweep->turn++ % SWEEP_LANES](sweep)) {
             return;
         }
     }
-    sweep->credit = CREDIT_MAX;
-    sweep->idle_ns = sweep->env->now.ns;
-    set_next(sweep, sweep->env->now.ns + (uint64_t)SWEEP_IDLE_MS * 1000000);
-}
-
-void sweep_serve(struct sweep *sweep)
-{
-    sweep->idle_ns = sweep->env->now.ns;
+    timer_set_by(sweep->env->background, timer, sweep->env->now.ns + SWEEP_IDLE_MS * MS);
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -461,7 +511,7 @@ void sweep_key(struct sweep *sweep, struct bytes key)
     if (sweep_cached_key(sweep, key)) {
         return;
     }
-    if (sweep->loads >= KEYS_DUE_BUSY) { /* The reads of clients would wait behind these. */
+    if (sweep->loads >= KEYS_FEW) { /* The reads of clients would wait behind these. */
         sweep_schedule_backlog(sweep->schedule, key);
         sweep->added_count++;
     } else if (store_start_load(sweep->store, key, &waiter)) {

@@ -1,8 +1,11 @@
 /* quorum/gc/sweep.h - the sweep: active expiry and the backlog of tombstones.
  *
  * The sweep loads only the records that the due index names (vnode/sweep_schedule.h), a batch at a
- * time. It always keeps up with the writes that add entries. What it does beyond that, as in a mass
- * expiry or after the return of a replica, is paced by the throttle (env/throttle.h). */
+ * time. A batch has a fixed share, plus a key for each entry that writes have added meanwhile, so
+ * the sweep keeps up with any load and a client waits for at most one batch.
+ *
+ * Clients await expiry, so it has no rate. The fixed share of a backlog of tombstones, which nobody
+ * awaits, is paced by the throttle (env/throttle.h). */
 #pragma once
 
 #include "base/bytes.h"
@@ -23,6 +26,9 @@ struct sweep_schedule;
 struct vnode_layer;
 struct vnodes;
 
+/* The kinds of queues, which take turns. */
+enum sweep_lane { SWEEP_EXPIRIES, SWEEP_FIELDS, SWEEP_RETRIES, SWEEP_BACKLOGS, SWEEP_LANES };
+
 /* The progress of the sweep. vnode/sweep_schedule.h says which records are due. */
 struct sweep {
     struct env *env;
@@ -40,14 +46,21 @@ struct sweep {
     struct timer timer; /* Starts the next scan. */
 
     struct due_reader reader;
-    uint32_t turn;      /* Which kind of queue is tried first for the next batch. */
+    uint32_t turn;      /* Which lane is tried first for the next batch. */
     uint16_t partition; /* The partition whose backlog was read last. */
-    uint32_t deletes;   /* The quorum deletes that the batch has asked for. */
+    uint32_t deletes;   /* The quorum deletes in flight. */
     uint32_t loads;     /* The records that sweep_key is loading. */
-    uint64_t idle_ns;   /* When the sweep last found nothing to do. */
+    uint64_t resume_ns; /* No batch begins earlier. */
 
-    uint32_t credit;      /* The visits that need not ask the throttle. */
-    uint32_t visits;      /* Of the current batch. */
+    struct sweep_batch {
+        enum sweep_lane lane;
+        uint64_t began_ns;
+        uint32_t visits;
+        uint32_t loads;   /* The visits that have read the disk. */
+        uint32_t deletes; /* The visits that have started a quorum delete. */
+    } batch;
+
+    uint32_t credit[SWEEP_LANES]; /* The visits that writes have paid for. */
     uint64_t added_count; /* The entries that are the sweep's own, or have earned their credit. */
     struct throttle_stream stream;
 };
@@ -57,8 +70,6 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
                 struct txn_scheduler *scheduler);
 /* Free all memory. */
 void sweep_release(struct sweep *sweep);
-/* Record that recovery has ended, and the sweep may begin. */
-void sweep_serve(struct sweep *sweep);
 /* Expire the versions of one key and collect its tombstones, now or once its record is loaded.
  * If many records are being loaded already, the key goes to its partition's backlog instead, which
  * yields to clients. */

@@ -137,21 +137,19 @@ static unsigned next_batch(struct txn_cluster *cluster)
     return cluster->expired_count - before;
 }
 
-TEST(batches_are_small_under_clients_and_grow_while_the_sweep_is_behind)
+TEST(a_batch_grows_by_the_entries_that_writes_have_added)
 {
     struct txn_cluster *cluster = cluster_of(1);
 
-    set_keys(cluster, 0, 1000, 500);
-    ck_assert_uint_le(next_batch(cluster), 2 * 32);
-    cluster->nodes[A].paused = true;
-    txn_cluster_run(cluster, 1250);
-    ck_assert(get(cluster, A, "other")->ok);
-    cluster->nodes[A].paused = false;
-    ck_assert_uint_ge(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 500);
-    ck_assert_uint_ge(next_batch(cluster), 512);
+    set_keys(cluster, 0, 2000, 500);
+    ck_assert_uint_eq(next_batch(cluster), 256);
+    ck_assert_uint_eq(next_batch(cluster), 256);
+    set_keys(cluster, 2000, 2500, HOUR_MS);
+    ck_assert_uint_eq(next_batch(cluster), 256 + 500);
+    ck_assert_uint_eq(next_batch(cluster), 256);
     txn_cluster_run(cluster, SETTLE_MS);
 
-    ck_assert_uint_eq(cluster->expired_count, 1000);
+    ck_assert_uint_eq(cluster->expired_count, 2000);
     ck_assert_uint_eq(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 0);
     txn_cluster_free(cluster);
 }
@@ -172,9 +170,9 @@ static unsigned run_slow_clients(struct txn_cluster *cluster, unsigned ms, unsig
     return cluster->expired_count - before;
 }
 
-static struct txn_cluster *cluster_with_fast_clients(void)
+static struct txn_cluster *cluster_with_fast_clients(uint8_t count)
 {
-    struct txn_cluster *cluster = cluster_of(1);
+    struct txn_cluster *cluster = cluster_of(count);
 
     cluster->config.background_min_rate = 100 * THROTTLE_LOOKUP_UNITS;
     for (unsigned i = 0; i < 200; i++) {
@@ -184,22 +182,81 @@ static struct txn_cluster *cluster_with_fast_clients(void)
     return cluster;
 }
 
-TEST(mass_expiry_yields_to_slow_clients_and_ends_without_them)
+/* The time from the end of a TTL until the sweep begins: the clock drift and the polling interval.
+ */
+enum { BEGIN_MS = 100 + 250 };
+
+TEST(mass_expiry_does_not_wait_for_slow_clients)
 {
-    enum { KEYS = 4000 };
-    struct txn_cluster *cluster = cluster_with_fast_clients();
+    enum { KEYS = 4000, KEYS_PER_MS = 100 };
+    struct txn_cluster *cluster = cluster_with_fast_clients(1);
 
     set_keys(cluster, 0, KEYS, 500);
-    ck_assert_uint_lt(run_slow_clients(cluster, 4000, 0), KEYS * 3 / 4);
+    ck_assert_uint_eq(run_slow_clients(cluster, 500 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
+    txn_cluster_free(cluster);
+}
+
+TEST(mass_expiry_yields_while_the_store_stalls_writes)
+{
+    enum { KEYS = 2000 };
+    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    struct env *env = &cluster->nodes[A].quorum->env;
+
+    set_keys(cluster, 0, KEYS, 500);
+    write_stall_set(env, WRITE_STALL_DELAYED);
+    ck_assert_uint_lt(run_slow_clients(cluster, 2000, 0), KEYS / 4);
     ck_assert_uint_ge(run_slow_clients(cluster, 2000, 0), 100);
-    txn_cluster_run(cluster, 15000);
+    write_stall_set(env, WRITE_STALL_NONE);
+    (void)run_slow_clients(cluster, BEGIN_MS, 0);
     ck_assert_uint_eq(cluster->expired_count, KEYS);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry)
+{
+    enum { KEYS = 2000 };
+    struct txn_cluster *cluster = cluster_with_fast_clients(1);
+    struct quorum *quorum = cluster->nodes[A].quorum;
+    uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 1, 0));
+
+    for (unsigned i = 0; i < KEYS; i++) {
+        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 1, i), true);
+    }
+    ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
+    set_keys(cluster, 0, 500, 1000);
+    ck_assert_uint_eq(run_slow_clients(cluster, 1000 + BEGIN_MS + 50, 0), 500);
+    ck_assert_uint_gt(cluster->nodes[A].due_count, KEYS / 4);
+    txn_cluster_run(cluster, 15000);
+    ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
+    txn_cluster_free(cluster);
+}
+
+static void set_counters(struct txn_cluster *cluster, unsigned count, int64_t ttl_ms)
+{
+    int64_t expiry_ms = txn_cluster_now(cluster).wall_ms + ttl_ms;
+
+    for (unsigned i = 0; i < count; i++) {
+        const struct bytes key = key_of(cluster, 0, i);
+        run_op(cluster, (struct op){.kind = OP_INCREMENT, .key = key, .value = bytes_of("1")});
+        run_op(cluster, (struct op){.kind = OP_EXPIRE, .key = key, .expiry_ms = expiry_ms});
+    }
+}
+
+TEST(counters_expire_as_fast_as_their_deletes_end_with_a_replica_down)
+{
+    enum { KEYS = 1500, KEYS_PER_MS = 50 };
+    struct txn_cluster *cluster = cluster_with_fast_clients(3);
+
+    cluster->config.requests_max = 100000; /* The default. */
+    txn_cluster_kill(cluster, C, true /* noticed */);
+    set_counters(cluster, KEYS, 1000);
+    ck_assert_uint_eq(run_slow_clients(cluster, 1000 + BEGIN_MS + KEYS / KEYS_PER_MS, 0), KEYS);
     txn_cluster_free(cluster);
 }
 
 TEST(expiry_keeps_up_with_the_writes_of_slow_clients)
 {
-    struct txn_cluster *cluster = cluster_with_fast_clients();
+    struct txn_cluster *cluster = cluster_with_fast_clients(1);
 
     ck_assert_uint_gt(run_slow_clients(cluster, 5000, 1), 3500);
     ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 300);
@@ -246,6 +303,22 @@ static enum fate drop_writes(const struct txn_cluster *cluster, const struct env
     (void)cluster;
     return e->message->type == MESSAGE_WRITE || e->message->type == MESSAGE_READ ? FATE_DROP
                                                                                  : FATE_DELIVER;
+}
+
+TEST(deletes_that_do_not_end_leave_room_for_clients)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    set_counters(cluster, 400, 500);
+    txn_cluster_filter(cluster, drop_writes);
+    txn_cluster_run(cluster, 500 + BEGIN_MS + 500);
+    uint64_t in_flight = 0;
+    for (uint16_t i = 0; i < 3; i++) {
+        in_flight += cluster->nodes[i].quorum->env.requests_in_flight;
+    }
+    ck_assert_uint_gt(in_flight, 0);
+    ck_assert_uint_le(in_flight, cluster->config.requests_max / 4);
+    txn_cluster_free(cluster);
 }
 
 TEST(a_command_on_an_expired_key_is_repeated_until_it_succeeds)
@@ -359,8 +432,12 @@ UNIT_MAIN(an_expired_key_costs_a_bounded_number_of_reads,
           queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once,
           the_index_has_one_entry_for_each_key_with_a_ttl,
           a_key_expires_although_the_cursor_had_passed_its_time,
-          batches_are_small_under_clients_and_grow_while_the_sweep_is_behind,
-          mass_expiry_yields_to_slow_clients_and_ends_without_them,
+          a_batch_grows_by_the_entries_that_writes_have_added,
+          mass_expiry_does_not_wait_for_slow_clients,
+          mass_expiry_yields_while_the_store_stalls_writes,
+          a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry,
+          counters_expire_as_fast_as_their_deletes_end_with_a_replica_down,
+          deletes_that_do_not_end_leave_room_for_clients,
           expiry_keeps_up_with_the_writes_of_slow_clients,
           a_write_that_keeps_the_ttl_does_not_write_the_index, the_scrub_restores_a_lost_entry,
           a_command_on_an_expired_key_is_repeated_until_it_succeeds,
