@@ -132,6 +132,8 @@
     X(expiry_by_own_clock, 13, "a node whose clock is ahead does not expire keys early")           \
     X(skewed_clock_used, 13, "a node with a skewed clock uses the cluster time")                   \
     X(clock_jump_trusted, 13, "a forward jump of the cluster time is adopted after a delay")       \
+    X(clock_jump_passed_on, 13, "only a confirmed time is stored and sent to peers")               \
+    X(clock_jump_ends_old_ttls, 13, "a TTL from before a jump ends by the confirmed time")         \
     X(expiry_time_not_sent, 5, "read requests and responses carry the sender's time")              \
     X(expiry_time_ignored, 5, "a later time reported by a peer applies to expiry")                 \
     X(expiry_not_rechecked, 5, "a read restarts if the value expired during the query")            \
@@ -141,7 +143,7 @@
     X(watch_ignores_field_expiry, 5, "the expiry of a field is a change for WATCH")                \
     X(no_lead, 0, "a batch that keeps meeting expiries runs ahead of the clock")                   \
     X(lead_not_awaited, 5, "a transaction that runs ahead commits only at its time")               \
-    X(startup_uses_own_clock, 13, "a starting node waits for the cluster time to expire keys")     \
+    X(startup_uses_own_clock, 13, "a starting node removes keys by the time that it has stored")   \
     /* Version vectors, read repair and anti-entropy. */                                           \
     X(replaced_dots_added, 1, "replaced dots stay out of the version vector")                      \
     X(residual_lost, 1, "a replaced dot is remembered until its write arrives")                    \

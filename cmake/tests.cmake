@@ -97,6 +97,8 @@ add_test(NAME expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/
 add_test(NAME expiry_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/expiry_model.py --mutants)
 add_test(NAME field_expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/field_expiry_model.py 500)
 add_test(NAME field_expiry_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/field_expiry_model.py --mutants)
+add_test(NAME clock_jump_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clock_jump_model.py 1000)
+add_test(NAME clock_jump_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clock_jump_model.py --mutants)
 add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py 40 1)
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
 # test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.

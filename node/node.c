@@ -73,7 +73,6 @@ static void tick(void *context, struct timer *timer)
     pubsub_bus_on_tick(&node->bus, late_ns);
     link_dial(&node->links, node->rejoin.wait_until_ns);
     liveness_on_tick(&node->liveness);
-    clock_skew_on_tick(&node->clock_skew);
     peer_record_on_tick(&node->records);
     durability_on_tick(&node->durability);
     user_replication_on_tick(&node->user_replication);
@@ -100,7 +99,9 @@ static bool batch_is_pending(const struct node *node)
 
 static void on_batch_end(struct node *node)
 {
-    actor_extend_hlc(&node->actor);
+    if (actor_extend_hlc(&node->actor)) { /* That happens once a second while there are writes. */
+        clock_skew_store(&node->clock_skew);
+    }
     uint64_t sequence = quorum_close_batch(node->env.quorum, node->env.now);
     if (sequence != 0) {
         durability_commit(&node->durability, sequence);
@@ -364,6 +365,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
 
     node_env_begin_step(env,
                         (struct now){event->now_ns, clock_skew_now_ms(&node->clock_skew, event)});
+    clock_skew_on_step(&node->clock_skew);
     if (env->state != NODE_STOPPED || event->type == EVENT_START) {
         handle(node, event);
     }

@@ -80,6 +80,7 @@ void shutdown_step(struct node *node)
     liveness_leave(&node->liveness);
     link_shut_down(&node->links);
     peer_record_flush(&node->records);
+    clock_skew_store(&node->clock_skew);
     actor_mark_clean_stop(&node->actor);
     node->shutdown.mark_sequence = quorum_sequence(node->env.quorum);
     ASSERT(shutdown_is_final(node));

@@ -230,6 +230,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         actor_gc_load(&node->actor_gc, value);
     } else if (is_named(name, SPLIT_RECORD)) {
         split_load(&node->split);
+    } else if (is_named(name, CLOCK_SKEW_RECORD)) {
+        clock_skew_load(&node->clock_skew, value);
     } else if (is_named(name, LAST_BACKUP_RECORD)) {
         last_backup_load(&node->last_backup, value);
     } else if (is_named(name, USER_REPLICATION_RECORD)) {
@@ -349,6 +351,7 @@ static void identify(struct node *node)
         return;
     }
     actor_activate(&node->actor);
+    clock_skew_start(&node->clock_skew, node->actor.hlc_bound);
     store_identity(node);
     node_env_log(&node->env, LOG_INFO, "%s; boot %llu, actor %016llx", describe_start(node),
                  (unsigned long long)node->identity.boot, (unsigned long long)node->actor.id);

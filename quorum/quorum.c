@@ -323,6 +323,24 @@ void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t co
     wall_clock_observe(&quorum->env, common_ms);
 }
 
+void quorum_start_wall_clock(struct quorum *quorum, struct now now, int64_t stored_ms)
+{
+    env_set_now(&quorum->env, now);
+    wall_clock_start(&quorum->env, stored_ms);
+}
+
+void quorum_confirm_wall_clock(struct quorum *quorum, struct now now, int64_t confirmed_ms)
+{
+    env_set_now(&quorum->env, now);
+    wall_clock_confirm(&quorum->env, confirmed_ms);
+}
+
+int64_t quorum_confirmed_time_ms(struct quorum *quorum, struct now now)
+{
+    env_set_now(&quorum->env, now);
+    return wall_clock_confirmed_ms(&quorum->env);
+}
+
 uint32_t quorum_suspect_waits(const struct quorum *quorum)
 {
     return coordinator_suspect_waits(&quorum->coordinator);

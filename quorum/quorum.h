@@ -97,11 +97,16 @@ uint64_t quorum_sequence(const struct quorum *quorum);
 uint64_t quorum_hlc(const struct quorum *quorum);
 /* Advance the HLC to at least `hlc`. */
 void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc);
-/* Record the cluster's common wall clock, in Unix ms. It caps the time by which expired data is
- * deleted, so a node whose clock is far ahead deletes nothing early. A forward jump of the common
- * clock takes effect after ten minutes; until then expired values are only hidden. After a start,
- * nothing expired is deleted before the first call, or for at most one minute. */
+/* Resume the confirmed time (env/hlc.h), by which expired data is deleted, from `stored_ms`. Call
+ * this after quorum_set_identity and before quorum_serve. These times are all in Unix ms. */
+void quorum_start_wall_clock(struct quorum *quorum, struct now now, int64_t stored_ms);
+/* Record the cluster's common wall clock. The confirmed time follows a forward jump after ten
+ * minutes; until then the values that it has ended are only hidden. */
 void quorum_observe_wall_clock(struct quorum *quorum, struct now now, int64_t common_ms);
+/* Record a time that is known to have passed, such as the confirmed time of a peer. */
+void quorum_confirm_wall_clock(struct quorum *quorum, struct now now, int64_t confirmed_ms);
+/* Return the confirmed time. */
+int64_t quorum_confirmed_time_ms(struct quorum *quorum, struct now now);
 /* Return the number of requests that are waiting for suspect replicas. */
 uint32_t quorum_suspect_waits(const struct quorum *quorum);
 /* Begin a graceful shutdown. Each request in flight ends by `until_ns`, or immediately if too few

@@ -9,6 +9,13 @@
 
 enum { RESEND_MS = 500 }; /* The interval at which WIRE_BOOTSTRAP is repeated on a connection. */
 
+/* A new cluster has no data that a wrong clock could delete. */
+static void confirm_own_time(const struct bootstrap *bootstrap)
+{
+    quorum_confirm_wall_clock(bootstrap->env->quorum, bootstrap->env->now,
+                              bootstrap->env->now.wall_ms);
+}
+
 static void store_phase(struct bootstrap *bootstrap, enum bootstrap_phase phase)
 {
     ASSERT(bootstrap->env->state == NODE_BOOTSTRAPPING);
@@ -129,6 +136,8 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
     if (id_changes || info.members[self].store_epoch > 0 ||
         bootstrap->links->peers[connection->member].status.phase == PHASE_SERVING) {
         restore_identity(bootstrap, &info, from);
+    } else {
+        confirm_own_time(bootstrap);
     }
     store_phase(bootstrap, PHASE_STORED);
     if (id_changes) {
@@ -233,6 +242,7 @@ static void advance(struct bootstrap *bootstrap)
             count_peers(bootstrap, PHASE_EMPTY, PHASE_EMPTY) == peers_count &&
             (!rejoin_is_listening(bootstrap->rejoin) || wait_is_over(bootstrap))) {
             identity_create_cluster(bootstrap->identity);
+            confirm_own_time(bootstrap);
             store_phase(bootstrap, peers_count == 0 ? PHASE_SERVING : PHASE_STORED);
         }
         return;

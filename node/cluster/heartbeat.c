@@ -74,7 +74,8 @@ void heartbeat_announce_changes(struct heartbeat *heartbeat)
 static void send_pong(struct heartbeat *heartbeat, struct connection *connection, uint64_t request)
 {
     struct control_pong pong = {.wall_ms = heartbeat->clock_skew->own_ms,
-                                .monotonic_ns = heartbeat->env->now.ns};
+                                .monotonic_ns = heartbeat->env->now.ns,
+                                .confirmed_ms = clock_skew_confirmed_ms(heartbeat->clock_skew)};
 
     pong.established =
         duplicate_list_runs(heartbeat->duplicates, CONNECTION_ESTABLISHED, &pong.established_count);
@@ -127,6 +128,7 @@ void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connectio
     if (pong->wall_ms >= 0 && pong->wall_ms <= INT64_MAX / 4) {
         clock_skew_on_pong(heartbeat->clock_skew, member, sent_ns, pong->wall_ms);
     }
+    quorum_confirm_wall_clock(env->quorum, env->now, (int64_t)pong->confirmed_ms);
     quorum_observe_member_clock(env->quorum, env->now, member, sent_ns, pong->monotonic_ns);
     for (uint32_t i = 0; i < pong->established_count; i++) {
         duplicate_on_run(heartbeat->duplicates, CONNECTION_ESTABLISHED, sent_ns,

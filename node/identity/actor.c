@@ -114,13 +114,15 @@ static bool hlc_is_due(const struct actor *actor)
            quorum_hlc(actor->env->quorum) >= actor->hlc_bound;
 }
 
-void actor_extend_hlc(struct actor *actor)
+bool actor_extend_hlc(struct actor *actor)
 {
-    if (hlc_is_due(actor)) {
-        /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
-        actor->hlc_bound = quorum_hlc(actor->env->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
-        node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);
+    if (!hlc_is_due(actor)) {
+        return false;
     }
+    /* The bound shares a batch with the writes that advanced the HLC, so it never lags them. */
+    actor->hlc_bound = quorum_hlc(actor->env->quorum) + ((uint64_t)HLC_AHEAD_MS << 16);
+    node_env_put_meta_u64(actor->env, BYTES_LITERAL("hlc"), actor->hlc_bound);
+    return true;
 }
 
 void actor_mark_clean_stop(struct actor *actor)

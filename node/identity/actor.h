@@ -41,7 +41,7 @@ void actor_clear_stop_marks(struct actor *actor);
 /* Switch to a new actor, and add it and the boot count to the open batch. */
 void actor_replace(struct actor *actor);
 /* Raise the stored HLC bound in the open batch, if there is one and the HLC has reached the bound.
- * Call this function before each batch is committed. */
-void actor_extend_hlc(struct actor *actor);
+ * Call this function before each batch is committed. Return whether the bound was raised. */
+bool actor_extend_hlc(struct actor *actor);
 /* Add the mark of a graceful shutdown to the open batch. Nothing may be written afterward. */
 void actor_mark_clean_stop(struct actor *actor);

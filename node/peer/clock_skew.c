@@ -6,6 +6,7 @@
 
 enum {
     COMPARE_MS = 1000,
+    STORE_MS = 1000, /* The stored time may be this far ahead of the confirmed time. */
     /* The monotonic clock may stop while a machine is suspended, so an old median is not used. */
     MEDIAN_TTL_MS = 60000,
 };
@@ -90,6 +91,47 @@ void clock_skew_on_message(struct clock_skew *skew, const struct message *messag
 
     if (wall_ms != 0) {
         advance(skew, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);
+    }
+}
+
+/* -- The confirmed time. */
+
+void clock_skew_load(struct clock_skew *skew, struct bytes record)
+{
+    uint64_t stored_ms = record.size == sizeof(uint64_t) ? be64_at(record.data) : 0;
+
+    skew->has_record = true;
+    skew->stored_ms = stored_ms <= INT64_MAX / 4 ? stored_ms : 0;
+}
+
+void clock_skew_start(struct clock_skew *skew, uint64_t hlc_bound)
+{
+    quorum_start_wall_clock(skew->env->quorum, skew->env->now,
+                            (int64_t)(skew->has_record ? skew->stored_ms : hlc_bound >> 16));
+    clock_skew_store(skew);
+}
+
+uint64_t clock_skew_confirmed_ms(const struct clock_skew *skew)
+{
+    int64_t confirmed_ms = quorum_confirmed_time_ms(skew->env->quorum, skew->env->now);
+
+    return (uint64_t)MIN(MAX(confirmed_ms, (int64_t)0), INT64_MAX / 4);
+}
+
+void clock_skew_store(struct clock_skew *skew)
+{
+    skew->has_record = true;
+    skew->stored_ms = clock_skew_confirmed_ms(skew);
+    node_env_put_meta_u64(skew->env, BYTES_LITERAL(CLOCK_SKEW_RECORD), skew->stored_ms);
+}
+
+/* An old record only delays removal, but one that is ahead must not outlast a crash. */
+static void observe(struct clock_skew *skew, int64_t common_ms)
+{
+    quorum_observe_wall_clock(skew->env->quorum, skew->env->now, common_ms);
+    if (skew->env->state == NODE_SERVING &&
+        clock_skew_confirmed_ms(skew) + STORE_MS < skew->stored_ms) {
+        clock_skew_store(skew);
     }
 }
 
@@ -181,7 +223,7 @@ static void compare_clocks(struct clock_skew *skew, bool knows_peer)
         skew->median_offset_ms = median_ms;
     }
     if (knows_peer) {
-        quorum_observe_wall_clock(env->quorum, env->now, low_ms + monotonic_ms(skew));
+        observe(skew, low_ms + monotonic_ms(skew));
     }
     for (uint16_t i = 0; i < skew->members->count; i++) {
         classify(skew, i, median_ms);
@@ -263,10 +305,20 @@ void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_
     }
 }
 
-void clock_skew_on_tick(struct clock_skew *skew)
+static bool is_only_member(const struct member_table *members)
 {
-    if (skew->members->count == 1 && skew->env->state == NODE_SERVING) {
-        quorum_observe_wall_clock(skew->env->quorum, skew->env->now, skew->own_ms);
+    for (uint16_t i = 0; i < members->count; i++) {
+        if (i != members->self && !member_table_has_left(members, i)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+void clock_skew_on_step(struct clock_skew *skew)
+{
+    if (skew->env->state == NODE_SERVING && is_only_member(skew->members)) {
+        observe(skew, skew->own_ms);
     }
 }
 

@@ -11,11 +11,15 @@
  *
  * A node whose own clock is skewed uses the median instead, stored as an offset from its monotonic
  * clock. A node also never uses an earlier time than a peer has reported, so that no client reads a
- * key that has already expired for another client. */
+ * key that has already expired for another client.
+ *
+ * Expired data is deleted by the confirmed time (quorum/env/hlc.h), which this module stores. */
 #pragma once
 
 #include "node/peer/control.h"
 #include "node/peer/link.h"
+
+#define CLOCK_SKEW_RECORD "confirmed-time"
 
 struct member_clock {
     int64_t offset_ms; /* The member's wall clock minus this node's monotonic clock. */
@@ -36,6 +40,8 @@ struct clock_skew {
     uint64_t compare_at_ns;   /* When the clocks are next compared. */
     int64_t latest_ms;        /* The latest time that this node has used or been sent. */
     uint64_t latest_ns; /* From when latest_ms advances; 0 means from the next change of time. */
+    bool has_record;    /* The confirmed time has been stored, ... */
+    uint64_t stored_ms; /* ... with this value. */
     struct member_clock clocks[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -54,7 +60,17 @@ void clock_skew_on_handshake(struct clock_skew *skew, const struct connection *c
  * compared once a second, and at once when a clock is new or has jumped. */
 void clock_skew_on_pong(struct clock_skew *skew, uint16_t member, uint64_t sent_ns,
                         int64_t wall_ms);
-/* Track the clock of a cluster of one node, which gets no PONG, so that a jump is noticed. */
-void clock_skew_on_tick(struct clock_skew *skew);
+/* Track the clock of a cluster of one node, which gets no PONG, so that a jump is noticed. Call
+ * this function at the beginning of each step. */
+void clock_skew_on_step(struct clock_skew *skew);
+/* Load the meta record CLOCK_SKEW_RECORD. A malformed one confirms no time. */
+void clock_skew_load(struct clock_skew *skew, struct bytes record);
+/* Resume the confirmed time. Version 1.0 has not stored it, so the stored bound of the hybrid clock
+ * stands in for a missing record. */
+void clock_skew_start(struct clock_skew *skew, uint64_t hlc_bound);
+/* Return the confirmed time in Unix ms. */
+uint64_t clock_skew_confirmed_ms(const struct clock_skew *skew);
+/* Add the confirmed time to the open batch. */
+void clock_skew_store(struct clock_skew *skew);
 /* Forget the clock of a member whose index passes to a new member. */
 void clock_skew_forget_member(struct clock_skew *skew, uint16_t member);

@@ -130,7 +130,9 @@ CONTROL(5, PONG, pong, on_pong, node, true,
     FIELD_NUMBER(1, int64_t, wall_ms) /* Unix ms. */
     FIELD_NUMBER(2, uint64_t, monotonic_ns)
     FIELD_LIST(3, control_run, established)
-    FIELD_LIST(4, control_run, held)  /* The duplicates. */)
+    FIELD_LIST(4, control_run, held)  /* The duplicates. */
+    /* The time by which the sender deletes expired data, in Unix ms; 0: unknown. */
+    FIELD_NUMBER(5, uint64_t, confirmed_ms, .max = INT64_MAX / 4))
 
 /* The identity of a new cluster, which the receiver stores. */
 CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,

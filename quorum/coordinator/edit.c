@@ -7,6 +7,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/record/convergent.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 
 /* The joined value and its edit, from the `decide` step to the `build` step. */
@@ -139,8 +140,9 @@ static enum decision compact_decide(struct coordinator *coordinator, struct requ
 {
     struct env *env = coordinator->env;
     const struct object *merged = &found->merged.object;
-    int64_t wall_ms = MIN(request->wall_ms, wall_clock_ms(env)) - env->config->max_clock_drift_ms;
+    int64_t wall_ms = object_expired_ms(env, merged);
 
+    wall_ms = MIN(wall_ms, request->wall_ms - env->config->max_clock_drift_ms);
     if ((!all_replicas_agree(coordinator, request, &found->merged) &&
          !MUTANT(convergent_compact_early)) ||
         !convergent_needs_compaction(merged, wall_ms, &env->step)) {

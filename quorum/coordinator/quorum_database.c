@@ -14,6 +14,7 @@
 #include "quorum/record/meta.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/orphan_set.h"
+#include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
 
 #include <string.h>
@@ -344,12 +345,6 @@ static void increment_amend(struct coordinator *coordinator, struct request *req
 
 /* -- Active expiry. */
 
-/* Return a time that the wall clock of every member has passed. */
-static int64_t slowest_clock_ms(const struct coordinator *coordinator)
-{
-    return wall_clock_ms(coordinator->env) - coordinator->env->config->max_clock_drift_ms;
-}
-
 /* The `decide` step of active expiry. Nothing is written unless the key has expired versions. */
 static enum decision increment_decide_expiry(struct coordinator *coordinator,
                                              struct request *request,
@@ -357,7 +352,8 @@ static enum decision increment_decide_expiry(struct coordinator *coordinator,
 {
     ASSERT(request->op.kind == OP_DELETE_EXPIRED);
     put_report_previous(coordinator, request, found);
-    bool expired = object_has_hidden(&found->merged.object, slowest_clock_ms(coordinator));
+    const struct object *object = &found->merged.object;
+    bool expired = object_has_hidden(object, object_expired_ms(coordinator->env, object));
     return expired ? DECISION_WRITE : DECISION_REPLY;
 }
 
@@ -383,7 +379,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     const struct object *object = &found->merged.object;
     struct dot *replaced = ARENA_ARRAY(&request->arena, struct dot, object->versions_count);
     struct new_version write = {.replaced = replaced};
-    int64_t wall_ms = slowest_clock_ms(coordinator);
+    int64_t wall_ms = object_expired_ms(coordinator->env, object);
     const struct version *newest = NULL;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {

@@ -114,7 +114,6 @@ void env_serve(struct env *env)
         timers_join(env->background, env->timers);
     }
     env->serving = true;
-    wall_clock_start(env);
 }
 
 bool env_pause_is_long(uint64_t paused_ns)

@@ -9,6 +9,7 @@
 #include "config/options.h"
 #include "quorum/env/conditions.h"
 #include "quorum/env/counters.h"
+#include "quorum/env/hlc.h"
 #include "quorum/env/io.h"
 #include "quorum/env/members.h"
 #include "quorum/env/options.h"
@@ -51,10 +52,8 @@ struct env {
 
     /* Clocks: hlc.h. */
     uint64_t hlc;
-    int64_t hlc_lead_ms;    /* The hybrid clock minus the slowed monotonic one, at its highest. */
-    int64_t common_wall_ms; /* The cluster's wall clock minus our monotonic one; 0: unknown. */
-    uint64_t wall_wait_until_ns; /* A starting node waits until then for the cluster's time. */
-    uint64_t wall_jump_ns;       /* When the cluster's time jumped ahead; 0: it has not. */
+    int64_t hlc_lead_ms; /* The hybrid clock minus the slowed monotonic one, at its highest. */
+    struct wall_clock wall_clock;
 
     /* Life cycle. */
     bool serving;               /* Recovery has ended. */

@@ -3,10 +3,10 @@
 
 #include "base/mutant.h"
 #include "quorum/env/env.h"
+#include "quorum/record/rank.h"
 #include "ring/configuration.h"
 
-/* A starting node waits this long for the cluster's time. */
-static const uint64_t WALL_WAIT_NS = 60000000000;
+#include <stdlib.h>
 
 /* A forward jump of the cluster's time is ignored for this long. */
 static const uint64_t JUMP_DELAY_NS = 600000000000;
@@ -42,29 +42,93 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
     return env->hlc;
 }
 
+static int64_t monotonic_ms(const struct env *env)
+{
+    return (int64_t)(env->now.ns / 1000000);
+}
+
+/* The timestamp of a transaction is up to RANK_GAP_MS old. */
+static void note_jump(struct env *env, int64_t common_ms)
+{
+    int64_t slowest_ms = MAX(common_ms - env->config->max_clock_drift_ms, (int64_t)0);
+    int64_t hlc_ms = MAX((int64_t)(env->hlc >> 16), slowest_ms);
+
+    env->wall_clock.jump_ms = slowest_ms;
+    env->wall_clock.jump_hlc = (uint64_t)MAX(hlc_ms - RANK_GAP_MS, (int64_t)0) << 16;
+}
+
+void wall_clock_start(struct env *env, int64_t stored_ms)
+{
+    int64_t confirmed_ms = MUTANT(startup_uses_own_clock) ? env->now.wall_ms : stored_ms;
+
+    env->wall_clock = (struct wall_clock){
+        .confirmed_offset_ms = confirmed_ms - monotonic_ms(env),
+        .cluster_offset_ms = env->now.wall_ms - monotonic_ms(env),
+    };
+    note_jump(env, env->now.wall_ms);
+}
+
 void wall_clock_observe(struct env *env, int64_t common_ms)
 {
-    int64_t offset_ms = common_ms - (int64_t)(env->now.ns / 1000000);
-    bool jumps = env->common_wall_ms != 0 &&
-                 offset_ms - env->common_wall_ms > env->config->max_clock_drift_ms;
+    struct wall_clock *clock = &env->wall_clock;
+    int64_t offset_ms = common_ms - monotonic_ms(env), drift_ms = env->config->max_clock_drift_ms;
 
-    env->wall_jump_ns = !jumps ? 0 : env->wall_jump_ns != 0 ? env->wall_jump_ns : env->now.ns;
-    if (!jumps || env->now.ns - env->wall_jump_ns >= JUMP_DELAY_NS || MUTANT(clock_jump_trusted)) {
-        env->common_wall_ms = offset_ms;
+    if (clock->confirm_ns == 0 || llabs(offset_ms - clock->cluster_offset_ms) > drift_ms) {
+        clock->confirm_ns = env->now.ns + JUMP_DELAY_NS;
+        note_jump(env, common_ms);
     }
+    clock->cluster_offset_ms = offset_ms;
+    if (offset_ms - clock->confirmed_offset_ms <= drift_ms || env->now.ns >= clock->confirm_ns ||
+        MUTANT(clock_jump_trusted)) {
+        clock->confirmed_offset_ms = offset_ms;
+    }
+}
+
+void wall_clock_confirm(struct env *env, int64_t confirmed_ms)
+{
+    struct wall_clock *clock = &env->wall_clock;
+    int64_t offset_ms = MIN(confirmed_ms - monotonic_ms(env), clock->cluster_offset_ms);
+
+    clock->confirmed_offset_ms = MAX(clock->confirmed_offset_ms, offset_ms);
+}
+
+int64_t wall_clock_confirmed_ms(const struct env *env)
+{
+    return MUTANT(clock_jump_passed_on) ? env->now.wall_ms
+                                        : env->wall_clock.confirmed_offset_ms + monotonic_ms(env);
+}
+
+/* Return the local wall clock, or the time with this offset if the local one is too far ahead. */
+static int64_t capped_ms(const struct env *env, int64_t offset_ms)
+{
+    int64_t cap_ms = offset_ms + monotonic_ms(env);
+    bool is_far = env->now.wall_ms - cap_ms > env->config->max_clock_drift_ms;
+
+    return is_far && !MUTANT(expiry_by_own_clock) ? cap_ms : env->now.wall_ms;
 }
 
 int64_t wall_clock_ms(const struct env *env)
 {
-    int64_t common_ms = env->common_wall_ms + (int64_t)(env->now.ns / 1000000);
-    int64_t ahead_ms = env->now.wall_ms - common_ms;
-    /* The clock of a restarted machine may be hours ahead. Until the cluster's time is known, the
-     * result is a time in 1970, so nothing expires. */
-    bool unknown = env->common_wall_ms == 0 && env->now.ns < env->wall_wait_until_ns &&
-                   !MUTANT(startup_uses_own_clock);
-    bool far = (env->common_wall_ms != 0 || unknown) && ahead_ms > env->config->max_clock_drift_ms;
+    return capped_ms(env, env->wall_clock.confirmed_offset_ms);
+}
 
-    return far && !MUTANT(expiry_by_own_clock) ? common_ms : env->now.wall_ms;
+int64_t wall_clock_for_ttl_ms(const struct env *env, uint64_t timestamp, int64_t expiry_ms)
+{
+    const struct wall_clock *clock = &env->wall_clock;
+    /* A write can keep an older TTL, or name a time by the clock of its client. */
+    bool is_recent = (timestamp > clock->jump_hlc || MUTANT(clock_jump_ends_old_ttls)) &&
+                     expiry_ms > clock->jump_ms;
+    int64_t any_ms = wall_clock_ms(env);
+
+    return is_recent ? MAX(capped_ms(env, clock->cluster_offset_ms), any_ms) : any_ms;
+}
+
+int64_t wall_clock_unconfirmed_ms(const struct env *env)
+{
+    uint64_t confirm_ns = env->wall_clock.confirm_ns;
+    uint64_t left_ns = confirm_ns == 0 ? JUMP_DELAY_NS : confirm_ns - MIN(confirm_ns, env->now.ns);
+
+    return (int64_t)(left_ns / 1000000);
 }
 
 uint64_t wall_clock_reported_ms(const struct env *env)
@@ -72,11 +136,4 @@ uint64_t wall_clock_reported_ms(const struct env *env)
     bool known = env->now.wall_ms > 0 && !MUTANT(expiry_time_not_sent);
 
     return known ? (uint64_t)env->now.wall_ms : 0;
-}
-
-void wall_clock_start(struct env *env)
-{
-    bool alone = env->options.members_count == 1;
-
-    env->wall_wait_until_ns = alone ? 0 : env->now.ns + WALL_WAIT_NS;
 }

@@ -28,7 +28,7 @@ static void start(struct field_expiry *expiry, uint32_t index)
     purge->began_ns = expiry->env->now.ns;
     purge->resume_ns = 0;
     buf_init(&program, SIZE_MAX);
-    io->purge_program(io->context, key, sweep_schedule_expired_ms(expiry->schedule),
+    io->purge_program(io->context, key, purge->until_ms,
                       MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), &program);
     const struct txn_request request = {
         .program = buf_bytes(&program), .keys = &key, .keys_count = 1, .timeout_ms = TIMEOUT_MS};
@@ -90,7 +90,7 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
-void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
+void field_expiry_visit(struct field_expiry *expiry, struct bytes key, int64_t until_ms)
 {
     uint32_t free_index = expiry->used;
     uint64_t key_hash = hash_xxh3(key);
@@ -105,6 +105,7 @@ void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
         struct field_purge *purge = &expiry->purges[i];
         if (purge->key_hash == key_hash && bytes_equal(buf_bytes(&purge->key), key)) {
             purge->is_visited = true;
+            purge->until_ms = until_ms;
             return;
         }
         free_index = purge->key.size == 0 ? i : free_index;
@@ -112,6 +113,7 @@ void field_expiry_visit(struct field_expiry *expiry, struct bytes key)
     if (free_index < FIELD_PURGES_MAX) {
         buf_put_bytes(&expiry->purges[free_index].key, key);
         expiry->purges[free_index].key_hash = key_hash;
+        expiry->purges[free_index].until_ms = until_ms;
         expiry->used = MAX(expiry->used, free_index + 1);
         expiry->count++;
         start(expiry, free_index);

@@ -33,6 +33,7 @@ enum {
 struct field_purge {
     struct buf key;     /* Empty if the slot is free. */
     uint64_t key_hash;  /* Speeds up the search. */
+    int64_t until_ms;   /* The fields that end by this time are removed. */
     uint64_t began_ns;  /* Of the last transaction. */
     uint64_t resume_ns; /* When the next transaction begins; 0: none is waiting. */
     bool is_visited;    /* The hash has become due again since the transaction began. */
@@ -61,5 +62,6 @@ void field_expiry_release(struct field_expiry *expiry);
 /* Return the number of further hashes that can be worked on now, if writes have paid for
  * `credit` hashes beyond the usual share. */
 uint32_t field_expiry_room(const struct field_expiry *expiry, uint32_t credit);
-/* Handle a key whose local record has a field that has expired on all clocks. */
-void field_expiry_visit(struct field_expiry *expiry, struct bytes key);
+/* Handle a key whose local record has a field that has expired on all clocks. The fields that end
+ * by `until_ms`, in Unix ms, are removed. */
+void field_expiry_visit(struct field_expiry *expiry, struct bytes key, int64_t until_ms);

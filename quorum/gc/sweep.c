@@ -212,11 +212,12 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         return;
     }
     range_tombstone_apply(sweep->vnodes, key, &object, false);
-    int64_t limit_ms = sweep_schedule_expired_ms(sweep->schedule);
+    int64_t limit_ms = object_expired_ms(env, &object);
     unsigned expired = object_expire(&object, limit_ms, &env->step);
     /* Advance the HLC past the expiry, so that a scrub does not take it for corruption after the
      * wall clock is set back (scrub/compare.c). */
-    hlc_observe(env, expired > 0 ? (uint64_t)wall_clock_ms(env) << 16 : 0);
+    hlc_observe(env,
+                expired > 0 ? (uint64_t)(limit_ms + env->config->max_clock_drift_ms) << 16 : 0);
     bool collected = false;
     bool needed = key_is_range_tombstone(key) &&
                   (!sweep_schedule_is_swept(sweep->schedule, index) ||
@@ -286,10 +287,12 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
         retry_load(sweep, key);
         return;
     }
-    if (sweep->reader.queue == DUE_FIELDS &&
-        object_fields_due_ms(&object) <= sweep_schedule_expired_ms(sweep->schedule)) {
-        field_expiry_visit(&sweep->fields, key);
-        return;
+    if (sweep->reader.queue == DUE_FIELDS) {
+        int64_t expired_ms = object_fields_expired_ms(sweep->env, &object);
+        if (object_fields_due_ms(&object) <= expired_ms) {
+            field_expiry_visit(&sweep->fields, key, expired_ms);
+            return;
+        }
     }
     if (journal_kind_of(key, &object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
         journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);

@@ -49,6 +49,54 @@ static struct sweep_partition *partition_of(const struct sweep_schedule *schedul
     return &schedule->partitions[index];
 }
 
+/* -- The time by which data is removed. */
+
+/* Return the time that every clock has passed when this node's shows `wall_ms`. */
+static int64_t slowest_ms(const struct env *env, int64_t wall_ms)
+{
+    return MAX(wall_ms - env->config->max_clock_drift_ms, (int64_t)0);
+}
+
+int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule)
+{
+    return slowest_ms(schedule->env, wall_clock_ms(schedule->env));
+}
+
+int64_t object_expired_ms(const struct env *env, const struct object *object)
+{
+    int64_t wall_ms = INT64_MAX;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->expiry_ms != 0) {
+            int64_t own_ms = wall_clock_for_ttl_ms(env, version->timestamp, version->expiry_ms);
+            wall_ms = MIN(wall_ms, own_ms);
+        }
+    }
+    return slowest_ms(env, wall_ms == INT64_MAX ? wall_clock_ms(env) : wall_ms);
+}
+
+int64_t object_fields_expired_ms(const struct env *env, const struct object *object)
+{
+    const struct version *top = object_top(object);
+    int64_t first_ms = top == NULL ? 0 : page_head_ttls(top->type, top->payload).first_ms;
+
+    return slowest_ms(env, wall_clock_for_ttl_ms(env, top == NULL ? 0 : top->timestamp, first_ms));
+}
+
+/* Add an earlier copy of `entry`, if the time of its record, `expired_ms`, is ahead of that of the
+ * queues and will reach it before that changes. The copy is never cancelled. */
+static void add_early(struct sweep_schedule *schedule, struct due_entry entry, int64_t expired_ms)
+{
+    int64_t queue_ms = sweep_schedule_expired_ms(schedule);
+    int64_t left_ms = MAX(entry.time - expired_ms, (int64_t)0);
+
+    if (expired_ms > queue_ms && left_ms < wall_clock_unconfirmed_ms(schedule->env)) {
+        due_index_add(schedule->due,
+                      (struct due_entry){entry.queue, queue_ms + left_ms, entry.key});
+    }
+}
+
 /* -- The fields of hashes. */
 
 static int64_t fields_visit_ms(int64_t expiry_ms)
@@ -82,6 +130,19 @@ void sweep_schedule_fields(struct sweep_schedule *schedule, struct bytes key, in
     }
 }
 
+/* Schedule the visit for the first field of a hash, if any has a TTL. */
+static void add_fields(struct sweep_schedule *schedule, struct bytes key,
+                       const struct object *object)
+{
+    int64_t due_ms = object_fields_due_ms(object);
+
+    if (due_ms != DUE_NEVER) {
+        sweep_schedule_fields(schedule, key, due_ms);
+        add_early(schedule, (struct due_entry){DUE_FIELDS, due_ms, key},
+                  object_fields_expired_ms(schedule->env, object));
+    }
+}
+
 static bool has_hash(const struct object *object)
 {
     for (uint32_t i = 0; i < object->versions_count; i++) {
@@ -106,17 +167,11 @@ static void change_fields(struct sweep_schedule *schedule, struct bytes key,
         due_index_remove(schedule->due, (struct due_entry){DUE_FIELDS, old_ms, key});
     }
     if (!MUTANT(field_due_not_moved) || old_ms == DUE_NEVER) {
-        sweep_schedule_fields(schedule, key, new_ms);
+        add_fields(schedule, key, after);
     }
 }
 
 /* -- Expiry. */
-
-int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule)
-{
-    return MAX(wall_clock_ms(schedule->env) - schedule->env->config->max_clock_drift_ms,
-               (int64_t)0);
-}
 
 int64_t sweep_schedule_next_expiry_ms(const struct sweep_schedule *schedule)
 {
@@ -164,11 +219,29 @@ static void change_entries(struct sweep_schedule *schedule, struct bytes key,
     }
 }
 
+/* Add the early entries for the expiry times after `after_ms` that `object` has and `other` lacks.
+ */
+static void add_early_expiries(struct sweep_schedule *schedule, struct bytes key,
+                               const struct object *object, const struct object *other,
+                               int64_t after_ms)
+{
+    int64_t expired_ms = object_expired_ms(schedule->env, object);
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        int64_t expiry_ms = object->versions[i].expiry_ms;
+        if (expiry_ms > after_ms && !expires_at(other, other->versions_count, expiry_ms)) {
+            add_early(schedule, (struct due_entry){DUE_EXPIRY, expiry_ms, key}, expired_ms);
+        }
+    }
+}
+
 void sweep_schedule_expiry(struct sweep_schedule *schedule, struct bytes key,
                            const struct object *object)
 {
     change_entries(schedule, key, object, &(struct object){0}, due_index_add);
-    sweep_schedule_fields(schedule, key, object_fields_due_ms(object));
+    add_early_expiries(schedule, key, object, &(struct object){0},
+                       object_expired_ms(schedule->env, object));
+    add_fields(schedule, key, object);
 }
 
 /* Return true if a value has expired by `limit_ms`, or an expiry by then has hidden a counter. A
@@ -205,6 +278,7 @@ static void change_expiries(struct sweep_schedule *schedule, struct bytes key,
     change_entries(schedule, key, before, after, due_index_remove);
     if (!MUTANT(due_only_for_new_keys) || object_is_empty(before)) {
         change_entries(schedule, key, after, before, due_index_add);
+        add_early_expiries(schedule, key, after, before, 0);
     }
     /* An entry in the past would take the cursor back over the entries that were removed since. */
     if (has_expired(after, expired_ms)) {

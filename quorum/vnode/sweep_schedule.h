@@ -11,6 +11,8 @@
  *     work that has failed      DUE_RETRY
  *     a flushed version         a scan of the flushed database in its partition
  *
+ * While the confirmed time lags, a TTL that need not wait for it has a second, earlier entry.
+ *
  * A backlog is read in generations. Closing a generation saves the version vector, and its entries
  * are read once all replicas have reported that vector. Nothing is read while a replica is down. */
 #pragma once
@@ -87,8 +89,14 @@ void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
                             const struct object *object);
 /* Return true if the object holds a tombstone or a range tombstone. */
 bool object_has_tombstone(const struct object *object);
-/* Return the time in Unix ms up to which versions have expired on all clocks. */
+/* Return the time in Unix ms up to which any version has expired on all clocks. The queues are read
+ * by this time. */
 int64_t sweep_schedule_expired_ms(const struct sweep_schedule *schedule);
+/* Return the same for the versions of one object. The time is later if all their TTLs began after
+ * a jump of the clocks that is not yet confirmed (env/hlc.h). */
+int64_t object_expired_ms(const struct env *env, const struct object *object);
+/* Return the same for the fields of the object's hash. */
+int64_t object_fields_expired_ms(const struct env *env, const struct object *object);
 /* Return a time in Unix ms before which no stored value expires, or DUE_NEVER. */
 int64_t sweep_schedule_next_expiry_ms(const struct sweep_schedule *schedule);
 /* Return for how many ms active expiry is behind, or 0. */

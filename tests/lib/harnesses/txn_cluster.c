@@ -214,6 +214,8 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
         node->due = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
         node->quorum = quorum_new(&cluster->config, &options);
+        quorum_start_wall_clock(node->quorum, txn_cluster_now(cluster),
+                                txn_cluster_now(cluster).wall_ms);
         quorum_serve(node->quorum, txn_cluster_now(cluster));
         for (uint16_t j = 0; j < count; j++) {
             if (j != i) {

@@ -143,6 +143,8 @@ KILLED_BY = {
     "expiry_by_own_clock": "a_clock_that_was_set_back",
     "skewed_clock_used": "a_clock_that_is_behind_ends_nothing_early",
     "clock_jump_trusted": "most_clocks_leap_and_are_set_back",
+    "clock_jump_passed_on": "all_clocks_are_ahead_after_a_restart",
+    "clock_jump_ends_old_ttls": "a_node_rebuilds_while_all_clocks_are_ahead",
     "expiry_time_not_sent": "an_expired_value_is_gone_on_every_node",
     "expiry_time_ignored": "an_expired_value_is_gone_on_every_node",
     "expiry_not_rechecked": "an_expired_value_is_gone_on_every_node",

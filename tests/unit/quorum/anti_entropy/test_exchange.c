@@ -94,6 +94,7 @@ TEST(dot_sets_of_any_size_fit_into_frames)
     for (uint16_t i = 0; i < PARTITIONS; i++) {
         ck_assert_int_eq(quorum_recover_checkpoint(quorum, i, buf_bytes(&value)), OK);
     }
+    quorum_start_wall_clock(quorum, now, now.wall_ms);
     quorum_serve(quorum, now);
     quorum_on_durable(quorum, now, quorum_close_batch(quorum, now));
     quorum_on_member(quorum, now, 1, REACH_LIVE, true);
