@@ -6,6 +6,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
 #include "quorum/record/rank.h"
+#include "quorum/txn/commit.h"
 
 enum {
     ARENA_BLOCK_SIZE = 1024,
@@ -14,6 +15,10 @@ enum {
      * holds these copies for at most so many bytes at a time. */
     COMMIT_COPIES = 3,
     COMMIT_COPIED_MAX = 8 * 1024 * 1024,
+    /* One record cannot be sent in parts, so its size beyond TXN_BULK_SIZE counts in full. The
+     * measured copies are those of its intent and its version in the cache, the write batch, the
+     * memtable and the messages. */
+    RECORD_COPIES = 10,
     COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
@@ -36,7 +41,9 @@ struct txn_view {
     uint32_t capacity; /* Of the three arrays above: 0 or a power of two. */
     struct change *changes;
     size_t changes_count, changes_capacity;
-    uint64_t written_size; /* The keys and values of the buffered writes. */
+    uint64_t written_size;  /* The keys and values of the buffered writes. */
+    uint64_t decision_size; /* Of the record that will list their keys. */
+    size_t largest_size;    /* Of a value that has been written. */
 
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
@@ -177,7 +184,10 @@ static uint64_t written_size_of(const struct txn_view_entry *entry)
 static void set_write(struct txn_view *view, const struct change *state)
 {
     struct txn_view_entry *entry = &view->entries[state->index];
+    uint64_t listed_size = TXN_DECISION_ENTRY_SIZE + entry->base.key.size;
 
+    view->decision_size -= entry->written ? listed_size : 0;
+    view->decision_size += state->written ? listed_size : 0;
     view->written_size -= written_size_of(entry);
     entry->written = state->written;
     entry->live = state->live;
@@ -216,6 +226,13 @@ static bool claim(struct txn_view *view)
         view->options.claim != NULL ? view->options.claim(view->options.context) : OUTCOME_DONE;
 
     return outcome == OUTCOME_DONE || fail(view, outcome);
+}
+
+/* Claim the copies of a value that is about to be written, before the view makes the first one. */
+static bool claim_value(struct txn_view *view, size_t size)
+{
+    view->largest_size = MAX(view->largest_size, size);
+    return size <= TXN_BULK_SIZE || claim(view);
 }
 
 static bool delete_entry(struct txn_view *view, uint32_t index)
@@ -422,7 +439,8 @@ bool txn_view_put(struct txn_view *view, struct bytes key, const struct txn_valu
     if (has_expired(view, value->expiry_ms)) {
         return txn_view_delete(view, key);
     }
-    if (!use(view, key, &index) || !charge(view, sizeof(struct change) + value->bytes.size)) {
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change) + value->bytes.size) ||
+        !claim_value(view, value->bytes.size)) {
         return false;
     }
     copy.bytes = arena_copy_bytes(&view->arena, value->bytes);
@@ -438,7 +456,8 @@ bool txn_view_rewrite(struct txn_view *view, struct bytes key, const struct txn_
     if (has_expired(view, value->expiry_ms)) {
         return txn_view_delete(view, key);
     }
-    if (!use(view, key, &index) || !charge(view, sizeof(struct change))) {
+    if (!use(view, key, &index) || !charge(view, sizeof(struct change)) ||
+        !claim_value(view, size)) {
         return false;
     }
     struct txn_view_entry *entry = &view->entries[index];
@@ -658,7 +677,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->outcome = OUTCOME_DONE;
     view->must_defer = false;
     view->is_provisional = view->is_remote = false;
-    return (struct txn_savepoint){view->changes_count};
+    return (struct txn_savepoint){view->changes_count, view->largest_size};
 }
 
 void txn_view_set_splices(struct txn_view *view, const struct splices *splices)
@@ -687,6 +706,7 @@ void txn_view_rollback(struct txn_view *view, struct txn_savepoint savepoint, bo
         }
     }
     view->changes_count = kept;
+    view->largest_size = savepoint.largest_size;
 }
 
 bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint savepoint)
@@ -786,7 +806,10 @@ size_t txn_view_size(const struct txn_view *view)
 
 uint64_t txn_view_memory(const struct txn_view *view)
 {
+    uint64_t record_size = MAX((uint64_t)view->largest_size, view->decision_size);
+
     return view->arena.used + view->held +
+           RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +
            COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
            (uint64_t)view->count * (sizeof(struct txn_view_entry) + COMMIT_ENTRY_SIZE) +
            view->changes_count * sizeof(struct change);

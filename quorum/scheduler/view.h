@@ -203,7 +203,7 @@ struct txn_view_entry {
 
 /* A position in the history of a view. */
 struct txn_savepoint {
-    size_t changes_count;
+    size_t changes_count, largest_size;
 };
 
 /* Create an empty view, in which a first program can run at once. */
@@ -242,5 +242,5 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
 /* Return the bytes of memory that the view holds for keys and values. */
 size_t txn_view_size(const struct txn_view *view);
 /* Return an estimate in bytes of all memory that the view needs: its own, that of txn_view_hold,
- * and the copies that a commit makes of the writes. */
+ * and the copies that a commit makes of the writes and of its decision. */
 uint64_t txn_view_memory(const struct txn_view *view);

@@ -25,7 +25,6 @@ static const uint64_t MS = 1000000;
 
 enum {
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
-    DECISION_ENTRY_SIZE = 16,        /* Beside the key. */
     CALLS_MAX = 1024,                /* In flight for one transaction. */
     /* The transactions with more keys share this many calls, so that they do not fill the links. */
     LARGE_CALLS_MAX = 2048,
@@ -719,7 +718,7 @@ static void join_decision(struct transaction *txn)
 
     for (uint32_t i = 0; i < txn->count; i++) {
         const struct txn_access *access = &txn->items[i].access;
-        size += DECISION_ENTRY_SIZE + access->read.key.size +
+        size += TXN_DECISION_ENTRY_SIZE + access->read.key.size +
                 MAX(access->write.value.size, size_of(&txn->items[i]));
         first = first == NULL && needs_intent(access) ? access : first;
     }
@@ -744,7 +743,8 @@ static bool decision_fits(const struct env *env, const struct txn_access *access
     uint64_t size = 0;
 
     for (uint32_t i = 0; i < count; i++) {
-        size += needs_intent(&accesses[i]) ? DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
+        size +=
+            needs_intent(&accesses[i]) ? TXN_DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
     }
     return size <= MAX(env->config->max_value_bytes, (uint64_t)DECISION_SIZE_MIN);
 }

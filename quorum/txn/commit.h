@@ -24,6 +24,8 @@ struct txn_protocol;
 enum { TXN_DECIDE_OVERTIME_MS = 5000 };
 /* A commit that writes or replaces more bytes is a bulk commit, which is paced. */
 enum { TXN_BULK_SIZE = 256 * 1024 };
+/* The decision of a commit is one record, which has each written key and this many more bytes. */
+enum { TXN_DECISION_ENTRY_SIZE = 16 };
 
 /* How a key takes part in a commit (rules 7 and 8 of model/collection_model.py). */
 enum txn_role {

@@ -1,6 +1,8 @@
 /* tests/unit/quorum/scheduler/test_txn_view.c - reads, writes, savepoints and limits of a view. */
 #include "quorum/scheduler/view.h"
 
+#include "quorum/record/key.h"
+
 #include "tests/lib/unit.h"
 
 enum { NOW_MS = 1000 };
@@ -190,7 +192,50 @@ TEST(a_flush_hides_the_keys_of_its_database_from_its_own_program)
 }
 END_TEST
 
-UNIT_MAIN(a_flush_hides_the_keys_of_its_database_from_its_own_program,
+enum { MB = 1024 * 1024, MEMORY_MAX = 64 * MB };
+
+static enum outcome claim_within_limit(void *context)
+{
+    return txn_view_memory(*(struct txn_view **)context) <= MEMORY_MAX ? OUTCOME_DONE
+                                                                       : OUTCOME_MEMORY_LIMIT;
+}
+
+/* Write `count` records in a new program, roll it back, and return its outcome. */
+static enum outcome write_records(struct txn_view *view, uint32_t count, size_t name_size,
+                                  size_t value_size)
+{
+    uint8_t *data = mem_alloc_zero(1, name_size + value_size);
+    struct txn_savepoint start = txn_view_begin(view);
+    struct arena arena;
+
+    arena_init(&arena, 1024);
+    for (uint32_t i = 0; i < count; i++) {
+        be32_set(data, i);
+        txn_view_put(view, key_encode(&arena, 0, (struct bytes){data, name_size}),
+                     &(struct txn_value){.bytes = {data, value_size}});
+    }
+    txn_view_rollback(view, start, false /* keep_reads */);
+    arena_release(&arena);
+    mem_free(data);
+    return txn_view_outcome(view);
+}
+
+TEST(the_same_bytes_need_more_memory_as_one_record_than_as_many)
+{
+    struct txn_view *view;
+
+    view = txn_view_new(&(struct txn_view_options){.claim = claim_within_limit, .context = &view});
+    ck_assert_int_eq(write_records(view, 1, 4, (size_t)8 * MB), OUTCOME_MEMORY_LIMIT);
+    ck_assert_uint_lt(txn_view_size(view), MB); /* The refused value was not copied. */
+    /* The names of these keys form one decision of 8 MB. */
+    ck_assert_int_eq(write_records(view, 256, MB / 32, 0), OUTCOME_MEMORY_LIMIT);
+    ck_assert_int_eq(write_records(view, 256, 4, MB / 32), OUTCOME_DONE);
+    txn_view_free(view);
+}
+END_TEST
+
+UNIT_MAIN(the_same_bytes_need_more_memory_as_one_record_than_as_many,
+          a_flush_hides_the_keys_of_its_database_from_its_own_program,
           a_rollback_restores_the_writes_of_earlier_programs,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
           a_record_is_requested_once_and_a_blind_write_requests_none,
