@@ -67,6 +67,13 @@ bool key_is_page(struct bytes key)
            key_has_slot(key) && be16_at(key.data + KEY_PREFIX_SIZE + 1) == key_slot(key);
 }
 
+bool key_is_token(struct bytes key)
+{
+    return key.size > KEY_PREFIX_SIZE &&
+           (key.data[2] == KEY_DATABASE_TOKENS || key.data[2] == KEY_DATABASE_TOKEN_LABELS ||
+            key.data[2] == KEY_DATABASE_FURTHER_TOKENS);
+}
+
 bool key_is_internal(struct bytes key)
 {
     return key.size > KEY_PREFIX_SIZE && key.data[2] > KEY_DATABASE_ALL;

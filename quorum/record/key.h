@@ -25,8 +25,11 @@ enum {
     KEY_PAGE_SIZE = KEY_PREFIX_SIZE + 26,
     KEY_DATABASE_PAGES = 254,
     KEY_DATABASE_DECISIONS = 255,
-    KEY_DATABASE_ALL = 16,    /* The database of FLUSHALL's range tombstone. */
-    KEY_DATABASE_TOKENS = 17, /* Holds the idempotency tokens of transactions. */
+    KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
+    /* Three databases hold the idempotency tokens of transactions (quorum/scheduler/token.h). */
+    KEY_DATABASE_TOKENS = 17,
+    KEY_DATABASE_TOKEN_LABELS = 20,
+    KEY_DATABASE_FURTHER_TOKENS = 21,
     KEY_USER_MAX = 60 * 1024,
     KEY_PATTERN_MAX = 1024 /* The longest pattern that a scan sends to the replicas. */
 };
@@ -51,6 +54,8 @@ bool key_is_range_tombstone(struct bytes key);
 bool key_is_decision(struct bytes key);
 /* Return true for the key of a page of a collection (quorum/record/page.h). */
 bool key_is_page(struct bytes key);
+/* Return true for the key of a record of an idempotency token. */
+bool key_is_token(struct bytes key);
 /* Return true for a key of a database above KEY_DATABASE_ALL. Clients cannot see such keys: they
  * are not scanned, counted or flushed, and they cause no keyspace events. */
 bool key_is_internal(struct bytes key);

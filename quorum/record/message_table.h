@@ -253,7 +253,9 @@ FIELDS_OF(txn_reply, it->outcome != OUTCOME_UNCERTAIN,
 /* One forwarded transaction. */
 STRUCT(message_program, true,
     FIELD_BYTES(1, code)
-    FIELD_BYTES(2, token, .max = TXN_TOKEN_SIZE_MAX) /* The idempotency token, if any. */)
+    FIELD_BYTES(2, token, .max = TXN_TOKEN_SIZE_MAX) /* The idempotency token, if any. */
+    /* Identifies the token's user. Without it, the token is shared by all users, as in 1.0. */
+    FIELD_BYTES(3, token_owner, .max = TXN_TOKEN_OWNER_SIZE))
 
 /* The result of one forwarded transaction. */
 FIELDS_OF(txn_result, true,

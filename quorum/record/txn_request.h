@@ -12,7 +12,14 @@
 
 enum {
     TXN_TOKEN_SIZE_MAX = 1024,
+    TXN_TOKEN_OWNER_SIZE = 32,
     TXN_JOB_PROGRAMS_MAX = 256, /* The transactions that are queued and forwarded together. */
+};
+
+/* An idempotency token. */
+struct txn_token {
+    struct bytes id;    /* At most TXN_TOKEN_SIZE_MAX bytes. Empty if there is no token. */
+    struct bytes owner; /* TXN_TOKEN_OWNER_SIZE bytes that identify the user, or empty. */
 };
 
 /* The request is borrowed for the duration of quorum_query. */
@@ -24,9 +31,8 @@ struct txn_request {
      * are loaded in parallel. Duplicates are allowed, and the program may use other keys too. */
     const struct bytes *keys;
     uint32_t keys_count;
-    /* If not empty: the idempotency token, of at most TXN_TOKEN_SIZE_MAX bytes. A later request
-     * with the same token is not executed and returns the output of the first one. */
-    struct bytes token;
+    /* A later request with the same token is not executed and returns the output of this one. */
+    struct txn_token token;
     /* If not 0: identifies a connection. Requests with the same stream are applied in the order in
      * which they were started, and share their rounds. Any other requests that are in flight
      * together may be applied in any order. */

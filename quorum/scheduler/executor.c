@@ -8,6 +8,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
 #include "quorum/scheduler/route.h"
+#include "quorum/scheduler/token.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -321,11 +322,10 @@ static enum txn_execution call_program(struct txn_executor *executor, struct txn
     struct txn_view *view = executor->view;
 
     if (executor->checks_token) {
-        struct txn_value first;
-        struct bytes key = txn_view_key(view, KEY_DATABASE_TOKENS, program->token);
-        enum txn_get found = txn_view_get(view, key, &first);
+        struct bytes first;
+        enum txn_get found = txn_token_find(&program->token, view, &first);
         if (found == TXN_GET_FOUND) {
-            buf_put_bytes(&job->output, first.bytes);
+            buf_put_bytes(&job->output, first);
             program->replayed = true;
             return TXN_EXECUTION_DONE;
         }
@@ -346,14 +346,12 @@ static enum outcome store_token(struct txn_executor *executor, const struct txn_
     struct bytes output = txn_job_result(job, executor->program).output;
     int64_t ttl_ms = job->has_own_token ? (int64_t)config->txn_time_max_ms + OWN_TOKEN_MARGIN_MS
                                         : (int64_t)config->txn_token_ttl_s * 1000;
-    const struct txn_value value = {.bytes = output, .expiry_ms = txn_view_now_ms(view) + ttl_ms};
 
     ASSERT(!program->replayed);
-    ASSERT(program->token.size > 0);
     if (output.size > config->max_value_bytes) {
         return OUTCOME_SIZE_LIMIT;
     }
-    txn_view_put(view, txn_view_key(view, KEY_DATABASE_TOKENS, program->token), &value);
+    txn_token_store(&program->token, view, output, txn_view_now_ms(view) + ttl_ms);
     return txn_view_outcome(view);
 }
 
@@ -398,7 +396,7 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
     }
     /* The token of a repeat also keeps the first attempt from being applied later. */
-    if (program->outcome == OUTCOME_DONE && program->token.size > 0 && !program->replayed &&
+    if (program->outcome == OUTCOME_DONE && program->token.id.size > 0 && !program->replayed &&
         (job->is_repeat || !txn_view_is_provisional(executor->view))) {
         program->outcome = store_token(executor, job);
     }
@@ -462,7 +460,7 @@ static bool execute(struct txn_executor *executor)
         executor->program_start = txn_view_begin(executor->view);
         txn_view_set_splices(executor->view, &program->splices);
         program->output_start = job->output.size;
-        executor->checks_token = program->token.size > 0;
+        executor->checks_token = program->token.id.size > 0;
         program->replayed = false;
         program->partition = 0;
     }

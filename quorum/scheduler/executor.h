@@ -12,7 +12,7 @@
  * future, and its commit waits for that time (model/field_expiry_model.py).
  *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
- * fails leaves the others intact. A program with a token also reads and writes the token's record.
+ * fails leaves the others intact. A program with a token also reads and writes the token's records.
  * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
  * executions in each call. The growth of the view counts toward the memory claim of the current
  * job. */

@@ -3,8 +3,8 @@
 
 #include "base/hash.h"
 #include "quorum/env/env.h"
-#include "quorum/record/key.h"
 #include "quorum/record/replicas.h"
+#include "quorum/scheduler/token.h"
 
 enum { ARENA_BLOCK_SIZE = 512 };
 
@@ -62,11 +62,11 @@ void txn_job_add_key(struct txn_job *job, struct bytes key)
         (struct txn_key){arena_copy_bytes(&job->arena, key), hash_xxh3(key)};
 }
 
-static void add_program(struct txn_job *job, struct bytes code, struct bytes token,
+static void add_program(struct txn_job *job, struct bytes code, struct txn_token token,
                         struct callback waiter)
 {
     ASSERT(job->programs_count < TXN_JOB_PROGRAMS_MAX);
-    ASSERT(token.size <= TXN_TOKEN_SIZE_MAX);
+    ASSERT(token.id.size <= TXN_TOKEN_SIZE_MAX);
     if (job->programs_count == job->programs_capacity) {
         job->programs_capacity = MAX(1U, 2 * job->programs_capacity);
         job->programs = grown(&job->arena, job->programs, job->programs_count,
@@ -74,10 +74,21 @@ static void add_program(struct txn_job *job, struct bytes code, struct bytes tok
     }
     job->programs[job->programs_count++] = (struct txn_program){
         .code = arena_copy_bytes(&job->arena, code),
-        .token = arena_copy_bytes(&job->arena, token),
+        .token = {arena_copy_bytes(&job->arena, token.id),
+                  arena_copy_bytes(&job->arena, token.owner)},
         .waiter = waiter,
     };
-    job->size += code.size + token.size;
+    job->size += code.size + token.id.size;
+}
+
+static void add_token_keys(struct txn_job *job, const struct txn_token *token)
+{
+    struct bytes keys[TXN_TOKEN_KEYS_MAX];
+    uint32_t count = txn_token_keys(token, &job->arena, keys);
+
+    for (uint32_t i = 0; i < count; i++) {
+        txn_job_add_key(job, keys[i]);
+    }
 }
 
 /* Return true if `key` is among the first `count` keys of the job. */
@@ -105,13 +116,13 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
             job->size += request->keys[i].size;
         }
     }
-    if (request->token.size > 0) {
-        txn_job_add_key(job, key_encode(&job->arena, KEY_DATABASE_TOKENS, request->token));
+    if (request->token.id.size > 0) {
+        add_token_keys(job, &request->token);
     }
-    job->read_only = job->read_only && request->read_only && request->token.size == 0;
+    job->read_only = job->read_only && request->read_only && request->token.id.size == 0;
     job->has_script = job->has_script || request->has_script;
     job->local = job->local || request->local;
-    job->needs_output = request->needs_output && request->token.size == 0;
+    job->needs_output = request->needs_output && request->token.id.size == 0;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
@@ -121,18 +132,18 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     }
 }
 
-void txn_job_add_token(struct txn_job *job, struct bytes token)
+void txn_job_add_token(struct txn_job *job, uint64_t actor, uint64_t number)
 {
-    ASSERT(job->programs_count == 1 && job->programs[0].token.size == 0);
-    job->programs[0].token = arena_copy_bytes(&job->arena, token);
-    txn_job_add_key(job, key_encode(&job->arena, KEY_DATABASE_TOKENS, token));
+    ASSERT(job->programs_count == 1 && job->programs[0].token.id.size == 0);
+    job->programs[0].token = txn_token_of_node(&job->arena, actor, number);
+    add_token_keys(job, &job->programs[0].token);
     job->has_own_token = true;
 }
 
 void txn_job_remove_token(struct txn_job *job)
 {
     if (job->has_own_token) {
-        job->programs[0].token = (struct bytes){NULL, 0};
+        job->programs[0].token = (struct txn_token){0};
         job->keys_count--;
         job->has_own_token = false;
     }
@@ -140,7 +151,7 @@ void txn_job_remove_token(struct txn_job *job)
 
 size_t txn_request_size(const struct txn_request *request)
 {
-    size_t size = request->program.size + request->token.size +
+    size_t size = request->program.size + request->token.id.size +
                   (request->splices != NULL ? request->splices->size : 0);
 
     for (uint32_t i = 0; i < request->keys_count; i++) {
@@ -272,8 +283,9 @@ struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_
     ASSERT(!job->local);
     for (uint32_t i = 0; i < job->programs_count; i++) {
         const struct txn_program *program = &job->programs[i];
-        programs[i] = (struct message_program){
-            splices_join(&program->splices, program->code, arena), program->token};
+        programs[i] =
+            (struct message_program){splices_join(&program->splices, program->code, arena),
+                                     program->token.id, program->token.owner};
     }
     for (uint32_t i = 0; i < job->keys_count; i++) {
         keys[i] = job->keys[i].key;
@@ -310,7 +322,9 @@ struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
         job->size += body->keys[i].size;
     }
     for (uint32_t i = 0; i < body->programs_count; i++) {
-        add_program(job, body->programs[i].code, body->programs[i].token, (struct callback){0});
+        const struct message_program *program = &body->programs[i];
+        add_program(job, program->code, (struct txn_token){program->token, program->token_owner},
+                    (struct callback){0});
     }
     return job;
 }

@@ -17,7 +17,8 @@ struct txn_key {
 };
 
 struct txn_program {
-    struct bytes code, token;
+    struct bytes code;
+    struct txn_token token;
     struct splices splices; /* Of `code`. */
     struct callback waiter; /* Empty in a job from a peer. */
     bool reports_batch;     /* txn_request.reports_batch, until the waiter has been told. */
@@ -90,16 +91,15 @@ struct txn_job {
 struct txn_job *txn_job_new(void);
 /* Free a job that is in no list and in no table. */
 void txn_job_free(struct txn_job *job);
-/* Append a copy of the request's program, of the keys that the job lacks, and of its token's key.
+/* Append a copy of the request's program, of the keys that the job lacks, and of its token's keys.
  */
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
-/* Give the only program of a job a copy of `token`, which is no client's. The record of such a
- * token expires soon after the job, and its output does not count as replayed, because nobody has
- * seen it.
- */
-void txn_job_add_token(struct txn_job *job, struct bytes token);
+/* Give the only program of a job the token of txn_token_of_node. The record of such a token
+ * expires soon after the job, and its output does not count as replayed, because nobody has seen
+ * it. */
+void txn_job_add_token(struct txn_job *job, uint64_t actor, uint64_t number);
 /* Undo txn_job_add_token, if it was called. The job must not have run on this node since. */
 void txn_job_remove_token(struct txn_job *job);
 /* Return true if the job may run at a second node while the first one has it, or after that node

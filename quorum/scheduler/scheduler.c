@@ -442,10 +442,7 @@ static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, ui
                         bool can_commit)
 {
     if (job->needs_output && job->programs_count == 1 && !job->was_forwarded) {
-        uint8_t token[16];
-        be64_set(token, scheduler->env->options.actor);
-        be64_set(token + 8, env_next_id(scheduler->env));
-        txn_job_add_token(job, (struct bytes){token, sizeof(token)});
+        txn_job_add_token(job, scheduler->env->options.actor, env_next_id(scheduler->env));
     }
     txn_job_move(job, TXN_JOB_FORWARDED, scheduler->env->now.ns);
     job->sealed = job->was_forwarded = true;
@@ -639,7 +636,7 @@ static enum outcome admit(const struct txn_scheduler *scheduler, const struct tx
     size_t spliced_size = request->splices != NULL ? request->splices->size : 0;
 
     if (request->program.size + spliced_size > env->config->txn_bytes_max ||
-        request->token.size > TXN_TOKEN_SIZE_MAX) {
+        request->token.id.size > TXN_TOKEN_SIZE_MAX) {
         return OUTCOME_SIZE_LIMIT;
     }
     if (env->now.ns >= env->drain_ns || !has_capacity(scheduler, 1)) {
@@ -657,7 +654,7 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
            (!job->read_only ||
             job->has_script == request->has_script) && /* See txn_job_is_repeatable. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX &&
-           request->token.size == 0 &&
+           request->token.id.size == 0 &&
            (request->local || !(job->needs_output || request->needs_output)) &&
            job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
            job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;

@@ -103,7 +103,7 @@ static bool is_blocked(struct service *service, const struct object *object)
 static struct txn_record record_at(const struct txn_op *op, const struct object *object,
                                    int64_t wall_ms, struct arena *arena)
 {
-    if (key_database(op->key) != KEY_DATABASE_TOKENS) {
+    if (!key_is_token(op->key)) {
         return txn_record_of(op->key, object, wall_ms, arena);
     }
     struct txn_record record =

@@ -616,6 +616,16 @@ bool acl_may_read_all_keys(const struct acl_user *user, const struct command *co
     return false;
 }
 
+bool acl_may_write_keys(const struct acl_user *user)
+{
+    LIST_FOR (item, &user->selectors) {
+        if (acl_selector_writes_keys(CONTAINER_OF(item, struct acl_selector, link))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget)
 {

@@ -499,6 +499,27 @@ bool acl_selector_reads_all_keys(const struct acl_selector *selector)
     return selector->any_key;
 }
 
+bool acl_selector_writes_keys(const struct acl_selector *selector)
+{
+    const struct command_table *table = selector->table;
+    struct acl_entry entry = {0};
+    bool has_key = selector->any_key;
+
+    while (!has_key && acl_next_entry(&selector->keys, &entry)) {
+        has_key = (entry.tag & ACL_WRITE) != 0;
+    }
+    for (unsigned i = 0; has_key && i < table->count; i++) {
+        const struct command *command = &table->rows[i];
+        /* Scripts lack the flag. They write only through the commands that the user may call. */
+        if ((command->traits & COMMAND_WRITE) != 0 && command->key_flags != NULL &&
+            command_has_word(command->flags, BYTES_LITERAL("write")) &&
+            acl_selector_has_command(selector, acl_command_id(table, command))) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget)
 {

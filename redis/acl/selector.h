@@ -57,6 +57,8 @@ bool acl_selector_may_read(const struct acl_selector *selector, struct bytes key
 bool acl_selector_is_unconfined(const struct acl_selector *selector);
 /* Return whether the selector has a rule such as `~*` or `%R~*`. */
 bool acl_selector_reads_all_keys(const struct acl_selector *selector);
+/* Return whether the selector allows a command that writes keys, and a key for it to write. */
+bool acl_selector_writes_keys(const struct acl_selector *selector);
 /* Return whether the selector allows a channel or pattern; see acl_may_subscribe. */
 bool acl_selector_allows_channel(const struct acl_selector *selector, struct bytes channel,
                                  bool is_pattern, uint64_t *budget);

@@ -33,7 +33,7 @@ struct transact {
     struct buf keys;              /* The declared keys, encoded: an array of struct bytes. */
     struct buf results;           /* The results after publishing. */
     struct program_header header; /* Without the user and the watches. */
-    struct bytes token;
+    struct txn_token token;
     uint64_t fingerprint; /* A hash of the user and the commands; 0 without a token. */
     uint64_t stream;
     uint64_t batch;    /* Of the last result. */
@@ -42,7 +42,7 @@ struct transact {
     uint64_t delay_ns; /* See stored_code_delay_ns. */
     uint32_t commands_count;
     uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
-    bool writes, has_script;
+    bool writes, publishes, has_script;
     bool has_scan;      /* A command needs a nested call, and therefore this node. */
     bool is_restricted; /* The user has ACL rules, which may come from this node's users-file. */
     void (*on_end)(struct call *, const struct bytes *);
@@ -96,6 +96,16 @@ bool transact_check_options(struct invocation *in)
     return true;
 }
 
+/* Return the first 128 bits of the SHA-256 of a user's name, in hexadecimal. */
+static struct bytes token_owner(struct arena *arena, struct bytes user)
+{
+    uint8_t hash[32];
+
+    hash_sha256(user, hash);
+    return bytes_of(arena_printf(arena, "%016llx%016llx", (unsigned long long)be64_at(hash),
+                                 (unsigned long long)be64_at(hash + 8)));
+}
+
 static struct transact *create(const struct invocation *in, struct bytes watches,
                                enum attempt attempt)
 {
@@ -114,7 +124,8 @@ static struct transact *create(const struct invocation *in, struct bytes watches
     buf_init(&transact->pushes, CLIENTS_BUF_SIZE_MAX);
     transact->is_restricted = !session->user->unrestricted;
     if (in->consistency.token.size > 0) {
-        transact->token = arena_copy_bytes(&transact->arena, in->consistency.token);
+        transact->token.id = arena_copy_bytes(&transact->arena, in->consistency.token);
+        transact->token.owner = token_owner(&transact->arena, session->user->name);
         transact->fingerprint = hash_seeded(session->user->name, session->resp);
     }
     struct program_header header = {
@@ -177,6 +188,7 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
     transact->commands_count++;
     transact->delay_ns = MAX(transact->delay_ns, stored_code_delay_ns(in));
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
+    transact->publishes = transact->publishes || (traits & COMMAND_PUBLISH) != 0;
     if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE &&
         (traits & COMMAND_WRITE) != 0) {
         guess_pushes(transact, in, count);
@@ -199,7 +211,7 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
                                key_position(keys_of(transact)[keys_count(transact) - 1]));
         }
     }
-    for (uint32_t i = 0; i < in->argc && transact->token.size > 0; i++) {
+    for (uint32_t i = 0; i < in->argc && transact->token.id.size > 0; i++) {
         struct bytes word = i == 0 ? bytes_of(in->command->name) : in->argv[i];
         transact->fingerprint = hash_seeded(word, transact->fingerprint + database);
     }
@@ -226,8 +238,8 @@ static bool check_result(const struct transact *transact, const struct txn_resul
     } else if (!is_done) {
         outcome_reply_txn_error(&reply, transact->call->clients, result);
     } else if (is_valid && !is_own && result->replayed) {
-        reply_error(&reply, "ERR this token has been used for another request, by another user or "
-                            "with another protocol version; nothing was applied");
+        reply_error(&reply, "ERR this token has been used for another request or with another "
+                            "protocol version; nothing was applied");
     } else if (!is_own || output->outcome == PROGRAM_RAN) {
         reply_error(&reply, "UNCERTAIN the coordinating node returned a malformed result");
     } else if (output->outcome == PROGRAM_ABORTED) {
@@ -358,7 +370,7 @@ static struct txn_request request_of(const struct transact *transact)
         .token = transact->token,
         .stream = transact->stream,
         .timeout_ms = transact->call->consistency.timeout_ms,
-        .read_only = !transact->writes && transact->token.size == 0,
+        .read_only = !transact->writes && transact->token.id.size == 0,
         .local = transact->has_scan || (transact->has_script && transact->is_restricted),
         .has_script = transact->has_script,
         .needs_output = transact->header.attempt != ATTEMPT_NONE && transact->writes,
@@ -431,12 +443,33 @@ static void on_op(struct call *call, uint32_t part, const struct op_result *resu
     transact->on_end(call, NULL);
 }
 
+/* Drop the token of a request that has no effect, and is therefore safe to repeat. Any other token
+ * is stored even if the request happens to write nothing, because a delayed attempt still could.
+ * Return false after an error reply if the user may not store it. */
+static bool check_token(struct transact *transact)
+{
+    if (!transact->writes && !transact->publishes) {
+        transact->token = (struct txn_token){0};
+    }
+    if (transact->token.id.size == 0 || acl_may_write_keys(transact->call->session->user)) {
+        return true;
+    }
+    struct reply reply = call_reply(transact->call);
+    reply_error(&reply, "NOPERM RF.WITH TOKEN stores the reply of this request, which needs a user "
+                        "that may write some key; nothing was applied");
+    return false;
+}
+
 void transact_start(struct transact *transact,
                     void (*on_end)(struct call *call, const struct bytes *results))
 {
     transact->on_end = on_end;
     transact->call->on_op = on_op;
-    repair_next_key(transact);
+    if (check_token(transact)) {
+        repair_next_key(transact);
+    } else {
+        on_end(transact->call, NULL);
+    }
 }
 
 /* ---- A lone command ---- */
@@ -599,7 +632,7 @@ uint64_t transact_batch(const struct call *call)
 
 bool transact_has_token(const struct call *call)
 {
-    return ((const struct transact *)call->state)->token.size > 0;
+    return ((const struct transact *)call->state)->token.id.size > 0;
 }
 
 /* ---- Executing ---- */

@@ -624,7 +624,7 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         fake->transactions++;
         fake->last_txn = *query->transaction;
         pending.stream = fake->last_txn.stream;
-        pending.op = (struct op){.key = fake->last_txn.token, .value = fake->last_txn.program};
+        pending.op = (struct op){.key = fake->last_txn.token.id, .value = fake->last_txn.program};
         if (query->transaction->reports_batch) {
             callback_run(&query->waiter, NULL);
         }

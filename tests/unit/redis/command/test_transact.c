@@ -148,6 +148,41 @@ TEST(a_token_repeats_the_reply_but_not_the_side_effects)
 }
 END_TEST
 
+TEST(a_token_is_stored_only_for_a_request_with_effects_by_a_user_that_may_write)
+{
+    static const char SCRIPT[] = "RF.WITH TOKEN t EVAL \"return 1\" 0";
+    static const char PUBLISH[] = "MULTI\r\nGET a\r\nPUBLISH c m\r\nRF.WITH TOKEN t EXEC";
+    static const struct {
+        const char *rules, *request;
+        bool is_stored, is_refused;
+    } CASES[] = {
+        {"~* +@all", "RF.WITH TOKEN t GET a", false, false},
+        {"~* +@all", "RF.WITH TOKEN t EVAL_RO \"return 1\" 0", false, false},
+        {"~* +@all", "MULTI\r\nGET a\r\nGET b\r\nRF.WITH TOKEN t EXEC", false, false},
+        {"~* +@all", "RF.WITH TOKEN t LPOP absent", true, false},
+        {"~* &* +@all", PUBLISH, true, false},
+        {"%R~* +@all", "RF.WITH TOKEN t GET a", false, false},
+        {"%R~* +@all", SCRIPT, false, true},
+        {"%R~* &* +@all", PUBLISH, false, true},
+        {"~* +@read +@scripting +rf.with", SCRIPT, false, true},
+        {"%R~* +@all \"(~b +get)\"", SCRIPT, false, true},
+        {"%R~* +@all \"(%W~b +set)\"", SCRIPT, true, false},
+    };
+    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
+        struct fake *fake = fake_ready(LISTENER_STANDALONE);
+        expect(fake, arena_printf(&fake->kept, "ACL SETUSER u on nopass %s", CASES[i].rules),
+               "+OK\r\n");
+        expect(fake, "AUTH u x", "+OK\r\n");
+        const char *reply = fake_ask(fake, 1, CASES[i].request);
+        ck_assert_msg((strstr(reply, "-NOPERM RF.WITH TOKEN") != NULL) == CASES[i].is_refused &&
+                          (CASES[i].is_refused || strstr(reply, "-NOPERM") == NULL),
+                      "case %zu: %s", i, reply);
+        ck_assert_msg((fake->token.size > 0) == CASES[i].is_stored, "case %zu", i);
+        fake_free(fake);
+    }
+}
+END_TEST
+
 TEST(a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -194,5 +229,6 @@ UNIT_MAIN(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
           an_abort_without_a_text_is_an_empty_error,
           pipelined_transactions_on_one_key_start_together_and_keep_their_order,
           a_token_repeats_the_reply_but_not_the_side_effects,
+          a_token_is_stored_only_for_a_request_with_effects_by_a_user_that_may_write,
           a_session_reads_its_weak_write_before_a_transaction_and_a_majority_after_it,
           a_request_that_did_not_run_leaves_its_token_unused)
