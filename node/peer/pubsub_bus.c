@@ -42,6 +42,9 @@ void pubsub_bus_init(struct pubsub_bus *bus)
 void pubsub_bus_release(struct pubsub_bus *bus)
 {
     release_large(&bus->large);
+    for (size_t i = 0; i < bus->queued_count; i++) {
+        release_large(&bus->queued[i]);
+    }
     for (uint16_t i = 0; i < bus->members->count; i++) {
         buf_release(&bus->streams[i].large_in);
     }
@@ -99,8 +102,8 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
     bool is_large = size > PUBLICATION_LARGE_SIZE;
     bool may = true;
 
-    ASSERT(last <= bus->large.number);
-    if (bus->large.size > 0 && (is_large || last == bus->large.number)) {
+    ASSERT(last <= bus->large.number + bus->queued_count);
+    if (bus->large.size > 0 && (is_large || last >= bus->large.number)) {
         return false;
     }
     for (uint16_t i = 0; i < bus->members->count && !is_large; i++) {
@@ -173,18 +176,13 @@ static void send_chunks(struct pubsub_bus *bus)
     }
 }
 
-static uint64_t begin_large(struct pubsub_bus *bus, const struct publication *publication)
+/* Make the first queued message the one in flight. */
+static void begin_large(struct pubsub_bus *bus)
 {
     ASSERT(bus->large.size == 0);
-    bus->large = (struct pubsub_large){
-        .number = bus->large.number + 1,
-        .kind = publication->kind,
-        .size = publication->channel.size + publication->message.size,
-        .message = publication->message,
-        .buffer = refbuf_retain(publication->share),
-    };
-    buf_init(&bus->large.channel, SIZE_MAX);
-    buf_put_bytes(&bus->large.channel, publication->channel);
+    bus->large = bus->queued[0];
+    bus->queued_size -= bus->large.size;
+    memmove(bus->queued, bus->queued + 1, --bus->queued_count * sizeof(*bus->queued));
     for (uint16_t i = 0; i < bus->members->count; i++) {
         if (!is_recipient(bus, i)) {
             continue;
@@ -196,8 +194,42 @@ static uint64_t begin_large(struct pubsub_bus *bus, const struct publication *pu
         bus->streams[i].large_number = bus->large.number;
         bus->streams[i].large_sent = 0;
     }
+}
+
+static void send_large(struct pubsub_bus *bus)
+{
     send_chunks(bus);
-    return bus->large.number;
+    while (bus->large.size == 0 && bus->queued_count > 0) {
+        begin_large(bus);
+        send_chunks(bus);
+    }
+}
+
+static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *publication)
+{
+    size_t size = publication->channel.size + publication->message.size;
+    uint64_t number = bus->large.number + bus->queued_count + 1;
+
+    if (bus->large.size > 0 && (bus->queued_size + size > PUBSUB_QUEUED_SIZE_MAX ||
+                                bus->queued_count == ARRAY_COUNT(bus->queued))) {
+        for (uint16_t i = 0; i < bus->members->count; i++) {
+            bus->dropped += is_recipient(bus, i);
+        }
+        return 0;
+    }
+    struct pubsub_large *large = &bus->queued[bus->queued_count++];
+    *large = (struct pubsub_large){
+        .number = number,
+        .kind = publication->kind,
+        .size = size,
+        .message = publication->message,
+        .buffer = refbuf_retain(publication->share),
+    };
+    buf_init(&large->channel, SIZE_MAX);
+    buf_put_bytes(&large->channel, publication->channel);
+    bus->queued_size += size;
+    send_large(bus);
+    return number;
 }
 
 /* Stop sending the large message on a stream. Return whether part of it was still unsent. */
@@ -230,7 +262,7 @@ uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *pu
         return 0;
     }
     if (publication->share != NULL) {
-        return begin_large(bus, publication);
+        return publish_large(bus, publication);
     }
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
@@ -250,7 +282,7 @@ uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *pu
 
 static void resume(struct pubsub_bus *bus)
 {
-    send_chunks(bus);
+    send_large(bus);
     bus->events.resume(bus->events.context);
 }
 

@@ -7,7 +7,8 @@
  * not live.
  *
  * A large message is stored once and sent in chunks at each node's pace. Small messages pass
- * between the chunks, and the next large message waits. */
+ * between the chunks, and the next large message waits. The messages of a transaction that has
+ * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. */
 #pragma once
 
 #include "node/peer/link.h"
@@ -34,7 +35,7 @@ struct pubsub_stream {
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
 };
 
-/* The large message in flight. Its chunks are `channel` followed by `message`. */
+/* A large message. Its chunks are `channel` followed by `message`. */
 struct pubsub_large {
     uint64_t number; /* A serial number, from 1. */
     size_t size;     /* Of all chunks; 0 if no message is in flight. */
@@ -44,14 +45,19 @@ struct pubsub_large {
     struct refbuf *buffer; /* A reference to the memory of `message`. */
 };
 
+enum { PUBSUB_QUEUED_SIZE_MAX = 16 * 1024 * 1024 };
+
 struct pubsub_bus {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
     struct pubsub_bus_events events;
 
-    uint64_t dropped; /* Messages dropped, counted once per member. */
-    struct pubsub_large large;
+    uint64_t dropped;          /* Messages dropped, counted once per member. */
+    struct pubsub_large large; /* In flight. */
+    /* The large messages that follow it, in order. */
+    struct pubsub_large queued[PUBSUB_QUEUED_SIZE_MAX / PUBLICATION_LARGE_SIZE];
+    size_t queued_count, queued_size;
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -63,8 +69,8 @@ void pubsub_bus_release(struct pubsub_bus *bus);
 /* Return whether a client may publish `size` bytes now; `last` is the result of the client's last
  * pubsub_bus_publish. After a false result, `resume` signals when to ask again. */
 bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last);
-/* Send a message to all other members. A large message requires pubsub_bus_may_publish first, and
- * its serial number is returned. Otherwise the result is 0. */
+/* Send a message to all other members. Return the serial number of a large message that is sent or
+ * queued, and otherwise 0. */
 uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
