@@ -13,9 +13,10 @@
 
 enum {
     SCAN_ARENA_SIZE = 64 * 1024,
-    READ_ARENA_SIZE = 64,   /* Per key. Thousands of reads may be in flight. */
-    READ_TASK_NS = 1000000, /* The intended duration of a task that reads records. */
-    READ_NS_WEIGHT = 8,     /* A task contributes 1/8 to the moving average of the read time. */
+    READ_ARENA_SIZE = 64,     /* Per key. Thousands of reads may be in flight. */
+    READ_TASK_NS = 1000000,   /* The intended duration of a task that reads records. */
+    READ_MEMORY_DIVISOR = 16, /* The part of memory-bytes for the records of running reads. */
+    READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
 };
 
 static const uint64_t COMPACTION_LOG_NS = (uint64_t)60 * 1000000000;
@@ -103,6 +104,9 @@ static void marker_sync_if_due(struct disk *disk)
 void disk_put(struct disk *disk, const struct effect_disk_put *effect)
 {
     disk->is_batch_open = true;
+    if (effect->family == STORAGE_DATA) {
+        disk->largest_size = MAX(disk->largest_size, effect->value.size);
+    }
     storage_put(disk->storage, effect->family, effect->key, effect->value);
 }
 
@@ -261,6 +265,19 @@ static void task_run(struct disk_task *task)
     ASSERT(result == 0);
 }
 
+/* Return how many records may be read at once: at least two, because a scan may run. */
+static size_t reads_at_once(const struct disk *disk)
+{
+    uint64_t size = disk->options->memory_bytes / READ_MEMORY_DIVISOR;
+
+    return (size_t)MAX(size / MAX(disk->largest_size, (size_t)1), (uint64_t)2);
+}
+
+static bool may_run_task(const struct disk *disk)
+{
+    return disk->running_count < DISK_RUNNING_MAX && disk->running_count < reads_at_once(disk);
+}
+
 static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work_cb on_done)
 {
     struct disk *disk = task->disk;
@@ -268,7 +285,7 @@ static void task_start(struct disk_task *task, uv_work_cb on_work, uv_after_work
     task->on_work = on_work;
     task->on_done = on_done;
     disk->tasks_count++;
-    if (disk->running_count < DISK_RUNNING_MAX) {
+    if (may_run_task(disk)) {
         task_run(task);
     } else {
         list_push_back(&disk->tasks_waiting, &task->link);
@@ -280,7 +297,7 @@ static void task_finished(struct disk *disk)
 {
     disk->tasks_count--;
     disk->running_count--;
-    if (!list_empty(&disk->tasks_waiting)) {
+    if (!list_empty(&disk->tasks_waiting) && may_run_task(disk)) {
         struct list *first = disk->tasks_waiting.next;
         list_remove(first);
         task_run(CONTAINER_OF(first, struct disk_task, link));
@@ -333,6 +350,9 @@ static void read_done(uv_work_t *work, int status)
     ASSERT(status == 0); /* Nothing is ever cancelled. */
     uint64_t each_ns = MIN(task->took_ns / task->reads_count, (uint64_t)READ_TASK_NS);
     disk->read_ns = (disk->read_ns * (READ_NS_WEIGHT - 1) + each_ns) / READ_NS_WEIGHT;
+    for (size_t i = 0; i < task->reads_count; i++) {
+        disk->largest_size = MAX(disk->largest_size, task->reads[i].value.size);
+    }
     task_finished(disk);
     read_deliver(task);
 }
@@ -397,7 +417,8 @@ void disk_read(struct disk *disk, uint64_t id, enum storage_family family, struc
     }
     if (disk->misses == NULL) {
         size_t reads_max = is_fast ? STORAGE_READS_MAX : MAX(READ_TASK_NS / disk->read_ns, 1);
-        disk->misses = read_new(disk, family, reads_max);
+        size_t share = reads_at_once(disk) / DISK_RUNNING_MAX;
+        disk->misses = read_new(disk, family, MIN(reads_max, MAX(share, (size_t)1)));
     }
     read_add(disk->misses, id, key);
 }

@@ -17,7 +17,9 @@
  * libuv's thread pool. The reads of one loop iteration share a task, because a task costs more than
  * a read from the page cache. A task reads its keys one after another, so the slower the disk, the
  * fewer keys it gets. At most DISK_RUNNING_MAX tasks run at once, because libuv delivers all
- * completions before it polls sockets.
+ * completions before it polls sockets. The size of a record is unknown until it has been read, so
+ * both numbers fall until all running reads fit in a sixteenth of memory-bytes, if each returns the
+ * largest record that the process has seen.
  *
  * The first failed commit or sync ends the process, because RocksDB may report success afterwards
  * although its log has a gap. After a full disk the process restarts (see ballast.h). */
@@ -52,6 +54,7 @@ struct disk {
     struct list tasks_waiting;                     /* Tasks that wait for the thread pool. */
     struct disk_task *misses;                      /* Reads for disk_start_reads(), or NULL. */
     uint64_t read_ns;                              /* Moving average of a worker's time per key. */
+    size_t largest_size;                           /* Of the records that were written or read. */
     struct list scans_waiting;   /* Scans that wait for the open batch to be committed. */
     uint64_t compactions_failed; /* Failed compactions as of the last disk_check(). */
     uint64_t compaction_log_ns;  /* Earliest time to log another failed compaction. */

@@ -458,6 +458,27 @@ TEST(the_number_of_running_reads_is_bounded)
     ck_assert_uint_eq(disk.tasks_count, 0);
 }
 
+static void reads_after_a_large_write(void)
+{
+    static const uint8_t RECORD[256 * 1024];
+
+    options.memory_bytes = 64 * sizeof(RECORD);
+    disk_put(&disk, &(struct effect_disk_put){STORAGE_DATA, BYTES_LITERAL("cold"),
+                                              (struct bytes){RECORD, sizeof(RECORD)}});
+    for (uint64_t id = 0; id < 10; id++) {
+        disk_read(&disk, id, STORAGE_DATA, BYTES_LITERAL("cold"));
+    }
+    disk_start_reads(&disk);
+    ck_assert_uint_eq(disk.tasks_count, 10);
+    ck_assert_uint_eq(disk.running_count, 4);
+}
+
+TEST(large_records_are_read_a_few_at_a_time)
+{
+    run(reads_after_a_large_write, 10);
+    ck_assert_uint_ge(events_count, 10);
+}
+
 static void reads_that_wait_for_each_other(void)
 {
     disk.read_ns = 1000000;
@@ -546,5 +567,6 @@ UNIT_MAIN(a_commit_is_reported_once_it_was_synced, a_slow_commit_is_logged,
           an_empty_commit_after_synced_ones_is_reported_at_once,
           an_empty_commit_never_overtakes_a_full_one, reads_after_the_first_miss_share_its_task,
           the_number_of_running_reads_is_bounded, all_running_reads_wait_for_the_disk_together,
+          large_records_are_read_a_few_at_a_time,
           a_slow_disk_gets_one_task_per_miss_and_delays_no_cached_read,
           a_scan_sees_the_batch_that_precedes_it, the_first_failed_commit_or_sync_ends_the_process)
