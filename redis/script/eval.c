@@ -1,5 +1,6 @@
 #include "redis/script/eval.h"
 
+#include "redis/acl/acl.h"
 #include "redis/script/sandbox.h"
 #include "redis/script/scripts.h"
 #include "redis/script/vm.h"
@@ -90,19 +91,34 @@ static bool can_store(lua_State *lua, const char *sha)
            script_record_is_writable(lua, RECORD_INDEX, digit);
 }
 
+static bool is_reader(const struct data_context *context)
+{
+    const struct acl_user *user =
+        context->restricted ? acl_find(context->host.acl, context->user) : NULL;
+
+    return context->restricted && (user == NULL || !acl_may_write_keys(user));
+}
+
 /* Make a script known to EVALSHA. While it cannot be stored, only this node knows it, as in Redis.
- * A script that is too large for that is unknown after EVAL, and makes SCRIPT LOAD fail. */
-static void remember(lua_State *lua, const struct script *script, bool loaded)
+ * A script that is too large for that is unknown after EVAL, and makes SCRIPT LOAD fail. A user who
+ * may write no key must not fill the disks or evict the loaded scripts of others. Return false if
+ * the script is too large for such a user. */
+static bool remember(lua_State *lua, const struct script *script, bool loaded)
 {
     bool exists = script_record_lookup(lua, RECORD_SCRIPT, script->sha, NULL);
+    bool is_limited = (loaded || !exists) && is_reader(script_run_of(lua)->context);
 
-    if (exists && !loaded) {
-        return;
+    if (exists && (!loaded || is_limited)) {
+        return true;
+    }
+    if (is_limited && script->source.size > EVAL_READER_SIZE_MAX) {
+        return false;
     }
     if (can_store(lua, script->sha) ||
         (!exists && !script_local_put(lua, LOCAL_SCRIPT, script->sha, script->source) && loaded)) {
-        store(lua, script, loaded);
+        store(lua, script, loaded && !is_limited);
     }
+    return true;
 }
 
 /* Find the source of a script, unless `source` is NULL. SCRIPT FLUSH cannot reach a script that was
@@ -208,7 +224,7 @@ static int eval(lua_State *lua)
     script_sha(lua, script.source, script.sha);
     if (compile(lua, &script)) {
         if (!run->read_only) {
-            remember(lua, &script, false /* loaded */);
+            (void)remember(lua, &script, false /* loaded */);
         }
         execute(lua, &script, keys_count);
     }
@@ -240,9 +256,16 @@ static int script_load(lua_State *lua)
     struct script script = {.source = run->argv[2]};
 
     script_sha(lua, script.source, script.sha);
-    if (compile(lua, &script)) {
-        remember(lua, &script, true /* loaded */);
+    if (!compile(lua, &script)) {
+        return 0;
+    }
+    if (remember(lua, &script, true /* loaded */)) {
         reply_bulk_text(&run->reply, script.sha);
+    } else {
+        reply_error_printf(&run->reply,
+                           "NOPERM a user that may write no key can load scripts of at most %d "
+                           "bytes; use EVAL_RO",
+                           EVAL_READER_SIZE_MAX);
     }
     return 0;
 }

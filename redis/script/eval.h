@@ -11,12 +11,15 @@
 
 /* For each of the 16 indexes: its most entries, and its most entries that only EVAL has added. */
 enum { EVAL_INDEX_MAX = 256, EVAL_INDEX_IMPLICIT_MAX = 32 };
+/* The bytes of a stored script of a user who may write no key. It counts as added by EVAL. */
+enum { EVAL_READER_SIZE_MAX = 128 * 1024 };
 
 /* EVAL and EVAL_RO script numkeys [key ...] [arg ...]. EVAL also stores the script. */
 void apply_eval(struct data_call *call);
 /* EVALSHA and EVALSHA_RO sha1 numkeys [key ...] [arg ...]. */
 void apply_evalsha(struct data_call *call);
-/* SCRIPT LOAD script: compile and store a script, and reply with its SHA-1. */
+/* SCRIPT LOAD script: compile and store a script, and reply with its SHA-1. Reply with -NOPERM if
+ * EVAL_READER_SIZE_MAX forbids that. */
 void apply_script_load(struct data_call *call);
 /* SCRIPT EXISTS sha1 ...: reply with 1 for each stored script, and 0 for the others. */
 void apply_script_exists(struct data_call *call);
