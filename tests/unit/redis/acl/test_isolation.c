@@ -107,7 +107,10 @@ TEST(a_user_with_some_keys_cannot_replace_shared_code)
     }
     expect(fake, "FCALL f 0", ":1\r\n");
     expect_of(fake, ADMIN, "ACL SETUSER app \"(~* +function|load)\"", "+OK\r\n");
-    expect(fake, "FUNCTION LOAD REPLACE " LIBRARY, "$1\r\nl\r\n");
+    expect(fake, "FUNCTION LOAD REPLACE " LIBRARY, "");
+    fake->now.ns += 1000000000; /* A removal of code waits for the leases of the nodes. */
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert_str_eq(fake_read(fake, 1), "$1\r\nl\r\n");
     expect_prefix(fake, "GET private", "-NOPERM");
     fake_free(fake);
 }

@@ -451,6 +451,8 @@ TEST(a_write_pause_delays_publish)
     ck_assert_str_eq(fake_ask(fake, 4, "FUNCTION FLUSH"), "");
     ck_assert_str_eq(fake_ask(fake, 2, "CLIENT UNPAUSE"), "+OK\r\n");
     ck_assert_str_eq(fake_read(fake, 3), ":1\r\n");
+    fake->now.ns += 1000000000; /* A removal of code waits for the leases of the nodes. */
+    timers_run(fake->clients->timers, fake->now);
     ck_assert_str_eq(fake_read(fake, 4), "+OK\r\n");
     fake_free(fake);
 }
