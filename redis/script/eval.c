@@ -32,21 +32,35 @@ static void delete_script(lua_State *lua, const uint8_t *entry)
     script_record_put(lua, RECORD_SCRIPT, sha, NULL);
 }
 
-/* Return the entry that makes room for a new one, or NULL if the index has room. */
-static const uint8_t *choose_eviction(struct bytes index, bool loaded)
+static bool can_delete_script(lua_State *lua, const uint8_t *entry)
 {
-    const uint8_t *oldest_implicit = NULL;
+    char sha[SCRIPT_SHA_SIZE + 1] = "";
+
+    memcpy(sha, entry + 1, SCRIPT_SHA_SIZE);
+    return script_record_is_writable(lua, RECORD_SCRIPT, sha);
+}
+
+/* Return the entry that makes room for a new one, or NULL if the index has room. A script whose
+ * record cannot be deleted is passed over, because the call would fail with it. */
+static const uint8_t *choose_eviction(lua_State *lua, struct bytes index, bool loaded)
+{
     size_t count = index.size / ENTRY_SIZE, implicit_count = 0;
 
     for (size_t i = 0; i < count; i++) {
-        if (index.data[i * ENTRY_SIZE] == 0 && implicit_count++ == 0) {
-            oldest_implicit = index.data + i * ENTRY_SIZE;
-        }
+        implicit_count += index.data[i * ENTRY_SIZE] == 0;
     }
     if (count < EVAL_INDEX_MAX && (loaded || implicit_count < EVAL_INDEX_IMPLICIT_MAX)) {
         return NULL;
     }
-    return oldest_implicit != NULL ? oldest_implicit : index.data;
+    for (uint8_t is_loaded = 0; is_loaded <= 1; is_loaded++) {
+        for (size_t i = 0; i < count; i++) {
+            const uint8_t *entry = index.data + i * ENTRY_SIZE;
+            if (entry[0] == is_loaded && can_delete_script(lua, entry)) {
+                return entry;
+            }
+        }
+    }
+    return index.data;
 }
 
 /* Store a script. `loaded` is true for SCRIPT LOAD, whose scripts are evicted last. */
@@ -60,7 +74,7 @@ static void store(lua_State *lua, const struct script *script, bool loaded)
         return;
     }
     script_record_get(lua, RECORD_INDEX, digit, &index);
-    const uint8_t *evicted = exists ? NULL : choose_eviction(index, loaded);
+    const uint8_t *evicted = exists ? NULL : choose_eviction(lua, index, loaded);
     struct buf *updated = vm_scratch(lua);
     for (size_t at = 0; at + ENTRY_SIZE <= index.size; at += ENTRY_SIZE) {
         const uint8_t *entry = index.data + at;
