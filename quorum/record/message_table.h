@@ -518,7 +518,7 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
-        pending_on_response, &quorum->env, true,
+        txn_scheduler_on_message, &quorum->scheduler, true,
     /* One per transaction, unless they are declined. */
     FIELD_LIST(1, txn_result, results, .max = TXN_JOB_PROGRAMS_MAX)
     FIELD_NUMBER(2, bool, declined)  /* Nothing was applied, and the receiver should run them. */

@@ -85,6 +85,7 @@ struct txn_job {
     bool has_awaited_memory; /* The job has had its turn after such a wait. */
     bool was_forwarded;      /* This node has sent the job to a peer before. */
     struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
+    struct forward_origin sent; /* The latest member that was sent the job, and the request's id. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */

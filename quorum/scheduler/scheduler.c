@@ -356,6 +356,7 @@ static void send_job(struct forward *forward, uint16_t member)
         return;
     }
     env->stats.txn_forwarded += job->programs_count;
+    job->sent = (struct forward_origin){member, forward->pending.id};
     struct message message = {
         .type = MESSAGE_TXN_FORWARD,
         .request = forward->pending.id,
@@ -368,12 +369,19 @@ static void send_job(struct forward *forward, uint16_t member)
 
 static void on_forward_end(struct forward *forward, enum forward_end end)
 {
-    if (end == FORWARD_LOST && may_repeat(job_of(forward))) {
-        repeat(forward->owner, job_of(forward));
+    struct txn_scheduler *scheduler = forward->owner;
+    struct txn_job *job = job_of(forward);
+
+    if (end == FORWARD_LOST && !job->read_only) {
+        txn_abandoned_add(&scheduler->abandoned, job->sent.member, job->sent.id,
+                          scheduler->env->now.ns);
+    }
+    if (end == FORWARD_LOST && may_repeat(job)) {
+        repeat(scheduler, job);
     } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
-        fail(forward->owner, job_of(forward), OUTCOME_UNCERTAIN);
+        fail(scheduler, job, OUTCOME_UNCERTAIN);
     } else {
-        take_back(forward->owner, job_of(forward));
+        take_back(scheduler, job);
     }
 }
 
@@ -760,6 +768,10 @@ void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, b
     if (!member_is_live(scheduler->env, member) || reconnected) {
         txn_reservations_on_lost(&scheduler->reservations, member);
     }
+    if (reconnected ||
+        (!member_is_live(scheduler->env, member) && !scheduler->env->members[member].silent)) {
+        txn_abandoned_clear(&scheduler->abandoned, member);
+    }
 }
 
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
@@ -768,6 +780,10 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     ASSERT(from != scheduler->env->options.self);
     if (message->type == MESSAGE_TXN_FORWARD) {
         on_forward(scheduler, from, message);
+    } else if (message->type == MESSAGE_TXN_RESULT) {
+        if (!pending_on_response(scheduler->env, from, message)) {
+            txn_abandoned_remove(&scheduler->abandoned, from, message->request);
+        }
     } else {
         struct txn_reservation reservation =
             txn_reservations_on_message(&scheduler->reservations, from, message);
@@ -829,6 +845,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
     txn_reservations_init(&scheduler->reservations, env,
                           (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
     txn_batches_init(&scheduler->batches);
+    txn_abandoned_init(&scheduler->abandoned);
     list_init(&scheduler->jobs);
     list_init(&scheduler->incoming);
     list_init(&scheduler->awaiting_memory);
@@ -848,6 +865,7 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
     }
     timer_cancel(scheduler->env->timers, &scheduler->turn);
     map_release(&scheduler->streams);
+    txn_abandoned_release(&scheduler->abandoned);
     txn_reservations_release(&scheduler->reservations);
     txn_routes_release(&scheduler->routes);
 }

@@ -12,6 +12,7 @@
  * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */
 #pragma once
 
+#include "quorum/scheduler/abandoned.h"
 #include "quorum/scheduler/batch.h"
 #include "quorum/scheduler/reservation.h"
 #include "quorum/scheduler/route.h"
@@ -25,6 +26,7 @@ struct txn_scheduler {
     struct txn_routes routes;
     struct txn_reservations reservations;
     struct txn_batches batches;
+    struct txn_abandoned abandoned;
 
     struct list jobs;            /* All jobs, oldest first. */
     struct list incoming;        /* Jobs to be routed. */
@@ -48,7 +50,7 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
 /* Start an operation on one key. A write of a reserved key is delayed for a bounded time. */
 void txn_scheduler_start_op(struct txn_scheduler *scheduler, const struct op *op,
                             struct callback waiter);
-/* Handle MESSAGE_TXN_FORWARD or MESSAGE_TXN_RESERVE. */
+/* Handle MESSAGE_TXN_FORWARD, MESSAGE_TXN_RESULT or MESSAGE_TXN_RESERVE. */
 void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
                               const struct message *message);
 /* React to a change in the reachability of a member. `reconnected` means a new connection. */

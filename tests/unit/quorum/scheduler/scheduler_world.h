@@ -381,8 +381,6 @@ static inline void tick(void)
         struct env *env = &world.nodes[event->to].env;
         if (event->message != NULL && event->message->type == MESSAGE_PROBE) {
             snitch_on_probe(env, event->from, event->message);
-        } else if (event->message != NULL && event->message->type == MESSAGE_TXN_RESULT) {
-            (void)pending_on_response(env, event->from, event->message);
         } else if (event->message != NULL) {
             txn_scheduler_on_message(&world.nodes[event->to].scheduler, event->from,
                                      event->message);
