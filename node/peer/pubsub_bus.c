@@ -9,12 +9,19 @@ enum {
     CHUNK_WINDOW_SIZE = 4 * CHUNK_SIZE,
     /* Keyspace events cannot wait for the window, so they may exceed it by this much. */
     OVERDRAFT_SIZE = 16 * 1024 * 1024,
+    QUEUED_SIZE_MAX = 16 * 1024 * 1024,
+    QUEUED_OVERHEAD = 512, /* The memory of a queued message beside its bytes. */
     BODY_OVERHEAD = 64,
     STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
 
 /* The highest possible max-value-bytes, plus a channel name. */
 static const uint64_t LARGE_SIZE_MAX = (512ULL << 20) + KEY_USER_MAX + 1024;
+
+struct queued_message {
+    struct list link;
+    struct pubsub_large large;
+};
 
 /* Return what a small message counts in a window: about the size of its body. */
 static uint64_t window_size_of(const struct control_publish *publish)
@@ -30,10 +37,23 @@ static void release_large(struct pubsub_large *large)
     large->buffer = NULL;
 }
 
+static struct pubsub_large take_queued(struct pubsub_bus *bus)
+{
+    struct queued_message *first = CONTAINER_OF(bus->queued.next, struct queued_message, link);
+    struct pubsub_large large = first->large;
+
+    list_remove(&first->link);
+    mem_free(first);
+    bus->queued_count--;
+    bus->queued_size -= large.size + QUEUED_OVERHEAD;
+    return large;
+}
+
 void pubsub_bus_init(struct pubsub_bus *bus)
 {
     ASSERT(bus->large.number == 0);
     buf_init(&bus->large.channel, SIZE_MAX);
+    list_init(&bus->queued);
     for (size_t i = 0; i < ARRAY_COUNT(bus->streams); i++) {
         buf_init(&bus->streams[i].large_in, SIZE_MAX);
     }
@@ -42,8 +62,9 @@ void pubsub_bus_init(struct pubsub_bus *bus)
 void pubsub_bus_release(struct pubsub_bus *bus)
 {
     release_large(&bus->large);
-    for (size_t i = 0; i < bus->queued_count; i++) {
-        release_large(&bus->queued[i]);
+    while (bus->queued_count > 0) {
+        bus->large = take_queued(bus);
+        release_large(&bus->large);
     }
     for (uint16_t i = 0; i < bus->members->count; i++) {
         buf_release(&bus->streams[i].large_in);
@@ -180,9 +201,7 @@ static void send_chunks(struct pubsub_bus *bus)
 static void begin_large(struct pubsub_bus *bus)
 {
     ASSERT(bus->large.size == 0);
-    bus->large = bus->queued[0];
-    bus->queued_size -= bus->large.size;
-    memmove(bus->queued, bus->queued + 1, --bus->queued_count * sizeof(*bus->queued));
+    bus->large = take_queued(bus);
     for (uint16_t i = 0; i < bus->members->count; i++) {
         if (!is_recipient(bus, i)) {
             continue;
@@ -210,14 +229,14 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
     size_t size = publication->channel.size + publication->message.size;
     uint64_t number = bus->large.number + bus->queued_count + 1;
 
-    if (bus->large.size > 0 && (bus->queued_size + size > PUBSUB_QUEUED_SIZE_MAX ||
-                                bus->queued_count == ARRAY_COUNT(bus->queued))) {
+    if (bus->large.size > 0 && bus->queued_size + size > QUEUED_SIZE_MAX) {
         for (uint16_t i = 0; i < bus->members->count; i++) {
             bus->dropped += is_recipient(bus, i);
         }
         return 0;
     }
-    struct pubsub_large *large = &bus->queued[bus->queued_count++];
+    struct queued_message *queued = mem_alloc(sizeof(*queued));
+    struct pubsub_large *large = &queued->large;
     *large = (struct pubsub_large){
         .number = number,
         .kind = publication->kind,
@@ -227,7 +246,9 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
     };
     buf_init(&large->channel, SIZE_MAX);
     buf_put_bytes(&large->channel, publication->channel);
-    bus->queued_size += size;
+    list_push_back(&bus->queued, &queued->link);
+    bus->queued_count++;
+    bus->queued_size += size + QUEUED_OVERHEAD;
     send_large(bus);
     return number;
 }

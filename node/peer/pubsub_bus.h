@@ -8,7 +8,8 @@
  *
  * A large message is stored once and sent in chunks at each node's pace. Small messages pass
  * between the chunks, and the next large message waits. The messages of a transaction that has
- * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. */
+ * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. Any message
+ * with a `share` counts as large. */
 #pragma once
 
 #include "node/peer/link.h"
@@ -45,8 +46,6 @@ struct pubsub_large {
     struct refbuf *buffer; /* A reference to the memory of `message`. */
 };
 
-enum { PUBSUB_QUEUED_SIZE_MAX = 16 * 1024 * 1024 };
-
 struct pubsub_bus {
     struct node_env *env;
     const struct member_table *members;
@@ -55,8 +54,7 @@ struct pubsub_bus {
 
     uint64_t dropped;          /* Messages dropped, counted once per member. */
     struct pubsub_large large; /* In flight. */
-    /* The large messages that follow it, in order. */
-    struct pubsub_large queued[PUBSUB_QUEUED_SIZE_MAX / PUBLICATION_LARGE_SIZE];
+    struct list queued;        /* The large messages that follow it, in order. */
     size_t queued_count, queued_size;
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
 };

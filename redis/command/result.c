@@ -24,7 +24,11 @@ static uint32_t publish_message(struct call *call, const struct side_effect *eff
         size_t *total = &call->session->published_size;
         *total = MAX(MAX(*total, size), MIN(*total + size, (size_t)PUBLICATION_LARGE_SIZE));
     }
-    if (size > PUBLICATION_LARGE_SIZE) {
+    /* A small message takes the way of a large one of its session, which it would overtake. */
+    bool follows_large = size > 0 && call->session != NULL &&
+                         call->session->subscriptions.last_large_message != 0 &&
+                         !pubsub_may_publish(call->session, 0 /* size */);
+    if (size > PUBLICATION_LARGE_SIZE || follows_large) {
         struct buf copy;
         buf_init(&copy, effect->second.size + 1);
         buf_put_bytes(&copy, effect->second);
