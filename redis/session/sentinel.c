@@ -9,8 +9,9 @@
 
 enum { CHECK_MS = 100, RECONNECT_MS = 1000, NAMES_MAX = 16, NAME_SIZE = 128 };
 
-enum { ASKERS_COUNT = 1024, ASKED_MS = 3000, ASKED_REPEAT_MS = 1000 };
+enum { ASKERS_COUNT = 1024, ASKED_MS = 3000, ASKED_REPEAT_MS = 1000, ASKED_SIZE_MAX = 1024 };
 
+/* Carries "HOST MASTER-NAME". As a shard channel, it matches no pattern on an older node. */
 #define ASKED_CHANNEL BYTES_LITERAL("__sentinel__:asked-for-replicas")
 
 static const uint64_t MS = 1000000;
@@ -127,24 +128,40 @@ static bool record_asker(struct clients *clients, struct bytes host)
     return true;
 }
 
-void sentinel_on_replicas_named(struct session *session)
+void sentinel_on_replicas_named(struct session *session, const struct view_member *master)
 {
     const struct clients_io *io = &session->clients->io;
     struct bytes host = login_host_of(bytes_of(session->address));
 
     if (record_asker(session->clients, host)) {
-        (void)io->publish(
-            io->context,
-            &(struct publication){.kind = CHANNEL_NAME, .channel = ASKED_CHANNEL, .message = host});
+        const char *message = arena_printf(&session->clients->arena, "%.*s %s", (int)host.size,
+                                           (const char *)host.data, master->name);
+        (void)io->publish(io->context, &(struct publication){.kind = CHANNEL_SHARD,
+                                                             .channel = ASKED_CHANNEL,
+                                                             .message = bytes_of(message)});
     }
 }
 
 bool sentinel_on_published(struct clients *clients, const struct publication *message)
 {
-    if (message->kind != CHANNEL_NAME || !bytes_equal(message->channel, ASKED_CHANNEL)) {
+    if (message->kind != CHANNEL_SHARD || !bytes_equal(message->channel, ASKED_CHANNEL)) {
         return false;
     }
-    (void)record_asker(clients, message->message);
+    const struct cluster_view *view = clients_view(clients);
+    const char *text = arena_printf(&clients->arena, "%.*s",
+                                    (int)MIN(message->message.size, (size_t)ASKED_SIZE_MAX),
+                                    (const char *)message->message.data);
+    const char *space = strchr(text, ' ');
+    if (space == NULL || view->members_count == 0) {
+        return true;
+    }
+    struct bytes host = {(const uint8_t *)text, (size_t)(space - text)};
+    /* The sender may not reach this node's master, and then names this node in its place. */
+    if (host_is_same(space + 1, view->members[view->self].name)) {
+        clients->sentinel->askers[hash_seeded(host, clients->seed) % ASKERS_COUNT].until_ns = 0;
+    } else {
+        (void)record_asker(clients, host);
+    }
     return true;
 }
 

@@ -45,8 +45,8 @@ void sentinel_on_subscribe(struct session *session, struct bytes name);
 /* Announce a change of the master at once, if it is being watched. No reply may be half written. */
 void sentinel_check(struct clients *clients);
 
-/* Record on all nodes that the session's machine has been given replicas. */
-void sentinel_on_replicas_named(struct session *session);
+/* Record on all nodes that the session's machine has been given the replicas of `master`. */
+void sentinel_on_replicas_named(struct session *session, const struct view_member *master);
 /* Handle a message from another node. Return false if it is not one of this module. */
 bool sentinel_on_published(struct clients *clients, const struct publication *message);
 /* Return the master whose replica this node is to the session, or NULL if it is a master. */

@@ -247,7 +247,7 @@ enum run run_sentinel_replicas(struct invocation *in)
 
     sentinel_remember_name(in->clients, in->argv[2]);
     if (count > 0) {
-        sentinel_on_replicas_named(in->session);
+        sentinel_on_replicas_named(in->session, sentinel_master(view));
     }
     reply_array(reply, count);
     for (unsigned i = 0; i < count; i++) {

@@ -170,7 +170,33 @@ TEST(only_a_machine_that_has_just_asked_for_replicas_finds_one)
 }
 END_TEST
 
-UNIT_MAIN(the_other_hosts_that_are_ready_are_the_replicas,
+static void hear_of_asker(struct fake *fake, const char *message)
+{
+    clients_on_published(
+        fake->clients, fake->now,
+        &(struct publication){.kind = CHANNEL_SHARD,
+                              .channel = BYTES_LITERAL("__sentinel__:asked-for-replicas"),
+                              .message = bytes_of(message)});
+}
+
+TEST(a_node_that_another_has_named_as_the_master_is_no_replica)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->members[0].weight = 0; /* n2 is the master. */
+    hear_of_asker(fake, "127.0.0.1 n2");
+    expect_prefix(fake, "ROLE", "*5\r\n$5\r\nslave");
+    hear_of_asker(fake, "127.0.0.1 n1");
+    expect_prefix(fake, "ROLE", "*3\r\n$6\r\nmaster");
+    expect_prefix(fake, "SENTINEL REPLICAS any", "*1\r\n");
+    buf_put_u8(&fake->other_nodes, 0);
+    ck_assert_ptr_nonnull(strstr((const char *)fake->other_nodes.data, "replicas=127.0.0.1 n2 "));
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(a_node_that_another_has_named_as_the_master_is_no_replica,
+          the_other_hosts_that_are_ready_are_the_replicas,
           only_a_machine_that_has_just_asked_for_replicas_finds_one,
           the_master_is_the_first_member_that_is_ready_and_stays,
           a_host_with_several_members_is_named_by_its_shared_port,
