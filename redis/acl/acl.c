@@ -572,6 +572,18 @@ bool acl_load(struct acl *acl, struct bytes text, struct buf *error)
     return true;
 }
 
+/* Return true if a request would let a user who may only read store a large library. The number of
+ * libraries is limited, so such a user cannot fill the disks with small ones. */
+static bool stores_too_much_code(const struct acl_user *user, const struct command *command,
+                                 const struct bytes *argv, uint32_t argc)
+{
+    enum { CODE_SIZE_MAX = 128 * 1024 };
+
+    return argc > 2 && argv[2].size > CODE_SIZE_MAX &&
+           command_has_word("function|load function|restore", bytes_of(command->name)) &&
+           !acl_is_unconfined(user) && !acl_may_write_keys(user);
+}
+
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at)
 {
@@ -581,6 +593,9 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     *at = 0;
     if (user->unrestricted) {
         return ACL_ALLOWED;
+    }
+    if (stores_too_much_code(user, command, argv, argc)) {
+        return ACL_DENIED_COMMAND;
     }
     LIST_FOR (item, &user->selectors) {
         uint32_t here = 0;

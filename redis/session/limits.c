@@ -1,5 +1,6 @@
 #include "redis/session/limits.h"
 
+#include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/guarantees.h"
 #include "redis/session/lifecycle.h"
@@ -102,6 +103,29 @@ void limits_evict(struct clients *clients)
            session->buffer_bytes > 0) {
         evict(session);
     }
+}
+
+bool limits_may_take(const struct session *session, struct shared_resource resource,
+                     uint64_t wanted)
+{
+    uint64_t used = resource.used + wanted, held = wanted;
+
+    if (wanted == 0 || used <= resource.limit / 2) {
+        return true;
+    }
+    if (used > resource.limit || session->user->unrestricted) {
+        return used <= resource.limit;
+    }
+    LIST_FOR (item, sessions_all(session->clients)) {
+        const struct session *other = CONTAINER_OF(item, struct session, link);
+        held += other->user == session->user ? resource.held_by(other) : 0;
+    }
+    return held <= resource.limit - used;
+}
+
+const char *limits_share_note(const struct session *session)
+{
+    return session->user->unrestricted ? "" : "; this user gets at most half of what others leave";
 }
 
 size_t limits_session_memory(const struct session *session)

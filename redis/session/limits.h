@@ -15,6 +15,21 @@ void limits_evict(struct clients *clients);
 /* Return the bytes of memory that a session holds, without its socket buffers. */
 size_t limits_session_memory(const struct session *session);
 
+/* Something that all clients of a node take from, in any unit. */
+struct shared_resource {
+    uint64_t used, limit;
+    uint64_t (*held_by)(const struct session *session);
+};
+
+/* Return true if the session may take `wanted` more of a resource. The sessions of a user with
+ * restrictions may together hold no more than remains free, so that they cannot use it up (the
+ * dynamic threshold of Choudhury and Hahne, 1998). Above half of the limit, this visits all
+ * sessions. */
+bool limits_may_take(const struct session *session, struct shared_resource resource,
+                     uint64_t wanted);
+/* Return the text, possibly empty, that ends the error for a refusal by limits_may_take. */
+const char *limits_share_note(const struct session *session);
+
 /* Begin to close the sessions that are idle for longer than `timeout`, if that option is set. */
 void limits_init(struct clients *clients);
 /* Check for idle sessions at the next timer, because `timeout` may have changed. */

@@ -11,7 +11,7 @@
 
 enum { MESSAGE_SLACK = 256 }; /* The framing of a message. */
 
-/* Budgets for patterns, in steps of glob_match. */
+/* Each user's budgets for patterns, in steps of glob_match. */
 enum {
     MESSAGE_STEPS = GLOB_STEPS / 2,
     BURST_STEPS = 4 * GLOB_STEPS,   /* A leaky bucket over all messages: its size, */
@@ -21,6 +21,23 @@ enum {
     VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
 };
 
+/* The work of matching the patterns of one user. */
+struct pattern_budget {
+    uint64_t spent_steps, spent_at_ns; /* The level of the leaky bucket at that time. */
+    uint64_t message_number;           /* The message to which the other fields apply. */
+    uint64_t end_steps, reserve_steps;
+    const struct topic *refused; /* The last pattern that was too expensive. */
+};
+
+static void free_budgets(struct pubsub *pubsub)
+{
+    MAP_FOR (i, &pubsub->budgets) {
+        mem_free(pubsub->budgets.slots[i].value);
+    }
+    map_release(&pubsub->budgets);
+    map_init(&pubsub->budgets);
+}
+
 struct pubsub *pubsub_new(struct clients *clients)
 {
     struct pubsub *pubsub = mem_alloc_zero(1, sizeof(*pubsub));
@@ -28,6 +45,7 @@ struct pubsub *pubsub_new(struct clients *clients)
     pubsub->seed = hash_seeded(BYTES_LITERAL("pubsub"), clients->seed);
     map_init(&pubsub->topics);
     map_init(&pubsub->subscriptions);
+    map_init(&pubsub->budgets);
     for (size_t i = 0; i < CHANNEL_KINDS_COUNT; i++) {
         list_init(&pubsub->kinds[i]);
     }
@@ -40,6 +58,7 @@ void pubsub_free(struct pubsub *pubsub)
     ASSERT(pubsub->subscriptions.count == 0);
     map_release(&pubsub->topics);
     map_release(&pubsub->subscriptions);
+    free_budgets(pubsub);
     mem_free(pubsub);
 }
 
@@ -303,43 +322,108 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     return count;
 }
 
-/* Each pattern may use what is left of the message's budget, and at least an equal part of a
- * reserve, so that an expensive pattern does not starve the cheap ones after it. */
+/* One message on its way through the patterns. */
+struct matching {
+    struct clients *clients;
+    struct pubsub *pubsub;
+    const struct publication *publication;
+    const struct acl_user *user; /* The user of `budget`, or NULL. */
+    struct pattern_budget *budget;
+};
+
+static struct pattern_budget *budget_of(struct matching *matching, const struct acl_user *user)
+{
+    struct pubsub *pubsub = matching->pubsub;
+    uint64_t now_ns = matching->clients->now.ns;
+
+    if (user == matching->user) {
+        return matching->budget;
+    }
+    uint64_t hash = hash_seeded(user->name, pubsub->seed);
+    struct pattern_budget *budget = map_get(&pubsub->budgets, hash);
+    if (budget == NULL) {
+        budget = mem_alloc_zero(1, sizeof(*budget));
+        (void)map_set(&pubsub->budgets, hash, budget);
+    }
+    if (budget->message_number != pubsub->matched_count) {
+        uint64_t leaked = (now_ns - budget->spent_at_ns) / LEAK_NS_PER_STEP;
+        uint64_t spent =
+            MIN(budget->spent_steps - MIN(budget->spent_steps, leaked), (uint64_t)BURST_STEPS);
+        uint64_t steps = spent + MESSAGE_STEPS <= BURST_STEPS ? MESSAGE_STEPS : 0;
+        *budget =
+            (struct pattern_budget){.spent_steps = spent,
+                                    .spent_at_ns = now_ns,
+                                    .message_number = pubsub->matched_count,
+                                    .end_steps = spent + steps,
+                                    .reserve_steps = MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) /
+                                                     pubsub->counts[CHANNEL_PATTERN]};
+    }
+    matching->user = user;
+    matching->budget = budget;
+    return budget;
+}
+
+/* Match a pattern, and charge for copying the message if it matches. A pattern may use what is left
+ * of the message's budget, and at least an equal part of a reserve, so that an expensive pattern
+ * does not starve the cheap ones after it. */
+static enum glob_result match(const struct matching *matching, const struct topic *topic,
+                              struct pattern_budget *budget)
+{
+    const struct publication *publication = matching->publication;
+    size_t size =
+        publication->channel.size + (publication->share == NULL ? publication->message.size : 0);
+    uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
+    uint64_t granted =
+        MAX(budget->end_steps - MIN(budget->end_steps, budget->spent_steps), budget->reserve_steps);
+    uint64_t left = granted - MIN(granted, (uint64_t)VISIT_STEPS);
+    enum glob_result result =
+        glob_match((struct bytes){topic->name, topic->size}, publication->channel, &left);
+
+    if (result == GLOB_MATCH && copy_steps > left) {
+        result = GLOB_OVER_BUDGET;
+    }
+    left -= result == GLOB_MATCH ? copy_steps : 0;
+    budget->spent_steps += granted - left;
+    matching->pubsub->spent_steps += granted - left;
+    return result;
+}
+
+/* The oldest subscriber whose user can afford the pattern pays for all. Those before it are
+ * disconnected. */
+static uint32_t deliver_to_pattern(struct matching *matching, const struct topic *topic)
+{
+    LIST_FOR (item, &topic->subscriptions) {
+        struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
+        struct pattern_budget *budget = budget_of(matching, session->user);
+        enum glob_result result =
+            budget->refused == topic ? GLOB_OVER_BUDGET : match(matching, topic, budget);
+        if (result == GLOB_MATCH) {
+            return deliver_to(matching->clients, topic, matching->publication);
+        }
+        if (result == GLOB_MISMATCH) {
+            break;
+        }
+        budget->refused = topic;
+        output_evict_subscriber(session);
+    }
+    return 0;
+}
+
 static uint32_t deliver_to_patterns(struct clients *clients, struct pubsub *pubsub,
                                     const struct publication *publication, bool skips_wildcards)
 {
+    struct matching matching = {.clients = clients, .pubsub = pubsub, .publication = publication};
     uint32_t receivers = 0;
 
-    uint64_t leaked = (clients->now.ns - pubsub->spent_at_ns) / LEAK_NS_PER_STEP;
-    pubsub->spent_steps -= MIN(pubsub->spent_steps, leaked);
-    pubsub->spent_steps = MIN(pubsub->spent_steps, (uint64_t)BURST_STEPS);
-    pubsub->spent_at_ns = clients->now.ns;
-    uint64_t steps = pubsub->spent_steps + MESSAGE_STEPS <= BURST_STEPS ? MESSAGE_STEPS : 0;
-    uint64_t end = pubsub->spent_steps + steps;
-    uint64_t reserve =
-        MAX(steps / 2, (uint64_t)RESERVE_STEPS_MIN) / pubsub->counts[CHANNEL_PATTERN];
-    size_t size =
-        publication->channel.size + (publication->share == NULL ? publication->message.size : 0);
+    if (pubsub->budgets.count > 2 * (size_t)ACL_USERS_MAX) { /* Most users have been deleted. */
+        free_budgets(pubsub);
+    }
+    pubsub->matched_count++;
     LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
         const struct topic *topic = CONTAINER_OF(item, struct topic, link);
-        if (skips_wildcards && topic->size > 0 && topic->name[0] == '*') {
-            continue;
+        if (!skips_wildcards || topic->size == 0 || topic->name[0] != '*') {
+            receivers += deliver_to_pattern(&matching, topic);
         }
-        uint64_t granted = MAX(end - MIN(end, pubsub->spent_steps), reserve);
-        uint64_t budget = granted - MIN(granted, (uint64_t)VISIT_STEPS);
-        uint64_t copy_steps = (topic->size + size) / COPY_BYTES_PER_STEP;
-        enum glob_result result =
-            glob_match((struct bytes){topic->name, topic->size}, publication->channel, &budget);
-        if (result == GLOB_MATCH && copy_steps <= budget) {
-            budget -= copy_steps;
-            receivers += deliver_to(clients, topic, publication);
-        } else if (result != GLOB_MISMATCH) {
-            LIST_FOR (link, &topic->subscriptions) {
-                output_evict_subscriber(
-                    CONTAINER_OF(link, struct subscription, topic_link)->session);
-            }
-        }
-        pubsub->spent_steps += granted - budget;
     }
     return receivers;
 }

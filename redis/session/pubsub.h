@@ -52,7 +52,8 @@ struct pubsub {
     uint32_t counts[CHANNEL_KINDS_COUNT];   /* Number of topics by kind. */
     uint64_t bytes;                         /* Memory of all topics and subscriptions. */
     uint64_t published, delivered;          /* Messages since startup. */
-    uint64_t spent_steps, spent_at_ns;      /* Pattern matching work in the event at that time. */
+    uint64_t matched_count, spent_steps;    /* Messages matched against patterns, and the work. */
+    struct map budgets;                     /* For that work, by the hash of a user's name. */
 };
 
 /* Return a new table of subscriptions. */
@@ -80,9 +81,9 @@ uint32_t pubsub_count(const struct pubsub *pubsub, enum channel_kind kind, struc
 const struct topic *pubsub_first(const struct session *session, enum channel_kind kind);
 
 /* Send a message to the local subscribers of its channel, then to those of matching patterns, and
- * return the number of deliveries. No reply may be half written. The matching work is bounded: the
- * subscribers of a pattern that exceeds the bound are disconnected. A keyspace notification reaches
- * only the users who may read its key, and a message on a reserved channel reaches nobody. */
+ * return the number of deliveries. No reply may be half written. The matching work is bounded for
+ * each user: subscribers whose pattern exceeds the bound are disconnected. A keyspace notification
+ * reaches only the users who may read its key, and a reserved channel reaches nobody. */
 uint32_t pubsub_deliver(struct clients *clients, const struct publication *publication);
 /* Deliver a message of Sentinel to the subscribers of this node, including those of
  * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *

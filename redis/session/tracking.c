@@ -10,6 +10,7 @@
 #include "redis/session/hold.h"
 #include "redis/session/invalidations.h"
 #include "redis/session/lifecycle.h"
+#include "redis/session/limits.h"
 #include "redis/session/session.h"
 
 #include <string.h>
@@ -374,6 +375,7 @@ static void add_prefix(struct tracking_client *client, struct bytes name)
     list_insert_before(next, &prefix->client_link);
     list_push_back(&group->prefixes, &prefix->group_link);
     client->prefixes_count++;
+    client->prefixes_size += sizeof(*prefix) + name.size;
     tracking->prefixes_size += sizeof(*prefix) + name.size;
 }
 
@@ -406,18 +408,44 @@ static void remove_prefix(struct clients *clients, struct tracking_prefix *prefi
     mem_free(prefix);
 }
 
+static uint64_t prefixes_size_of(const struct session *session)
+{
+    return session->tracking.client != NULL ? session->tracking.client->prefixes_size : 0;
+}
+
+/* A group counts for the client that has had it longest. */
+static uint64_t groups_count_of(const struct session *session)
+{
+    uint64_t count = 0;
+
+    if (session->tracking.client == NULL) {
+        return 0;
+    }
+    LIST_FOR (item, &session->tracking.client->prefixes) {
+        const struct tracking_prefix *prefix =
+            CONTAINER_OF(item, struct tracking_prefix, client_link);
+        count += prefix->group->prefixes.next == &prefix->group_link;
+    }
+    return count;
+}
+
 static bool have_room(const struct session *session, const struct bytes *prefixes, uint32_t count)
 {
     const struct tracking *tracking = session->clients->tracking;
     const struct tracking_client *client = session->tracking.client;
-    size_t size = tracking->prefixes_size, groups_count = tracking->groups.count;
+    const struct shared_resource memory = {tracking->prefixes_size, PREFIXES_SIZE_MAX,
+                                           prefixes_size_of};
+    const struct shared_resource groups = {tracking->groups.count, FEED_PREFIXES_MAX,
+                                           groups_count_of};
+    size_t size = 0, groups_count = 0;
 
     for (uint32_t i = 0; i < count; i++) {
         size += sizeof(struct tracking_prefix) + prefixes[i].size;
         groups_count +=
             map_get(&tracking->groups, feed_prefix_hash(prefixes[i], prefixes[i].size)) == NULL;
     }
-    return size <= PREFIXES_SIZE_MAX && groups_count <= FEED_PREFIXES_MAX &&
+    return limits_may_take(session, memory, size) &&
+           limits_may_take(session, groups, groups_count) &&
            (client != NULL ? client->prefixes_count : 0) + count <= TRACKING_CLIENT_PREFIXES_MAX;
 }
 

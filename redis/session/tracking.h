@@ -39,6 +39,7 @@ struct tracking_client {
     struct tracking_options options;
     struct list prefixes; /* In ascending order of their names. */
     uint32_t prefixes_count;
+    size_t prefixes_size;
     bool caching;     /* CLIENT CACHING applies to the next command. */
     bool tracks_exec; /* The transaction has a CLIENT CACHING, which runs after its reads. */
     bool has_reads;   /* The table may have the client as a reader. */
@@ -119,7 +120,7 @@ void tracking_free(struct clients *clients);
 /* ---- For CLIENT TRACKING and CLIENT CACHING. The node must be serving. ---- */
 
 /* Turn tracking on, or change the options, and add `count` prefixes, which are copied. Return
- * false, and change nothing, if the client or the node would have too many prefixes. */
+ * false, and change nothing, if the client, its user or the node would have too many prefixes. */
 MUST_CHECK bool tracking_enable(struct session *session, const struct tracking_options *options,
                                 const struct bytes *prefixes, uint32_t count);
 /* Turn tracking off, if it is on. */

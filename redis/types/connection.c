@@ -66,13 +66,13 @@ void apply_time(struct data_call *call)
 }
 
 bool connection_check_channel(struct reply *reply, const struct options *options,
-                              const struct command *command, struct bytes channel)
+                              struct bytes channel)
 {
     if (channel.size > KEY_USER_MAX) {
         reply_error_printf(reply, "ERR the channel name is longer than %d bytes", KEY_USER_MAX);
         return false;
     }
-    if (command->variant != CHANNEL_SHARD && channels_is_reserved(options, channel)) {
+    if (channels_is_reserved(options, channel)) {
         reply_error_with_argument(reply, "ERR only the server can publish on the channel '",
                                   channel, "'; use another name");
         return false;
@@ -85,7 +85,7 @@ void apply_publish(struct data_call *call)
     const struct data_host *host = &call->context->host;
     bool is_shard = call->command->variant == CHANNEL_SHARD;
 
-    if (!connection_check_channel(call->reply, host->options, call->command, call->argv[1])) {
+    if (!connection_check_channel(call->reply, host->options, call->argv[1])) {
         return;
     }
     effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_PUBLISH,

@@ -7,10 +7,10 @@
  * that is NULL, if it is out of range, or is not 0 in `cluster_mode`. */
 bool connection_parse_database(struct reply *reply, struct bytes text, bool cluster_mode,
                                uint8_t *database);
-/* Return true if `command`, which is PUBLISH or SPUBLISH, may use `channel`. Otherwise write to
- * `reply` that the name is too long, or is reserved for the server. */
+/* Return true if a client may publish on `channel`. Otherwise write to `reply` that the name is
+ * too long, or is reserved for the server. */
 bool connection_check_channel(struct reply *reply, const struct options *options,
-                              const struct command *command, struct bytes channel);
+                              struct bytes channel);
 
 /* SELECT index: change the database for the rest of the script. */
 void apply_select(struct data_call *call);

@@ -3,6 +3,7 @@
 
 #include "redis/session/invalidations.h"
 #include "redis/session/invocation.h"
+#include "redis/session/limits.h"
 
 #define ERROR_NO_TARGET "ERR The client ID you want redirect to does not exist"
 #define AFTER_DISABLING                                                                            \
@@ -179,8 +180,9 @@ static enum run turn_on(struct invocation *in, struct request *request)
                          request->prefixes_count)) {
         reply_error_printf(&in->reply,
                            "ERR too many prefixes: a client can have %d, and a node %d distinct "
-                           "ones in 16 MB",
-                           TRACKING_CLIENT_PREFIXES_MAX, FEED_PREFIXES_MAX);
+                           "ones in 16 MB%s",
+                           TRACKING_CLIENT_PREFIXES_MAX, FEED_PREFIXES_MAX,
+                           limits_share_note(in->session));
         return RUN_REPLIED;
     }
     if (tracking_wait(in->call, on_synced)) {

@@ -2,6 +2,7 @@
 
 #include "base/refbuf.h"
 #include "redis/session/invocation.h"
+#include "redis/session/limits.h"
 #include "redis/session/operation.h"
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
@@ -39,11 +40,25 @@ static uint32_t count_of(const struct session *session, enum channel_kind kind)
     return kind == CHANNEL_SHARD ? counts[kind] : counts[CHANNEL_NAME] + counts[CHANNEL_PATTERN];
 }
 
+static uint64_t patterns_of(const struct session *session)
+{
+    return session->subscriptions.counts[CHANNEL_PATTERN];
+}
+
+static uint64_t subscribed_bytes_of(const struct session *session)
+{
+    return session->subscriptions.bytes;
+}
+
 /* Check that all the subscriptions fit the size and memory limits. Return false after replying with
  * an error. */
 static bool check_subscription_limits(struct invocation *in)
 {
     const struct pubsub *pubsub = pubsub_of(in->session);
+    const struct shared_resource patterns = {pubsub->counts[CHANNEL_PATTERN], PUBSUB_PATTERNS_MAX,
+                                             patterns_of};
+    const struct shared_resource memory = {pubsub->bytes, in->clients->options->pubsub_max_bytes,
+                                           subscribed_bytes_of};
     uint64_t cost = 0;
 
     for (uint32_t i = 1; i < in->argc; i++) {
@@ -55,14 +70,16 @@ static bool check_subscription_limits(struct invocation *in)
         }
     }
     if (in->command->variant == CHANNEL_PATTERN &&
-        pubsub->counts[CHANNEL_PATTERN] + in->argc - 1 > PUBSUB_PATTERNS_MAX) {
-        reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns",
-                           PUBSUB_PATTERNS_MAX);
+        !limits_may_take(in->session, patterns, in->argc - 1)) {
+        reply_error_printf(&in->reply, "ERR a node takes at most %d subscribed patterns%s",
+                           PUBSUB_PATTERNS_MAX, limits_share_note(in->session));
         return false;
     }
-    if (pubsub->bytes + cost > in->clients->options->pubsub_max_bytes) {
-        reply_error(&in->reply, "ERR the subscriptions of this node would need more than "
-                                "pubsub-max-bytes of memory");
+    if (!limits_may_take(in->session, memory, cost)) {
+        reply_error_printf(&in->reply,
+                           "ERR the subscriptions of this node would need more than "
+                           "pubsub-max-bytes of memory%s",
+                           limits_share_note(in->session));
         return false;
     }
     return true;
@@ -113,7 +130,7 @@ enum run run_unsubscribe(struct invocation *in)
 
 enum run run_publish(struct invocation *in)
 {
-    if (!connection_check_channel(&in->reply, in->clients->options, in->command, in->argv[1])) {
+    if (!connection_check_channel(&in->reply, in->clients->options, in->argv[1])) {
         return RUN_REPLIED;
     }
     struct publication publication = {

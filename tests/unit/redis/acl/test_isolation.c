@@ -1,4 +1,5 @@
 /* tests/unit/redis/acl/test_isolation.c - one user can neither observe nor disturb another. */
+#include "redis/session/pubsub.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 enum { APP = 1, ADMIN = 2 };
@@ -28,6 +29,7 @@ TEST(no_client_can_publish_on_a_channel_of_the_server)
                                            "__redis__:invalidate"};
     static const char *const FORMS[][2] = {
         {"PUBLISH ", " m"},
+        {"SPUBLISH ", " m"},
         {"MULTI\r\nSET app:k v\r\nPUBLISH ", " m\r\nEXEC"},
         {"EVAL \"return redis.call('publish', ARGV[1], 'm')\" 0 ", ""}};
     struct fake *fake = fake_with_app("&*");
@@ -116,6 +118,86 @@ TEST(a_user_with_some_keys_cannot_replace_shared_code)
 }
 END_TEST
 
-UNIT_MAIN(no_client_can_publish_on_a_channel_of_the_server,
+/* Return `count` copies of `letter`. */
+static const char *repeated(struct fake *fake, char letter, size_t count)
+{
+    char *text = ARENA_ARRAY(&fake->kept, char, count + 1);
+
+    text[count] = '\0';
+    return memset(text, letter, count);
+}
+
+TEST(expensive_patterns_disconnect_only_their_own_user)
+{
+    struct fake *fake = fake_with_app("&*");
+    const struct publication publication = {.channel = bytes_of(repeated(fake, 'a', 40000))};
+
+    fake_ask(fake, APP,
+             arena_printf(&fake->kept, "PSUBSCRIBE *%sb *a", repeated(fake, 'a', 20000)));
+    for (unsigned i = 0; i < 1000; i++) {
+        fake_ask(fake, APP, arena_printf(&fake->kept, "PSUBSCRIBE %u", i));
+    }
+    fake_ask(fake, ADMIN, "PSUBSCRIBE *a *z");
+    clients_on_published(fake->clients, fake->now, &publication);
+    ck_assert(fake->of[APP].closed);
+    ck_assert(!fake->of[ADMIN].closed);
+    ck_assert_ptr_nonnull(strstr(fake_read(fake, ADMIN), "pmessage"));
+    fake_free(fake);
+}
+END_TEST
+
+/* Repeat `command` with 500 new names until it fails. */
+static void use_up(struct fake *fake, const char *command)
+{
+    struct buf line;
+    const char *reply = "";
+
+    buf_init(&line, SIZE_MAX);
+    for (unsigned number = 0; reply[0] != '-';) {
+        buf_clear(&line);
+        buf_printf(&line, "%s", command);
+        for (unsigned i = 0; i < 500; i++) {
+            buf_printf(&line, " %u", number++);
+        }
+        buf_put_u8(&line, 0);
+        reply = fake_ask(fake, APP, (const char *)line.data);
+    }
+    buf_release(&line);
+}
+
+TEST(a_user_cannot_use_up_the_subscriptions)
+{
+    struct fake *fake = fake_with_app("&*");
+
+    use_up(fake, "PSUBSCRIBE");
+    ck_assert_uint_eq(fake->clients->pubsub->counts[CHANNEL_PATTERN], PUBSUB_PATTERNS_MAX / 2);
+    fake_ask(fake, APP, "PUNSUBSCRIBE");
+    fake->options.pubsub_max_bytes = 1 << 20;
+    use_up(fake, "SUBSCRIBE");
+    ck_assert_uint_le(fake->clients->pubsub->bytes, 1 << 19);
+    fake_ask(fake, ADMIN, "ACL SETUSER other on nopass &* +@pubsub\r\nAUTH other x");
+    expect_of(fake, ADMIN, "SUBSCRIBE c", "*3\r\n$9\r\nsubscribe\r\n$1\r\nc\r\n:1\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_user_that_only_reads_cannot_store_large_code)
+{
+    struct fake *fake = fake_with_app("");
+    const char *load =
+        arena_printf(&fake->kept, "*3\r\n$8\r\nFUNCTION\r\n$4\r\nLOAD\r\n$140000\r\n%s",
+                     repeated(fake, '-', 140000));
+
+    expect_prefix(fake, load, "-ERR Missing library metadata");
+    expect_of(fake, ADMIN, "ACL SETUSER app -@write +@scripting", "+OK\r\n");
+    expect_prefix(fake, load, "-NOPERM");
+    expect(fake, "FUNCTION LOAD " LIBRARY, "$1\r\nl\r\n");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(expensive_patterns_disconnect_only_their_own_user, a_user_cannot_use_up_the_subscriptions,
+          a_user_that_only_reads_cannot_store_large_code,
+          no_client_can_publish_on_a_channel_of_the_server,
           keyspace_notifications_follow_the_key_patterns, listings_show_only_what_the_user_may_read,
           a_user_with_some_keys_cannot_replace_shared_code)

@@ -14,6 +14,7 @@ struct inbox {
 struct world {
     struct cluster cluster;
     struct arena arena;
+    unsigned errors_allowed;           /* Each error reply takes one. */
     struct inbox inboxes[CLIENTS_MAX]; /* By the id of the connection, less 1. */
 };
 
@@ -29,7 +30,10 @@ static bool on_effect(struct cluster *cluster, unsigned index, struct effect *ef
     struct inbox *inbox = &world->inboxes[effect->client_send.id - 1];
     ASSERT(resp_client_feed(&inbox->parser, effect->client_send.bytes) == OK);
     while (resp_client_next(&inbox->parser, &world->arena, &value) == OK) {
-        ASSERT(value.type != RESP_ERROR);
+        if (value.type == RESP_ERROR) {
+            ASSERT(world->errors_allowed > 0);
+            world->errors_allowed--;
+        }
         if (value.type == RESP_PUSH) {
             inbox->messages_count++;
             inbox->keys_count += value.items[1].items_count;
@@ -145,6 +149,34 @@ TEST(too_many_invalidations_at_once_become_one_per_client)
     world_free(world);
 }
 
-UNIT_MAIN(a_prefix_announces_the_keys_of_one_write_in_one_message,
+TEST(a_user_cannot_use_up_the_prefixes)
+{
+    struct world *world = world_new();
+    struct buf line;
+
+    send_text(world, 0, "ACL SETUSER a on nopass +client\r\nACL SETUSER b on nopass +client\r\n");
+    cluster_run(&world->cluster, SECOND);
+    world->errors_allowed = 16; /* The node has room for 32 such clients. */
+    buf_init(&line, SIZE_MAX);
+    for (unsigned i = 1; i <= 32; i++) {
+        buf_clear(&line);
+        buf_printf(&line, "AUTH a x\r\nCLIENT TRACKING ON BCAST");
+        for (unsigned j = 0; j < 500; j++) {
+            buf_printf(&line, " PREFIX %u:%u:", i, j);
+        }
+        buf_printf(&line, "\r\n");
+        cluster_send(&world->cluster, 0, i + 1, buf_bytes(&line));
+        cluster_run(&world->cluster, SECOND);
+    }
+    ck_assert_uint_eq(world->errors_allowed, 0);
+    send_text(world, 0, "AUTH b x\r\nCLIENT TRACKING ON BCAST PREFIX b:\r\n");
+    cluster_run(&world->cluster, SECOND);
+    buf_release(&line);
+    world_free(world);
+}
+END_TEST
+
+UNIT_MAIN(a_user_cannot_use_up_the_prefixes,
+          a_prefix_announces_the_keys_of_one_write_in_one_message,
           a_long_prefix_announces_only_its_own_keys,
           too_many_invalidations_at_once_become_one_per_client)
