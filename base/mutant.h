@@ -242,6 +242,16 @@
     X(moves_overlap, 14, "a partition has at most one handoff at a time")                          \
     X(leaver_dropped, 14, "a leaving replica is released only after its data is copied")           \
     X(recover_ignores_survivors, 14, "forced reconfiguration keeps the surviving replicas")        \
+    X(split_any_meeting_counts, 14, "members that return together after recover stop")             \
+    X(split_survivor_believed, 14, "a returned member does not count a survivor's run as its own") \
+    X(split_returned_starts, 14, "a returned member that knows of recover never serves")           \
+    X(split_router_believed, 14, "a router does not vouch for a returned member")                  \
+    X(split_not_passed_on, 14, "a restarted member stays with a running majority")                 \
+    X(split_stops_before_peers, 14, "a starting member hears its own side before it stops")        \
+    X(split_not_stored, 14, "a majority that outlived recover can restart as a whole")             \
+    X(split_record_outlasts, 14, "a split that has ended does not excuse a later return")          \
+    X(split_minority_serves, 14, "a member that recover dropped needs a majority")                 \
+    X(split_router_follows, 14, "a router stays with a majority that recover dropped")             \
     /* Nodes that lost data, and duplicate node ids. */                                            \
     X(commit_marker_ignored, 7, "startup compares the store with the commit marker")               \
     X(commit_marker_before_sync, 7, "the commit marker is written only after the sync")            \

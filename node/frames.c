@@ -61,6 +61,7 @@ static void on_status(struct node *node, uint16_t member, uint16_t flags)
     struct peer_status status = node->links.peers[member].status;
     struct node_env *env = &node->env;
 
+    split_on_status(&node->split, member, status.was_running);
     if (status.rebuilding != before.rebuilding) {
         node_env_mark(env, DIRTY_VIEW);
         node_env_log_change(env, LOG_INFO, "%s %s", member_table_name(&node->members, member),

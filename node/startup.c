@@ -229,7 +229,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
     } else if (is_named(name, ACTOR_GC_RECORD)) {
         actor_gc_load(&node->actor_gc, value);
     } else if (is_named(name, SPLIT_RECORD)) {
-        split_load(&node->split);
+        split_load(&node->split, value);
     } else if (is_named(name, CLOCK_SKEW_RECORD)) {
         clock_skew_load(&node->clock_skew, value);
     } else if (is_named(name, LAST_BACKUP_RECORD)) {

@@ -55,6 +55,7 @@ static struct peer_status own_status(void *context)
         .rebuilding = node->durability.rebuilding,
         .is_unsynced = node->durability.is_unsynced,
         .stopping = node->env.state == NODE_STOPPING,
+        .was_running = node->split.was_running,
         .disk = node->disk_space.level,
     };
 }
@@ -227,8 +228,9 @@ static void wire_member_modules(struct node *node)
         USES(node, last_backup),
     };
     node->bootstrap = (struct bootstrap){
-        USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
-        USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
+        USES_PEERS(node),   USES(node, identity),  USES(node, durability),
+        USES(node, actor),  USES(node, records),   USES(node, topology),
+        USES(node, rejoin), USES(node, heartbeat), USES(node, split),
     };
     node->handshake = (struct handshake){
         USES_PEERS(node),      USES(node, identity),         USES(node, durability),

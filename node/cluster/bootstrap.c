@@ -169,7 +169,8 @@ static bool wait_is_over(const struct bootstrap *bootstrap)
 
 /* Return whether every reachable peer has had the chance to report a rollback, and in `all` whether
  * that includes every member. A node that reuses its actor also needs a PONG, which shows that the
- * peer has accepted the HELLO: a copy of this node may be using the same actor. */
+ * peer has accepted the HELLO: a copy of this node may be using the same actor. So does a node that
+ * the peer may have declared lost. */
 static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
 {
     bool answered = true;
@@ -177,9 +178,9 @@ static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
     *all = true;
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct link_peer *peer = &bootstrap->links->peers[i];
-        bool has_answered =
-            peer->connection != NULL && (peer->acked_ns != 0 || !bootstrap->actor->is_reused ||
-                                         MUTANT(actor_kept_before_check));
+        bool needs_pong = (bootstrap->actor->is_reused && !MUTANT(actor_kept_before_check)) ||
+                          split_is_recovered(bootstrap->split, i);
+        bool has_answered = peer->connection != NULL && (peer->acked_ns != 0 || !needs_pong);
         if (i != bootstrap->members->self && !has_answered &&
             member_table_stores(bootstrap->members, i)) {
             *all = false;
@@ -222,6 +223,9 @@ static void serve_if_safe(struct bootstrap *bootstrap)
     bool all;
 
     if (!peers_have_answered(bootstrap, &all) && !wait_is_over(bootstrap)) {
+        return;
+    }
+    if (!MUTANT(split_returned_starts) && split_stop_if_returned(bootstrap->split)) {
         return;
     }
     if (actor->is_reused && actor->stopped_cleanly && !all && !MUTANT(actor_kept_without_peers)) {

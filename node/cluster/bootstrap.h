@@ -13,6 +13,7 @@
 
 #include "node/cluster/heartbeat.h"
 #include "node/cluster/rejoin.h"
+#include "node/cluster/split.h"
 
 /* The caller sets the pointers and zeroes the rest. The phase is part of struct identity. */
 struct bootstrap {
@@ -26,6 +27,7 @@ struct bootstrap {
     const struct topology *topology;
     const struct rejoin *rejoin;
     struct heartbeat *heartbeat;
+    struct split *split;
 
     /* The last WIRE_BOOTSTRAP to each member. */
     struct {

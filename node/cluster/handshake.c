@@ -287,7 +287,7 @@ static bool is_reverse_dial(const struct handshake *handshake, const struct conn
 }
 
 static void on_accepted(struct handshake *handshake, struct connection *connection,
-                        struct control_clock clock);
+                        struct control_clock clock, uint16_t flags);
 
 static void on_hello(struct handshake *handshake, struct connection *connection,
                      const struct control *control)
@@ -319,7 +319,7 @@ static void on_hello(struct handshake *handshake, struct connection *connection,
                                               clock_skew_report(handshake->clock_skew)};
         link_send_control(handshake->links, connection,
                           (struct control){.type = WIRE_ACCEPT, .accept = accept});
-        on_accepted(handshake, connection, hello.clock);
+        on_accepted(handshake, connection, hello.clock, control->flags);
     } else {
         send_hello(handshake, connection);
     }
@@ -393,10 +393,10 @@ static void establish(struct handshake *handshake, struct connection *connection
     bootstrap_step(handshake->bootstrap);
 }
 
-/* `clock` is from the peer's last frame. Unlike a dialer's HELLO, that frame cannot be older than
- * the connection, because it answers one of this node. */
+/* `clock` and `flags` are from the peer's last frame. Unlike a dialer's HELLO, that frame cannot be
+ * older than the connection, because it answers one of this node. */
 static void on_accepted(struct handshake *handshake, struct connection *connection,
-                        struct control_clock clock)
+                        struct control_clock clock, uint16_t flags)
 {
     struct arena *arena = &handshake->env->step;
     /* The connection's copy of the HELLO is freed before this function is done with the fields. */
@@ -415,7 +415,8 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
             rejoin_on_authenticated(handshake->rejoin, &hello, connection->address);
         }
         link_close(handshake->links, connection);
-    } else if (!split_on_hello(handshake->split, connection, hello.configuration)) {
+    } else if (!split_on_hello(handshake->split, connection, hello.configuration,
+                               link_decode_status(flags).was_running)) {
         connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
         if (duplicate_admit(handshake->duplicates, connection,
                             is_reverse_dial(handshake, connection, connection->member))) {
@@ -433,7 +434,7 @@ void handshake_on_frame(struct handshake *handshake, struct connection *connecti
     } else if (control->type == WIRE_ACCEPT && connection->state == CONNECTION_GREETED &&
                bytes_equal(control->accept.nonce,
                            (struct bytes){connection->nonce, HELLO_NONCE_SIZE})) {
-        on_accepted(handshake, connection, control->accept.clock);
+        on_accepted(handshake, connection, control->accept.clock, control->flags);
     } else {
         link_close(handshake->links, connection);
     }

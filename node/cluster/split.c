@@ -1,5 +1,6 @@
 #include "node/cluster/split.h"
 
+#include "base/mutant.h"
 #include "ring/forced_reconfig.h"
 
 #include <stdio.h>
@@ -7,7 +8,6 @@
 enum {
     RECENT_MS = 10000,   /* The dropped members dial the others several times in this period. */
     RECONNECT_MS = 5000, /* After a pause or a split, a node reaches its peers within this time. */
-    RETURN_MS = 30000,   /* A returning member hears from the survivors within this time. */
 };
 
 const char *split_other_side(const struct split *split)
@@ -27,18 +27,40 @@ static bool hear(struct split *split, struct bytes name)
     return is_known;
 }
 
-void split_load(struct split *split)
+void split_load(struct split *split, struct bytes record)
 {
-    split->is_stored = split->was_running = true;
+    if (record.size == 8 && !MUTANT(split_not_stored)) {
+        split->stored = be64_at(record.data);
+    }
 }
 
 static void store(struct split *split)
 {
-    if (split->was_running && !split->is_stored && split->env->state == NODE_SERVING) {
-        node_env_put_meta_u64(split->env, BYTES_LITERAL(SPLIT_RECORD),
-                              split->topology->latest.number);
-        split->is_stored = true;
+    uint64_t number = split->topology->latest.number;
+
+    if (split->was_running && split->stored != number && split->env->state == NODE_SERVING) {
+        node_env_put_meta_u64(split->env, BYTES_LITERAL(SPLIT_RECORD), number);
+        split->stored = number;
     }
+}
+
+/* Return whether a recovery drops `member` unless it reaches it. Any other member can miss a
+ * recovery and outlast it, so it proves nothing about when this node was running. */
+static bool is_witness(const struct split *split, uint16_t member)
+{
+    return (member_table_stores(split->members, member) &&
+            split->members->items[member].status != MEMBER_JOINING) ||
+           MUTANT(split_router_believed);
+}
+
+static bool has_met_all(const struct split *split)
+{
+    for (uint16_t i = 0; i < split->members->count; i++) {
+        if (i != split->members->self && is_witness(split, i) && !split->peers[i].has_met) {
+            return MUTANT(split_any_meeting_counts);
+        }
+    }
+    return true;
 }
 
 static bool is_outvoted(const struct split *split)
@@ -58,6 +80,15 @@ static void stop(struct split *split)
                    split->env->options.node_name, split->other_name, split->env->options.data_dir);
 }
 
+bool split_stop_if_returned(struct split *split)
+{
+    if (!split->is_lost || split->was_running) {
+        return false;
+    }
+    stop(split);
+    return true;
+}
+
 void split_on_rejected(struct split *split, struct connection *connection, bool is_lost)
 {
     struct node_env *env = split->env;
@@ -68,16 +99,20 @@ void split_on_rejected(struct split *split, struct connection *connection, bool 
     split->has_rejected = true;
     split->is_lost = split->is_lost || is_lost;
     split->was_running =
-        split->was_running || split->peers[member].has_met ||
-        (split->first_met_ns != 0 && node_env_since_ms(env, split->first_met_ns) >= RETURN_MS);
+        split->was_running || (split->peers[member].has_met && is_witness(split, member));
     if (force_recover_has_majority(split->force_recover)) {
         split->outvoted_ns = 0;
         store(split);
     } else if (split->outvoted_ns == 0 || !is_known) {
         split->outvoted_ns = env->now.ns;
     }
-    if (split->is_lost && (!split->was_running || is_outvoted(split))) {
+    if (split->is_lost && is_outvoted(split) && !MUTANT(split_minority_serves)) {
         stop(split);
+    } else if (split->is_lost && !split->was_running) {
+        /* A node that is starting first hears the members of its own side. */
+        if (env->state == NODE_SERVING || MUTANT(split_stops_before_peers)) {
+            stop(split);
+        }
     } else if (!is_known) {
         node_env_log_change(env, LOG_ERROR,
                             "`ringfort recover` has made %s part of a separate cluster: this node "
@@ -87,15 +122,30 @@ void split_on_rejected(struct split *split, struct connection *connection, bool 
     }
 }
 
-bool split_on_hello(struct split *split, struct connection *connection, uint64_t configuration)
+void split_on_status(struct split *split, uint16_t member, bool was_running)
+{
+    if (was_running && is_witness(split, member) && !MUTANT(split_not_passed_on) &&
+        (!split->peers[member].is_recovered || MUTANT(split_survivor_believed))) {
+        split->was_running = true;
+    }
+}
+
+bool split_on_hello(struct split *split, struct connection *connection, uint64_t configuration,
+                    bool was_running)
 {
     uint16_t member = connection->member;
-    bool is_later = forced_reconfig_is_later_series(configuration, split->topology->latest.number);
+    uint64_t latest = split->topology->latest.number;
+    bool is_later = forced_reconfig_is_later_series(configuration, latest);
 
+    /* Every way of ending a split changes the configuration. */
+    if (split->stored == latest || (split->stored != 0 && MUTANT(split_record_outlasts))) {
+        split->was_running = true;
+    }
     split->peers[member].is_recovered = is_later;
+    split_on_status(split, member, was_running);
     if (!is_later) {
         split->peers[member].has_met = true;
-        split->first_met_ns = split->first_met_ns != 0 ? split->first_met_ns : split->env->now.ns;
+        split->was_running = split->was_running || has_met_all(split);
         return false;
     }
     /* A node that was not dropped, such as a router, follows once the majority has gone. */
@@ -126,5 +176,5 @@ void split_on_configuration(struct split *split, const struct configuration *pre
     for (uint16_t i = 0; i < split->members->count; i++) {
         split->peers[i].is_recovered = false;
     }
-    split->has_rejected = split->is_lost = split->was_running = false;
+    split->has_rejected = split->is_lost = false;
 }

@@ -474,7 +474,7 @@ static bool reject_if_forced(struct topology *topology, const struct configurati
             link_is_up(topology->links, voters[i]) && drops_member(topology, next, voters[i]);
     }
     bool is_lost = drops_member(topology, next, topology->members->self);
-    if (!is_lost && 2 * running <= count) {
+    if (!is_lost && (2 * running <= count || MUTANT(split_router_follows))) {
         return false;
     }
     if (from != NULL) {

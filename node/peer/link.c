@@ -30,6 +30,7 @@ enum {
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
     FLAG_UNSYNCED = 0x400,
+    FLAG_WAS_RUNNING = 0x800, /* Version 1.0 ignores it. */
     FLAG_DISK_LOW = 0x1000,
     FLAG_DISK_FULL = 0x2000,
     FLAG_DISK_CRITICAL = 0x4000, /* Only with FLAG_DISK_LOW. Version 1.0 ignores it. */
@@ -109,7 +110,7 @@ void link_send_control(struct links *links, struct connection *connection, struc
                                           [DISK_SPACE_FULL] = FLAG_DISK_FULL};
     unsigned flags = (unsigned)own.phase | (own.rebuilding ? FLAG_REBUILDING : 0U) |
                      (own.is_unsynced ? FLAG_UNSYNCED : 0U) | (own.stopping ? FLAG_STOPPING : 0U) |
-                     DISK_FLAGS[own.disk];
+                     (own.was_running ? FLAG_WAS_RUNNING : 0U) | DISK_FLAGS[own.disk];
 
     ASSERT(connection->state >= CONNECTION_GREETED || control.type == WIRE_HELLO ||
            control.type == WIRE_REFUSED);
@@ -272,21 +273,27 @@ void link_update(struct links *links, uint16_t member)
     quorum_on_member(env->quorum, env->now, member, reach, reconnected);
 }
 
-struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t flags)
+struct peer_status link_decode_status(uint16_t flags)
 {
-    struct link_peer *peer = peer_of(links, member);
-    struct peer_status before = peer->status;
-
-    peer->status = (struct peer_status){
+    return (struct peer_status){
         .phase = (enum bootstrap_phase)MIN(flags & FLAGS_PHASE, PHASE_SERVING),
         .rebuilding = (flags & FLAG_REBUILDING) != 0,
         .is_unsynced = (flags & FLAG_UNSYNCED) != 0,
         .stopping = (flags & FLAG_STOPPING) != 0,
+        .was_running = (flags & FLAG_WAS_RUNNING) != 0,
         .disk = (flags & FLAG_DISK_FULL) != 0       ? DISK_SPACE_FULL
                 : (flags & FLAG_DISK_LOW) == 0      ? DISK_SPACE_OK
                 : (flags & FLAG_DISK_CRITICAL) != 0 ? DISK_SPACE_CRITICAL
                                                     : DISK_SPACE_LOW,
     };
+}
+
+struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t flags)
+{
+    struct link_peer *peer = peer_of(links, member);
+    struct peer_status before = peer->status;
+
+    peer->status = link_decode_status(flags);
     return before;
 }
 

@@ -19,6 +19,7 @@ struct peer_status {
     bool rebuilding;  /* The node lost data and serves nothing until it has caught up. */
     bool is_unsynced; /* The node is rebuilding, but lost only unsynced commits. */
     bool stopping;
+    bool was_running; /* See struct split. */
     enum disk_space disk;
 };
 
@@ -149,6 +150,8 @@ void link_flush(struct links *links);
 
 /* Recompute whether a member is live, and pass the result to the quorum layer. */
 void link_update(struct links *links, uint16_t member);
+/* Return the status in the flags of a control frame. */
+struct peer_status link_decode_status(uint16_t flags);
 /* Store the status in the flags of a member's control frame, and return the previous status. */
 struct peer_status link_on_status(struct links *links, uint16_t member, uint16_t flags);
 /* Record that a member has answered a PING that was sent at `sent_ns`. */
