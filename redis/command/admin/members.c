@@ -189,16 +189,15 @@ static struct bytes parse_option(const struct invocation *in, unsigned *at, cons
     return in->argv[*at - 1];
 }
 
-/* A join can be the remedy for a lost quorum or a full disk, so it must not wait for a write. The
- * alert unequal_options then reports the difference. */
+/* A join can be the remedy for a lost quorum or a full disk, so it must not wait for a write. */
 static bool can_store_settings(const struct cluster_view *view)
 {
     for (unsigned i = 0; i < view->members_count; i++) {
-        if (view->members[i].live && view->members[i].disk_space != DISK_SPACE_OK) {
+        if (view->members[i].live && view->members[i].disk_space == DISK_SPACE_FULL) {
             return false;
         }
     }
-    return view->serving && !view->cannot_change_users && view->lost == 0;
+    return view->lost == 0;
 }
 
 /* Check the joiner's common options, and submit its request or store the settings that it needs. */
@@ -216,8 +215,20 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
         reply_if_error(in, request, config_check_joiner(in->clients, options, &settings))) {
         return RUN_REPLIED;
     }
-    if (settings.words_count > 0 && in->argc == args_count && can_store_settings(view) &&
+    if (settings.words_count > 0 && in->argc == args_count &&
         change_request_error(view->agreed, request) == NULL) {
+        if (!users_check_cluster(in)) {
+            return RUN_REPLIED;
+        }
+        if (!can_store_settings(view)) {
+            reply_error_printf(&in->reply,
+                               "TRYAGAIN the cluster has %.*s = %.*s, and cannot pass that on "
+                               "while a disk is full or "
+                               "a partition has no quorum: give the joining node this option",
+                               (int)settings.words[0].size, (const char *)settings.words[0].data,
+                               (int)settings.words[1].size, (const char *)settings.words[1].data);
+            return RUN_REPLIED;
+        }
         return users_change_settings(in, &settings);
     }
     if (change(in, request, args_count, &result)) {

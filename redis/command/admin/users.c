@@ -209,10 +209,12 @@ static struct bytes failure_text(const struct call *call, enum outcome outcome)
                                      "it may still take effect, so repeat the command",
                                      subject_of(call)));
     }
-    const char *cause =
-        outcome == OUTCOME_DISK_FULL ? "MISCONF too few replicas have free space above disk-reserve"
-        : outcome == OUTCOME_SIZE_LIMIT ? "ERR the users are larger than txn-max-bytes"
-                                        : "TRYAGAIN no quorum: too few members are available";
+    const char *cause = outcome == OUTCOME_DISK_FULL
+                            ? "MISCONF too few replicas have a quarter of disk-reserve free: lower "
+                              "that option on the full nodes with CONFIG SET, and try again"
+                        : outcome == OUTCOME_SIZE_LIMIT
+                            ? "ERR the users are larger than txn-max-bytes"
+                            : "TRYAGAIN no quorum: too few members are available";
     return bytes_of(arena_printf(arena, "%s; no %s was changed", cause, subject_of(call)));
 }
 
