@@ -202,9 +202,10 @@ static int list_members(struct service *service)
         instances_directory(options, i, directory);
         member->has_left = has_file(options, i, LEFT_MARK);
         if (member->has_left) {
-            log_line(&service->log, i == 0 ? LOG_ERROR : LOG_WARNING,
-                     "%s has left the cluster and is not started; to let it join again, empty %s",
-                     member->name, directory);
+            log_line(
+                &service->log, i == 0 ? LOG_ERROR : LOG_WARNING,
+                "%s has left the cluster and is not started; to let it join again, move %s aside%s",
+                member->name, directory, i == 0 ? " once the whole host has left" : "");
         }
         /* The first member can finish its handoff before the others, but no new one joins then. */
         member->has_left |= service->members[0].has_left && !has_file(options, i, "store");
