@@ -69,7 +69,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "node is safe to restart, because every partition has all its replicas, and keeps its quorums "
      "without this host.\n"
      "--wait retries until the exit status is 0, even while the node is down. SECONDS limits the "
-     "wait."},
+     "wait, which also ends if the cluster has too few hosts or replicas for a safe restart."},
     {"ring", ring_main, "ring [-h HOST] [-p PORT] [--json | --svg]",
      "Draw the hash ring and show each node's share of it.",
      "Queries the node at HOST (default 127.0.0.1) and PORT (default 6379). Each letter in the "

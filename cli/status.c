@@ -15,11 +15,13 @@ enum { POLL_MS = 100, EXIT_NOT_READY = 3 };
  * must not change. */
 struct check {
     const char *name, *text, *json;
+    const char *lasting; /* Part of a reason for "no" that waiting cannot remove, or NULL. */
 };
 
 static const struct check CHECKS[] = {
-    {"traffic", "\naccepts_traffic:yes\n", "\"accepts_traffic\":true"},
-    {"restart", "\nsafe_to_restart:yes\n", "\"safe_to_restart\":true"},
+    {"traffic", "\naccepts_traffic:yes\n", "\"accepts_traffic\":true", NULL},
+    {"restart", "\nsafe_to_restart:yes\n", "\"safe_to_restart\":true",
+     "without this host: plan an outage"},
 };
 
 struct status {
@@ -71,7 +73,7 @@ static bool is_healthy(const struct status *status, const char *text)
 }
 
 /* Query the node once and return the exit status. With `may_retry`, print nothing and return -1 if
- * the node is down or not ready. */
+ * the node is down or not yet ready. */
 static int query_once(const struct status *status, bool may_retry)
 {
     if (may_retry && !target_is_up(&status->target)) {
@@ -85,9 +87,16 @@ static int query_once(const struct status *status, bool may_retry)
     redisReply *reply = redis_client_command_argv(redis, status->format == NULL ? 1 : 2, command);
     bool not_ready = status->checks_health && reply != NULL && reply->type == REDIS_REPLY_STRING &&
                      !is_healthy(status, reply->str);
+    bool is_lasting = not_ready && status->check != NULL && status->check->lasting != NULL &&
+                      strstr(reply->str, status->check->lasting) != NULL;
     int exit_status = -1;
-    if (!may_retry || (reply != NULL && !not_ready)) {
+    if (!may_retry || is_lasting || (reply != NULL && !not_ready)) {
         exit_status = !print_reply(status, redis, reply) ? 1 : not_ready ? EXIT_NOT_READY : 0;
+    }
+    if (may_retry && is_lasting) {
+        (void)fflush(stdout);
+        fprintf(stderr, "ringfort status: waiting does not help: every restart of this host makes "
+                        "some keys unavailable, so plan an outage, or add hosts or replicas\n");
     }
     freeReplyObject(reply);
     redis_client_free(redis);

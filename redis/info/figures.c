@@ -154,8 +154,9 @@ static const char *why_host_is_needed(struct clients *clients, const struct clus
     if (needing == 0 || (configuration_count_hosts(agreed, 2) < 2 && view->moving == 0)) {
         return NULL;
     }
-    return arena_printf(&clients->arena, "%u of %u partitions have no quorum without this host",
-                        needing, agreed->partitions_count);
+    return arena_printf(&clients->arena, "%u of %u partitions have no quorum without this host%s",
+                        needing, agreed->partitions_count,
+                        view->moving == 0 ? ": plan an outage, or add hosts or replicas" : "");
 }
 
 const char *figures_why_no_restart(struct clients *clients)

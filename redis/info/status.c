@@ -439,13 +439,15 @@ static void put_json_health(struct clients *clients, const struct cluster_view *
 {
     const struct alert *alerts = alerts_list(clients);
     const char *not_ready = alerts_why_not_ready(clients);
+    const char *no_restart = figures_why_no_restart(clients);
 
     json_put_optional(out, "copies_eta_s", copies_eta_s(view, alerts), ETA_UNKNOWN);
     json_put_u64(out, "partitions_behind", view->partitions_behind);
     json_put_bool(out, "ready", not_ready == NULL);
     json_put_text(out, "not_ready", not_ready == NULL ? "" : not_ready);
     json_put_bool(out, "accepts_traffic", alerts_why_no_traffic(clients) == NULL);
-    json_put_bool(out, "safe_to_restart", figures_why_no_restart(clients) == NULL);
+    json_put_bool(out, "safe_to_restart", no_restart == NULL);
+    json_put_text(out, "not_safe_to_restart", no_restart == NULL ? "" : no_restart);
     json_put_optional(out, "last_backup_ms", view->backup_ms, 0);
     json_put_bool(out, "needs_operator", alerts != NULL);
     json_begin_array(out, "alerts");

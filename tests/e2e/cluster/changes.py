@@ -99,6 +99,10 @@ def changing_n_keeps_every_acknowledged_write(cluster):
             output = ringfort(cluster, "set-n", str(n), *["--force"] * (n == 1))
             check("the replication factor has been changed" in output, f"output of set-n: {output}")
         check_equal(copies(cluster), {n}, f"replicas of partitions with n = {n}")
+        for form in ([], ["--json"]):
+            status, output = exit_of([cluster.binary, "status", "-p", str(cluster[0].port), "--check", "restart", "--wait", *form])
+            check_equal((status, "waiting does not help" in output), (3, True) if n == 1 else (0, False),
+                        f"the wait for a safe restart with n = {n}: {output}")
 
 
 def n_above_the_member_count_applies_when_nodes_join(cluster):
