@@ -6,7 +6,13 @@
 #include "quorum/record/replicas.h"
 #include "quorum/scheduler/token.h"
 
-enum { ARENA_BLOCK_SIZE = 512 };
+enum {
+    ARENA_BLOCK_SIZE = 512,
+    /* A key is copied into the requests and responses of its replicas, and into the record cache.
+     * The view's estimate for each entry covers the copies of a short one. */
+    SHORT_KEY_SIZE = 256,
+    KEY_COPIES = 10,
+};
 
 struct txn_job *txn_job_new(void)
 {
@@ -60,6 +66,7 @@ void txn_job_add_key(struct txn_job *job, struct bytes key)
     }
     job->keys[job->keys_count++] =
         (struct txn_key){arena_copy_bytes(&job->arena, key), hash_xxh3(key)};
+    job->long_keys_size += key.size - MIN(key.size, (size_t)SHORT_KEY_SIZE);
 }
 
 static void add_program(struct txn_job *job, struct bytes code, struct txn_token token,
@@ -222,6 +229,7 @@ enum outcome txn_job_claim(struct txn_job *job, uint64_t more)
                                             [BUDGET_BUSY] = OUTCOME_NO_MEMORY,
                                             [BUDGET_TOO_LARGE] = OUTCOME_MEMORY_LIMIT};
 
+    more = MAX(more, KEY_COPIES * job->long_keys_size);
     /* The output is copied to its receiver once the execution's memory has been freed. */
     uint64_t size = own_size(job) + job->output.size + MAX(more, (uint64_t)job->output.size);
 

@@ -45,7 +45,8 @@ struct txn_job {
     struct txn_program *programs;
     struct txn_key *keys; /* The declared keys, and contended keys that an execution has used. */
     uint32_t programs_count, programs_capacity, keys_count, keys_capacity;
-    size_t size; /* Bytes of the programs, tokens and declared keys. */
+    size_t size;             /* Bytes of the programs, tokens and declared keys. */
+    uint64_t long_keys_size; /* What `keys` have beyond the size of a short key. */
     struct buf output;
     /* Undeclared keys that a failed attempt has read, each after its size as a varint. The next
      * attempt loads them together with `keys`. */
@@ -119,8 +120,8 @@ void txn_job_charge(struct txn_job *job, uint64_t now_ns);
 /* Call txn_job_charge, and change the state. A job that leaves an attempt for another state has no
  * valid output, and gives up the memory of its execution. */
 void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns);
-/* Resize the job's claim to cover its programs, its keys, its output and `more` bytes. Return
- * OUTCOME_DONE, OUTCOME_NO_MEMORY or OUTCOME_MEMORY_LIMIT. */
+/* Resize the job's claim to cover its programs, its keys, its output, and `more` bytes or the
+ * copies of its long keys. Return OUTCOME_DONE, OUTCOME_NO_MEMORY or OUTCOME_MEMORY_LIMIT. */
 MUST_CHECK enum outcome txn_job_claim(struct txn_job *job, uint64_t more);
 /* Return the bytes that a request adds to the size of a new job. */
 size_t txn_request_size(const struct txn_request *request);

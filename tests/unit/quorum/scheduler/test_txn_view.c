@@ -2,6 +2,7 @@
 #include "quorum/scheduler/view.h"
 
 #include "quorum/record/key.h"
+#include "quorum/scheduler/job.h"
 
 #include "tests/lib/unit.h"
 
@@ -234,7 +235,33 @@ TEST(the_same_bytes_need_more_memory_as_one_record_than_as_many)
 }
 END_TEST
 
-UNIT_MAIN(the_same_bytes_need_more_memory_as_one_record_than_as_many,
+/* Return the result of the first claim of a job that declares `count` keys. */
+static enum outcome claim_for_keys(uint32_t count, size_t key_size)
+{
+    static const uint8_t NAME[KEY_USER_MAX];
+    const uint64_t limit = MEMORY_MAX;
+    struct budget budget = {.limit = &limit};
+    struct txn_job *job = txn_job_new();
+
+    for (uint32_t i = 0; i < count; i++) {
+        txn_job_add_key(job, (struct bytes){NAME, key_size});
+    }
+    job->claim.budget = &budget;
+    enum outcome outcome = txn_job_claim(job, 0);
+    txn_job_free(job);
+    return outcome;
+}
+
+TEST(the_copies_of_long_keys_are_claimed_before_they_are_read)
+{
+    ck_assert_int_eq(claim_for_keys(256, MB / 32), OUTCOME_MEMORY_LIMIT);
+    ck_assert_int_eq(claim_for_keys(64, MB / 32), OUTCOME_DONE);
+    ck_assert_int_eq(claim_for_keys(32768, 256), OUTCOME_DONE);
+}
+END_TEST
+
+UNIT_MAIN(the_copies_of_long_keys_are_claimed_before_they_are_read,
+          the_same_bytes_need_more_memory_as_one_record_than_as_many,
           a_flush_hides_the_keys_of_its_database_from_its_own_program,
           a_rollback_restores_the_writes_of_earlier_programs,
           an_abort_keeps_its_reads_until_an_earlier_savepoint_undoes_them,
