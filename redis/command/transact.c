@@ -481,11 +481,15 @@ static void reply_to_watch(struct call *call, struct bytes stamps)
     struct session *session = call->session;
     struct reply reply = call_reply(call);
     size_t size = (size_t)keys_count(transact) * TXN_STAMP_SIZE + 2; /* With the final CRLF. */
+    /* EXEC copies the watches several times before its transaction claims any memory. */
+    uint64_t budget = *call->clients->io.budget->limit;
+    uint64_t size_max =
+        MIN(call->clients->options->max_request_bytes, budget > 0 ? budget / 4 : UINT64_MAX);
 
     if (session == NULL || stamps.size < size ||
-        session->watches.keys.size + transact->program.size + size >
-            call->clients->options->max_request_bytes) {
-        reply_error(&reply, "ERR the watched keys are larger than max-request-bytes");
+        session->watches.keys.size + transact->program.size + size > size_max) {
+        reply_error(&reply, "ERR the watched keys are larger than max-request-bytes or a quarter "
+                            "of maxmemory-clients");
         return;
     }
     struct reader in = reader_of((struct bytes){stamps.data + stamps.size - size, size});

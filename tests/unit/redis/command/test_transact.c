@@ -223,7 +223,21 @@ TEST(a_request_that_did_not_run_leaves_its_token_unused)
 }
 END_TEST
 
-UNIT_MAIN(a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
+TEST(watched_keys_take_at_most_a_quarter_of_the_budget)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+
+    fake->options.clients_max_bytes = 4000000;
+    for (unsigned i = 0; i < 19; i++) {
+        expect(fake, arena_printf(&fake->kept, "WATCH %050000u", i), "+OK\r\n");
+    }
+    expect_prefix(fake, arena_printf(&fake->kept, "WATCH %050000u", 19U), "-ERR the watched keys");
+    fake_free(fake);
+}
+END_TEST
+
+UNIT_MAIN(watched_keys_take_at_most_a_quarter_of_the_budget,
+          a_command_is_a_transaction_if_it_reads_and_writes_or_has_several_keys,
           a_database_whose_quorums_miss_those_of_transactions_has_none,
           each_outcome_has_an_error_that_names_its_cause, a_malformed_output_is_uncertain,
           an_abort_without_a_text_is_an_empty_error,
