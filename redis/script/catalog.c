@@ -161,6 +161,30 @@ bool catalog_is_repetition(lua_State *lua, const struct catalog *catalog,
     return false;
 }
 
+/* Return about the bytes that a library takes in the catalog. */
+static size_t entry_size(const struct library *library)
+{
+    size_t size = library->name.size + SCRIPT_SHA_SIZE;
+
+    for (uint32_t i = 0; i < library->functions_count; i++) {
+        size += library->functions[i].name.size + library->functions[i].description.size + 6;
+    }
+    return size;
+}
+
+/* Every FCALL needs the whole catalog, which must therefore fit a node's cache. */
+static bool has_room(lua_State *lua, const struct catalog *catalog, const struct library *library)
+{
+    enum { CATALOG_SIZE_MAX = 2 * 1024 * 1024 };
+    size_t size = entry_size(library);
+
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        size += entry_size(&catalog->libraries[i]);
+        vm_charge(lua, catalog->libraries[i].functions_count);
+    }
+    return size <= CATALOG_SIZE_MAX;
+}
+
 const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struct bytes code,
                                   bool replace)
 {
@@ -185,6 +209,11 @@ const struct library *catalog_add(lua_State *lua, struct catalog *catalog, struc
         return NULL;
     }
     lua_pop(lua, 1);
+    if (!has_room(lua, catalog, &library)) {
+        reply_error(&run->reply, "ERR the names and descriptions of all functions would exceed 2 "
+                                 "MB; delete a library first");
+        return NULL;
+    }
     for (uint32_t i = 0; i < library.functions_count; i++) {
         struct bytes name = library.functions[i].name;
         if (catalog_find(lua, catalog, name, &other) != NULL) {

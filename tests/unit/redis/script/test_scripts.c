@@ -856,7 +856,25 @@ TEST(scripts_have_the_additions_of_redis_7_2_and_valkey)
 }
 END_TEST
 
-UNIT_MAIN(a_user_with_some_keys_sees_and_kills_only_its_own_function,
+#define WORDY_LIBRARY(name)                                                                        \
+    "#!lua name=" name "\nfor i = 1, 800 do redis.register_function{function_name = '" name        \
+    "' .. i, "                                                                                     \
+    "callback = function() end, description = ('x'):rep(1000)} end"
+
+TEST(the_list_of_functions_has_a_size_limit)
+{
+    struct fixture *f = fixture_new(false);
+
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", WORDY_LIBRARY("a")), "$1 a");
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", WORDY_LIBRARY("b")), "$1 b");
+    ck_assert_ptr_nonnull(strstr(RUN(f, "FUNCTION", "LOAD", WORDY_LIBRARY("c")), "exceed 2 MB"));
+    ck_assert_str_eq(RUN(f, "FUNCTION", "LOAD", "REPLACE", WORDY_LIBRARY("b")), "$1 b");
+    fixture_free(f);
+}
+END_TEST
+
+UNIT_MAIN(the_list_of_functions_has_a_size_limit,
+          a_user_with_some_keys_sees_and_kills_only_its_own_function,
           a_cluster_client_can_repeat_a_change_of_the_libraries,
           values_and_errors_are_converted_as_in_redis, libraries_have_their_documented_behaviour,
           a_script_cannot_leave_the_sandbox_or_affect_the_next_script,
