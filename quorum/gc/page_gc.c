@@ -23,6 +23,13 @@ enum {
     FAILED_MS = 1000,      /* The pause after a failed scan. */
 };
 
+enum {
+    RECLAIMS_SHARE = 16,  /* The reclaims in progress beyond the credit. */
+    RECLAIMS_DIVISOR = 8, /* Those that are paid for take at most this part of requests-max. */
+    CREDIT_EACH = 6,      /* A collection causes three checks on each replica, and some retries. */
+    CREDIT_MAX = 2048,
+};
+
 /* Why a collection is in the index. The key of its entry is that of the page with this number. */
 enum reason {
     REASON_CHANGED,  /* Its head or its descriptor has changed. */
@@ -32,14 +39,23 @@ enum reason {
 
 /* -- The candidates. */
 
+/* Return the number of reclaims that may begin now. */
+static uint32_t room(const struct page_gc *gc)
+{
+    uint32_t paid = MIN(gc->credit, (uint32_t)(gc->env->config->requests_max / RECLAIMS_DIVISOR));
+    uint32_t limit = MIN(RECLAIMS_SHARE + paid, (uint32_t)PAGE_RECLAIMS_MAX);
+
+    return limit - MIN(limit, gc->reclaims.count);
+}
+
 /* Set the timer for the next read of the index. */
 static void arm(struct page_gc *gc)
 {
     struct env *env = gc->env;
     int64_t cursor = due_index_cursor(gc->due, DUE_PAGES);
 
-    if (!gc->serving || cursor == DUE_NEVER || gc->reader.busy ||
-        gc->reclaims.count == PAGE_RECLAIMS_MAX || env->drain_ns != UINT64_MAX) {
+    if (!gc->serving || cursor == DUE_NEVER || gc->reader.busy || room(gc) == 0 ||
+        env->drain_ns != UINT64_MAX) {
         return;
     }
     int64_t left_ms = cursor - wall_clock_ms(env);
@@ -76,7 +92,11 @@ static void on_entry(void *context, const struct due_entry *entry)
     if (!page_key_parse(entry->key, &id, &reason)) {
         return;
     }
-    gc->read_ns = MAX(gc->read_ns, gc->env->now.ns) + CANDIDATE_NS;
+    if (gc->credit > 0) {
+        gc->credit--;
+    } else {
+        gc->read_ns = MAX(gc->read_ns, gc->env->now.ns) + CANDIDATE_NS;
+    }
     struct page_reclaim *reclaim = page_reclaims_find(&gc->reclaims, &id);
     if (reclaim != NULL && reason != REASON_RETRY) { /* The reclaim may have read too early. */
         (void)enqueue(gc, &id, REASON_CHANGED, CANDIDATE_DELAY_MS);
@@ -110,8 +130,8 @@ static void on_timer(void *context, struct timer *timer)
     int64_t until = cursor - now_ms > DELAY_MAX_MS ? DUE_TIME_MAX : now_ms;
 
     ASSERT(timer == &gc->timer);
-    if (cursor <= until && gc->reclaims.count < PAGE_RECLAIMS_MAX) {
-        due_reader_start(&gc->reader, DUE_PAGES, until, PAGE_RECLAIMS_MAX - gc->reclaims.count);
+    if (cursor <= until && room(gc) > 0) {
+        due_reader_start(&gc->reader, DUE_PAGES, until, room(gc));
     } else {
         arm(gc);
     }
@@ -179,6 +199,17 @@ static void on_suspect(struct page_gc *gc, struct bytes key, const struct collec
     (void)enqueue(gc, id, reason, CANDIDATE_DELAY_MS + wait_ms);
 }
 
+/* Let a new page or descriptor pay for the work of collecting one. */
+static void earn_credit(struct page_gc *gc, struct bytes key, uint64_t number,
+                        const struct object *object)
+{
+    if (number == PAGE_DESCRIPTOR) {
+        gc->credit = MIN(gc->credit + CREDIT_EACH, (uint32_t)CREDIT_MAX);
+    } else if (vnode_runs_deletes(gc->vnodes, partition_of_key(gc->env, key))) {
+        page_reclaims_on_new_page(&gc->reclaims, object_top(object)->payload.size);
+    }
+}
+
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
@@ -190,6 +221,9 @@ static void on_change(void *context, struct bytes key, const struct object *befo
         if (has_value(before) == has_value(after) ||
             gc->env->replicas[partition_of_key(gc->env, key)].self < 0) {
             return;
+        }
+        if (has_value(after)) {
+            earn_credit(gc, key, number, after);
         }
         if (number == PAGE_DESCRIPTOR) {
             /* Rule 2. The transaction that adds a descriptor may also replace the head, which is

@@ -12,7 +12,10 @@
  * The responsible replica goes first. The others follow, because it may fail for good or never see
  * the change. A reclaim keeps an entry in the index until this node stores none of the garbage, so
  * it is repeated after a failure or a crash. The scrub also reports every collection that it reads,
- * in case the disk has lost an entry. Pure. */
+ * in case the disk has lost an entry.
+ *
+ * Checks and deletes have fixed rates. Each new collection and each new page earns credit for work
+ * beyond them, so that the collector keeps up with the writers. Pure. */
 #pragma once
 
 #include "quorum/gc/page_reclaim.h"
@@ -32,6 +35,7 @@ struct page_gc {
     struct due_reader reader;
     struct timer timer; /* Starts the next read. */
     uint64_t read_ns;   /* No read starts earlier. */
+    uint32_t credit;    /* The checks that writes have paid for. */
     bool serving;
     struct collection_id scrubbed; /* The collection that the scrub has reported last. */
 };

@@ -34,9 +34,11 @@ enum {
     FAILURES_MAX = 8,
     BATCH_PAGES = 64,
     BATCH_BYTES = 256 * 1024,
+    FULL_BATCHES = 64,        /* More reclaims than this share the memory of so many batches. */
     WEIGHT_BYTES = 64 * 1024, /* A page counts once more for so many bytes, which are read. */
     PAGE_NS = 250000,         /* The throttle: 4,000 pages per second. */
     PAGE_URGENT_NS = 50000,   /* The throttle while the disk is too full for writes. */
+    CREDIT_MAX = 2048,
 };
 
 static void read_descriptor(struct page_reclaim *reclaim);
@@ -164,12 +166,26 @@ static bool needs_delete(const struct quorum_scanned *entry, struct arena *arena
     return top != NULL && !version_deletes(top);
 }
 
+static uint32_t weight_of(size_t size)
+{
+    return 1 + (uint32_t)(size / WEIGHT_BYTES);
+}
+
+void page_reclaims_on_new_page(struct page_reclaims *all, size_t size)
+{
+    all->credit = MIN(all->credit + weight_of(size), (uint32_t)CREDIT_MAX);
+}
+
 /* Reserve the time for a batch, and return how long the batch must wait. */
 static uint64_t throttle(struct page_reclaims *all, uint32_t weight)
 {
     uint64_t start_ns = MAX(all->next_batch_ns, all->env->now.ns);
     uint64_t page_ns = disk_space_here(all->env, false /* deletes */) ? PAGE_NS : PAGE_URGENT_NS;
 
+    if (weight <= all->credit) {
+        all->credit -= weight;
+        return 0;
+    }
     all->next_batch_ns = start_ns + weight * page_ns;
     return start_ns - all->env->now.ns;
 }
@@ -199,7 +215,7 @@ static void on_scanned(void *context, uint64_t token, enum err err,
         reclaim->batch_end = more ? number + 1 : 0;
         if (needs_delete(&entries[i], &reclaim->all->env->step)) {
             reclaim->pages[reclaim->pages_count++] = number;
-            weight += 1 + (uint32_t)(entries[i].value.size / WEIGHT_BYTES);
+            weight += weight_of(entries[i].value.size);
         }
     }
     if (reclaim->pages_count == 0) {
@@ -214,9 +230,11 @@ static void on_scanned(void *context, uint64_t token, enum err err,
 static void scan_pages(struct page_reclaim *reclaim)
 {
     struct env *env = reclaim->all->env;
+    uint32_t shares = MAX(reclaim->all->count, (unsigned)FULL_BATCHES);
     const struct scan_range range = {page_key(&env->step, &reclaim->id, reclaim->next_page),
-                                     page_key(&env->step, &reclaim->id, UINT64_MAX), BATCH_PAGES,
-                                     BATCH_BYTES};
+                                     page_key(&env->step, &reclaim->id, UINT64_MAX),
+                                     BATCH_PAGES * FULL_BATCHES / shares,
+                                     BATCH_BYTES * FULL_BATCHES / shares};
 
     ASSERT(reclaim->next_page > PAGE_DESCRIPTOR);
     if (env->replicas[partition_of_pages(reclaim)].self < 0) {

@@ -15,7 +15,7 @@ struct env;
 struct txn_protocol;
 struct vnodes;
 
-enum { PAGE_RECLAIMS_MAX = 16 };
+enum { PAGE_RECLAIMS_MAX = 256 };
 
 /* The work on one collection. */
 struct page_reclaim {
@@ -55,6 +55,7 @@ struct page_reclaims {
     struct page_reclaim entries[PAGE_RECLAIMS_MAX];
     unsigned count;         /* The entries in use. */
     uint64_t next_batch_ns; /* The throttle lets no batch start earlier. */
+    uint32_t credit;        /* The pages that writes have paid for. They bypass the throttle. */
 };
 
 /* Initialize without reclaims. All arguments must outlive the struct. */
@@ -63,6 +64,9 @@ void page_reclaims_init(struct page_reclaims *all, struct vnodes *vnodes,
                         struct page_reclaim_hooks hooks);
 /* Free all memory, without a callback. */
 void page_reclaims_release(struct page_reclaims *all);
+/* Record that a page of `size` bytes was added to a partition whose deletes this node runs. One
+ * more page may then be deleted beyond the fixed rate. */
+void page_reclaims_on_new_page(struct page_reclaims *all, size_t size);
 /* Return the reclaim of collection `id` that is in progress, or NULL. */
 struct page_reclaim *page_reclaims_find(struct page_reclaims *all, const struct collection_id *id);
 /* Start to reclaim a collection, which may turn out to be live. Fewer than PAGE_RECLAIMS_MAX

@@ -215,7 +215,7 @@ TEST(another_replica_goes_on_when_the_collecting_one_dies)
     while (stats_of(cluster, first)->page_gc_pages_deleted == 0) {
         txn_cluster_run(cluster, 1);
     }
-    ck_assert_uint_gt(pages_on(cluster, third), 200); /* The deletes are throttled. */
+    ck_assert_uint_gt(pages_on(cluster, third), 200); /* Only one batch is deleted. */
     txn_cluster_kill(cluster, first, true /* noticed */);
     txn_cluster_run(cluster, 10000);
 
@@ -235,6 +235,43 @@ TEST(pages_are_deleted_while_the_disks_are_too_full_for_writes)
     txn_cluster_run(cluster, PROMPT_MS);
 
     ck_assert_uint_eq(pages_on(cluster, third), 0);
+    txn_cluster_free(cluster);
+}
+
+/* At the fixed rate, the deletes would take 250 ms. */
+TEST(new_pages_pay_for_deletes_beyond_the_fixed_rate)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    create(cluster, "a", 1000, 0);
+    ck_assert(set(cluster, third, "a", NULL)->ok);
+    while (stats_of(cluster, first)->page_gc_pages_deleted == 0) {
+        txn_cluster_run(cluster, 1);
+    }
+    txn_cluster_run(cluster, 100);
+
+    ck_assert_uint_eq(stats_of(cluster, first)->page_gc_pages_deleted, 1000);
+    txn_cluster_free(cluster);
+}
+
+static enum fate park_reads(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    (void)cluster;
+    return e->message->type == MESSAGE_READ ? FATE_PARK : FATE_DELIVER;
+}
+
+/* Under load each step is slow, so the number of reclaims in progress decides their rate. */
+TEST(new_collections_let_more_reclaims_run_at_once)
+{
+    struct txn_cluster *cluster = cluster_of(3);
+
+    for (unsigned i = 0; i < PAGE_RECLAIMS_MAX + 20; i++) {
+        create(cluster, "a", 1, 0);
+    }
+    txn_cluster_filter(cluster, park_reads);
+    txn_cluster_run(cluster, PROMPT_MS);
+
+    ck_assert_uint_gt(page_gc_pending(&cluster->nodes[first].quorum->page_gc), 100);
     txn_cluster_free(cluster);
 }
 
@@ -823,6 +860,8 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           a_collection_whose_head_was_never_stored_is_collected,
           another_replica_goes_on_when_the_collecting_one_dies,
           pages_are_deleted_while_the_disks_are_too_full_for_writes,
+          new_pages_pay_for_deletes_beyond_the_fixed_rate,
+          new_collections_let_more_reclaims_run_at_once,
           live_collections_are_read_only_by_the_scrub_which_finds_stray_pages,
           the_index_is_empty_after_the_last_page,
           pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected,
