@@ -264,19 +264,25 @@ static void leave_build(void *state)
     longjmp(*(jmp_buf *)state, 1);
 }
 
+static bool build(struct data_call *call, uint8_t type_byte, struct rdb_input *body)
+{
+    enum value_type type;
+
+    return rdb_object_type(type_byte, &type) && type != VALUE_STRING &&
+           serialize_restore(call, collection_create(call, BYTES_LITERAL("head"), type), type_byte,
+                             body) == RDB_OK;
+}
+
 /* Restore a collection into the view. Return false if that fails, or would have to yield. */
 static bool try_build(struct data_call *call, uint8_t type_byte, struct rdb_input *body)
 {
-    enum value_type type;
     jmp_buf start;
 
     call->context->suspender = (struct data_suspender){leave_build, &start};
     if (setjmp(start) != 0) {
         return false;
     }
-    return rdb_object_type(type_byte, &type) && type != VALUE_STRING &&
-           serialize_restore(call, collection_create(call, BYTES_LITERAL("head"), type), type_byte,
-                             body) == RDB_OK;
+    return build(call, type_byte, body);
 }
 
 bool dump_build_head(struct data_context *context, struct prng *prng, uint8_t type_byte,
