@@ -1,11 +1,12 @@
 #!/usr/bin/env python3
 """Find the tests that `./dev test NAME...` means, and what must be built for them.
 
-    select_tests.py BUILD_DIRECTORY NAME...
+    select_tests.py BUILD_DIRECTORY [NAME...]
 
 A NAME is the name of a test, a transcript (`FOLDER/NAME`, or `NAME`) or a folder of transcripts (`txn/`), a shell pattern
-of such names, or the path of a test's source file. The output has three lines, each of which may be empty: the build
-targets, a regular expression for `ctest -R`, and the files of the transcripts. An unknown name gives status 2.
+of such names, or the path of a test's source file. Without a NAME, the short suite is meant. The output has four lines,
+each of which may be empty: the build targets, a regular expression for `ctest -R`, the files of the transcripts, and the section
+of packages.txt that they need. An unknown name gives status 2.
 
 A test needs the targets that its command names, and those in its REQUIRED_FILES property.
 """
@@ -20,6 +21,9 @@ import sys
 
 ROOT = pathlib.Path(__file__).resolve().parents[1]
 TRANSCRIPTS = ROOT / "tests/transcripts"
+# The short suite needs neither root nor the packages of [test-all]. The README's tour has a join, read repair and a partition.
+SHORT_SUITE = ("test_*", "transcripts", "sim_smoke", "tidy", "format", "docs_references", "docs_generated", "docs_coverage",
+               "docs_examples_readme", "e2e_kill9", "e2e_hints")
 
 
 def read_tests(directory):
@@ -60,7 +64,7 @@ def main():
     tests = read_tests(build)
     transcripts = {f"{path.parent.name}/{path.stem}": path for path in sorted(TRANSCRIPTS.glob("*/*.txt"))}
     chosen, files = set(), set()
-    for name in sys.argv[2:]:
+    for name in sys.argv[2:] or SHORT_SUITE:
         found, paths = matches(name, tests, transcripts)
         if not found and not paths:
             print(unknown(name, [*tests, *transcripts]), file=sys.stderr)
@@ -74,6 +78,7 @@ def main():
     print(*sorted(needed & known))
     print(f"^({'|'.join(sorted(chosen))})$" if chosen else "")
     print(*sorted(os.path.relpath(path, ROOT) for path in files))
+    print("test" if chosen <= {test for name in SHORT_SUITE for test in fnmatch.filter(tests, name)} else "test-all")
     return 0
 
 

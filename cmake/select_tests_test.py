@@ -12,14 +12,14 @@ HERE = pathlib.Path(__file__).resolve().parent
 TRANSCRIPT = min((HERE.parent / "tests/transcripts/txn").glob("*.txt")).stem
 RUNNER = "tests/transcripts/transcripts"
 
-# The arguments, and the expected targets, tests and transcripts.
+# The arguments, and the expected targets, tests, transcripts and packages.
 SELECTIONS = (
-    ("test_store", ["test_store", "^(test_store)$", ""]),
-    ("tests/unit/quorum/vnode/test_store.c", ["test_store", "^(test_store)$", ""]),
-    ("tests/e2e/disk/scrub.py", ["ringfort tests/e2e/store_corrupt", "^(e2e_scrub)$", ""]),
-    ("fuzz_resp", ["corpus/stamp tests/fuzz/fuzz_resp", "^(fuzz_resp)$", ""]),
-    ("hint_model*", ["", "^(hint_model|hint_model_mutants)$", ""]),
-    (f"txn/{TRANSCRIPT} test_cache", [f"test_cache {RUNNER}", "^(test_cache)$", f"tests/transcripts/txn/{TRANSCRIPT}.txt"]),
+    ("test_store", ["test_store", "^(test_store)$", "", "test"]),
+    ("tests/unit/quorum/vnode/test_store.c", ["test_store", "^(test_store)$", "", "test"]),
+    ("tests/e2e/disk/scrub.py", ["ringfort tests/e2e/store_corrupt", "^(e2e_scrub)$", "", "test-all"]),
+    ("fuzz_resp", ["corpus/stamp tests/fuzz/fuzz_resp", "^(fuzz_resp)$", "", "test-all"]),
+    ("hint_model*", ["", "^(hint_model|hint_model_mutants)$", "", "test-all"]),
+    (f"txn/{TRANSCRIPT} test_cache", [f"test_cache {RUNNER}", "^(test_cache)$", f"tests/transcripts/txn/{TRANSCRIPT}.txt", "test"]),
 )
 
 
@@ -31,6 +31,8 @@ def select(arguments):
 for given, expected in SELECTIONS:
     result = select(given)
     assert result.stdout.splitlines() == expected, (given, result)
+_, short_suite, _, packages = select("").stdout.splitlines()
+assert packages == "test" and "|test_store|" in short_suite and "|e2e_kill9|" in short_suite and "chaos" not in short_suite, short_suite
 for given in ("test_stroe", "store", "test_cache test_stroe"):
     result = select(given)
     assert result.returncode == 2 and "test_store" in result.stderr and not result.stdout, (given, result)

@@ -1,4 +1,4 @@
-# Scheduling hints for `./dev test`, which runs five ctest slots on two cores. SECONDS is the expected duration.
+# Scheduling hints for `./dev test --all`, which runs five ctest slots on two cores. SECONDS is the expected duration.
 #   busy(SECONDS TEST...)   CPU-bound tests. Each takes two slots, so at most two run at once.
 #   long(SECONDS TEST...)   Tests that use less than half a core but must start early.
 #   waits(SECONDS TEST...)  Tests that mostly wait, for example for nodes to start. They fill the remaining slots.

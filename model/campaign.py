@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Runs the randomised models with new seeds, on all cores, and gives each about the same time.
 
-The exhaustive models need no campaign: `./dev test` explores all their states. The exit status is 1 if a seed fails.
+The exhaustive models need no campaign: `./dev test --all` explores all their states. The exit status is 1 if a seed fails.
 """
 
 import argparse

@@ -2,7 +2,7 @@
 """Injects power failures and failing system calls into one node, then audits every acknowledged
 write.
 
-Without --minutes, a fixed sample runs as part of `./dev test`. With --minutes, the full campaign
+Without --minutes, a fixed sample runs as part of `./dev test --all`. With --minutes, the full campaign
 runs (campaign.py).
 """
 
@@ -85,7 +85,7 @@ def all_mutants(rig, seed):
 
 
 def sample(rig, given):
-    """Run the sample for `./dev test`."""
+    """Run the sample for `./dev test --all`."""
     for fault in faults.SAMPLE:
         faults.inject_named(rig, fault)
     for seed in range(given.seed, given.seed + STORIES):

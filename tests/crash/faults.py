@@ -38,7 +38,7 @@ KINDS = {
 }
 
 
-# The sample for `./dev test`: each call class and fault type, at a call that every run reaches.
+# The sample for `./dev test --all`: each call class and fault type, at a call that every run reaches.
 SAMPLE = ["first_start,name,4,error,EIO,1,", "next_start,write,3,error,ENOSPC,2,", "burst,sync,2,stays,EIO,3,",
           "burst,write,5,short,ENOSPC,4,", "flush,write,40,full,ENOSPC,5,", "flush,name,3,error,ENOSPC,6,",
           "stop,sync,1,error,EIO,7,", "large,write,8,error,EIO,8,"]

@@ -55,9 +55,9 @@ def timed(name, subject, command, share, **more):
 STEPS = [
     fixed("build/release", "The release build, with its test programs",
           "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 3),
-    suite("test/first", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test", 15),
-    suite("test/busy", "The same beside a busy process", "./dev test & while kill -0 $! 2>/dev/null; do :; done; wait $!", 15),
-    suite("test/third", "The same for the third time in a row", "./dev test", 10),
+    suite("test/first", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 15),
+    suite("test/busy", "The same beside a busy process", "./dev test --all & while kill -0 $! 2>/dev/null; do :; done; wait $!", 15),
+    suite("test/third", "The same for the third time in a row", "./dev test --all", 10),
     fixed("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 10,
           summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
     fixed("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
 """Tests the latest client releases from npm, downloaded on each run: newest.py RINGFORT DIRECTORY.
 
-This test is not part of `./dev test`, which uses pinned versions.
+This test is not part of `./dev test --all`, which uses pinned versions.
 """
 
 import os

@@ -9,7 +9,7 @@ logs cover. Clients set, delete, increment and expire their own keys throughout.
 every key is read through every node and compared with the replies that its writer received.
 Then `ringfort repair` must find and repair what is left of the damage.
 
-`./dev test` runs only the negative test (--negative).
+`./dev test --all` runs only the negative test (--negative).
 """
 
 import argparse
