@@ -322,7 +322,7 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     return count;
 }
 
-/* One message on its way through the patterns. */
+/* A message that is being matched against the patterns. */
 struct matching {
     struct clients *clients;
     struct pubsub *pubsub;
