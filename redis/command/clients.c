@@ -124,7 +124,8 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->calls = calls_new(clients);
     clients->scripts = scripts_new(&(struct scripts_io){.vm = {io->clock_ns, io->watch_script},
                                                         .log = log_for_script,
-                                                        .context = clients},
+                                                        .context = clients,
+                                                        .now_ns = &io->now->ns},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
     clients->runners = runners_new();
     clients->command_stats = command_stats_new(clients);

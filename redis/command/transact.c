@@ -39,7 +39,7 @@ struct transact {
     uint64_t batch;    /* Of the last result. */
     struct buf pushes; /* An array of struct push; empty unless this node has waiters. */
     uint64_t scripts;  /* A hash of the scripts in `pushes`, or 0. */
-    uint64_t delay_ns; /* See stored_code_delay_ns. */
+    struct code_change code;
     uint32_t commands_count;
     uint32_t checked_count; /* The keys that have been checked for weak writes of the session. */
     bool writes, publishes, has_script;
@@ -186,7 +186,7 @@ void transact_add(struct transact *transact, const struct invocation *in, uint8_
                            pipeline_share_request(in->session, in->argv[0]));
     }
     transact->commands_count++;
-    transact->delay_ns = MAX(transact->delay_ns, stored_code_delay_ns(in));
+    stored_code_add(&transact->code, in);
     transact->writes = transact->writes || (traits & COMMAND_WRITE) != 0;
     transact->publishes = transact->publishes || (traits & COMMAND_PUBLISH) != 0;
     if (transact->header.reports_writes && transact->header.attempt == ATTEMPT_NONE &&
@@ -293,19 +293,19 @@ static void on_delay_end(struct call *call)
     transact->on_end(call, &results);
 }
 
-/* Pass on the results, which are either borrowed or those in transact->results. */
-static void end_with(struct transact *transact, struct bytes results)
+/* Pass on the results after a delay. They are either borrowed or those in transact->results. */
+static void end_with(struct transact *transact, struct bytes results, uint64_t delay_ns)
 {
     struct call *call = transact->call;
 
-    if (transact->delay_ns == 0) {
+    if (delay_ns == 0) {
         transact->on_end(call, &results);
         return;
     }
     if (transact->results.size == 0) {
         buf_put_bytes(&transact->results, results);
     }
-    call_sleep(call, call->clients->now.ns + transact->delay_ns, on_delay_end);
+    call_sleep(call, call->clients->now.ns + delay_ns, on_delay_end);
 }
 
 static void on_result(struct call *call, const void *answer)
@@ -355,7 +355,7 @@ static void on_result(struct call *call, const void *answer)
     if (!is_retry) {
         wait_queues_on_write(call, results, result->batch, transact->scripts);
     }
-    end_with(transact, results);
+    end_with(transact, results, stored_code_delay_ns(&transact->code, clients, result));
 }
 
 /* ---- Starting ---- */

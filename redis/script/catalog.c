@@ -124,6 +124,29 @@ void catalog_save(lua_State *lua, const struct catalog *catalog)
     }
 }
 
+static bool has_code(const struct catalog *catalog, const struct library *library)
+{
+    for (uint32_t i = 0; i < catalog->count; i++) {
+        if (strcmp(catalog->libraries[i].sha, library->sha) == 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+void catalog_save_replacement(lua_State *lua, const struct catalog *catalog,
+                              const struct library *library)
+{
+    const struct catalog old = catalog_read(lua);
+    struct bytes code;
+
+    /* A forced recovery can leave the catalog without the record of the code. */
+    if (!has_code(&old, library) || !script_record_get(lua, RECORD_LIBRARY, library->sha, &code)) {
+        catalog_save(lua, catalog);
+    }
+    script_note_replacement(lua, RECORD_CATALOG, "");
+}
+
 struct bytes catalog_code(lua_State *lua, const struct library *library)
 {
     struct bytes code;
@@ -153,12 +176,7 @@ bool catalog_remove(struct catalog *catalog, struct bytes name)
 bool catalog_is_repetition(lua_State *lua, const struct catalog *catalog,
                            const struct library *library)
 {
-    for (uint32_t i = 0; script_run_of(lua)->context->cluster_mode && i < catalog->count; i++) {
-        if (strcmp(catalog->libraries[i].sha, library->sha) == 0) {
-            return true;
-        }
-    }
-    return false;
+    return script_run_of(lua)->context->cluster_mode && has_code(catalog, library);
 }
 
 /* Return about the bytes that a library takes in the catalog. */

@@ -31,6 +31,10 @@ struct catalog catalog_lookup(struct lua_State *lua);
 bool catalog_lookup_code(struct lua_State *lua, const struct library *library, struct bytes *code);
 /* Replace the stored catalog, store the code of new libraries, and delete that of removed ones. */
 void catalog_save(struct lua_State *lua, const struct catalog *catalog);
+/* Save a catalog to which catalog_add has added `library` in place of any other of that name. Write
+ * nothing if the stored catalog has the same code. */
+void catalog_save_replacement(struct lua_State *lua, const struct catalog *catalog,
+                              const struct library *library);
 /* Return the code of a stored library. It is empty if the transaction has read stale records. */
 struct bytes catalog_code(struct lua_State *lua, const struct library *library);
 /* Remove the library `name`. Return false if there is none. */

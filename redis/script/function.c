@@ -103,7 +103,7 @@ static int function_load(lua_State *lua)
     const struct library *library =
         catalog_add(lua, &catalog, run->argv[run->argc - 1], run->argc > 3);
     if (library != NULL) {
-        catalog_save(lua, &catalog);
+        catalog_save_replacement(lua, &catalog, library);
         reply_bulk(&run->reply, library->name);
     }
     return 0;

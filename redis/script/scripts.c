@@ -28,6 +28,9 @@ struct scripts {
     struct scripts_io io;
     struct prng prng;
     struct script_cache cache;
+    uint64_t replacements_count;
+    struct rank unchanged_rank;  /* The version that a replacement has last left as it was, ... */
+    uint64_t unchanged_since_ns; /* ... and when one first did. */
     struct execution *active[ACTIVE_MAX]; /* Oldest first. */
     struct vm *idle[IDLE_MAX];
     unsigned active_count, idle_count;
@@ -433,6 +436,11 @@ static struct script_cache *cache_of(struct lua_State *lua)
     return &script_run_of(lua)->context->host.scripts->cache;
 }
 
+static struct rank rank_in(const struct txn_stamp *stamp)
+{
+    return (struct rank){stamp->timestamp, stamp->origin, stamp->revision};
+}
+
 bool scripts_has_copy(struct scripts *scripts, const char *kind, const char *name)
 {
     const struct record_name full = record_name(kind, name);
@@ -481,7 +489,7 @@ bool script_record_lookup(struct lua_State *lua, const char *kind, const char *n
     if (read.certainty == TXN_CHANGING) {
         return script_record_get(lua, kind, name, found);
     }
-    const struct rank rank = {read.stamp.timestamp, read.stamp.origin, read.stamp.revision};
+    const struct rank rank = rank_in(&read.stamp);
     bool is_confirmed = read.certainty == TXN_CONFIRMED;
     copy = script_cache_get(cache_of(lua), bytes_of(full.text));
     if (!is_confirmed && copy != NULL && rank_compare(copy->rank, rank) >= 0) {
@@ -516,6 +524,31 @@ bool script_record_is_writable(struct lua_State *lua, const char *kind, const ch
     (void)look_up(lua, key, &read);
     return read.certainty != TXN_UNCONFIRMED &&
            txn_view_has_space(script_run_of(lua)->context->view, key, DISK_SPACE_CRITICAL);
+}
+
+uint64_t scripts_replacements_count(const struct scripts *scripts)
+{
+    return scripts->replacements_count;
+}
+
+void script_note_replacement(struct lua_State *lua, const char *kind, const char *name)
+{
+    const struct data_context *context = script_run_of(lua)->context;
+    struct scripts *scripts = context->host.scripts;
+    struct bytes key = record_key(lua, kind, name);
+    struct txn_stamp stamp;
+
+    if (scripts->io.now_ns == NULL || txn_view_is_written(context->view, key) ||
+        txn_view_stamp(context->view, key, &stamp) != TXN_GET_FOUND) {
+        scripts->replacements_count++;
+        return;
+    }
+    if (rank_compare(rank_in(&stamp), scripts->unchanged_rank) != 0) {
+        scripts->unchanged_rank = rank_in(&stamp);
+        scripts->unchanged_since_ns = *scripts->io.now_ns;
+    }
+    scripts->replacements_count +=
+        *scripts->io.now_ns < scripts->unchanged_since_ns + SCRIPT_DELAY_NS;
 }
 
 bool script_local_put(struct lua_State *lua, const char *kind, const char *name, struct bytes value)

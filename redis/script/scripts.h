@@ -28,6 +28,7 @@ struct scripts_io {
     struct vm_io vm;
     void (*log)(void *context, enum script_log_level level, const char *text);
     void *context;
+    const uint64_t *now_ns; /* The monotonic time of the current step. May be NULL. */
 };
 
 /* The state of one command that its task may use. */
@@ -60,6 +61,8 @@ void scripts_free(struct scripts *scripts);
 void scripts_tick(struct scripts *scripts, uint64_t now_ns);
 /* Return true if this node has a copy of the record `kind`:`name`. */
 bool scripts_has_copy(struct scripts *scripts, const char *kind, const char *name);
+/* Return the number of calls of script_note_replacement that have needed a delay. */
+uint64_t scripts_replacements_count(const struct scripts *scripts);
 /* Return the current use of resources. */
 struct scripts_stats scripts_stats(const struct scripts *scripts);
 /* Run `call`, whose work is done by `task`, and append the task's reply. Abort the transaction if
@@ -101,6 +104,9 @@ bool script_record_lookup(struct lua_State *lua, const char *kind, const char *n
 void script_record_request_lookup(struct lua_State *lua, const char *kind, const char *name);
 /* Return false if a transaction on the record would fail, for lack of a quorum or of space. */
 bool script_record_is_writable(struct lua_State *lua, const char *kind, const char *name);
+/* Note that the command replaces code in a record that it has read. Its reply then needs a delay,
+ * unless the command has left the record as this node has known it for a whole lease. */
+void script_note_replacement(struct lua_State *lua, const char *kind, const char *name);
 /* Keep `value` in this node's memory, in place of a record. Return false if it is too large. */
 bool script_local_put(struct lua_State *lua, const char *kind, const char *name,
                       struct bytes value);

@@ -8,16 +8,29 @@
 #include "redis/session/invocation.h"
 #include "redis/types/program.h"
 
-uint64_t stored_code_delay_ns(const struct invocation *in)
+void stored_code_add(struct code_change *change, const struct invocation *in)
 {
     void (*apply)(struct data_call *) = in->command->apply;
-    bool removes = apply == apply_script_flush || apply == apply_function_flush ||
-                   apply == apply_function_delete || apply == apply_function_restore ||
-                   (apply == apply_function_load && in->argc > 3 /* REPLACE */);
 
-    /* The margin allows for clocks that run at different rates. */
-    return removes && !MUTANT(script_change_not_delayed) ? SCRIPT_LEASE_NS + SCRIPT_LEASE_NS / 10
-                                                         : 0;
+    change->removes |= apply == apply_script_flush || apply == apply_function_flush ||
+                       apply == apply_function_delete || apply == apply_function_restore;
+    if (apply == apply_function_load && in->argc > 3 /* REPLACE */) {
+        change->may_replace = true;
+        change->replacements_count = scripts_replacements_count(in->clients->scripts);
+    }
+}
+
+/* Applications load the same libraries again and again. Only the node that has executed the
+ * transaction knows that it has replaced nothing. */
+uint64_t stored_code_delay_ns(const struct code_change *change, const struct clients *clients,
+                              const struct txn_result *result)
+{
+    bool has_replaced = change->may_replace && (result->batch == 0 || result->replayed ||
+                                                change->replacements_count !=
+                                                    scripts_replacements_count(clients->scripts));
+
+    return (change->removes || has_replaced) && !MUTANT(script_change_not_delayed) ? SCRIPT_DELAY_NS
+                                                                                   : 0;
 }
 
 static void ignore_result(void *context, uint64_t token, const void *result)
