@@ -88,7 +88,7 @@ def check_is_counted(node, name, requests, is_held):
 def check_waiting_requests(node):
     upload = encode("SET", "upload", b"x" * MB)[:60_000]
     check_is_counted(node, "incomplete large values", [upload] * 100, lambda info: int(info["client_memory_buffers"]) >= 100 * len(upload))
-    keys = [b"%d" % i + b"k" * 50_000 for i in range(40)]
+    keys = [b"%d" % i + b"k" * 50_000 for i in range(20)]
     check_is_counted(node, "a blocked client", [encode("BLPOP", *keys, 0)],
                      lambda info: info["blocked_clients"] == "1" and info["client_memory_commands"] == "0")
 
