@@ -245,6 +245,7 @@ struct acl *acl_new(const struct command_table *table, const char *password)
     buf_init(&acl->sources->configured, SIZE_MAX);
     buf_init(&acl->sources->catalog, SIZE_MAX);
     acl->default_user = default_user;
+    default_user->acl = acl;
     acl_selector_set_all(root, true);
     root->any_key = root->any_channel = true;
     default_user->unrestricted = default_user->on = true;
@@ -323,6 +324,7 @@ static void insert(struct acl *acl, struct acl_user *user)
 {
     struct list *at = acl->users.next;
 
+    user->acl = acl;
     while (at != &acl->users &&
            bytes_compare(CONTAINER_OF(at, struct acl_user, link)->name, user->name) < 0) {
         at = at->next;
@@ -584,6 +586,30 @@ static bool stores_too_much_code(const struct acl_user *user, const struct comma
            !acl_is_unconfined(user) && !acl_may_write_keys(user);
 }
 
+/* Return true if a request removes or replaces scripts or functions, which all users share. A
+ * function runs with the permissions of its caller, so replacing one gives access to any key. */
+static bool replaces_shared_code(const struct command *command, const struct bytes *argv,
+                                 uint32_t argc)
+{
+    if (strcmp(command->group, "scripting") != 0 || (command->traits & COMMAND_SCRIPT) != 0) {
+        return false;
+    }
+    if (strcmp(command->name, "function|load") == 0) {
+        return argc > 3;
+    }
+    if (strcmp(command->name, "function|restore") == 0) {
+        return argc > 3 && !bytes_match_option(argv[3], "APPEND");
+    }
+    return command_has_word("function|delete function|flush script|flush", bytes_of(command->name));
+}
+
+/* Return true if any client can get all permissions without a password. Users are then no defence,
+ * and scripts and functions are shared as in Redis. */
+static bool is_open(const struct acl *acl)
+{
+    return acl->default_user->on && acl->default_user->nopass && acl->default_user->unrestricted;
+}
+
 enum acl_denial acl_check(const struct acl_user *user, const struct command *command,
                           const struct bytes *argv, uint32_t argc, uint32_t *at)
 {
@@ -597,10 +623,14 @@ enum acl_denial acl_check(const struct acl_user *user, const struct command *com
     if (stores_too_much_code(user, command, argv, argc)) {
         return ACL_DENIED_COMMAND;
     }
+    bool needs_all_keys = replaces_shared_code(command, argv, argc) && !is_open(user->acl);
     LIST_FOR (item, &user->selectors) {
+        const struct acl_selector *selector = CONTAINER_OF(item, struct acl_selector, link);
         uint32_t here = 0;
-        enum acl_denial one = acl_selector_check(CONTAINER_OF(item, struct acl_selector, link),
-                                                 command, argv, argc, &here, &budget);
+        if (needs_all_keys && !acl_selector_is_unconfined(selector)) {
+            continue;
+        }
+        enum acl_denial one = acl_selector_check(selector, command, argv, argc, &here, &budget);
         if (one == ACL_ALLOWED) {
             return ACL_ALLOWED;
         }

@@ -27,6 +27,7 @@ enum {
 struct acl_user {
     struct list link;
     const struct command_table *table; /* Borrowed. */
+    const struct acl *acl;             /* The table of users that owns this one. */
     struct bytes name;                 /* Owned. */
     bool on, nopass;
     bool unrestricted;     /* The root selector allows every request. */

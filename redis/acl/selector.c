@@ -470,23 +470,6 @@ bool acl_selector_is_unconfined(const struct acl_selector *selector)
     return acl_selector_has_command(selector, (unsigned)id);
 }
 
-/* Return true if a request removes or replaces scripts or functions, which all users share. A
- * function runs with the permissions of its caller, so replacing one gives access to any key. */
-static bool replaces_shared_code(const struct command *command, const struct bytes *argv,
-                                 uint32_t argc)
-{
-    if (strcmp(command->group, "scripting") != 0 || (command->traits & COMMAND_SCRIPT) != 0) {
-        return false;
-    }
-    if (strcmp(command->name, "function|load") == 0) {
-        return argc > 3;
-    }
-    if (strcmp(command->name, "function|restore") == 0) {
-        return argc > 3 && !bytes_match_option(argv[3], "APPEND");
-    }
-    return command_has_word("function|delete function|flush script|flush", bytes_of(command->name));
-}
-
 bool acl_selector_reads_all_keys(const struct acl_selector *selector)
 {
     struct acl_entry entry = {0};
@@ -564,9 +547,6 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
             !allows_first_arg(selector, id, command, argv, argc)) {
             return ACL_DENIED_COMMAND;
         }
-    }
-    if (replaces_shared_code(command, argv, argc) && !acl_selector_is_unconfined(selector)) {
-        return ACL_DENIED_COMMAND;
     }
     struct bytes subject; /* Only a user who could cause a keyspace event may imitate it. */
     if (!selector->any_key && strcmp(command->name, "publish") == 0 &&

@@ -103,6 +103,11 @@ TEST(a_user_with_some_keys_cannot_replace_shared_code)
     struct fake *fake = fake_with_app("");
 
     expect(fake, "FUNCTION LOAD " LIBRARY, "$1\r\nl\r\n");
+    expect(fake, "FUNCTION DELETE x", ""); /* The user "default" is open to everybody. */
+    fake->now.ns += 1000000000;
+    timers_run(fake->clients->timers, fake->now);
+    ck_assert_str_eq(fake_read(fake, APP), "-ERR Library not found\r\n");
+    expect_of(fake, ADMIN, "ACL SETUSER default >secret", "+OK\r\n");
     expect_prefix(fake, "FUNCTION LOAD REPLACE " LIBRARY, "-NOPERM");
     for (size_t i = 0; i < ARRAY_COUNT(REFUSED); i++) {
         expect_prefix(fake, REFUSED[i], "-NOPERM");

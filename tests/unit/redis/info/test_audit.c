@@ -99,6 +99,7 @@ TEST(refusals_are_logged_without_keys)
     expect_lines(fake, 2, "GET private", BY_APP "get -> NOPERM No permissions to access a key\n");
     expect_lines(fake, 2, "EVAL \"redis.pcall('flushall')\" 0",
                  BY_APP "flushall (in a script) -> NOPERM\n");
+    fake_ask(fake, 1, "ACL SETUSER default >secret");
     expect_lines(fake, 2, "MULTI\r\nSCRIPT FLUSH\r\nEXEC", BY_APP "SCRIPT FLUSH -> NOPERM\n");
     fake_free(fake);
 }
