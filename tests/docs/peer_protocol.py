@@ -1,5 +1,5 @@
 #!/usr/bin/python3 -B
-"""Reads the tables that declare the peer messages, and writes the tables of the peer protocol page.
+"""Reads the tables that declare the peer messages, and writes the reference part of the peer protocol page.
 
     peer_protocol.py [--write]
 
@@ -65,8 +65,7 @@ STRUCTS = {**CONTROL_STRUCTS, **DATA_STRUCTS}
 MESSAGES = {message.name: message for message in CONTROL_MESSAGES + DATA_MESSAGES}
 
 
-def field_rows(fields):
-    yield from ("| Number | Field | Type | Meaning |", "| --- | --- | --- | --- |")
+def field_lines(fields):
     for field in fields:
         kind = f"[{field.type}](#{field.type})" if field.type in STRUCTS else field.type.removesuffix("_t")
         kind = f"list of {kind}" if field.shape in ("LIST", "NUMBERS", "STRINGS") else kind
@@ -74,8 +73,8 @@ def field_rows(fields):
         limits = ([f"exactly `{low}`"] if low and low == high else
                   ["required"] * (low == "1") + [f"at least `{low}`"] * (low not in (None, "1")) +
                   [f"at most `{high}`"] * (high is not None and not kind.startswith("enum")))
-        comment = field.comment.replace("|", r"\|")
-        yield f"| {field.number} | `{field.name}` | {', '.join([kind, *limits])} | {comment} |".replace("|  |", "| |")
+        meaning = f": {field.comment}" if field.comment else ""
+        yield f"* {field.number} `{field.name}` ({', '.join([kind, *limits])}){meaning}"
 
 
 def is_own_body(tag):
@@ -90,13 +89,13 @@ def message_lines(messages):
         if not is_own_body(message.body):
             yield from (f"The body is [{message.body}](#{message.body}).", "")
         elif STRUCTS[message.body].fields:
-            yield from (*field_rows(STRUCTS[message.body].fields), "")
+            yield from (*field_lines(STRUCTS[message.body].fields), "")
 
 
 def struct_lines():
     for tag, struct in STRUCTS.items():
         if not is_own_body(tag):
-            yield from (f"### {tag}", "", struct.comment, "", *field_rows(struct.fields), "")
+            yield from (f"### {tag}", "", struct.comment, "", *field_lines(struct.fields), "")
 
 
 def enum_lines():
