@@ -2,7 +2,7 @@
  *
  * The scheduler admits a request, turns it into a job, and either adds the job to a local batch
  * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller never sees
- * one. docs/internals/transactions.md describes the design.
+ * one. docs/internals/scheduling.md describes the design.
  *
  * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job
  * back only if the peer has answered that nothing was applied, if the job cannot write, or if the

@@ -7,7 +7,7 @@
  *     element   offset u32 -> the bytes from that offset on
  *
  * Extents are not empty and do not overlap. The bytes between them are holes, which read as zeros.
- * Clients cannot tell the two types apart. See docs/internals/collections.md for the sizes.
+ * Clients cannot tell the two types apart. See docs/internals/collections.md for the design.
  *
  * Like those of collection.h, the functions wait for pages, yield to other clients, and do not
  * return if the transaction fails. All memory is from data_arena. Pure. */

@@ -23,7 +23,7 @@ static const char USAGE[] =
     "  --failures FILE   where --minutes appends failing seeds (default sim-failures.txt)\n"
     "  --nodes K         cluster size, 1..12; requires --shape\n"
     "  --shape n,r,w     replication settings: n 1..7, r and w 1..n, r + w > n\n"
-    "  --aim NAME        use one fault profile (see docs/internals/simulator.md): resend,\n"
+    "  --aim NAME        use one fault profile (see tests/sim/faults/profile.h): resend,\n"
     "                    holes, ties, crash, blackout, restart, deletes, unreadable, expiry,\n"
     "                    sloppy, strict, logs, clocks, forget, old, members, moves, count, rot,\n"
     "                    heal, vanish, clone, pipeline, siblings, retire, msets,\n"
