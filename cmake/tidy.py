@@ -66,11 +66,18 @@ class Layers:
 
     def __init__(self, path):
         self.below, self.shell = {}, set()
-        for line in path.read_text().splitlines():
-            if line and not line.startswith("#"):
-                name, lower = line.split(":")
-                folder = name.split()[0]
-                self.below[folder] = {folder}.union(*(self.below[each] for each in lower.split()))
+        rows = [line.split(":") for line in path.read_text().splitlines() if line and not line.startswith("#")]
+        listed = {name.split()[0] for name, _ in rows}
+
+        def expand(folder):
+            if not folder.endswith("/*"):
+                return {folder}
+            return {os.path.relpath(file.parent, HERE.parent) for file in HERE.parent.glob(folder + "/*.c")} - listed
+
+        for name, lower in rows:
+            used = [self.below[each] for pattern in lower.split() for each in expand(pattern)]
+            for folder in expand(name.split()[0]):
+                self.below[folder] = {folder}.union(*used)
                 if "(shell)" in name:
                     self.shell.add(folder)
 

@@ -3,7 +3,7 @@
 #include "redis/command/data/fanout.h"
 #include "redis/command/read.h"
 #include "redis/session/invocation.h"
-#include "redis/types/lcs.h"
+#include "redis/types/string/lcs.h"
 
 static void on_end_exists(struct call *call)
 {

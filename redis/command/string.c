@@ -6,7 +6,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/dump.h"
-#include "redis/types/string.h"
+#include "redis/types/string/string.h"
 #include "redis/types/string_value.h"
 
 #include <stdio.h>

@@ -15,7 +15,7 @@
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
-#include "redis/types/generic/digest.h"
+#include "redis/types/generic/value_digest.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"

@@ -3,7 +3,7 @@
  * The input is a run-length encoded string (fuzz_expand). Properties:
  * - the decoder reads only its input, and every register that it returns fits into 6 bits;
  * - an accepted sketch has an estimate that fits into a reply, and survives encoding. */
-#include "redis/types/sketch.h"
+#include "redis/types/string/sketch.h"
 
 #include "tests/fuzz/fuzz.h"
 

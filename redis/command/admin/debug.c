@@ -12,8 +12,8 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/convergent.h"
-#include "redis/types/generic/digest.h"
 #include "redis/types/generic/object.h"
+#include "redis/types/generic/value_digest.h"
 #include "redis/types/program.h"
 
 #include <stdio.h>

@@ -3,7 +3,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
-#include "redis/types/string.h"
+#include "redis/types/string/string.h"
 
 static void on_count(struct call *call, uint32_t part, const struct op_result *result)
 {

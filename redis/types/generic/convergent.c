@@ -2,9 +2,9 @@
 #include "redis/types/generic/convergent.h"
 
 #include "quorum/record/object.h"
-#include "redis/types/hash.h"
+#include "redis/types/hash/hash.h"
 #include "redis/types/program.h"
-#include "redis/types/set.h"
+#include "redis/types/set/set.h"
 #include "redis/types/zset/zset.h"
 
 #include <inttypes.h>

@@ -1,8 +1,8 @@
 /* redis/types/generic/serialize.c - converts between collections and RDB objects. */
 #include "redis/types/generic/serialize.h"
 
-#include "redis/types/hash.h"
-#include "redis/types/set.h"
+#include "redis/types/hash/hash.h"
+#include "redis/types/set/set.h"
 #include "redis/types/stream/group.h"
 #include "redis/types/zset/zset.h"
 

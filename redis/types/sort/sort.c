@@ -3,7 +3,7 @@
 #include "quorum/record/key.h"
 #include "redis/acl/acl.h"
 #include "redis/types/merge_sort.h"
-#include "redis/types/set.h"
+#include "redis/types/set/set.h"
 #include "redis/types/string_value.h"
 #include "redis/types/zset/zset.h"
 

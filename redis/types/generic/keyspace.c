@@ -1,4 +1,4 @@
-#include "redis/types/keyspace.h"
+#include "redis/types/generic/keyspace.h"
 
 #include "base/mutant.h"
 #include "redis/types/connection.h"

@@ -1,5 +1,5 @@
-/* redis/types/generic/digest.c - the SHA-1 digests of DEBUG DIGEST. */
-#include "redis/types/generic/digest.h"
+/* redis/types/generic/value_digest.c - the SHA-1 digests of DEBUG DIGEST. */
+#include "redis/types/generic/value_digest.h"
 
 #include "base/hash.h"
 #include "redis/rdb/object.h"

@@ -1,6 +1,6 @@
-#include "redis/types/hyperloglog.h"
+#include "redis/types/string/hyperloglog.h"
 
-#include "redis/types/sketch.h"
+#include "redis/types/string/sketch.h"
 #include "redis/types/string_value.h"
 
 enum {

@@ -1,4 +1,4 @@
-#include "redis/types/list.h"
+#include "redis/types/list/list.h"
 
 #include "redis/types/blocking.h"
 #include "redis/types/collection.h"

@@ -1,4 +1,4 @@
-/* redis/types/keyspace.h - the commands for keys of any type, as pure functions (data.h). */
+/* redis/types/generic/keyspace.h - the commands for keys of any type (data.h). Pure. */
 #pragma once
 
 #include "redis/types/data.h"

@@ -1,4 +1,4 @@
-/* redis/types/list.h - the list commands.
+/* redis/types/list/list.h - the list commands.
  *
  * A list is a collection (collection.h) of type VALUE_LIST, with empty keys and the elements as
  * values, from left to right. Each function implements the commands in its comment as data.h

@@ -1,4 +1,4 @@
-/* redis/types/set.h - the commands on sets, as pure functions (data.h).
+/* redis/types/set/set.h - the commands on sets, as pure functions (data.h).
  *
  * A set is a collection of members without values (member.h). Other modules read one with
  * member_iterate, and build one with set_add. A set of up to 512 integers is listed in numeric

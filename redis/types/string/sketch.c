@@ -1,4 +1,4 @@
-#include "redis/types/sketch.h"
+#include "redis/types/string/sketch.h"
 
 #include <math.h>
 

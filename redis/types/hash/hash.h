@@ -1,4 +1,4 @@
-/* redis/types/hash.h - the commands on hashes, as pure functions (data.h).
+/* redis/types/hash/hash.h - the commands on hashes, as pure functions (data.h).
  *
  * A hash is a collection with one member per field (member.h). Other modules build a hash with
  * member_put, and read one with member_get, or with member_iterate and member_value. A hash of up

@@ -1,5 +1,5 @@
-/* redis/types/hash_ttl.c - the commands on the TTLs of hash fields. */
-#include "redis/types/hash_ttl.h"
+/* redis/types/hash/hash_ttl.c - the commands on the TTLs of hash fields. */
+#include "redis/types/hash/hash_ttl.h"
 
 #include "redis/types/expire.h"
 #include "redis/types/member.h"

@@ -1,4 +1,4 @@
-/* redis/types/sketch.h - a HyperLogLog sketch, and its encodings as a Redis string.
+/* redis/types/string/sketch.h - a HyperLogLog sketch, and its encodings as a Redis string.
  *
  * The sketch is that of Flajolet, Fusy, Gandouet and Meunier (2007), with 16,384 registers and the
  * 64-bit MurmurHash2. The estimator is algorithm 6 of Ertl, "New cardinality estimation algorithms

@@ -1,4 +1,4 @@
-#include "redis/types/string.h"
+#include "redis/types/string/string.h"
 
 #include "quorum/record/number.h"
 #include "redis/types/string_value.h"

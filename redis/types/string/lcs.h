@@ -1,5 +1,4 @@
-/* redis/types/lcs.h - the longest common subsequence of two values, by dynamic programming. Pure.
- */
+/* redis/types/string/lcs.h - the longest common subsequence of two values. Pure. */
 #pragma once
 
 #include "redis/types/data.h"

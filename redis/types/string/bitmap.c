@@ -1,4 +1,4 @@
-#include "redis/types/bitmap.h"
+#include "redis/types/string/bitmap.h"
 
 /* ---- Single bits ---- */
 

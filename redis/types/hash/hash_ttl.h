@@ -1,4 +1,4 @@
-/* redis/types/hash_ttl.h - the commands on the TTLs of hash fields, as pure functions (data.h).
+/* redis/types/hash/hash_ttl.h - the commands on the TTLs of hash fields (data.h). Pure.
  *
  * member.h stores the TTLs and hides the expired fields. Replies, errors and keyspace events are
  * those of Valkey 9.1. Each command ends with FIELDS, the number of fields, and the fields. It is

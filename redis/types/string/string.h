@@ -1,4 +1,4 @@
-/* redis/types/string.h - the commands on string values, as pure functions (data.h).
+/* redis/types/string/string.h - the commands on string values, as pure functions (data.h).
  *
  * The replies and keyspace events are those of Redis 7.2. SET IFEQ, DELIFEQ and MSETEX follow
  * Valkey 9.1, and the other comparisons Redis 8.4. */

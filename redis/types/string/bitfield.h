@@ -1,4 +1,4 @@
-/* redis/types/bitfield.h - integers of 1 to 64 bits at any bit offset of a string. Pure. */
+/* redis/types/string/bitfield.h - integers of 1 to 64 bits at any bit offset of a string. Pure. */
 #pragma once
 
 #include "redis/types/data.h"

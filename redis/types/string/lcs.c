@@ -1,4 +1,4 @@
-#include "redis/types/lcs.h"
+#include "redis/types/string/lcs.h"
 
 #include "redis/types/string_value.h"
 

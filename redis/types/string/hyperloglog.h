@@ -1,4 +1,4 @@
-/* redis/types/hyperloglog.h - the commands on HyperLogLogs, as pure functions (data.h).
+/* redis/types/string/hyperloglog.h - the commands on HyperLogLogs, as pure functions (data.h).
  *
  * A HyperLogLog is a string in Redis's format (sketch.h), so GET and SET move it between Redis and
  * Ringfort. Every command answers WRONGTYPE for any other value, and INVALIDOBJ for a HyperLogLog

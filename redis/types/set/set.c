@@ -1,4 +1,4 @@
-#include "redis/types/set.h"
+#include "redis/types/set/set.h"
 
 #include <stdlib.h>
 

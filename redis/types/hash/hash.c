@@ -1,4 +1,4 @@
-#include "redis/types/hash.h"
+#include "redis/types/hash/hash.h"
 
 #include "quorum/record/number.h"
 

@@ -1,4 +1,4 @@
-/* redis/types/bitmap.h - the commands that treat a string as an array of bits. Pure.
+/* redis/types/string/bitmap.h - the commands that treat a string as an array of bits. Pure.
  *
  * Bit 0 is the most significant bit of the first byte. A write pads the value with zeros. All
  * offsets are allowed whatever max-value-bytes is, and no command but BITOP NOT visits a hole. */

@@ -1,6 +1,6 @@
-#include "redis/types/bitfield.h"
+#include "redis/types/string/bitfield.h"
 
-#include "redis/types/bitmap.h"
+#include "redis/types/string/bitmap.h"
 
 enum field_action { FIELD_GET, FIELD_SET, FIELD_INCRBY, FIELD_OVERFLOW, FIELD_ACTIONS_COUNT };
 enum overflow { OVERFLOW_WRAP, OVERFLOW_SAT, OVERFLOW_FAIL, OVERFLOWS_COUNT };

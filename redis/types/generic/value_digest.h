@@ -1,4 +1,4 @@
-/* redis/types/generic/digest.h - the SHA-1 digests of DEBUG DIGEST.
+/* redis/types/generic/value_digest.h - the SHA-1 digests of DEBUG DIGEST.
  *
  * A digest depends on the contents of a value, and not on its encoding or on the order of the
  * members of a set, hash or sorted set. It equals that of Redis, which omits the consumer groups of
