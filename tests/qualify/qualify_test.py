@@ -62,13 +62,11 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual(self.qualify(steps), 2)
         self.qualify(steps, "--only", "fixable")
         fix, _, first = (line[:8] for line in qualify.git(self.root, "rev-list", "HEAD").splitlines())
-        latest, commits, earlier, _ = self.page().split("\n## ")
+        latest, failures = self.page().split("\n## ")
         self.assertIn(f"**Commit:** {fix}", latest)
         self.assertRegex(latest, rf"\| good/one \|.*\| {first} \|.*\| Passed \|")
         self.assertRegex(latest, rf"\| fixable \|.*\| {fix} \|.*\| Passed \|")
-        self.assertIn(f"* {fix} add fix", commits)
-        self.assertRegex(earlier, rf"\| fixable \|.*\| {first} \|.*Failed")
-        self.assertNotIn("good/one", earlier)
+        self.assertIn(f"The step fixable, on commit {first}", failures)
         self.assertEqual(self.qualify(steps, "--restart"), 0)
 
     def test_timed_steps_share_what_the_fixed_steps_leave(self):

@@ -19,9 +19,9 @@ def result(runs):
     return f"**Failed:** {', '.join(numbers)}" if numbers else "Passed"
 
 
-def runs_by_commit(record, step):
-    """Return the runs of a step, as one list for each commit on which it has run, oldest first."""
-    return [runs for commit, _ in record.commits if (runs := record.runs_of(step, commit))]
+def latest_runs(record, step):
+    """Return the runs of a step on the last commit on which it has run, or an empty list."""
+    return next((runs for commit, _ in reversed(record.commits) if (runs := record.runs_of(step, commit))), [])
 
 
 def table(rows):
@@ -55,20 +55,15 @@ def verdict(record, steps):
 
 def page(record, steps):
     last, subject = record.commits[-1]
-    history = [(step, runs_by_commit(record, step)) for step in steps]
     lines = ["# Qualification", "",
-             "`./dev qualify` has written this page. [Testing](internals/testing.md#qualifying-a-release) describes the procedure.", "",
+             "Before a release, all test campaigns run on it. This page shows their results, and `./dev qualify` has written it.",
+             "[Testing](internals/testing.md#qualifying-a-release) describes the procedure.", "",
              f"* **Commit:** {last[:12]} ({subject})", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
              f"* **Time:** {duration(sum(run.seconds for run in record.runs))}", "",
              f"{verdict(record, steps)[0]} The table shows the last commit on which each step has run.", "",
-             *table((step, groups[-1] if groups else []) for step, groups in history)]
-    if len(record.commits) > 1:
-        lines += ["", "## Commits", "", "The qualification began on the first of these commits. The others were made while it ran.", "",
-                  *(f"* {commit[:8]} {subject}" for commit, subject in record.commits)]
-    earlier = [(step, runs) for step, groups in history for runs in groups[:-1]]
-    if earlier:
-        lines += ["", "## Earlier runs", "", "These steps were repeated on a later commit.", "", *table(earlier)]
-    lines += ["", "## Failures"] if record.failures() else []
+             *table((step, latest_runs(record, step)) for step in steps)]
+    if record.failures():
+        lines += ["", "## Failures", "", "This list includes the failures of steps that have passed on a later commit."]
     for run, failure in record.failures():
         lines += ["", f"### Failure {failure.number}", "", f"The step {run.step}, on commit {run.commit[:8]}:", "",
                   "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```", "",
