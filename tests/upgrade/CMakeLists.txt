@@ -1,4 +1,4 @@
-# Tests of upgrades; see docs/operating/upgrade.md. test_released_formats checks the other files in golden/.
+# Tests of upgrades; see docs/internals/format-changes.md. test_released_formats checks the other files in golden/.
 
 # ringfort-newer stands for the next release: it is this program with newer.patch. Only the patched files are compiled
 # again, and message.c for the patched table. They define a struct differently, so they are not optimized with the rest.

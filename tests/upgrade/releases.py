@@ -21,7 +21,7 @@ import peer_protocol  # noqa: E402
 from cluster import check, check_equal, main, run  # noqa: E402
 
 RELEASES = HERE / "releases"
-ADVICE = "see docs/operating/upgrade.md"
+ADVICE = "see docs/internals/format-changes.md"
 # A value for each kind of option that has no default, or whose values the reference does not list.
 EXAMPLES = {"text": "/etc/ringfort/file", "name": "name-1", "host:port": "host.example:6379", "event class letters": "KEA",
             "list of host:port": "a:6379,[::1]:6379", "list of host:port=host:port": "a:8379=b:8379",

@@ -156,7 +156,7 @@ def record(binary, directory):
 def check_replies(node, recording, source):
     commands, expected = zip(*map(json.loads, (recording / "replies.jsonl").read_text().splitlines()))
     for command, reply, wanted in zip(commands, call_all(node, commands), expected):
-        check_equal(repr(reply), wanted, f"{command} from the {source} of {recording.name} (see docs/operating/upgrade.md)")
+        check_equal(repr(reply), wanted, f"{command} from the {source} of {recording.name} (see docs/internals/format-changes.md)")
     check_equal(siblings(node, "siblings"), ["a", "b"], f"the siblings from the {source} of {recording.name}")
     count("upgrade_golden_replies", len(expected))
 

@@ -32,7 +32,7 @@ def generated_files(runs):
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
-                              tables.section(name, run) for name, run in runs.items()})
+                              tables.for_manual(name, run) for name, run in runs.items()})
     if "default" in runs:
         files[readme] = fill(readme, {"summary": tables.summary(runs)})
     return files

@@ -220,6 +220,18 @@ def verdicts(name, run):
     return [(text, ratio, limit, ratio >= limit if figure == "rate" else ratio <= limit) for text, ratio, limit in found]
 
 
+def variation(name, run):
+    """State how far Ringfort's rounds were from their medians, at most."""
+    cases = [(RINGFORT, row["workload"], row["x"], FIGURES.get(name, "cpu_us")) for row in run.rows if row["system"] == RINGFORT]
+    largest = max(abs(value / max(run.median(*case), 1e-3) - 1) for case in cases for value in run.values(*case))
+    return f"Ringfort's rounds differed from their median by up to {largest:.0%}."
+
+
+def for_manual(name, run):
+    """Return the tables of a section and its caption, without the details that only a developer needs."""
+    return f"{TABLES[name](run)}\n\n{caption(run)}" + ("" if name == "latency" else f" {variation(name, run)}")
+
+
 def section(name, run):
     """Return the tables of a section, the spread of its rounds, its targets and its caption."""
     targets = [[text, ratio_text(ratio), f"{limit:g}", "met" if is_met else "**missed**"]

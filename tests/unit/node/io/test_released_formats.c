@@ -20,7 +20,7 @@
 
 #include <glob.h>
 
-#define ADVICE "see docs/operating/upgrade.md"
+#define ADVICE "see docs/internals/format-changes.md"
 
 static struct arena arena = {.block_size = 1 << 14};
 static struct options options;
