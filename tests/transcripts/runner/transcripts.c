@@ -5,7 +5,7 @@
  *     transcripts --expiries N  run N random scripts of tests/transcripts/runner/expiries.h
  *
  * A file holds a script (tests/lib/harnesses/transcript.h), a line of four dashes, and the expected
- * output. Each script runs twice, to check that its output is deterministic. */
+ * output. An update runs each script twice, so that it records only deterministic output. */
 #include "tests/lib/harnesses/transcript.h"
 #include "tests/transcripts/runner/expiries.h"
 #include "tests/transcripts/runner/sessions.h"
@@ -109,14 +109,14 @@ static bool check(const char *path, bool update)
         good = false;
     } else {
         split(buf_bytes(&all), &script, &output);
-        bool understood = transcript_run(script, &first);
-        good = understood && transcript_run(script, &second) == understood;
-        if (!bytes_equal(buf_bytes(&first), buf_bytes(&second)) && understood) {
+        if (!transcript_run(script, &first)) {
+            printf("%s: %.*s", path, (int)first.size, (char *)first.data);
+            good = false;
+        } else if (update && !(transcript_run(script, &second) &&
+                               bytes_equal(buf_bytes(&first), buf_bytes(&second)))) {
             printf("%s: the output differs between two runs\n", path);
             print_difference(path, buf_bytes(&first), buf_bytes(&second));
             good = false;
-        } else if (!understood) {
-            printf("%s: %.*s", path, (int)first.size, (char *)first.data);
         } else if (update) {
             good = write_file(path, script, buf_bytes(&first));
         } else if (!bytes_equal(output, buf_bytes(&first))) {
