@@ -9,7 +9,7 @@ add_test(NAME transcripts COMMAND transcripts ${TRANSCRIPTS})
 # Negative test: the runner must report a wrong transcript.
 add_test(NAME transcript_negative COMMAND transcripts ${CMAKE_CURRENT_SOURCE_DIR}/runner/negative/wrong.txt)
 set_tests_properties(transcript_negative PROPERTIES
-  ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 3 of the output differs")
+  ENVIRONMENT UPDATE=0 PASS_REGULAR_EXPRESSION "wrong.txt: line 2 of the output differs")
 
 # The runner with the mutants of base/mutant.h. `./dev sim --mutants` uses it too.
 add_executable(transcripts-mutants ${RUNNER_FILES} runner/mutants.c)

@@ -617,33 +617,44 @@ static bool do_each(struct world *world, const struct line *line)
     return nodes != 0;
 }
 
+/* Switch the part of the view that `word` names. Return false if it names none. */
+static bool set_view(struct world_view *view, struct bytes word, bool on)
+{
+    const struct {
+        const char *name;
+        bool *flag;
+    } flags[] = {{"control", &view->control},
+                 {"syncs", &view->syncs},
+                 {"milliseconds", &view->milliseconds},
+                 {"outcomes", &view->outcomes},
+                 {"connections", &view->connections}};
+    bool all = bytes_equal(word, bytes_of("messages")), found = false;
+
+    for (size_t i = 0; i < ARRAY_COUNT(flags); i++) {
+        if (bytes_equal(word, bytes_of(flags[i].name))) {
+            *flags[i].flag = on;
+            found = true;
+        }
+    }
+    for (unsigned type = 0; type < ARRAY_COUNT(view->messages); type++) {
+        const struct message_row *row = message_row(type);
+        if (row != NULL && (all ? type != MESSAGE_REPORT : bytes_equal_nocase(word, row->name))) {
+            view->messages[type] = on;
+            found = true;
+        }
+    }
+    return found;
+}
+
+/* Run `show WORD...` or `hide WORD...`. */
 static bool do_show(struct world *world, const struct line *line, bool on)
 {
-    if (bytes_equal(line->words[1], bytes_of("clocks"))) {
-        world->show_clocks = on;
-        return true;
+    for (size_t i = 1; i < line->count; i++) {
+        if (!set_view(&world->shows, line->words[i], on)) {
+            return false;
+        }
     }
-    if (bytes_equal(line->words[1], bytes_of("hello"))) {
-        world->show_hello = on;
-        return true;
-    }
-    if (bytes_equal(line->words[1], bytes_of("replication"))) {
-        world->hide_replication = !on;
-        return true;
-    }
-    if (bytes_equal(line->words[1], bytes_of("connections"))) {
-        world->hide_connections = !on;
-        return true;
-    }
-    if (bytes_equal(line->words[1], bytes_of("outcomes"))) {
-        world->show_outcomes = on;
-        return true;
-    }
-    if (bytes_equal(line->words[1], bytes_of("probes"))) {
-        world->hide_probes = !on;
-        return true;
-    }
-    return false;
+    return line->count > 1;
 }
 
 /* Read node names from word `at` on, and return the index of the first other word. */
@@ -804,8 +815,8 @@ static bool do_line(struct world *world, struct line line)
     if (line_is(&line, "save", 2)) {
         return do_save(world, &line);
     }
-    bool show = line_is(&line, "show", 2);
-    if (show || line_is(&line, "hide", 2)) {
+    bool show = line_is(&line, "show", line.count);
+    if (show || line_is(&line, "hide", line.count)) {
         return do_show(world, &line, show);
     }
     return line.count >= 2 &&

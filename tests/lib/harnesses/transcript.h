@@ -64,13 +64,20 @@
  *     lost n3                   mark a replica as removed, as `ringfort remove` does
  *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
  *
- *     show clocks | hide clocks print version vector exchanges or not; also `hello`
- *     hide replication          print no syncs, and no messages but those of the scheduler
- *     hide connections          print no log lines about members that connect or go down
+ *     show hint acks            print the messages with these names in message_table.h
+ *     show messages             print all of those, except the periodic `report`
+ *     show control              print handshakes, and the refusals of connections and message types
+ *     show syncs                print the keys that each sync makes durable
+ *     show milliseconds         print exact times
  *     show outcomes             print the lines of the audit log that have an outcome
- *     hide probes               print no probes of slow members
+ *     hide connections          print no log lines about members that connect or go down
+ *                               (`show` and `hide` take any list of these words)
  *     disk                      print the contents of every disk
  *     reads                     print the number of disk reads since the last `reads`
+ *
+ * A transcript has the commands, replies, faults and log lines, with their times in seconds,
+ * rounded down to a tenth. It therefore survives a change of protocol, unless the script asks for
+ * more.
  *
  * All delays are exact, and a node's random numbers depend only on its index and start count. A
  * script therefore always produces the same transcript. */

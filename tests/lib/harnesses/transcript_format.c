@@ -500,8 +500,7 @@ static void format_message(struct world *world, struct buf *out, const struct me
 }
 
 /* Describe a connection-level frame, or return NULL if the frame is not printed. */
-static const char *format_frame(const struct world *world, const struct frame *frame,
-                                struct arena *arena)
+static const char *format_control(const struct frame *frame, struct arena *arena)
 {
     struct control control;
 
@@ -510,14 +509,14 @@ static const char *format_frame(const struct world *world, const struct frame *f
     }
     switch (control.type) {
     case WIRE_HELLO:
-        return world->show_hello ? "hello" : NULL;
+        return "hello";
     case WIRE_ACCEPT:
-        return world->show_hello ? "accept" : NULL;
+        return "accept";
     case WIRE_REFUSED:
         return arena_printf(arena, "refused: %.*s", (int)control.refused.reason.size,
                             (const char *)control.refused.reason.data);
     case WIRE_BOOTSTRAP:
-        return world->show_hello ? "the cluster id and all node ids: store them" : NULL;
+        return "the cluster id and all node ids: store them";
     case WIRE_UNSUPPORTED:
         return "I do not know that type of message";
     default:
@@ -535,15 +534,12 @@ void print_frames(struct world *world, unsigned from, unsigned to, struct bytes 
     while (bytes.size > 0 && wire_next(bytes, FRAME_MAX, &frame, &used) == OK) {
         struct buf text;
         buf_init(&text, SIZE_MAX);
-        const char *plain = format_frame(world, &frame, &world->step);
-        if (plain != NULL) {
-            buf_printf(&text, "%s", plain);
-        } else if (wire_get_message(&frame, &world->step, &message) == OK &&
-                   (!world->hide_replication ||
-                    (message.type >= MESSAGE_TXN_FORWARD && message.type != MESSAGE_BULK_WRITE)) &&
-                   (!world->hide_probes || message.type != MESSAGE_PROBE) &&
-                   (message.type != MESSAGE_REPORT ||
-                    (world->show_clocks && message.report.vectors_count > 0))) {
+        const char *control = world->shows.control ? format_control(&frame, &world->step) : NULL;
+        if (control != NULL) {
+            buf_printf(&text, "%s", control);
+        } else if (world->shows.messages[frame.type] &&
+                   wire_get_message(&frame, &world->step, &message) == OK &&
+                   (message.type != MESSAGE_REPORT || message.report.vectors_count > 0)) {
             format_message(world, &text, &message);
         }
         if (text.size > 0) {

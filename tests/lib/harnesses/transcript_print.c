@@ -70,8 +70,12 @@ void print_line(struct world *world, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    buf_printf(world->out, "[%5llu] ",
-               (unsigned long long)((world->cluster.now_ns - world->origin_ns) / MS));
+    unsigned long long ms = (world->cluster.now_ns - world->origin_ns) / MS;
+    if (world->shows.milliseconds) {
+        buf_printf(world->out, "[%5llu] ", ms);
+    } else {
+        buf_printf(world->out, "[%3llu.%llu] ", ms / 1000, ms / 100 % 10);
+    }
     for (const char *at = text; *at != '\0';) {
         uint64_t actor;
         if (actor_at(world, at, &actor)) {

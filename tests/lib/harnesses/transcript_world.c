@@ -245,7 +245,7 @@ static void print_synced(struct world *world, struct world_node *node)
 
     if (end != NULL) {
         size_t size = (size_t)(end - node->written.data);
-        if (size > 0 && !world->hide_replication) {
+        if (size > 0 && world->shows.syncs) {
             print_line(world, "%s synced:%.*s", node->name, (int)size, (char *)node->written.data);
         }
         buf_consume(&node->written, size + 1);
@@ -335,8 +335,8 @@ static void on_log(struct world *world, struct world_node *node, const struct ef
     note_actor(world, effect->text);
     node->serving = node->serving || strncmp(effect->text, "serving", 7) == 0;
     bool is_outcome = effect->level == LOG_AUDIT && strstr(effect->text, " -> ") != NULL;
-    if (effect->level >= LOG_INFO && (world->show_outcomes || !is_outcome) &&
-        !(world->hide_connections && is_about_connection(effect->text))) {
+    if (effect->level >= LOG_INFO && (world->shows.outcomes || !is_outcome) &&
+        (world->shows.connections || !is_about_connection(effect->text))) {
         print_line(world, "%s: %s", node->name, effect->text);
     }
 }
@@ -422,7 +422,7 @@ void world_kill(struct world *world, unsigned index, bool power)
 
 void world_init(struct world *world, struct buf *out)
 {
-    *world = (struct world){.out = out};
+    *world = (struct world){.out = out, .shows.connections = true};
     cluster_init(&world->cluster, WORLD_NODES_MAX);
     world->cluster.hooks = (struct cluster_hooks){route, step, on_effect};
     world->cluster.options->partitions = 1;

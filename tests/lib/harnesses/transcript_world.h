@@ -36,14 +36,20 @@ struct world_node {
     struct buf written; /* The keys written since the last sync, as text. */
 };
 
+/* What the script has asked to see with `show` and `hide`. */
+struct world_view {
+    bool messages[UINT8_MAX + 1]; /* By type. */
+    bool control, syncs, milliseconds, outcomes, connections;
+};
+
 struct world {
     struct cluster cluster;
     struct world_node nodes[WORLD_NODES_MAX];
     unsigned nodes_count; /* The hosts that the script has used so far. */
     uint64_t origin_ns;   /* The time that is printed as 0. */
     struct route routes[WORLD_NODES_MAX][WORLD_NODES_MAX];
-    bool quiet, show_clocks, show_hello, hide_replication, hide_probes, hide_connections;
-    bool show_outcomes;
+    bool quiet;
+    struct world_view shows;
     bool linearizable_clients;         /* See `nodes` in transcript.h. */
     uint64_t actors[WORLD_ACTORS_MAX]; /* In order of first appearance. */
     unsigned actors_count;
@@ -91,7 +97,7 @@ void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count
 bool world_load_bytes(struct world *world, uint64_t id, struct bytes bytes);
 
 /* -- transcript_format.c */
-/* Print one line for each message in `bytes`. */
+/* Print one line for each message in `bytes` that the script has asked to see. */
 void print_frames(struct world *world, unsigned from, unsigned to, struct bytes bytes);
 /* Return the client key of a storage key, or "?" if it is invalid. The text lasts for one line. */
 const char *format_key(struct world *world, struct bytes key);

@@ -25,6 +25,7 @@ static void write_script(struct buf *script, unsigned seed, bool has_session)
     /* Odd seeds cover the read-modify-write commands that run without a transaction. */
     buf_printf(script, "nodes %d n=3 r=2 w=2 partitions=4%s\n", NODES,
                seed % 2 == 1 ? " consistency=quorum linearizable-clients" : "");
+    buf_printf(script, "show messages syncs milliseconds\n");
     for (unsigned i = 0; i < COMMANDS; i++) {
         unsigned node = 1 + (unsigned)prng_below(&prng, NODES);
         const char *const *words = AFTER_KEY[prng_below(&prng, ARRAY_COUNT(AFTER_KEY))];

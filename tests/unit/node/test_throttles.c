@@ -48,8 +48,8 @@ static void expect_slower(struct scenario scenario)
 }
 
 #define TRANSFER(rate)                                                                             \
-    "nodes 2 n=1 r=1 w=1 transfer-bytes-per-second=" rate "\nhide replication\nreplicas n1\n"      \
-    "n1 mset " VALUES "\nwait 2000\nshow replication\nreplicas n1 + n2\nwait 100"
+    "nodes 2 n=1 r=1 w=1 transfer-bytes-per-second=" rate "\nreplicas n1\n"                        \
+    "n1 mset " VALUES "\nwait 2000\nshow chunk\nreplicas n1 + n2\nwait 100"
 
 TEST(a_transfer_follows_its_rate)
 {
@@ -62,7 +62,7 @@ TEST(a_transfer_follows_its_rate)
 }
 
 #define SCRUB(rate)                                                                                \
-    "nodes 1 n=1 r=1 w=1 scrub-bytes-per-second=" rate "\nhide replication\nwait 2000\n"           \
+    "nodes 1 n=1 r=1 w=1 scrub-bytes-per-second=" rate "\nwait 2000\n"                             \
     "n1 mset " VALUES "\nn1 rf.scrub\nwait 20"
 
 TEST(a_scrub_follows_its_rate)
@@ -81,15 +81,15 @@ TEST(a_shorter_period_applies_to_the_current_pause)
                                     "n1 config set scrub-period-s 4", "wait 600\nn1 info repair",
                                     "scrub_scanned_partitions:1"});
     expect_faster((struct scenario){"nodes 2 n=2 r=1 w=2 anti-entropy-interval-ms=60000\n"
-                                    "hide replication\nwait 5000\n"
-                                    "n1 set k v\nwait 1000\nshow replication",
+                                    "wait 5000\n"
+                                    "n1 set k v\nwait 1000",
                                     "n1 config set anti-entropy-interval-ms 100",
-                                    "show clocks\nwait 500", "n1 -> n2"});
+                                    "show report\nwait 500", "n1 -> n2"});
 }
 
 #define HINTS(rate)                                                                                \
     "nodes 3 n=2 r=1 w=2 consistency=quorum sloppy-quorum=yes hint-bytes-per-second=" rate "\n"    \
-    "hide replication\nreplicas n1 n2\ncut n1 n2\ncut n2 n3\nwait 1500\nn1 mset " VALUES "\n"      \
+    "replicas n1 n2\ncut n1 n2\ncut n2 n3\nwait 1500\nn1 mset " VALUES "\n"                        \
     "heal n1 n2\nheal n2 n3\nwait 50"
 
 TEST(hint_delivery_follows_its_rate)
