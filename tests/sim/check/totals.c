@@ -18,6 +18,7 @@ void totals_add(struct sim_totals *totals, const struct sim_result *result)
 {
     totals->runs++;
     totals->events += result->events;
+    totals->hash += result->hash;
     totals->ops += result->ops;
     totals->virtual_ns += result->virtual_ns;
     if (result->virtual_ns < LONG_NS) {
@@ -31,6 +32,7 @@ void totals_join(struct sim_totals *totals, const struct sim_totals *other)
     totals->runs += other->runs;
     totals->failed += other->failed;
     totals->events += other->events;
+    totals->hash += other->hash;
     totals->ops += other->ops;
     totals->virtual_ns += other->virtual_ns;
     totals->cpu_s += other->cpu_s;
@@ -98,6 +100,7 @@ bool totals_print(const struct sim_totals *totals, bool marks)
                  "than a minute), %.0f ns per event\n",
                  totals_seeds_per_hour(totals), totals_times_real(totals), short_times_real(totals),
                  totals->cpu_s * 1e9 / (double)MAX(totals->events, (uint64_t)1));
+    (void)printf("event hash %016" PRIx64 "\n", totals->hash);
     (void)printf("COUNT sim_runs %" PRIu64 "\n", totals->runs);
     return totals->failed == 0 && (!marks || unreached == 0);
 }

@@ -7,6 +7,7 @@
 
 struct sim_totals {
     uint64_t runs, failed, events, ops, virtual_ns;
+    uint64_t hash; /* The sum of the runs' event hashes, which does not depend on their order. */
     double cpu_s;
     uint64_t short_ns;  /* Virtual time of the runs shorter than a minute. */
     double short_cpu_s; /* CPU seconds of those short runs. */
