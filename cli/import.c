@@ -4,7 +4,7 @@
 #include "cli/bulk/loader.h"
 #include "cli/bulk/snapshot.h"
 #include "cli/common/target.h"
-#include "cli/import/follower.h"
+#include "cli/import/applier.h"
 #include "cli/import/replication/expiries.h"
 #include "redis/rdb/file.h"
 
@@ -27,8 +27,8 @@ struct import {
     char password[OPTIONS_TEXT_MAX];
     struct arena arena;
     struct loader *loader;
-    struct source_link *link;  /* NULL for a file, and when it is no longer needed. */
-    struct follower *follower; /* NULL until the snapshot has been loaded. */
+    struct source_link *link; /* NULL for a file, and when it is no longer needed. */
+    struct applier *applier;  /* NULL until the snapshot has been loaded. */
     struct expiries expiries;
     bool was_link_up;
 };
@@ -125,13 +125,13 @@ static void show_link(struct import *import)
             fprintf(stderr, "lost the link to %s: %s; reconnecting\n", import->name, status->error);
         }
     }
-    if (import->follower != NULL) {
-        uint64_t offset = follower_offset(import->follower);
+    if (import->applier != NULL) {
+        uint64_t offset = applier_offset(import->applier);
         progress_printf(progress,
                         "following: lag %" PRIu64 " bytes, %.1f s; offset %" PRIu64 ", %" PRIu64
                         " commands applied%s%s",
                         status->offset - offset, (double)source_link_lag_ms(import->link) / 1000,
-                        offset, follower_commands_count(import->follower),
+                        offset, applier_commands_count(import->applier),
                         loader_failures_count(import->loader) == 0
                             ? ""
                             : "; INCOMPLETE, so WAIT cannot succeed",
@@ -143,7 +143,7 @@ static void on_tick(void *context)
 {
     struct import *import = context;
 
-    if (is_interrupted && import->follower == NULL) {
+    if (is_interrupted && import->applier == NULL) {
         loader_stop(import->loader, "interrupted before the snapshot was loaded completely");
     } else if (import->link != NULL) {
         source_link_poll(import->link, 0);
@@ -231,15 +231,15 @@ static bool follow(struct import *import, uint64_t database)
     bool is_busy = true;
 
     loader_require_order(import->loader);
-    import->follower = follower_new(&(struct follower_options){
+    import->applier = applier_new(&(struct applier_options){
         &import->source, import->link, import->loader, &import->expiries, database});
     printf("Following %s. Stop with Ctrl-C.\n", import->name);
     (void)fflush(stdout);
-    while (loader_tick(import->loader) && follower_offset(import->follower) < stop_offset) {
+    while (loader_tick(import->loader) && applier_offset(import->applier) < stop_offset) {
         bool is_stopping = is_interrupted;
         source_link_poll(import->link, is_busy ? 0 : POLL_MS);
         stop_offset = is_stopping ? MIN(stop_offset, status->offset) : stop_offset;
-        is_busy = follower_step(import->follower);
+        is_busy = applier_step(import->applier);
         if (!is_busy && status->state != SOURCE_LINK_UP &&
             (is_stopping || status->state == SOURCE_LINK_FAILED)) {
             break;
@@ -253,8 +253,8 @@ static bool follow(struct import *import, uint64_t database)
     bool is_complete = loader_tick(import->loader);
     progress_clear(loader_progress(import->loader));
     printf("Stopped at replication offset %" PRIu64 " after %" PRIu64 " commands.\n",
-           follower_offset(import->follower), follower_commands_count(import->follower));
-    follower_free(import->follower);
+           applier_offset(import->applier), applier_commands_count(import->applier));
+    applier_free(import->applier);
     return is_complete;
 }
 

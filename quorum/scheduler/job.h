@@ -71,13 +71,13 @@ struct txn_job {
     uint8_t hops; /* How often the job has been forwarded. */
 
     /* The remaining fields belong to the scheduler. */
-    enum txn_job_state state;   /* Only txn_job_move changes it. */
-    struct stopwatch stopwatch; /* Since this node received the job. */
-    struct list link;           /* In the list that corresponds to `state`. */
-    struct list all;            /* In the list of all jobs. */
-    uint64_t stream;            /* txn_request.stream. */
-    struct txn_job *follower;   /* The next job of the stream. */
-    bool sealed;                /* The job has run or was forwarded, and takes no more programs. */
+    enum txn_job_state state;       /* Only txn_job_move changes it. */
+    struct stopwatch stopwatch;     /* Since this node received the job. */
+    struct list link;               /* In the list that corresponds to `state`. */
+    struct list all;                /* In the list of all jobs. */
+    uint64_t stream;                /* txn_request.stream. */
+    struct txn_job *next_in_stream; /* It is submitted when this job has finished. */
+    bool sealed;             /* The job has run or was forwarded, and takes no more programs. */
     bool runs_first;         /* The job reads stamps, so it must precede the writes of a batch. */
     uint8_t requeues;        /* How often the job left a batch because of an undeclared key. */
     bool has_waited;         /* A program has called txn_view_begin_wait on this node. */

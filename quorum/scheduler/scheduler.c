@@ -122,8 +122,8 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
         !list_empty(&scheduler->awaiting_memory)) {
         resume_awaiting_memory(scheduler);
     }
-    if (job->follower != NULL) {
-        submit(scheduler, job->follower);
+    if (job->next_in_stream != NULL) {
+        submit(scheduler, job->next_in_stream);
     } else if (job->stream != 0) {
         map_remove(&scheduler->streams, job->stream);
     }
@@ -656,7 +656,7 @@ static enum outcome admit(const struct txn_scheduler *scheduler, const struct tx
 /* A batch is indexed by the keys of its jobs, so a job that is queued takes no further programs. */
 static bool can_append(const struct txn_job *job, const struct txn_request *request)
 {
-    ASSERT(job->follower == NULL);
+    ASSERT(job->next_in_stream == NULL);
     return !job->sealed && !txn_job_has_cutoff(job) &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
            (!job->read_only ||
@@ -706,8 +706,8 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
         map_set(&scheduler->streams, stream, job);
     }
     if (last != NULL) {
-        ASSERT(last->follower == NULL);
-        last->follower = job;
+        ASSERT(last->next_in_stream == NULL);
+        last->next_in_stream = job;
         txn_job_move(job, TXN_JOB_HELD, env->now.ns);
     } else {
         submit(scheduler, job);

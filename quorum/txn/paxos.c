@@ -17,8 +17,8 @@ enum {
 };
 
 /* A further caller of txn_paxos_learn that waits for a proposer. */
-struct follower {
-    struct follower *next;
+struct caller {
+    struct caller *next;
     struct txn_paxos_waiter waiter;
 };
 
@@ -28,7 +28,7 @@ struct proposer {
     struct txn_proposal proposal;
     bool is_coordinator; /* The ballot is 0, and the watch belongs to the caller. */
     bool proposed;
-    struct follower *followers;
+    struct caller *other_callers;
     unsigned attempts;
     uint64_t round_began_ns;
     struct rank ballot;
@@ -100,7 +100,7 @@ bool txn_chosen_set_has(const struct txn_chosen_set *set, struct txn_chosen inte
 
 static void finish(struct proposer *proposer, struct txn_paxos_result result)
 {
-    const struct follower first = {proposer->followers, proposer->proposal.waiter};
+    const struct caller first = {proposer->other_callers, proposer->proposal.waiter};
 
     ASSERT(!result.deleted || result.value.size == 0);
     result.disk_us = txn_op_charge_wait(&proposer->op);
@@ -112,7 +112,7 @@ static void finish(struct proposer *proposer, struct txn_paxos_result result)
         }
         txn_watch_end(proposer->watches, proposer->proposal.watch);
     }
-    for (const struct follower *at = &first; at != NULL; at = at->next) {
+    for (const struct caller *at = &first; at != NULL; at = at->next) {
         at->waiter.on_done(at->waiter.context, at->waiter.member, at->waiter.token, &result);
     }
     txn_op_free(&proposer->op);
@@ -339,8 +339,8 @@ void txn_paxos_learn(struct txn_ops *ops, struct txn_watches *watches,
         txn_op_load(&learner->op, attempt);
         return;
     }
-    const struct follower follower = {learner->followers, proposal->waiter};
-    learner->followers = arena_copy(&learner->op.arena, &follower, sizeof(follower));
+    const struct caller caller = {learner->other_callers, proposal->waiter};
+    learner->other_callers = arena_copy(&learner->op.arena, &caller, sizeof(caller));
 }
 
 struct deleter {

@@ -88,7 +88,7 @@ static bool can_coalesce(const struct call *call, const struct call *previous)
 /* Return how many calls may join the first runnable call. Coalesced GETs are answered together, so
  * their replies must fit the output limit. The size of the value is known from the call that has
  * `finished`. */
-static uint32_t followers_max(const struct call *finished, enum coalesce_kind kind)
+static uint32_t coalesced_max(const struct call *finished, enum coalesce_kind kind)
 {
     const struct clients *clients = finished->clients;
     uint32_t half = inflight_capacity(clients) / 2; /* The other half is left for other keys. */
@@ -109,7 +109,7 @@ static void wake_successors(struct session *session, const struct call *finished
 {
     const struct call *previous = NULL;
     unsigned skipped = 0;
-    uint32_t followers = 0;
+    uint32_t coalesced_left = 0;
 
     LIST_FOR (item, &session->calls.list) {
         struct call *call = CONTAINER_OF(item, struct call, link);
@@ -123,7 +123,7 @@ static void wake_successors(struct session *session, const struct call *finished
         if (!call->key.deferred || !list_empty(&call->key.runnable_link)) {
             return; /* Another call on this key is in flight or about to run. */
         }
-        if (previous != NULL && (followers-- == 0 || !can_coalesce(call, previous))) {
+        if (previous != NULL && (coalesced_left-- == 0 || !can_coalesce(call, previous))) {
             return;
         }
         call->key.coalesced = previous != NULL;
@@ -134,7 +134,7 @@ static void wake_successors(struct session *session, const struct call *finished
             return;
         }
         if (previous == NULL) {
-            followers = followers_max(finished, kind_of(call));
+            coalesced_left = coalesced_max(finished, kind_of(call));
         }
         previous = call;
     }

@@ -70,7 +70,7 @@ class Redis:
         def whole():
             masters = [masters_seen(port) for port in self.ports]
             return len(masters[0]) == MASTERS and all(each == masters[0] for each in masters) \
-                and all(followers(port) == 1 for port in masters[0])
+                and all(replicas_count(port) == 1 for port in masters[0])
         wait_until(whole, "the Redis Cluster is whole")
 
     def kill(self):
@@ -89,7 +89,7 @@ class Redis:
             stop(process)
 
 
-def followers(port):
+def replicas_count(port):
     try:
         with Connection(port) as connection:
             return int(connection.info("replication").get("connected_slaves", 0))

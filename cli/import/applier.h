@@ -1,4 +1,4 @@
-/* cli/import/follower.h - applies the source's replication stream to the cluster, exactly once.
+/* cli/import/applier.h - applies the source's replication stream to the cluster, exactly once.
  *
  * Consecutive units of the stream form a batch, which is one transaction with an idempotency token.
  * Only one batch is in flight, so the commands take effect in the source's order, and a MULTI of
@@ -9,10 +9,10 @@
 #include "cli/import/source_link.h"
 
 struct expiries;
-struct follower;
+struct applier;
 struct loader;
 
-struct follower_options {
+struct applier_options {
     const struct source *source;
     struct source_link *link;
     struct loader *loader;
@@ -21,18 +21,18 @@ struct follower_options {
 };
 
 /* Start after the link's snapshot, which must have been loaded. The pointers are borrowed. */
-struct follower *follower_new(const struct follower_options *options);
-/* Report the keys that are still known to differ from the source, and free the follower. */
-void follower_free(struct follower *follower);
+struct applier *applier_new(const struct applier_options *options);
+/* Report the keys that are still known to differ from the source, and free the applier. */
+void applier_free(struct applier *applier);
 
 /* Apply one batch of what the link has received. Acknowledge it, unless the loader has ever
  * reported a key or command, which an acknowledgement would claim that the cluster has. Return
  * false if there was nothing to do. A command that makes it impossible to continue stops the
  * loader.
  */
-bool follower_step(struct follower *follower);
+bool applier_step(struct applier *applier);
 /* Return the replication offset up to which the cluster equals the source, except for the keys that
  * have been reported. */
-uint64_t follower_offset(const struct follower *follower);
+uint64_t applier_offset(const struct applier *applier);
 /* Return the number of the stream's commands that have been applied. */
-uint64_t follower_commands_count(const struct follower *follower);
+uint64_t applier_commands_count(const struct applier *applier);
