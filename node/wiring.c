@@ -381,9 +381,9 @@ static void io_key_changed(void *context, struct bytes key)
     clients_on_key_changed(node_of(context)->clients, env_of(context)->now, key);
 }
 
-static bool io_tracking(void *context, const struct tracking_event *event)
+static bool io_feed_event(void *context, const struct feed_event *event)
 {
-    return clients_on_tracking(node_of(context)->clients, env_of(context)->now, event);
+    return clients_on_feed_event(node_of(context)->clients, env_of(context)->now, event);
 }
 
 static struct quorum_io quorum_io_of(struct node *node)
@@ -405,7 +405,7 @@ static struct quorum_io quorum_io_of(struct node *node)
         .purge_program = io_purge_program,
         .purged = io_purged,
         .key_changed = io_key_changed,
-        .tracking = io_tracking,
+        .feed_event = io_feed_event,
     };
 }
 

@@ -26,7 +26,7 @@ static void member_changed(struct quorum *quorum, uint16_t member, bool live, bo
         notifier_on_member_live(&quorum->notifier, member);
         subscriber_on_member_live(&quorum->subscriber, member, fresh);
     }
-    tracker_on_member(&quorum->tracker, member);
+    feed_consumer_on_member(&quorum->feed_consumer, member);
     anti_entropy_on_member(&quorum->anti_entropy, member, live && fresh);
     transfer_on_member(&quorum->transfers, member, live, fresh);
     hint_on_member(&quorum->hints, member, live, fresh);

@@ -11,9 +11,9 @@
 #include "quorum/gc/page_gc.h"
 #include "quorum/gc/sweep.h"
 #include "quorum/hints/hint_store.h"
+#include "quorum/notify/feed_consumer.h"
 #include "quorum/notify/notifier.h"
 #include "quorum/notify/subscriber.h"
-#include "quorum/notify/tracker.h"
 #include "quorum/replica/bulk_write.h"
 #include "quorum/replica/epoch_fence.h"
 #include "quorum/replica/replica.h"
@@ -33,7 +33,7 @@ struct quorum {
     struct vnode_layer vnode;
     struct notifier notifier;
     struct subscriber subscriber;
-    struct tracker tracker;
+    struct feed_consumer feed_consumer;
     struct fence fence;
     struct replica replica;
     struct bulk_writes bulk_writes;

@@ -25,7 +25,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
     quorum->notifier.feeds.intents = &quorum->vnode.intents;
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
-    tracker_init(&quorum->tracker, &quorum->notifier.feeds);
+    feed_consumer_init(&quorum->feed_consumer, &quorum->notifier.feeds);
     fence_init(&quorum->fence, &quorum->vnode);
     replica_init(&quorum->replica, &quorum->vnode);
     bulk_writes_init(&quorum->bulk_writes, &quorum->vnode, &quorum->fence);
@@ -73,7 +73,7 @@ void quorum_free(struct quorum *quorum)
     hints_release(&quorum->hints);
     bulk_writes_release(&quorum->bulk_writes);
     fence_release(&quorum->fence);
-    tracker_release(&quorum->tracker);
+    feed_consumer_release(&quorum->feed_consumer);
     subscriber_release(&quorum->subscriber);
     notifier_release(&quorum->notifier);
     vnode_layer_release(&quorum->vnode);
@@ -213,10 +213,10 @@ void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key)
     env_leave(&quorum->env);
 }
 
-struct tracker *quorum_tracker(struct quorum *quorum, struct now now)
+struct feed_consumer *quorum_feed_consumer(struct quorum *quorum, struct now now)
 {
     env_set_now(&quorum->env, now);
-    return &quorum->tracker;
+    return &quorum->feed_consumer;
 }
 
 struct tracer *quorum_tracer(struct quorum *quorum)

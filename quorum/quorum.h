@@ -24,7 +24,7 @@
 #include "quorum/scrub/report.h"
 
 struct quorum;
-struct tracker;
+struct feed_consumer;
 
 /* Create the quorum, which borrows the node's `config` and copies `options`. Recovery (recovery.h)
  * follows, then quorum_serve. */
@@ -45,8 +45,9 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
 MUST_CHECK bool quorum_subscribe(struct quorum *quorum, struct now now, struct bytes key);
 /* End the subscription to `key`, which must exist. */
 void quorum_unsubscribe(struct quorum *quorum, struct now now, struct bytes key);
-/* Return the tracker of client-side caching (notify/tracker.h), for use during this step. */
-struct tracker *quorum_tracker(struct quorum *quorum, struct now now);
+/* Return the feed consumer of client-side caching (notify/feed_consumer.h), for use during this
+ * step. */
+struct feed_consumer *quorum_feed_consumer(struct quorum *quorum, struct now now);
 /* Return the tracer (env/tracer.h), which lives as long as the quorum. */
 struct tracer *quorum_tracer(struct quorum *quorum);
 /* Handle the result of io.read. The record is borrowed. */

@@ -11,7 +11,7 @@ struct arena;
 struct edit;
 struct edit_input;
 struct message;
-struct tracking_event;
+struct feed_event;
 struct txn_view;
 
 enum {
@@ -96,7 +96,7 @@ struct quorum_io {
     struct purge_result (*purged)(void *context, struct bytes output);
     /* A key of quorum_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
-    /* Handle an event of client-side caching (notify/tracking_event.h). May be NULL if the tracker
-     * is never started. */
-    bool (*tracking)(void *context, const struct tracking_event *event);
+    /* Handle an event of client-side caching (notify/feed_event.h). May be NULL if the feed
+     * consumer is never started. */
+    bool (*feed_event)(void *context, const struct feed_event *event);
 };

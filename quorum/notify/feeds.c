@@ -6,7 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/notify/tracking_event.h"
+#include "quorum/notify/feed_event.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/vnodes.h"
@@ -118,11 +118,11 @@ static void free_feed(struct feeds *feeds, struct feed *feed)
     }
 }
 
-static bool raise_event(struct feeds *feeds, struct tracking_event event)
+static bool raise_event(struct feeds *feeds, struct feed_event event)
 {
     const struct quorum_io *io = &feeds->env->options.io;
 
-    return io->tracking != NULL && io->tracking(io->context, &event);
+    return io->feed_event != NULL && io->feed_event(io->context, &event);
 }
 
 /* The clients of `has_targets` drop their caches twice: when the feed expires, and when its member
@@ -142,7 +142,7 @@ static void on_timer(void *context, struct timer *timer)
         timer_set(env->timers, timer, env->now.ns + feed_lease_ns(env) + FEED_PING_MS * MS);
     }
     if (has_targets) {
-        (void)raise_event(feeds, (struct tracking_event){.kind = TRACKING_SOURCE_LOST});
+        (void)raise_event(feeds, (struct feed_event){.kind = FEED_EVENT_SOURCE_LOST});
     }
 }
 
@@ -176,7 +176,7 @@ static void open_feed(struct feeds *feeds, uint16_t member, uint64_t id)
     feeds->by_member[member] = feed;
     renew(feeds, feed);
     if (had_targets) {
-        (void)raise_event(feeds, (struct tracking_event){.kind = TRACKING_SOURCE_LOST});
+        (void)raise_event(feeds, (struct feed_event){.kind = FEED_EVENT_SOURCE_LOST});
     }
 }
 
@@ -247,10 +247,10 @@ static void on_relay(struct feeds *feeds, struct feed *feed, const struct messag
         return;
     }
     bool exists = raise_event(
-        feeds, (struct tracking_event){.kind = is_probe ? TRACKING_FIND_TARGET : TRACKING_RELAYED,
-                                       .client = request->number,
-                                       .hash = request->hash,
-                                       .data = request->data});
+        feeds, (struct feed_event){.kind = is_probe ? FEED_EVENT_FIND_TARGET : FEED_EVENT_RELAYED,
+                                   .client = request->number,
+                                   .hash = request->hash,
+                                   .data = request->data});
     feed->has_targets = feed->has_targets || exists;
     if (exists == is_probe) {
         send_item(feeds, feed,

@@ -1,9 +1,9 @@
 /* quorum/notify/feeds.h - the replica's side of client-side caching: a feed of changes per member.
  *
- * A feed is a subscription to many keys at once. Its member (tracker.h) adds and removes the hashes
- * of keys and of prefixes, and this replica reports each change of a key that matches. The messages
- * of a feed are numbered and never repeated. A gap breaks the feed, and its member then tells its
- * clients to drop everything.
+ * A feed is a subscription to many keys at once. Its member (feed_consumer.h) adds and removes the
+ * hashes of keys and of prefixes, and this replica reports each change of a key that matches. The
+ * messages of a feed are numbered and never repeated. A gap breaks the feed, and its member then
+ * tells its clients to drop everything.
  *
  * A key is added after it was read. The replica therefore remembers its latest changes in a table
  * of fixed size, with the hybrid clock of each, and reports one that may have followed the read.
@@ -37,7 +37,7 @@ struct feeds {
     struct recent_change *recent; /* By the hash of the key. NULL without feeds. */
     uint64_t *unsure_hlcs; /* By partition: `recent` lacks changes up to this hybrid clock. */
     size_t keys_count;     /* Of all feeds. */
-    /* Queues a message for this node's own tracker. */
+    /* Queues a message for this node's own feed consumer. */
     void (*send_local)(void *context, const struct message *message);
     void *context;
 };

@@ -592,7 +592,7 @@ MESSAGE(52, TRACK, track, NO_KEY, EPOCH_NONE,
 
 /* One item of a feed of changes. `request` identifies the feed. */
 MESSAGE(53, FEED, feed, NO_KEY, EPOCH_NONE,
-        tracker_on_message, &quorum->tracker, true,
+        feed_consumer_on_message, &quorum->feed_consumer, true,
     /* 0 the feed is broken or unknown, 1 the response to a ping, 2 a key has changed, 3 a partition
      * was flushed, 4 the client is connected to the sender, 5 the client has disconnected. */
     FIELD_NUMBER(1, enum feed_kind, kind, .max = FEED_TARGET_GONE)

@@ -330,8 +330,7 @@ void clients_on_key_changed(struct clients *clients, struct now now, struct byte
     leave(clients);
 }
 
-bool clients_on_tracking(struct clients *clients, struct now now,
-                         const struct tracking_event *event)
+bool clients_on_feed_event(struct clients *clients, struct now now, const struct feed_event *event)
 {
     enter(clients, now);
     bool result = tracking_on_event(clients, event);

@@ -58,9 +58,8 @@ bool clients_is_open(const struct clients *clients, uint64_t client);
 
 /* Handle the report that a key of clients_io.subscribe may have changed. `key` is borrowed. */
 void clients_on_key_changed(struct clients *clients, struct now now, struct bytes key);
-/* Handle an event of client-side caching, as quorum_io.tracking requires. */
-bool clients_on_tracking(struct clients *clients, struct now now,
-                         const struct tracking_event *event);
+/* Handle an event of client-side caching, as quorum_io.feed_event requires. */
+bool clients_on_feed_event(struct clients *clients, struct now now, const struct feed_event *event);
 /* Run a transaction's program, which may come from any node: see quorum_io.txn_execute. The call
  * may be nested in clients_io.query, and uses no session. */
 enum txn_execution clients_txn_execute(struct clients *clients, struct now now,

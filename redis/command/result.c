@@ -7,8 +7,8 @@
 #include "redis/session/invocation.h"
 #include "redis/session/keyspace_events.h"
 #include "redis/session/outcome.h"
+#include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
-#include "redis/types/tracked.h"
 
 /* ---- Publishing ---- */
 
@@ -92,19 +92,20 @@ struct bytes result_publish(struct call *call, struct bytes results, struct buf 
 static void track(struct call *call, const struct side_effect *effect,
                   const struct txn_result *outcome)
 {
-    if (effect->tag == TRACKED_READ || effect->tag == TRACKED_READ_WRITE) {
-        tracking_on_read(call, &(struct tracked_read){
-                                   .key = effect->first,
-                                   .state = tracked_state(effect),
-                                   .expiry_ms = (int64_t)effect->number,
-                                   .is_unusable = effect->tag != TRACKED_READ || outcome->replayed,
-                               });
+    if (effect->tag == CACHE_USE_READ || effect->tag == CACHE_USE_READ_WRITE) {
+        tracking_on_read(call,
+                         &(struct tracked_read){
+                             .key = effect->first,
+                             .state = cache_effects_state(effect),
+                             .expiry_ms = (int64_t)effect->number,
+                             .is_unusable = effect->tag != CACHE_USE_READ || outcome->replayed,
+                         });
     } else if (!outcome->replayed) {
-        bool overwrites = effect->tag == TRACKED_OVERWRITTEN && outcome->is_alone;
+        bool overwrites = effect->tag == CACHE_USE_OVERWRITTEN && outcome->is_alone;
         tracking_on_write(call, &(struct tracked_write){.key = effect->first,
                                                         .overwrites = overwrites,
                                                         .is_alone = outcome->is_alone,
-                                                        .before = tracked_state(effect)});
+                                                        .before = cache_effects_state(effect)});
     }
 }
 

@@ -4,7 +4,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "base/refbuf.h"
-#include "quorum/notify/tracker.h"
+#include "quorum/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
@@ -154,8 +154,8 @@ static void deliver(struct tracking_client *client, struct bytes names, struct r
         invalidations_break_redirect(client);
     }
     if (is_remote) { /* A target that had another user may have the client's user by now. */
-        tracker_relay(quorum_tracker(clients_quorum(clients), clients->now), (uint16_t)member,
-                      target, user, names);
+        feed_consumer_relay(quorum_feed_consumer(clients_quorum(clients), clients->now),
+                            (uint16_t)member, target, user, names);
     }
 }
 

@@ -9,7 +9,7 @@
 #include "redis/session/keyspace_events.h"
 #include "redis/session/outcome.h"
 #include "redis/session/session.h"
-#include "redis/types/tracked.h"
+#include "redis/types/cache_effects.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -224,11 +224,11 @@ static void report_tracked_op(struct call *call, const struct tracked_op *tracke
                                                         .overwrites = !tracked->keeps_expiry,
                                                         .dot = result->dot,
                                                         .deletes = tracked->kind == OP_DEL});
-    } else if (!op_is_write(tracked->kind) && tracked_is_read(call->command) &&
+    } else if (!op_is_write(tracked->kind) && cache_effects_is_read(call->command) &&
                call->path != PATH_TRANSACTION && call->command->first != 0) {
         const struct txn_value value = {
             .type = result->type, .bytes = result->value, .expiry_ms = result->expiry_ms};
-        int64_t expiry_ms = tracked_expiry_ms(&value, call->clients->now.wall_ms);
+        int64_t expiry_ms = cache_effects_expiry_ms(&value, call->clients->now.wall_ms);
         tracking_on_read(call, &(struct tracked_read){
                                    .key = key, .state = result->state, .expiry_ms = expiry_ms});
     }

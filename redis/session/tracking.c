@@ -4,7 +4,7 @@
 
 #include "base/hash.h"
 #include "base/refbuf.h"
-#include "quorum/notify/tracker.h"
+#include "quorum/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/hold.h"
@@ -63,9 +63,9 @@ struct round_waiter {
     void (*resume)(struct call *, bool is_found);
 };
 
-static struct tracker *tracker_of(struct clients *clients)
+static struct feed_consumer *consumer_of(struct clients *clients)
 {
-    return quorum_tracker(clients_quorum(clients), clients->now);
+    return quorum_feed_consumer(clients_quorum(clients), clients->now);
 }
 
 static struct tracking_client *client_at(struct list *item)
@@ -85,7 +85,7 @@ static void clear_keys(struct clients *clients)
 {
     struct tracking *tracking = clients->tracking;
 
-    tracked_keys_clear(&tracking->keys);
+    cached_keys_clear(&tracking->keys);
     timer_set(clients->timers, &tracking->timer, clients->now.ns);
 }
 
@@ -101,12 +101,12 @@ static void drop_keys(struct clients *clients, bool is_flush)
             }
         }
     }
-    tracker_remove_keys(tracker_of(clients));
+    feed_consumer_remove_keys(consumer_of(clients));
     clear_keys(clients);
 }
 
 /* Remove a key from the table and tell its readers, or else do so for all keys. */
-static void invalidate_key(struct clients *clients, struct tracked_key *entry)
+static void invalidate_key(struct clients *clients, struct cached_key *entry)
 {
     struct tracking *tracking = clients->tracking;
 
@@ -124,13 +124,13 @@ static void invalidate_key(struct clients *clients, struct tracked_key *entry)
                                &(struct invalidation){.key = entry->key, .state = entry->state});
         }
     }
-    tracker_remove_key(tracker_of(clients), entry->key);
-    tracked_keys_remove(&tracking->keys, entry);
+    feed_consumer_remove_key(consumer_of(clients), entry->key);
+    cached_keys_remove(&tracking->keys, entry);
 }
 
 static bool is_full(const struct clients *clients)
 {
-    const struct tracked_keys *keys = &clients->tracking->keys;
+    const struct cached_keys *keys = &clients->tracking->keys;
     uint64_t count_max = clients->options->tracking_max_keys;
 
     return (count_max != 0 && keys->count > count_max) ||
@@ -140,24 +140,24 @@ static bool is_full(const struct clients *clients)
 static void evict_keys(struct clients *clients)
 {
     for (unsigned i = 0; i < KEYS_PER_RUN && is_full(clients); i++) {
-        invalidate_key(clients, tracked_keys_oldest(&clients->tracking->keys));
+        invalidate_key(clients, cached_keys_oldest(&clients->tracking->keys));
     }
 }
 
 static void on_timer(void *context, struct timer *timer)
 {
     struct clients *clients = context;
-    struct tracked_keys *keys = &clients->tracking->keys;
-    struct tracked_key *first = tracked_keys_first_expiry(keys);
+    struct cached_keys *keys = &clients->tracking->keys;
+    struct cached_key *first = cached_keys_first_expiry(keys);
 
     for (unsigned i = 0; i < KEYS_PER_RUN && first != NULL && first->expiry.key <= clients->now.ns;
          i++) {
         invalidate_key(clients, first);
-        first = tracked_keys_first_expiry(keys);
+        first = cached_keys_first_expiry(keys);
     }
     evict_keys(clients);
-    first = tracked_keys_first_expiry(keys);
-    if (tracked_keys_collect(keys, FREED_PER_RUN) || is_full(clients)) {
+    first = cached_keys_first_expiry(keys);
+    if (cached_keys_collect(keys, FREED_PER_RUN) || is_full(clients)) {
         timer_set(clients->timers, timer, clients->now.ns);
     } else if (keys->count > 0) {
         timer_set(clients->timers, timer,
@@ -168,12 +168,12 @@ static void on_timer(void *context, struct timer *timer)
 
 /* Return the entry that covers the read, or NULL if there can be none. A read that has found the
  * state of the entry needs no message, because the replicas already report what follows it. */
-static struct tracked_key *entry_for(struct call *call, const struct tracked_read *read)
+static struct cached_key *entry_for(struct call *call, const struct tracked_read *read)
 {
     struct clients *clients = call->clients;
-    struct tracked_keys *keys = &clients->tracking->keys;
+    struct cached_keys *keys = &clients->tracking->keys;
     uint64_t hash = hash_xxh3(read->key);
-    struct tracked_key *entry = tracked_keys_find(keys, hash);
+    struct cached_key *entry = cached_keys_find(keys, hash);
 
     if (entry != NULL && !bytes_equal(entry->key, read->key)) {
         invalidate_key(clients, entry);
@@ -182,15 +182,15 @@ static struct tracked_key *entry_for(struct call *call, const struct tracked_rea
     if (entry != NULL && key_state_equal(&entry->state, &read->state)) {
         return entry;
     }
-    if (!tracker_add_key(tracker_of(clients), read->key, call->tracking.since,
-                         call->consistency.one_round)) {
+    if (!feed_consumer_add_key(consumer_of(clients), read->key, call->tracking.since,
+                               call->consistency.one_round)) {
         return NULL;
     }
     if (entry != NULL) { /* The readers differ, so any report makes one of them stale. */
         entry->state = (struct key_state){.kind = KEY_STATE_UNKNOWN};
         return entry;
     }
-    entry = tracked_keys_add(keys, read->key, hash);
+    entry = cached_keys_add(keys, read->key, hash);
     entry->state = read->state;
     return entry;
 }
@@ -241,17 +241,17 @@ void tracking_on_read(struct call *call, const struct tracked_read *read)
         return;
     }
     bool is_usable = !read->is_unusable && call->tracking.reads_count++ < CALL_READS_MAX;
-    struct tracked_key *entry = is_usable ? entry_for(call, read) : NULL;
+    struct cached_key *entry = is_usable ? entry_for(call, read) : NULL;
     if (entry == NULL) {
         invalidations_send(client, &(struct invalidation){.key = read->key, .is_of_read = true});
         return;
     }
     client->has_reads = true;
-    tracked_keys_add_reader(&tracking->keys, entry, client->id, &tracking->by_id);
+    cached_keys_add_reader(&tracking->keys, entry, client->id, &tracking->by_id);
     uint64_t check_ns = clients->now.ns + LIMITS_CHECK_MS * MS;
     if (read->expiry_ms > 0) { /* The replicas report an expiry only when their sweep finds it. */
         int64_t ttl_ms = MIN(MAX(read->expiry_ms - clients->now.wall_ms, (int64_t)0), ttl_max_ms);
-        tracked_keys_expire_by(&tracking->keys, entry, clients->now.ns + (uint64_t)ttl_ms * MS);
+        cached_keys_expire_by(&tracking->keys, entry, clients->now.ns + (uint64_t)ttl_ms * MS);
         check_ns = MIN(check_ns, entry->expiry.key);
     }
     timer_set_by(clients->timers, &tracking->timer, check_ns);
@@ -290,7 +290,7 @@ static bool is_of_own_write(const struct invalidation *invalidation, const struc
         return is_version(&invalidation->state, write->dot, write->deletes);
     }
     return write->is_alone && invalidation->is_final && call == check->call &&
-           tracker_has_all_replicas(tracker_of(call->clients), write->key);
+           feed_consumer_has_all_replicas(consumer_of(call->clients), write->key);
 }
 
 static struct own_write *own_write_of(const struct tracking *tracking, uint64_t hash,
@@ -299,7 +299,7 @@ static struct own_write *own_write_of(const struct tracking *tracking, uint64_t 
     return &tracking->own_writes[(hash + dot.counter) % OWN_WRITES_COUNT];
 }
 
-static uint64_t writer_of(const struct tracking *tracking, const struct tracking_event *event)
+static uint64_t writer_of(const struct tracking *tracking, const struct feed_event *event)
 {
     if (tracking->own_writes == NULL) {
         return 0;
@@ -318,8 +318,8 @@ void tracking_on_write(struct call *call, const struct tracked_write *write)
         return;
     }
     uint64_t hash = hash_xxh3(write->key);
-    struct tracked_key *entry = tracked_keys_find(&tracking->keys, hash);
-    if (entry != NULL && tracked_key_has_reader(entry, client->id)) {
+    struct cached_key *entry = cached_keys_find(&tracking->keys, hash);
+    if (entry != NULL && cached_key_has_reader(entry, client->id)) {
         invalidate_key(call->clients, entry);
     }
     if (!client->options.noloop ||
@@ -364,7 +364,7 @@ static void add_prefix(struct tracking_client *client, struct bytes name)
         list_init(&group->changed_link);
         (void)map_set(&tracking->groups, hash, group);
         tracking->groups_by_size[group->size]++;
-        tracker_add_prefix(tracker_of(clients), name);
+        feed_consumer_add_prefix(consumer_of(clients), name);
     }
     struct tracking_prefix *prefix = mem_alloc(sizeof(*prefix) + name.size);
     *prefix = (struct tracking_prefix){
@@ -399,7 +399,7 @@ static void remove_prefix(struct clients *clients, struct tracking_prefix *prefi
     list_remove(&prefix->group_link);
     tracking->prefixes_size -= sizeof(*prefix) + prefix->name.size;
     if (list_empty(&group->prefixes)) {
-        tracker_remove_prefix(tracker_of(clients), prefix->name);
+        feed_consumer_remove_prefix(consumer_of(clients), prefix->name);
         (void)map_remove(&tracking->groups, group->hash);
         tracking->groups_by_size[group->size]--;
         free_changes(tracking, group);
@@ -568,7 +568,7 @@ static void on_changes_timer(void *context, struct timer *timer)
 }
 
 static void add_change(struct tracking *tracking, struct prefix_group *group,
-                       const struct tracking_event *event)
+                       const struct feed_event *event)
 {
     struct bytes key = event->data;
     struct change *change = mem_alloc(sizeof(*change) + key.size);
@@ -586,7 +586,7 @@ static void add_change(struct tracking *tracking, struct prefix_group *group,
     tracking->changes_size += key.size;
 }
 
-static void on_prefix_changed(struct clients *clients, const struct tracking_event *event)
+static void on_prefix_changed(struct clients *clients, const struct feed_event *event)
 {
     struct tracking *tracking = clients->tracking;
     struct key_parts parts;
@@ -672,8 +672,8 @@ static void start(struct clients *clients)
 
     if (!tracking->is_started) {
         tracking->is_started = true;
-        tracker_start(tracker_of(clients));
-        tracking->round = tracker_sync(tracker_of(clients));
+        feed_consumer_start(consumer_of(clients));
+        tracking->round = feed_consumer_sync(consumer_of(clients));
     }
 }
 
@@ -683,7 +683,7 @@ static void stop_if_unused(struct clients *clients)
 
     if (tracking->is_started && list_empty(&tracking->clients) && list_empty(&tracking->waiters)) {
         tracking->is_started = false;
-        tracker_stop(tracker_of(clients));
+        feed_consumer_stop(consumer_of(clients));
         clear_keys(clients);
         timer_cancel(clients->timers, &tracking->flush_timer);
         timer_cancel(clients->timers, &tracking->changes_timer);
@@ -733,7 +733,7 @@ bool tracking_enable(struct session *session, const struct tracking_options *opt
         add_prefix(client, prefixes[i]);
     }
     if (tracking->groups.count > groups_count) {
-        tracking->round = tracker_sync(tracker_of(clients));
+        tracking->round = feed_consumer_sync(consumer_of(clients));
     }
     /* The reads of this transaction have run already, and were not tracked. */
     if (is_new && transaction_is_running(session->transaction) && session->transaction->is_atomic) {
@@ -815,7 +815,7 @@ void tracking_on_call(struct call *call)
                                                                    : true);
 
     if (tracks && call->command != NULL) {
-        call->tracking.since = tracker_begin_read(tracker_of(call->clients));
+        call->tracking.since = feed_consumer_begin_read(consumer_of(call->clients));
     }
     bool ends_transaction = !transaction_is_running(session->transaction) &&
                             (is_named(call->command, "exec") || is_named(call->command, "discard"));
@@ -858,7 +858,7 @@ static void add_waiter(struct call *call, uint64_t wanted,
 
 bool tracking_wait(struct call *call, void (*resume)(struct call *, bool is_found))
 {
-    if (tracker_synced_round(tracker_of(call->clients)) >= call->clients->tracking->round) {
+    if (feed_consumer_synced_round(consumer_of(call->clients)) >= call->clients->tracking->round) {
         return false;
     }
     add_waiter(call, 0, resume);
@@ -871,9 +871,9 @@ void tracking_find_target(struct call *call, uint64_t target,
     struct clients *clients = call->clients;
 
     start(clients);
-    tracker_find_target(tracker_of(clients), (uint16_t)client_id_member(target), target,
-                        invalidations_user_of(call->session));
-    clients->tracking->round = tracker_sync(tracker_of(clients));
+    feed_consumer_find_target(consumer_of(clients), (uint16_t)client_id_member(target), target,
+                              invalidations_user_of(call->session));
+    clients->tracking->round = feed_consumer_sync(consumer_of(clients));
     add_waiter(call, target, resume);
 }
 
@@ -884,7 +884,7 @@ static void on_synced(struct clients *clients)
     while (!list_empty(waiters)) {
         struct round_waiter *first = CONTAINER_OF(waiters->next, struct round_waiter, link),
                             waiter = *first;
-        if (waiter.round > tracker_synced_round(tracker_of(clients))) {
+        if (waiter.round > feed_consumer_synced_round(consumer_of(clients))) {
             return;
         }
         list_remove(&first->link);
@@ -896,12 +896,12 @@ static void on_synced(struct clients *clients)
 
 /* ---- Targets on other nodes ---- */
 
-static bool is_about_user(const struct tracking_event *event, uint64_t user)
+static bool is_about_user(const struct feed_event *event, uint64_t user)
 {
     return event->hash == 0 || event->hash == user;
 }
 
-static void on_target_found(struct clients *clients, const struct tracking_event *event)
+static void on_target_found(struct clients *clients, const struct feed_event *event)
 {
     LIST_FOR (item, &clients->tracking->waiters) {
         struct round_waiter *waiter = CONTAINER_OF(item, struct round_waiter, link);
@@ -930,7 +930,7 @@ static void on_member_lost(struct clients *clients, uint16_t member)
     }
 }
 
-static void on_target_gone(struct clients *clients, const struct tracking_event *event)
+static void on_target_gone(struct clients *clients, const struct feed_event *event)
 {
     LIST_FOR (item, &clients->tracking->clients) {
         struct tracking_client *client = client_at(item);
@@ -942,8 +942,9 @@ static void on_target_gone(struct clients *clients, const struct tracking_event 
     }
 }
 
-/* Return true if the client of a TRACKING_FIND_TARGET or TRACKING_RELAYED exists with that user. */
-static bool on_relay(struct clients *clients, const struct tracking_event *event)
+/* Return true if the client of a FEED_EVENT_FIND_TARGET or FEED_EVENT_RELAYED exists with that
+ * user. */
+static bool on_relay(struct clients *clients, const struct feed_event *event)
 {
     struct session *session = invalidations_find_target(clients, event->client, event->hash);
 
@@ -951,7 +952,7 @@ static bool on_relay(struct clients *clients, const struct tracking_event *event
         return false;
     }
     session->tracking.is_target = session->tracking.is_remote_target = true;
-    if (event->kind == TRACKING_RELAYED) {
+    if (event->kind == FEED_EVENT_RELAYED) {
         invalidations_push(session, event->data);
     }
     return true;
@@ -969,9 +970,9 @@ static void on_source_lost(struct clients *clients)
 
 /* ---- Events ---- */
 
-static void on_key_changed(struct clients *clients, const struct tracking_event *event)
+static void on_key_changed(struct clients *clients, const struct feed_event *event)
 {
-    struct tracked_key *entry = tracked_keys_find(&clients->tracking->keys, event->hash);
+    struct cached_key *entry = cached_keys_find(&clients->tracking->keys, event->hash);
 
     if (entry != NULL && key_state_supersedes(&event->state, &entry->state)) {
         invalidate_key(clients, entry);
@@ -987,40 +988,40 @@ static void on_prefixes_lost(struct clients *clients)
     }
 }
 
-bool tracking_on_event(struct clients *clients, const struct tracking_event *event)
+bool tracking_on_event(struct clients *clients, const struct feed_event *event)
 {
     switch (event->kind) {
-    case TRACKING_KEY_CHANGED:
+    case FEED_EVENT_KEY_CHANGED:
         on_key_changed(clients, event);
         break;
-    case TRACKING_PREFIX_CHANGED:
+    case FEED_EVENT_PREFIX_CHANGED:
         on_prefix_changed(clients, event);
         break;
-    case TRACKING_FLUSHED:
+    case FEED_EVENT_FLUSHED:
         on_flushed(clients, event->has_keys);
         break;
-    case TRACKING_KEYS_LOST:
+    case FEED_EVENT_KEYS_LOST:
         drop_keys(clients, false /* is_flush */);
         break;
-    case TRACKING_PREFIXES_LOST:
+    case FEED_EVENT_PREFIXES_LOST:
         on_prefixes_lost(clients);
         break;
-    case TRACKING_SYNCED:
+    case FEED_EVENT_SYNCED:
         on_synced(clients);
         break;
-    case TRACKING_TARGET_FOUND:
+    case FEED_EVENT_TARGET_FOUND:
         on_target_found(clients, event);
         break;
-    case TRACKING_TARGET_GONE:
+    case FEED_EVENT_TARGET_GONE:
         on_target_gone(clients, event);
         break;
-    case TRACKING_MEMBER_LOST:
+    case FEED_EVENT_MEMBER_LOST:
         on_member_lost(clients, event->member);
         break;
-    case TRACKING_FIND_TARGET:
-    case TRACKING_RELAYED:
+    case FEED_EVENT_FIND_TARGET:
+    case FEED_EVENT_RELAYED:
         return on_relay(clients, event);
-    case TRACKING_SOURCE_LOST:
+    case FEED_EVENT_SOURCE_LOST:
         on_source_lost(clients);
         break;
     }
@@ -1030,7 +1031,7 @@ bool tracking_on_event(struct clients *clients, const struct tracking_event *eve
 void tracking_poll(struct clients *clients)
 {
     if (clients->tracking->is_started) {
-        tracker_poll(tracker_of(clients));
+        feed_consumer_poll(consumer_of(clients));
         announce_changes(clients->tracking);
     }
 }
@@ -1042,7 +1043,7 @@ struct tracking *tracking_new(struct clients *clients)
     list_init(&tracking->clients);
     list_init(&tracking->waiters);
     list_init(&tracking->changed_groups);
-    tracked_keys_init(&tracking->keys, hash_seeded(BYTES_LITERAL("tracking"), clients->seed));
+    cached_keys_init(&tracking->keys, hash_seeded(BYTES_LITERAL("tracking"), clients->seed));
     tracking->timer = (struct timer){.fire = on_timer, .context = clients};
     tracking->flush_timer = (struct timer){.fire = on_flush_timer, .context = clients};
     tracking->changes_timer = (struct timer){.fire = on_changes_timer, .context = clients};
@@ -1061,6 +1062,6 @@ void tracking_free(struct clients *clients)
         mem_free(waiter);
     }
     stop_if_unused(clients);
-    tracked_keys_release(&tracking->keys);
+    cached_keys_release(&tracking->keys);
     mem_free(tracking);
 }

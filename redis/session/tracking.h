@@ -1,16 +1,16 @@
 /* redis/session/tracking.h - client-side caching: which clients must hear of a change of which key.
  *
- * A tracking client either has each key that it reads entered in a table (tracked_keys.h), or
- * subscribes to prefixes (BCAST). The tracker (quorum/notify/tracker.h) runs while the node has
- * such a client, and reports the changes. invalidations.h sends the messages. A read is not
- * delayed: its key is entered when it has its result, with the state that it has found.
+ * A tracking client either has each key that it reads entered in a table (cached_keys.h), or
+ * subscribes to prefixes (BCAST). The feed consumer (quorum/notify/feed_consumer.h) runs while the
+ * node has such a client, and reports the changes. invalidations.h sends the messages. A read is
+ * not delayed: its key is entered when it has its result, with the state that it has found.
  * docs/internals/blocking.md has the design. Pure. */
 #pragma once
 
 #include "base/timers.h"
+#include "quorum/notify/feed_event.h"
 #include "quorum/notify/feeds.h"
-#include "quorum/notify/tracking_event.h"
-#include "redis/session/tracked_keys.h"
+#include "redis/session/cached_keys.h"
 
 struct call;
 struct clients;
@@ -59,7 +59,7 @@ struct session_tracking {
 };
 
 struct call_tracking {
-    uint64_t since; /* See tracker_begin_read. 0: the call's reads are not tracked. */
+    uint64_t since; /* See feed_consumer_begin_read. 0: the call's reads are not tracked. */
     uint32_t reads_count;
     bool has_result;          /* A blocking command is about to reply. */
     bool holds_invalidations; /* invalidations.c */
@@ -67,11 +67,11 @@ struct call_tracking {
 
 /* Other modules may read `is_started`, and the counts for INFO. */
 struct tracking {
-    bool is_started; /* The tracker runs, because there are clients or waiters. */
+    bool is_started; /* The feed consumer runs, because there are clients or waiters. */
     struct list clients;
     struct map by_id;
     uint64_t id_last;
-    struct tracked_keys keys;
+    struct cached_keys keys;
     struct timer timer;             /* Expires, evicts and frees keys. */
     uint64_t burst_ns, burst_count; /* The invalidations of tracked keys in one instant. */
 
@@ -83,7 +83,7 @@ struct tracking {
     struct timer changes_timer;
     struct own_write *own_writes; /* NULL until a client with BCAST and NOLOOP has written. */
 
-    struct list waiters; /* Calls that wait for a round of the tracker, oldest first. */
+    struct list waiters; /* Calls that wait for a round of the feed consumer, oldest first. */
     uint64_t round;      /* The round that was started last. */
 
     struct timer flush_timer;
@@ -159,5 +159,5 @@ void tracking_on_write(struct call *call, const struct tracked_write *write);
 void tracking_poll(struct clients *clients);
 /* Invalidate everything, because a client of this node has flushed a database. */
 void tracking_on_flush(struct clients *clients);
-/* Handle an event of the quorum layer. The result is that of quorum_io.tracking. */
-bool tracking_on_event(struct clients *clients, const struct tracking_event *event);
+/* Handle an event of the quorum layer. The result is that of quorum_io.feed_event. */
+bool tracking_on_event(struct clients *clients, const struct feed_event *event);

@@ -4,8 +4,8 @@
 #include "quorum/record/object.h"
 #include "quorum/record/page.h"
 #include "redis/acl/acl.h"
+#include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
-#include "redis/types/tracked.h"
 
 #include <setjmp.h>
 
@@ -263,7 +263,7 @@ void data_execute(struct data_call *call)
                                                                 .number = call->expired_count});
         }
         if (context->is_tracked) {
-            tracked_report_reads(call);
+            cache_effects_report_reads(call);
         }
     }
     data_charge(call, 8);

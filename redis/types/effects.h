@@ -26,7 +26,7 @@ enum side_effect_kind {
     EFFECT_WRITTEN, /* first: an encoded key for which clients may be waiting. */
     EFFECT_FLUSH,   /* For the audit log of 1.0. tag: the database; first: the command's name. */
     EFFECT_EXPIRED_FIELDS, /* number: the expired hash fields that were removed. */
-    /* The client has tracking on (tracked.h). tag: enum tracked_use; number: the stored expiry
+    /* The client has tracking on (cache_effects.h). tag: enum cache_use; number: the stored expiry
      * time; first: the encoded key; second: its stored state. */
     EFFECT_TRACKED,
     EFFECT_KINDS_COUNT,

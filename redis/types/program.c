@@ -3,10 +3,10 @@
 #include "base/mutant.h"
 #include "quorum/record/key.h"
 #include "redis/types/blocking.h"
+#include "redis/types/cache_effects.h"
 #include "redis/types/effects.h"
 #include "redis/types/member.h"
 #include "redis/types/runner.h"
-#include "redis/types/tracked.h"
 
 enum { FLAG_CLUSTER_MODE = 1, FLAG_MONITORED = 2, FLAG_RESTRICTED = 4, FLAG_REPORTS_WRITES = 8 };
 enum { FLAG_UNDO = 64, FLAG_TRACKED = 128 };
@@ -238,7 +238,7 @@ static void end_command(struct execution *execution)
         blocking_report_writes(context);
     }
     if (context->is_tracked && reader_done(&execution->commands)) {
-        tracked_report_writes(context);
+        cache_effects_report_writes(context);
     }
     effects_put_string(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);

@@ -1,7 +1,7 @@
 #include "redis/command/admin/client.h"
 
 #include "redis/acl/acl.h"
-#include "redis/command/admin/tracking.h"
+#include "redis/command/admin/client_tracking.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"

@@ -1,4 +1,4 @@
-/* redis/command/admin/tracking.h - the CLIENT subcommands of client-side caching. */
+/* redis/command/admin/client_tracking.h - the CLIENT subcommands of client-side caching. */
 #pragma once
 
 #include "redis/session/env.h"

@@ -1,54 +1,54 @@
-/* redis/session/tracked_keys.c - the keys that a node's clients cache, and the readers of each. */
-#include "redis/session/tracked_keys.h"
+/* redis/session/cached_keys.c - the keys that a node's clients cache, and the readers of each. */
+#include "redis/session/cached_keys.h"
 
 #include <string.h>
 
 enum { OVERHEAD_SIZE = 64 }; /* A key's places in the map and the heap, and the allocator's. */
 
-static uint64_t size_of(const struct tracked_key *entry)
+static uint64_t size_of(const struct cached_key *entry)
 {
     return sizeof(*entry) + OVERHEAD_SIZE + entry->key.size +
            (uint64_t)entry->readers_capacity * sizeof(uint64_t);
 }
 
-static uint64_t map_key(const struct tracked_keys *keys, uint64_t hash)
+static uint64_t map_key(const struct cached_keys *keys, uint64_t hash)
 {
     return hash * (keys->seed | 1);
 }
 
-static void free_entry(struct tracked_key *entry)
+static void free_entry(struct cached_key *entry)
 {
     list_remove(&entry->link);
     mem_free(entry->readers);
     mem_free(entry);
 }
 
-void tracked_keys_init(struct tracked_keys *keys, uint64_t seed)
+void cached_keys_init(struct cached_keys *keys, uint64_t seed)
 {
-    *keys = (struct tracked_keys){.seed = seed};
+    *keys = (struct cached_keys){.seed = seed};
     list_init(&keys->all);
     list_init(&keys->garbage);
     heap_init(&keys->expiries);
 }
 
-void tracked_keys_release(struct tracked_keys *keys)
+void cached_keys_release(struct cached_keys *keys)
 {
-    tracked_keys_clear(keys);
-    (void)tracked_keys_collect(keys, SIZE_MAX);
+    cached_keys_clear(keys);
+    (void)cached_keys_collect(keys, SIZE_MAX);
 }
 
-struct tracked_key *tracked_keys_find(const struct tracked_keys *keys, uint64_t hash)
+struct cached_key *cached_keys_find(const struct cached_keys *keys, uint64_t hash)
 {
     return map_get(&keys->by_hash, map_key(keys, hash));
 }
 
-struct tracked_key *tracked_keys_add(struct tracked_keys *keys, struct bytes key, uint64_t hash)
+struct cached_key *cached_keys_add(struct cached_keys *keys, struct bytes key, uint64_t hash)
 {
-    (void)tracked_keys_collect(keys, 2); /* The garbage shrinks faster than the table grows. */
-    struct tracked_key *entry = mem_alloc(sizeof(*entry) + key.size);
+    (void)cached_keys_collect(keys, 2); /* The garbage shrinks faster than the table grows. */
+    struct cached_key *entry = mem_alloc(sizeof(*entry) + key.size);
 
-    *entry = (struct tracked_key){.hash = hash,
-                                  .key = {memcpy(entry + 1, key.data, key.size), key.size}};
+    *entry =
+        (struct cached_key){.hash = hash, .key = {memcpy(entry + 1, key.data, key.size), key.size}};
     void *before = map_set(&keys->by_hash, map_key(keys, hash), entry);
     ASSERT(before == NULL);
     list_push_back(&keys->all, &entry->link);
@@ -58,7 +58,7 @@ struct tracked_key *tracked_keys_add(struct tracked_keys *keys, struct bytes key
 }
 
 /* Return the index of the first reader that is not below `reader`. */
-static uint32_t position_of(const struct tracked_key *entry, uint64_t reader)
+static uint32_t position_of(const struct cached_key *entry, uint64_t reader)
 {
     uint32_t low = 0, high = entry->readers_count;
 
@@ -73,7 +73,7 @@ static uint32_t position_of(const struct tracked_key *entry, uint64_t reader)
     return low;
 }
 
-bool tracked_key_has_reader(const struct tracked_key *entry, uint64_t reader)
+bool cached_key_has_reader(const struct cached_key *entry, uint64_t reader)
 {
     uint32_t at = position_of(entry, reader);
 
@@ -81,8 +81,7 @@ bool tracked_key_has_reader(const struct tracked_key *entry, uint64_t reader)
 }
 
 /* Drop the former clients, and leave room for as many readers again as remain. */
-static void make_room(struct tracked_keys *keys, struct tracked_key *entry,
-                      const struct map *present)
+static void make_room(struct cached_keys *keys, struct cached_key *entry, const struct map *present)
 {
     uint32_t kept = 0;
 
@@ -99,12 +98,12 @@ static void make_room(struct tracked_keys *keys, struct tracked_key *entry,
     keys->size += size_of(entry);
 }
 
-void tracked_keys_add_reader(struct tracked_keys *keys, struct tracked_key *entry, uint64_t reader,
-                             const struct map *present)
+void cached_keys_add_reader(struct cached_keys *keys, struct cached_key *entry, uint64_t reader,
+                            const struct map *present)
 {
     list_remove(&entry->link);
     list_push_back(&keys->all, &entry->link);
-    if (tracked_key_has_reader(entry, reader)) {
+    if (cached_key_has_reader(entry, reader)) {
         return;
     }
     if (entry->readers_count == entry->readers_capacity) {
@@ -118,7 +117,7 @@ void tracked_keys_add_reader(struct tracked_keys *keys, struct tracked_key *entr
     keys->readers_count++;
 }
 
-void tracked_keys_expire_by(struct tracked_keys *keys, struct tracked_key *entry, uint64_t at_ns)
+void cached_keys_expire_by(struct cached_keys *keys, struct cached_key *entry, uint64_t at_ns)
 {
     if (entry->expiry.place == 0 || at_ns < entry->expiry.key) {
         heap_remove(&keys->expiries, &entry->expiry);
@@ -126,19 +125,19 @@ void tracked_keys_expire_by(struct tracked_keys *keys, struct tracked_key *entry
     }
 }
 
-struct tracked_key *tracked_keys_first_expiry(const struct tracked_keys *keys)
+struct cached_key *cached_keys_first_expiry(const struct cached_keys *keys)
 {
     struct heap_item *first = heap_first(&keys->expiries);
 
-    return first != NULL ? CONTAINER_OF(first, struct tracked_key, expiry) : NULL;
+    return first != NULL ? CONTAINER_OF(first, struct cached_key, expiry) : NULL;
 }
 
-struct tracked_key *tracked_keys_oldest(const struct tracked_keys *keys)
+struct cached_key *cached_keys_oldest(const struct cached_keys *keys)
 {
-    return list_empty(&keys->all) ? NULL : CONTAINER_OF(keys->all.next, struct tracked_key, link);
+    return list_empty(&keys->all) ? NULL : CONTAINER_OF(keys->all.next, struct cached_key, link);
 }
 
-void tracked_keys_remove(struct tracked_keys *keys, struct tracked_key *entry)
+void cached_keys_remove(struct cached_keys *keys, struct cached_key *entry)
 {
     (void)map_remove(&keys->by_hash, map_key(keys, entry->hash));
     heap_remove(&keys->expiries, &entry->expiry);
@@ -148,7 +147,7 @@ void tracked_keys_remove(struct tracked_keys *keys, struct tracked_key *entry)
     free_entry(entry);
 }
 
-void tracked_keys_clear(struct tracked_keys *keys)
+void cached_keys_clear(struct cached_keys *keys)
 {
     if (!list_empty(&keys->all)) {
         struct list *first = keys->all.next, *last = keys->all.prev;
@@ -164,10 +163,10 @@ void tracked_keys_clear(struct tracked_keys *keys)
     keys->count = keys->readers_count = keys->size = 0;
 }
 
-bool tracked_keys_collect(struct tracked_keys *keys, size_t count)
+bool cached_keys_collect(struct cached_keys *keys, size_t count)
 {
     for (; count > 0 && !list_empty(&keys->garbage); count--) {
-        free_entry(CONTAINER_OF(keys->garbage.next, struct tracked_key, link));
+        free_entry(CONTAINER_OF(keys->garbage.next, struct cached_key, link));
     }
     return !list_empty(&keys->garbage);
 }

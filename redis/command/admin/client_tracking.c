@@ -1,5 +1,5 @@
-/* redis/command/admin/tracking.c - the CLIENT subcommands of client-side caching. */
-#include "redis/command/admin/tracking.h"
+/* redis/command/admin/client_tracking.c - the CLIENT subcommands of client-side caching. */
+#include "redis/command/admin/client_tracking.h"
 
 #include "redis/session/invalidations.h"
 #include "redis/session/invocation.h"
