@@ -22,7 +22,7 @@ static const uint64_t REQUESTED = 1ULL << 63, INDEX_MASK = (1U << INDEX_BITS) - 
 struct recording {
     uint64_t key;
     struct list link;
-    struct trace trace;
+    struct span_tree trace;
     uint32_t capacity;
     uint32_t holds_count;                    /* The open spans, and the calls of tracer_hold. */
     uint32_t messages_count, arrivals_count; /* The spans of these kinds. */
@@ -128,7 +128,7 @@ static void schedule(struct tracer *tracer, struct recording *recording)
 /* Return a new, zeroed span, or NULL if there is no room. */
 static struct span *append(struct tracer *tracer, struct recording *recording, enum span_kind kind)
 {
-    struct trace *trace = &recording->trace;
+    struct span_tree *trace = &recording->trace;
 
     if (trace->count == TRACE_SPANS_MAX || !has_room(tracer, recording->key, 0)) {
         trace->dropped_count += trace->dropped_count < UINT32_MAX;
@@ -270,7 +270,7 @@ void tracer_set_stage(struct trace_scope *scope, const char *name, const char *d
 static void report(struct tracer *tracer, const struct recording *recording)
 {
     struct env *env = tracer->env;
-    const struct trace *trace = &recording->trace;
+    const struct span_tree *trace = &recording->trace;
     struct message_span *spans = ARENA_ARRAY(&env->step, struct message_span, trace->count);
 
     for (uint32_t i = 0; i < trace->count; i++) {
@@ -305,7 +305,7 @@ static bool is_complete(const struct recording *recording)
     return recording->holds_count == 0 &&
            (recording->trace.dropped_count > 0 ||
             (recording->arrivals_count >= recording->messages_count &&
-             trace_is_connected(&recording->trace)));
+             span_tree_is_connected(&recording->trace)));
 }
 
 static void on_timer(void *context, struct timer *timer)
@@ -327,9 +327,9 @@ static void on_timer(void *context, struct timer *timer)
     const struct trace_request request = recording->request;
     struct arena arena; /* Many traces may end in one step. */
     arena_init(&arena, 16 * 1024);
-    const struct trace_result result = {&request,
-                                        trace_arrange(&recording->trace, env->options.members_count,
-                                                      (int64_t)tracer_clock_ns(tracer), &arena)};
+    const struct trace_result result = {
+        &request, span_tree_arrange(&recording->trace, env->options.members_count,
+                                    (int64_t)tracer_clock_ns(tracer), &arena)};
     recording_free(tracer, recording);
     callback_run(&request.waiter, &result);
     arena_release(&arena);

@@ -19,7 +19,7 @@
 #include "base/list.h"
 #include "base/map.h"
 #include "base/timers.h"
-#include "quorum/env/trace.h"
+#include "quorum/env/span_tree.h"
 
 struct env;
 
@@ -53,7 +53,7 @@ struct trace_request {
 
 struct trace_result {
     const struct trace_request *request;
-    struct trace trace; /* As from trace_arrange. */
+    struct span_tree trace; /* As from span_tree_arrange. */
 };
 
 /* A request's place in a trace. All zero: the request is not traced. */

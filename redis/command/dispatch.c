@@ -442,7 +442,7 @@ static void run_handler(struct invocation *in)
     announce(in);
     if (in->clients->options->trace_one_in != 0 || in->has_options ||
         in->session->transaction != NULL) {
-        tracing_attach(call, tracing_begin(in, call->timing.queued_us));
+        call_trace_attach(call, call_trace_begin(in, call->timing.queued_us));
     }
     audit_begin(in);
     in->reply = call_reply(call);
@@ -836,7 +836,7 @@ static enum session_block continue_exec(struct invocation *in)
     in->call = call_new(session, in->command);
     in->call->timing = transaction->timing;
     in->call->failed = transaction->failed;
-    tracing_attach(in->call, transaction->trace);
+    call_trace_attach(in->call, transaction->trace);
     transaction->trace = (struct call_trace){.is_root = false};
     announce(in);
     struct reply reply = call_reply(in->call);
@@ -873,7 +873,7 @@ static void commit(struct invocation *in, const struct consistency_options *cons
 
     in->call = call_new(in->session, in->command);
     in->call->consistency = *consistency;
-    tracing_attach(in->call, tracing_begin(in, 0 /* queued_us */));
+    call_trace_attach(in->call, call_trace_begin(in, 0 /* queued_us */));
     struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
     for (uint32_t index = 0; cursor_next(&cursor);) {
         if (is_in_program(cursor.in.command)) {
@@ -915,7 +915,7 @@ static enum session_block begin_exec(struct invocation *in)
         return block;
     }
     transaction->trace =
-        tracing_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
+        call_trace_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
     transaction->running = true;
     transaction->exec = in->command;
     transaction->timing = call_timing_start(session, session->input.arrived_ns);

@@ -217,7 +217,7 @@ void nested_start(struct data_context *context)
     nested->session.resp = nested->call->reply->resp;
     /* A program runs outside the events of the clients, and a handler needs one. */
     struct call *call = call_new(&nested->session, nested->call->command);
-    tracing_attach(call, tracing_join(call));
+    call_trace_attach(call, call_trace_join(call));
     call_sleep(call, 0, run_handler);
 }
 

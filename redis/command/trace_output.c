@@ -67,7 +67,7 @@ static void put_label(struct buf *line, const struct clients *clients, const str
 static void reply_text(struct reply *reply, struct clients *clients,
                        const struct trace_result *result)
 {
-    const struct trace *trace = &result->trace;
+    const struct span_tree *trace = &result->trace;
     const struct span *root = trace->spans, *end = root + trace->count;
     int64_t last_ns = root->end_ns;
     int width = (int)strlen("node");

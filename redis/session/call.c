@@ -342,7 +342,7 @@ static void resume_session(struct session *session)
 /* The arguments of a finished call are not needed, so their buffer takes the end of its reply. */
 static void end_trace(struct call *call)
 {
-    tracing_end(&call->trace, call->failed ? "error reply" : NULL);
+    call_trace_end(&call->trace, call->failed ? "error reply" : NULL);
     buf_clear(&call->args);
     if (call->trace.wraps_reply && !call->trace.is_awaited) {
         reply_error(&(struct reply){.buf = &call->args, .resp = call->resp},
@@ -426,7 +426,7 @@ void calls_detach(struct session *session)
         call->session = NULL;
         session->clients->io.budget->abandoned += call->request_bytes;
         if (!is_running) {
-            tracing_end(&call->trace, "client left");
+            call_trace_end(&call->trace, "client left");
             return_to_pool(call);
         }
     }

@@ -48,7 +48,7 @@ struct call {
     struct consistency_options consistency;
     struct call_key key;
     struct call_tracking tracking; /* tracking.c */
-    struct call_trace trace;       /* tracing.c. A handler may set its stages. */
+    struct call_trace trace;       /* call_trace.c. A handler may set its stages. */
 
     uint64_t request_start;      /* Offset of the request in the session's stream. */
     uint64_t request_size;       /* In bytes. */

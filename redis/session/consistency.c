@@ -225,7 +225,7 @@ static bool parse_trace(struct invocation *in, uint32_t *at, struct trace_option
         *at += is_json ? 2 : 1;
         return true;
     }
-    if (!tracing_parent_is_valid(value)) {
+    if (!call_trace_parent_is_valid(value)) {
         reply_error(&in->reply, "ERR TRACEPARENT must be a W3C traceparent, such as "
                                 "00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01");
         return false;

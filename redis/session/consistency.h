@@ -10,7 +10,7 @@
 
 #include "config/options.h"
 #include "redis/resp/reply.h"
-#include "redis/session/tracing.h"
+#include "redis/session/call_trace.h"
 
 struct cluster_view;
 struct invocation;

@@ -106,7 +106,7 @@ struct clients {
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
     struct timer idle_check;     /* limits.c */
     struct timer upload_timeout; /* pipeline.c */
-    struct prng sampler;         /* tracing.c */
+    struct prng sampler;         /* call_trace.c */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;

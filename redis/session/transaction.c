@@ -19,7 +19,7 @@ void transaction_end(struct session *session)
     struct transaction *transaction = session->transaction;
 
     if (transaction != NULL) {
-        tracing_end(&transaction->trace, "client left");
+        call_trace_end(&transaction->trace, "client left");
         buf_release(&transaction->commands);
         buf_release(&transaction->replies);
         splices_release(&transaction->requests);

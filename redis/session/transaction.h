@@ -6,8 +6,8 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/splices.h"
+#include "redis/session/call_trace.h"
 #include "redis/session/timing.h"
-#include "redis/session/tracing.h"
 
 struct command;
 struct session;

@@ -1,4 +1,4 @@
-/* quorum/env/trace.h - the spans of one request, and their arrangement as a tree on one clock.
+/* quorum/env/span_tree.h - the spans of one request, and their arrangement as a tree on one clock.
  *
  * Each node times its spans by its own monotonic clock. No message arrives before it was sent, so
  * the messages of a trace bound the difference of two clocks from both sides. The middle of the
@@ -24,22 +24,22 @@ struct span {
     bool is_open;
     /* `detail` and `error` may be empty. None of the three contains keys or values. */
     char name[SPAN_TEXT_MAX + 1], detail[SPAN_TEXT_MAX + 1], error[SPAN_TEXT_MAX + 1];
-    uint16_t above, depth; /* Set by trace_arrange: the index of the parent, and of how many. */
+    uint16_t above, depth; /* Set by span_tree_arrange: the index of the parent, and of how many. */
 };
 
-struct trace {
+struct span_tree {
     struct span *spans; /* The first one is the root. */
     uint32_t count;
     uint32_t dropped_count; /* The spans that exceeded a limit. */
 };
 
 /* Return true if the trace has the parent of each span but the root. */
-bool trace_is_connected(const struct trace *trace);
+bool span_tree_is_connected(const struct span_tree *trace);
 /* Return a copy of `trace` in `arena`, in which each span follows its parent, and siblings are in
  * the order of their starts. All times are by the clock of the root's member, from the start of the
  * root until `now_ns`. A message ends with its arrival, which is no span of its own any more. A
  * span whose parent is missing belongs to the root. Members must be below `members_count`. */
-struct trace trace_arrange(const struct trace *trace, uint16_t members_count, int64_t now_ns,
-                           struct arena *arena);
+struct span_tree span_tree_arrange(const struct span_tree *trace, uint16_t members_count,
+                                   int64_t now_ns, struct arena *arena);
 /* Set a text of a span to the first SPAN_TEXT_MAX bytes of `text`. */
 void span_set_text(char field[SPAN_TEXT_MAX + 1], struct bytes text);

@@ -1,4 +1,4 @@
-#include "redis/session/tracing.h"
+#include "redis/session/call_trace.h"
 
 #include "redis/session/invocation.h"
 
@@ -25,7 +25,7 @@ static bool decode_hex(const uint8_t *digits, size_t size, uint8_t *out)
     return is_set;
 }
 
-bool tracing_parent_is_valid(struct bytes text)
+bool call_trace_parent_is_valid(struct bytes text)
 {
     uint8_t version, id[16];
 
@@ -81,7 +81,7 @@ static void choose_ids(const struct invocation *in, struct trace_request *reques
     }
 }
 
-struct call_trace tracing_begin(const struct invocation *in, uint64_t queued_us)
+struct call_trace call_trace_begin(const struct invocation *in, uint64_t queued_us)
 {
     struct clients *clients = in->clients;
     const struct session *session = in->session;
@@ -118,14 +118,14 @@ struct call_trace tracing_begin(const struct invocation *in, uint64_t queued_us)
     return trace;
 }
 
-struct call_trace tracing_join(const struct call *call)
+struct call_trace call_trace_join(const struct call *call)
 {
     struct tracer *tracer = tracer_of(call->clients);
 
     return (struct call_trace){.scope = {tracer, tracer != NULL ? tracer->current : 0}};
 }
 
-void tracing_attach(struct call *call, struct call_trace trace)
+void call_trace_attach(struct call *call, struct call_trace trace)
 {
     call->trace = trace;
     call->trace.wraps_reply &= !call->silent; /* EXEC may have run CLIENT REPLY OFF. */
@@ -134,7 +134,7 @@ void tracing_attach(struct call *call, struct call_trace trace)
     }
 }
 
-void tracing_end(struct call_trace *trace, const char *error)
+void call_trace_end(struct call_trace *trace, const char *error)
 {
     trace_scope_stage(&trace->scope, NULL);
     if (trace->is_root && trace->scope.span != 0) {

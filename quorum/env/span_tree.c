@@ -1,5 +1,6 @@
-/* quorum/env/trace.c - the spans of one request, and their arrangement as a tree on one clock. */
-#include "quorum/env/trace.h"
+/* quorum/env/span_tree.c - the spans of one request, and their arrangement as a tree on one clock.
+ */
+#include "quorum/env/span_tree.h"
 
 #include "base/map.h"
 
@@ -24,7 +25,7 @@ void span_set_text(char field[SPAN_TEXT_MAX + 1], struct bytes text)
 
 /* Set `parents[i]` to the index of the parent of span i, or to NONE. Return the number of spans
  * without a parent, which includes the root. */
-static uint32_t find_parents(const struct trace *trace, uint16_t parents[TRACE_SPANS_MAX])
+static uint32_t find_parents(const struct span_tree *trace, uint16_t parents[TRACE_SPANS_MAX])
 {
     uint32_t missing_count = 0;
     struct map by_id;
@@ -43,7 +44,7 @@ static uint32_t find_parents(const struct trace *trace, uint16_t parents[TRACE_S
     return missing_count;
 }
 
-bool trace_is_connected(const struct trace *trace)
+bool span_tree_is_connected(const struct span_tree *trace)
 {
     uint16_t parents[TRACE_SPANS_MAX];
 
@@ -51,7 +52,8 @@ bool trace_is_connected(const struct trace *trace)
 }
 
 /* Return the message of which span `index` is the arrival, or NULL. */
-static struct span *message_of(const struct trace *trace, const uint16_t *parents, uint32_t index)
+static struct span *message_of(const struct span_tree *trace, const uint16_t *parents,
+                               uint32_t index)
 {
     struct span *parent = parents[index] != NONE ? &trace->spans[parents[index]] : NULL;
 
@@ -81,7 +83,7 @@ static void constrain(struct offset *from, struct offset *to, int64_t lag_ns)
 
 /* Narrow the offsets by all messages. The passes are those of the Bellman-Ford algorithm, and bound
  * a member that the root's member has reached only through others. */
-static void apply_messages(const struct trace *trace, const uint16_t *parents,
+static void apply_messages(const struct span_tree *trace, const uint16_t *parents,
                            struct offset *offsets)
 {
     for (unsigned pass = 0; pass < TRACE_HOPS_MAX; pass++) {
@@ -98,7 +100,7 @@ static void apply_messages(const struct trace *trace, const uint16_t *parents,
 
 /* Return the offsets of all members. A report counts only for a member that has sent no response.
  * It takes a shorter way than the request did, which would move the middle of the bounds. */
-static struct offset *find_offsets(const struct trace *trace, const uint16_t *parents,
+static struct offset *find_offsets(const struct span_tree *trace, const uint16_t *parents,
                                    uint16_t members_count, struct arena *arena)
 {
     struct offset *offsets = ARENA_ARRAY(arena, struct offset, members_count);
@@ -118,7 +120,7 @@ static struct offset *find_offsets(const struct trace *trace, const uint16_t *pa
 }
 
 /* Convert all times to the root's clock, and end the spans that are still open. */
-static void align(struct trace *trace, const struct offset *offsets, int64_t now_ns)
+static void align(struct span_tree *trace, const struct offset *offsets, int64_t now_ns)
 {
     int64_t first_ns = MIN(trace->spans[0].start_ns, now_ns);
 
@@ -140,7 +142,7 @@ static void align(struct trace *trace, const struct offset *offsets, int64_t now
 /* -- The tree. */
 
 /* Merge each arrival into its message, and set `above` of the other spans to their parents. */
-static void merge_arrivals(struct trace *trace, const uint16_t *parents)
+static void merge_arrivals(struct span_tree *trace, const uint16_t *parents)
 {
     for (uint32_t i = 0; i < trace->count; i++) {
         struct span *span = &trace->spans[i], *message = message_of(trace, parents, i);
@@ -169,11 +171,12 @@ static int compare_starts(const void *a, const void *b)
 }
 
 /* Return the spans in depth-first order. Spans whose parents form a cycle are never reached. */
-static struct trace flatten(const struct trace *trace, struct arena *arena)
+static struct span_tree flatten(const struct span_tree *trace, struct arena *arena)
 {
     const struct span **sorted = ARENA_ARRAY(arena, const struct span *, trace->count);
     uint16_t children[TRACE_SPANS_MAX], siblings[TRACE_SPANS_MAX], positions[TRACE_SPANS_MAX];
-    struct trace flat = {ARENA_ARRAY(arena, struct span, trace->count), 0, trace->dropped_count};
+    struct span_tree flat = {ARENA_ARRAY(arena, struct span, trace->count), 0,
+                             trace->dropped_count};
 
     for (uint32_t i = 0; i < trace->count; i++) {
         sorted[i] = &trace->spans[i];
@@ -206,11 +209,11 @@ static struct trace flatten(const struct trace *trace, struct arena *arena)
     return flat;
 }
 
-struct trace trace_arrange(const struct trace *trace, uint16_t members_count, int64_t now_ns,
-                           struct arena *arena)
+struct span_tree span_tree_arrange(const struct span_tree *trace, uint16_t members_count,
+                                   int64_t now_ns, struct arena *arena)
 {
     uint16_t parents[TRACE_SPANS_MAX];
-    struct trace copy = *trace;
+    struct span_tree copy = *trace;
 
     ASSERT(trace->count > 0);
     copy.spans = arena_copy(arena, trace->spans, trace->count * sizeof(struct span));

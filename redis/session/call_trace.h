@@ -1,4 +1,4 @@
-/* redis/session/tracing.h - decides which requests are traced, and begins and ends their traces.
+/* redis/session/call_trace.h - decides which requests are traced, and begins and ends their traces.
  *
  * A request is traced if it has the option TRACE of RF.WITH, or if it is sampled for the trace
  * file. A request with a `traceparent` (W3C Trace Context, section 3.2) continues that trace, and
@@ -28,13 +28,13 @@ struct call_trace {
 };
 
 /* Return true if `text` is a traceparent of version 00, or begins like one in a later version. */
-bool tracing_parent_is_valid(struct bytes text);
+bool call_trace_parent_is_valid(struct bytes text);
 /* Return the part of a request that starts now and has waited for `queued_us`. A command within
  * EXEC belongs to the trace of the EXEC. */
-struct call_trace tracing_begin(const struct invocation *in, uint64_t queued_us);
+struct call_trace call_trace_begin(const struct invocation *in, uint64_t queued_us);
 /* Return a part in the trace that is current, for a call that a transaction makes. */
-struct call_trace tracing_join(const struct call *call);
+struct call_trace call_trace_join(const struct call *call);
 /* Give `trace` to a call that has not written any of its reply. */
-void tracing_attach(struct call *call, struct call_trace trace);
+void call_trace_attach(struct call *call, struct call_trace trace);
 /* End the part, and the trace if the part is its root. `error` is NULL after a success. */
-void tracing_end(struct call_trace *trace, const char *error);
+void call_trace_end(struct call_trace *trace, const char *error);

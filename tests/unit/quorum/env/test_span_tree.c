@@ -1,6 +1,6 @@
-/* tests/unit/quorum/env/test_trace.c - the arrangement of spans from correct and from faulty
+/* tests/unit/quorum/env/test_span_tree.c - the arrangement of spans from correct and from faulty
  * members. */
-#include "quorum/env/trace.h"
+#include "quorum/env/span_tree.h"
 
 #include "base/prng.h"
 #include "tests/lib/unit.h"
@@ -16,15 +16,15 @@ TEST(a_member_behind_another_is_put_on_the_clock_of_the_root)
         {.id = 3, .parent = 2, .start_ns = 6010, .kind = SPAN_ARRIVAL, .member = 1},
         {.id = 4, .parent = 3, .start_ns = 6010, .kind = SPAN_MESSAGE, .member = 1},
     };
-    struct trace trace = {spans, ARRAY_COUNT(spans), 0};
+    struct span_tree trace = {spans, ARRAY_COUNT(spans), 0};
     struct arena arena;
 
     spans[2].report_lag_ns = spans[3].report_lag_ns = 20 - 70000;
     spans[4].report_lag_ns = spans[5].report_lag_ns = 10 - 5000;
-    ck_assert(trace_is_connected(&trace));
-    ck_assert(!trace_is_connected(&(struct trace){spans, 4, 0}));
+    ck_assert(span_tree_is_connected(&trace));
+    ck_assert(!span_tree_is_connected(&(struct span_tree){spans, 4, 0}));
     arena_init(&arena, 4096);
-    struct trace flat = trace_arrange(&trace, 3, 2000, &arena);
+    struct span_tree flat = span_tree_arrange(&trace, 3, 2000, &arena);
     const int64_t expected[][3] = {
         {1, 1000, 1100}, {2, 1000, 1010}, {4, 1010, 1020}, {6, 1030, 1080}};
     ck_assert_uint_eq(flat.count, ARRAY_COUNT(expected));
@@ -67,7 +67,8 @@ TEST(any_spans_become_a_tree_within_the_time_of_the_trace)
                                      .is_open = prng_chance(&prng, 10)};
         }
         arena_reset(&arena);
-        struct trace flat = trace_arrange(&(struct trace){spans, count, 0}, 4, 2000, &arena);
+        struct span_tree flat =
+            span_tree_arrange(&(struct span_tree){spans, count, 0}, 4, 2000, &arena);
         ck_assert(flat.count >= 1 && flat.count <= count);
         ck_assert(flat.spans[0].start_ns == 1000 && flat.spans[0].end_ns == 1500);
         for (uint32_t i = 1; i < flat.count; i++) {
