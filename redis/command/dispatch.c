@@ -26,10 +26,10 @@
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
-#include "redis/session/transaction.h"
 #include "redis/types/connection.h"
 #include "ring/slot.h"
 
@@ -143,7 +143,7 @@ static bool check_session(struct invocation *in)
         return false;
     }
     if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session) &&
-        !transaction_is_running(session->transaction)) {
+        !multi_queue_is_running(session->multi)) {
         if (check_keys(in)) { /* Redis reports CROSSSLOT first. */
             reply_error_printf(&in->reply,
                                "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
@@ -313,7 +313,7 @@ static enum session_block wait_reason(struct invocation *in)
     }
     /* A transaction's messages are known only after its commit, and cannot wait then. The session's
      * next transaction waits instead, until the links have room for as many bytes again. */
-    if ((has_trait(in, COMMAND_SCRIPT) || session->transaction != NULL) && published_size > 0 &&
+    if ((has_trait(in, COMMAND_SCRIPT) || session->multi != NULL) && published_size > 0 &&
         !pubsub_may_publish(session, published_size)) {
         return BLOCK_PEERS;
     }
@@ -440,8 +440,7 @@ static void run_handler(struct invocation *in)
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
     announce(in);
-    if (in->clients->options->trace_one_in != 0 || in->has_options ||
-        in->session->transaction != NULL) {
+    if (in->clients->options->trace_one_in != 0 || in->has_options || in->session->multi != NULL) {
         call_trace_attach(call, call_trace_begin(in, call->timing.queued_us));
     }
     audit_begin(in);
@@ -542,11 +541,11 @@ static bool is_in_program(const struct command *command)
 
 enum run run_multi(struct invocation *in)
 {
-    if (in->session->transaction != NULL) {
+    if (in->session->multi != NULL) {
         reply_error(&in->reply, "ERR MULTI calls can not be nested");
         return RUN_REPLIED;
     }
-    transaction_begin(in->session);
+    multi_queue_begin(in->session);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }
@@ -559,18 +558,18 @@ enum run run_exec(struct invocation *in)
 
 enum run run_discard(struct invocation *in)
 {
-    if (in->session->transaction == NULL) {
+    if (in->session->multi == NULL) {
         reply_error(&in->reply, "ERR DISCARD without MULTI");
         return RUN_REPLIED;
     }
-    transaction_end(in->session);
+    multi_queue_end(in->session);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }
 
 enum run run_unwatch(struct invocation *in)
 {
-    transaction_unwatch(in->session);
+    multi_queue_unwatch(in->session);
     reply_ok(&in->reply);
     return RUN_REPLIED;
 }
@@ -597,12 +596,12 @@ static struct cursor cursor_of(const struct invocation *exec)
 static bool cursor_next(struct cursor *cursor)
 {
     struct invocation *in = &cursor->in;
-    const struct transaction *transaction = in->session->transaction;
+    const struct multi_queue *multi = in->session->multi;
 
-    if (cursor->offset == transaction->commands.size) {
+    if (cursor->offset == multi->commands.size) {
         return false;
     }
-    in->argv = transaction_read(transaction, &cursor->offset, &in->clients->arena, &in->argc);
+    in->argv = multi_queue_read(multi, &cursor->offset, &in->clients->arena, &in->argc);
     in->command = command_find_called(&in->clients->index, in->argv, in->argc);
     if (in->command->in_multi == IN_MULTI_SELECT) {
         (void)connection_parse_database(
@@ -618,23 +617,23 @@ static bool cursor_next(struct cursor *cursor)
 
 static void queue(struct invocation *in)
 {
-    struct transaction *transaction = in->session->transaction;
+    struct multi_queue *multi = in->session->multi;
     bool is_large = in->session->input.request_size >= REFBUF_SHARED_MIN;
 
     if (in->command->in_multi == IN_MULTI_WATCH) {
         reply_error(&in->reply, "ERR WATCH inside MULTI is not allowed");
     } else if (in->has_options || in->command->in_multi == IN_MULTI_REFUSED ||
                command_has_word(in->command->flags, BYTES_LITERAL("no_multi"))) {
-        transaction->failed = true;
+        multi->failed = true;
         reply_error(&in->reply, "ERR Command not allowed inside a transaction");
-    } else if (!transaction->failed && !session_may_buffer(in->session)) {
-        transaction_fail(transaction);
+    } else if (!multi->failed && !session_may_buffer(in->session)) {
+        multi_queue_fail(multi);
         reply_error(&in->reply, ERROR_NO_MEMORY);
-    } else if (!transaction->failed &&
-               !transaction_add(transaction, in->argv, in->argc,
+    } else if (!multi->failed &&
+               !multi_queue_add(multi, in->argv, in->argc,
                                 is_large ? pipeline_share_request(in->session, in->argv[0])
                                          : NULL)) {
-        transaction->failed = true;
+        multi->failed = true;
         reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
     } else {
         in->command = NULL; /* The command must not count as rejected. */
@@ -663,7 +662,7 @@ static enum session_block abort_exec(struct invocation *in)
     if (in->command != NULL && sessions_monitors_count(in->clients) > 0) {
         monitor_feed(in);
     }
-    transaction_end(in->session);
+    multi_queue_end(in->session);
     return reply_now(in);
 }
 
@@ -775,14 +774,14 @@ static bool plan(struct invocation *in, const struct survey *survey, bool *is_at
 /* Reply to a command that has run in the transaction. */
 static void replay(struct invocation *in)
 {
-    struct transaction *transaction = in->session->transaction;
+    struct multi_queue *multi = in->session->multi;
     struct program_result result;
 
-    bool has_result = program_next_result(&transaction->results, &result);
+    bool has_result = program_next_result(&multi->results, &result);
     ASSERT(has_result); /* The number of results has been checked. */
     in->call = call_new(in->session, in->command);
-    in->call->output = refbuf_retain(transaction->output);
-    in->call->timing = transaction->timing;
+    in->call->output = refbuf_retain(multi->output);
+    in->call->timing = multi->timing;
     announce(in);
     result_reply(in->call, &result);
 }
@@ -792,15 +791,15 @@ static enum session_block collect_replies(const struct invocation *exec)
 {
     struct session *session = exec->session;
     struct clients *clients = exec->clients;
-    struct transaction *transaction = session->transaction;
+    struct multi_queue *multi = session->multi;
     struct cursor cursor = cursor_of(exec);
     uint64_t yield_ns = clients->clock_ns + SLICE_NS;
 
-    cursor.offset = transaction->next;
-    while (session->calls.count == 0 && !transaction->aborted && cursor_next(&cursor)) {
-        session->input.request_size = cursor.offset - transaction->next; /* For admission. */
+    cursor.offset = multi->next;
+    while (session->calls.count == 0 && !multi->aborted && cursor_next(&cursor)) {
+        session->input.request_size = cursor.offset - multi->next; /* For admission. */
         enum session_block block = BLOCK_NONE;
-        if (transaction->is_atomic && is_in_program(cursor.in.command)) {
+        if (multi->is_atomic && is_in_program(cursor.in.command)) {
             replay(&cursor.in);
         } else {
             block = execute_queued(session, cursor.in.argv, cursor.in.argc);
@@ -808,8 +807,8 @@ static enum session_block collect_replies(const struct invocation *exec)
         if (block != BLOCK_NONE || session->closed) {
             return block;
         }
-        transaction->next = cursor.offset;
-        if (transaction->replies.size > clients->options->client_output_max_bytes) {
+        multi->next = cursor.offset;
+        if (multi->replies.size > clients->options->client_output_max_bytes) {
             clients->stats.evicted++;
             lifecycle_close(session);
             return BLOCK_NONE;
@@ -825,26 +824,26 @@ static enum session_block collect_replies(const struct invocation *exec)
 static enum session_block continue_exec(struct invocation *in)
 {
     struct session *session = in->session;
-    struct transaction *transaction = session->transaction;
+    struct multi_queue *multi = session->multi;
     enum session_block block = session->closed ? BLOCK_NONE : collect_replies(in);
 
     if (block != BLOCK_NONE || session->closed) {
         return block;
     }
-    transaction->running = false;
-    session->last_command = in->command = transaction->exec;
+    multi->running = false;
+    session->last_command = in->command = multi->exec;
     in->call = call_new(session, in->command);
-    in->call->timing = transaction->timing;
-    in->call->failed = transaction->failed;
-    call_trace_attach(in->call, transaction->trace);
-    transaction->trace = (struct call_trace){.is_root = false};
+    in->call->timing = multi->timing;
+    in->call->failed = multi->failed;
+    call_trace_attach(in->call, multi->trace);
+    multi->trace = (struct call_trace){.is_root = false};
     announce(in);
     struct reply reply = call_reply(in->call);
-    if (!transaction->aborted) {
-        reply_array(&reply, transaction->count);
+    if (!multi->aborted) {
+        reply_array(&reply, multi->count);
     }
-    call_reply_spliced(in->call, buf_bytes(&transaction->replies), &transaction->shared_replies);
-    transaction_end(session);
+    call_reply_spliced(in->call, buf_bytes(&multi->replies), &multi->shared_replies);
+    multi_queue_end(session);
     call_finish(in->call);
     return BLOCK_NONE;
 }
@@ -855,12 +854,12 @@ static void on_committed(struct call *call, const struct bytes *results)
 {
     audit_end_queued(call, results);
     if (call->session != NULL) {
-        struct transaction *transaction = call->session->transaction;
-        transaction->aborted = results == NULL;
-        transaction->failed = call->failed;
-        transaction->timing.stopwatch = call->timing.stopwatch;
+        struct multi_queue *multi = call->session->multi;
+        multi->aborted = results == NULL;
+        multi->failed = call->failed;
+        multi->timing.stopwatch = call->timing.stopwatch;
         if (results != NULL) {
-            transaction_set_results(transaction, *results, call->output);
+            multi_queue_set_results(multi, *results, call->output);
         }
     }
     call->command = NULL; /* EXEC is counted when it replies. */
@@ -887,7 +886,7 @@ static void commit(struct invocation *in, const struct consistency_options *cons
 static enum session_block begin_exec(struct invocation *in)
 {
     struct session *session = in->session;
-    struct transaction *transaction = session->transaction;
+    struct multi_queue *multi = session->multi;
     struct consistency_options consistency;
     struct survey survey;
 
@@ -898,28 +897,27 @@ static enum session_block begin_exec(struct invocation *in)
         return abort_exec(in);
     }
     /* A client that has pipelined a WATCH which failed must not get an unguarded write. */
-    if (transaction->failed || session->watches.is_refused) {
+    if (multi->failed || session->watches.is_refused) {
         reply_error(&in->reply, ABORTED " previous errors.");
         return abort_exec(in);
     }
-    bool is_valid = survey_queue(in, &survey) && plan(in, &survey, &transaction->is_atomic) &&
+    bool is_valid = survey_queue(in, &survey) && plan(in, &survey, &multi->is_atomic) &&
                     consistency_resolve(session, &in->consistency, &consistency, &in->reply);
     session->last_command = in->command;
     if (!is_valid) {
         return abort_exec(in);
     }
-    session->input.request_size =
-        transaction->commands.size + transaction->requests.size; /* For admission. */
-    enum session_block block = transaction->is_atomic ? wait_reason(&survey.waiter) : BLOCK_NONE;
+    session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
+    enum session_block block = multi->is_atomic ? wait_reason(&survey.waiter) : BLOCK_NONE;
     if (block != BLOCK_NONE) {
         return block;
     }
-    transaction->trace =
+    multi->trace =
         call_trace_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
-    transaction->running = true;
-    transaction->exec = in->command;
-    transaction->timing = call_timing_start(session, session->input.arrived_ns);
-    if (transaction->is_atomic) {
+    multi->running = true;
+    multi->exec = in->command;
+    multi->timing = call_timing_start(session, session->input.arrived_ns);
+    if (multi->is_atomic) {
         commit(in, &consistency);
     }
     return continue_exec(in);
@@ -934,10 +932,10 @@ static enum session_block reject(struct invocation *in, enum command_in_multi ru
     if (rule == IN_MULTI_EXEC) {
         return abort_exec(in);
     }
-    if (in->session->transaction != NULL) {
-        in->session->transaction->failed = true;
+    if (in->session->multi != NULL) {
+        in->session->multi->failed = true;
     } else if (rule == IN_MULTI_WATCH && in->argc > 1) {
-        transaction_refuse_watch(in->session);
+        multi_queue_refuse_watch(in->session);
     }
     return reply_now(in);
 }
@@ -950,7 +948,7 @@ enum session_block dispatch_execute(struct session *session, const struct bytes 
     if (session->calls.exclusive) {
         return BLOCK_IDLE;
     }
-    if (transaction_is_running(session->transaction)) {
+    if (multi_queue_is_running(session->multi)) {
         return continue_exec(&in);
     }
     if (close_if_http(session, argv[0])) {
@@ -961,7 +959,7 @@ enum session_block dispatch_execute(struct session *session, const struct bytes 
     if (!accepted) {
         return reject(&in, rule);
     }
-    if (session->transaction == NULL || rule == IN_MULTI_RUNS) {
+    if (session->multi == NULL || rule == IN_MULTI_RUNS) {
         return execute_checked(&in, argv, argc);
     }
     if (rule == IN_MULTI_EXEC) {
@@ -1024,13 +1022,13 @@ void dispatch_on_done(struct call *call)
     struct call_duration duration = call_timing_finish(&call->timing, us);
 
     if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
-        transaction_refuse_watch(call->session);
+        multi_queue_refuse_watch(call->session);
     }
     audit_end(call);
     command_stats_add(clients, call->command, us, call->failed);
     latency_monitor_add(clients, call->command, us);
     /* EXEC is one request, whatever it contains. */
-    if (call->session == NULL || !transaction_is_running(call->session->transaction)) {
+    if (call->session == NULL || !multi_queue_is_running(call->session->multi)) {
         command_stats_add_request(clients, call->command, &duration);
         report_latency(call, duration.total_us);
     }

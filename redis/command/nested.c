@@ -19,7 +19,7 @@ static void release(void *state)
     struct nested *nested = state;
 
     txn_overlay_release(&nested->shared.overlay);
-    transaction_end(&nested->session);
+    multi_queue_end(&nested->session);
     mem_free(nested);
 }
 
@@ -43,7 +43,7 @@ static struct buf *await_reply(const struct data_call *call, bool is_internal)
 {
     struct data_context *context = call->context;
     struct nested *nested = nested_of(context);
-    struct buf *reply = &nested->session.transaction->replies;
+    struct buf *reply = &nested->session.multi->replies;
 
     nested->call = call;
     nested->shared.user = context->restricted && !is_internal ? &context->user : NULL;

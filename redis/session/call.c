@@ -4,9 +4,9 @@
 #include "redis/session/hold.h"
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
-#include "redis/session/transaction.h"
 
 enum {
     POOL_MAX = 4096,
@@ -135,7 +135,7 @@ struct call_timing call_timing_start(const struct session *session, uint64_t arr
 {
     uint64_t clock_ns = session->clients->clock_ns;
     uint64_t since_ns = MAX(arrived_ns, session->unblocked_clock_ns);
-    bool has_queued = since_ns < clock_ns && !transaction_is_running(session->transaction);
+    bool has_queued = since_ns < clock_ns && !multi_queue_is_running(session->multi);
 
     return (struct call_timing){
         .clock_ns = clock_ns,
@@ -195,13 +195,13 @@ struct reply call_reply(struct call *call)
 
     if (session == NULL || call->silent) {
         buf = output_discard_buffer(call->clients);
-    } else if (transaction_is_running(session->transaction)) {
-        buf = &session->transaction->replies;
+    } else if (multi_queue_is_running(session->multi)) {
+        buf = &session->multi->replies;
     } else if ((call_is_oldest(call) && !call->trace.wraps_reply) || MUTANT(reply_out_of_order)) {
         buf = output_buffer(session);
     }
     /* The buffer of a transaction may be gone when the call finishes. */
-    call->reply_buf = session != NULL && transaction_is_running(session->transaction) ? NULL : buf;
+    call->reply_buf = session != NULL && multi_queue_is_running(session->multi) ? NULL : buf;
     call->reply_start = buf->size;
     return (struct reply){
         .buf = buf, .resp = call->resp, .errors = &call->clients->errors, .failed = &call->failed};
@@ -216,10 +216,10 @@ void call_reply_encoded(struct call *call, struct bytes encoded)
     }
     if (encoded.size < SHARED_REPLY_MIN || !refbuf_contains(call->output, encoded)) {
         buf_put_bytes(call_reply(call).buf, encoded);
-    } else if (transaction_is_running(session->transaction)) {
-        struct transaction *transaction = session->transaction;
-        splices_add(&transaction->shared_replies,
-                    (struct splice){transaction->replies.size, call->output, encoded});
+    } else if (multi_queue_is_running(session->multi)) {
+        struct multi_queue *multi = session->multi;
+        splices_add(&multi->shared_replies,
+                    (struct splice){multi->replies.size, call->output, encoded});
     } else {
         call->shared_reply = encoded;
     }
@@ -276,8 +276,7 @@ bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct ca
     struct session *session = call->session;
 
     ASSERT(call->pending == 0);
-    if (size < SHARED_REPLY_MIN || session == NULL ||
-        transaction_is_running(session->transaction) ||
+    if (size < SHARED_REPLY_MIN || session == NULL || multi_queue_is_running(session->multi) ||
         (call_is_oldest(call) && !holds_large_reply(session))) {
         return false;
     }

@@ -244,7 +244,7 @@ void invalidations_send(struct tracking_client *client, const struct invalidatio
     struct session *session = client->session;
     struct call *call = newest_call(session, invalidation->key);
 
-    if ((call == NULL && !transaction_is_running(session->transaction)) ||
+    if ((call == NULL && !multi_queue_is_running(session->multi)) ||
         MUTANT(tracking_overtakes_reply)) {
         struct buf names;
         buf_init(&names, CLIENTS_BUF_SIZE_MAX);
@@ -300,7 +300,7 @@ static void deliver_first(struct tracking_client *client, struct list *ready)
 
 void invalidations_on_reply(struct tracking_client *client, const struct call *call)
 {
-    bool is_in_exec = transaction_is_running(client->session->transaction);
+    bool is_in_exec = multi_queue_is_running(client->session->multi);
     bool ends_exec = call->command != NULL && call->command->in_multi == IN_MULTI_EXEC;
     struct list ready;
 

@@ -5,11 +5,11 @@
 #include "redis/session/consistency.h"
 #include "redis/session/key_order.h"
 #include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
 #include "redis/session/session.h"
-#include "redis/session/transaction.h"
 
 void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                     const char *address)
@@ -43,7 +43,7 @@ void lifecycle_open(struct clients *clients, uint64_t id, enum listener_mode lis
 void lifecycle_reset(struct session *session)
 {
     session_reset(session);
-    transaction_end(session);
+    multi_queue_end(session);
     login_reset(session);
     pubsub_unsubscribe_all(session);
     routing_set_pushes(session, false);

@@ -5,10 +5,10 @@
 #include "redis/session/guarantees.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
-#include "redis/session/transaction.h"
 
 #include <stdio.h>
 
@@ -133,7 +133,7 @@ size_t limits_session_memory(const struct session *session)
     return sizeof(*session) + session->input.buf.capacity + session->keys.deferred_bytes +
            (size_t)session->calls.request_bytes + (size_t)session->calls.held_bytes +
            (size_t)session->backlog.unread_bytes + session->calls.count * sizeof(struct call) +
-           transaction_memory(session->transaction) + session->watches.keys.capacity +
+           multi_queue_memory(session->multi) + session->watches.keys.capacity +
            (size_t)session->subscriptions.bytes +
            (session->guarantees != NULL ? sizeof(*session->guarantees) : 0);
 }

@@ -8,10 +8,10 @@
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/operation.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
-#include "redis/session/transaction.h"
 #include "redis/types/data.h"
 
 enum {
@@ -253,10 +253,10 @@ static void check_input_memory(struct session *session)
         session_enqueue(session, SESSIONS_UPLOADING);
         return;
     }
-    if (session->transaction != NULL) {
-        transaction_fail(session->transaction);
+    if (session->multi != NULL) {
+        multi_queue_fail(session->multi);
     } else if (is_watch(buf_bytes(&input->buf))) {
-        transaction_refuse_watch(session);
+        multi_queue_refuse_watch(session);
     }
     input->is_refused = true;
     parse_buffered(session);
@@ -280,8 +280,8 @@ struct refbuf *pipeline_share_request(struct session *session, struct bytes argu
 {
     struct session_input *input = &session->input;
 
-    if (transaction_is_running(session->transaction)) {
-        return transaction_find_share(session->transaction, argument);
+    if (multi_queue_is_running(session->multi)) {
+        return multi_queue_find_share(session->multi, argument);
     }
     /* The buffer is handed over only if the request makes up most of it. */
     if (input->lent == NULL && input->request_size >= input->buf.size / 2 &&

@@ -312,7 +312,7 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
         }
         count++;
         /* In RESP2, the messages of a SUBSCRIBE inside MULTI cannot precede the reply of EXEC. */
-        if ((session->resp > 2 || !transaction_is_running(session->transaction)) &&
+        if ((session->resp > 2 || !multi_queue_is_running(session->multi)) &&
             output_reserve_message(session, encoded.buf.size + size)) {
             output_push_message(session, encoded_for(&encoded, session), publication);
         }

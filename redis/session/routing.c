@@ -4,8 +4,8 @@
 #include "redis/resp/slot_map.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
-#include "redis/session/transaction.h"
 #include "ring/slot.h"
 
 #include <stdio.h>
@@ -364,7 +364,7 @@ static bool is_refresh_due(const struct invocation *in)
     const struct session_routing *state = &session->routing;
     bool is_pipelined = !session->input.is_alone || session->calls.count > 0;
 
-    return state->stale_ns != 0 && can_be_resent(in) && session->transaction == NULL &&
+    return state->stale_ns != 0 && can_be_resent(in) && session->multi == NULL &&
            (!is_pipelined ||
             (state->is_urgent && in->clients->now.ns - state->stale_ns >= URGENT_NS));
 }
@@ -400,8 +400,7 @@ bool routing_redirect(struct invocation *in)
 {
     struct session *session = in->session;
 
-    if (session->listener_mode != LISTENER_CLUSTER ||
-        transaction_is_running(session->transaction)) {
+    if (session->listener_mode != LISTENER_CLUSTER || multi_queue_is_running(session->multi)) {
         return false;
     }
     const struct cluster_view *view = clients_view(in->clients);

@@ -3,7 +3,7 @@
 #include "base/glob.h"
 #include "base/map.h"
 #include "redis/acl/acl.h"
-#include "redis/session/transaction.h"
+#include "redis/session/multi_queue.h"
 
 #include <stdio.h>
 
@@ -140,8 +140,8 @@ void session_init_nested(struct session *session, struct clients *clients,
     list_init(&session->calls.list);
     buf_init(&session->watches.keys, CLIENTS_BUF_SIZE_MAX);
     key_order_attach(session);
-    transaction_begin(session);
-    session->transaction->running = true;
+    multi_queue_begin(session);
+    session->multi->running = true;
 }
 
 void session_reset(struct session *session)
@@ -181,7 +181,7 @@ void sessions_free_closed(struct clients *clients)
         session_dequeue(session);
         list_remove(&session->link);
         buf_release(&session->input.buf);
-        transaction_end(session);
+        multi_queue_end(session);
         mem_free(session->guarantees);
         mem_free(session);
     }
@@ -301,7 +301,7 @@ void session_update_memory(struct session *session)
 {
     uint64_t size = session->input.buf.capacity + session->keys.deferred_bytes +
                     session->calls.request_bytes + session->calls.held_bytes +
-                    session->backlog.unread_bytes + transaction_memory(session->transaction) +
+                    session->backlog.unread_bytes + multi_queue_memory(session->multi) +
                     session->watches.keys.capacity;
 
     size = session->closed ? 0 : size;

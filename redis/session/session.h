@@ -12,11 +12,11 @@
 #include "redis/session/env.h"
 #include "redis/session/key_order.h"
 #include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
 #include "redis/session/tracking.h"
-#include "redis/session/transaction.h"
 
 enum {
     SESSION_NAME_MAX = 512,
@@ -169,7 +169,7 @@ struct session {
     struct session_routing routing;
     struct session_tracking tracking;
     struct session_watches watches;
-    struct transaction *transaction; /* NULL outside MULTI. */
+    struct multi_queue *multi; /* NULL outside MULTI. */
     struct session_keys keys;
 };
 
@@ -214,7 +214,7 @@ uint64_t sessions_output_limit(const struct clients *clients);
 struct session *session_new(struct clients *clients, uint64_t id, enum listener_mode listener_mode,
                             const char *address);
 /* Initialize a zeroed session for the nested calls of a transaction. The session is in no table,
- * and collects its replies in transaction->replies. The caller ends it with transaction_end. */
+ * and collects its replies in transaction->replies. The caller ends it with multi_queue_end. */
 void session_init_nested(struct session *session, struct clients *clients,
                          struct session_nested *nested, enum listener_mode listener_mode);
 /* Return the settings to their defaults, except for the name and version of the library. */

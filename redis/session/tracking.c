@@ -466,7 +466,7 @@ static bool may_have_written(const struct tracking_client *client)
             return true;
         }
     }
-    return client->is_writer || transaction_is_running(client->session->transaction);
+    return client->is_writer || multi_queue_is_running(client->session->multi);
 }
 
 static void announce_each(const struct tracking_prefix *prefix)
@@ -736,7 +736,7 @@ bool tracking_enable(struct session *session, const struct tracking_options *opt
         tracking->round = feed_consumer_sync(consumer_of(clients));
     }
     /* The reads of this transaction have run already, and were not tracked. */
-    if (is_new && transaction_is_running(session->transaction) && session->transaction->is_atomic) {
+    if (is_new && multi_queue_is_running(session->multi) && session->multi->is_atomic) {
         invalidate_all(client);
     }
     return true;
@@ -817,9 +817,9 @@ void tracking_on_call(struct call *call)
     if (tracks && call->command != NULL) {
         call->tracking.since = feed_consumer_begin_read(consumer_of(call->clients));
     }
-    bool ends_transaction = !transaction_is_running(session->transaction) &&
+    bool ends_transaction = !multi_queue_is_running(session->multi) &&
                             (is_named(call->command, "exec") || is_named(call->command, "discard"));
-    if (session->transaction != NULL && !ends_transaction) {
+    if (session->multi != NULL && !ends_transaction) {
         client->tracks_exec = client->tracks_exec || is_named(command, "client|caching");
     } else if (!is_named(command, "client|") && !is_named(command, "multi")) {
         client->caching = client->tracks_exec = false;

@@ -86,8 +86,7 @@ static void add_entry(struct session *session, const char *context, enum acl_den
 void acl_log_add(struct invocation *in, enum acl_denial denial, struct bytes user,
                  struct bytes object)
 {
-    add_entry(in->session, in->session->transaction != NULL ? "multi" : "toplevel", denial, user,
-              object);
+    add_entry(in->session, in->session->multi != NULL ? "multi" : "toplevel", denial, user, object);
 }
 
 void acl_log_add_script(struct session *session, enum acl_denial denial, struct bytes object)

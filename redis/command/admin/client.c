@@ -5,9 +5,9 @@
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
-#include "redis/session/transaction.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -158,7 +158,7 @@ const char *client_flags(const struct session *session, char out[CLIENT_TEXT_SIZ
     } flags[] = {
         {'O', session->mode.monitor},
         {'P', pubsub_is_subscriber(session)},
-        {'x', session->transaction != NULL},
+        {'x', session->multi != NULL},
         {'b', session->block == BLOCK_PAUSE || session->wait.call != NULL},
         {'t', tracking != NULL},
         {'R', tracking != NULL && tracking->is_redirect_broken},
@@ -191,8 +191,7 @@ void client_describe(struct buf *out, struct session *session)
                client_flags(session, flags), session->database);
     buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions.counts[CHANNEL_NAME],
                session->subscriptions.counts[CHANNEL_PATTERN],
-               session->subscriptions.counts[CHANNEL_SHARD],
-               transaction_count(session->transaction));
+               session->subscriptions.counts[CHANNEL_SHARD], multi_queue_count(session->multi));
     buf_printf(out, " qbuf=%zu qbuf-free=%zu argv-mem=0 multi-mem=0",
                MAX(session->input.buf.size, session->input.request_size),
                session->input.buf.capacity - session->input.buf.size);

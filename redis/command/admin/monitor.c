@@ -115,7 +115,7 @@ void monitor_feed_from(struct invocation *in, uint8_t database, const char *sour
 
 enum run run_monitor(struct invocation *in)
 {
-    if (transaction_is_running(in->session->transaction)) {
+    if (multi_queue_is_running(in->session->multi)) {
         reply_error(&in->reply, "ERR MONITOR isn't allowed for DENY BLOCKING client");
     } else if (!in->session->mode.monitor) {
         session_set_monitor(in->session, true);

@@ -1,4 +1,4 @@
-/* redis/session/transaction.h - the commands queued since MULTI, and their replies.
+/* redis/session/multi_queue.h - the commands queued since MULTI, and their replies.
  *
  * redis/command/dispatch.c decides what may be queued, and runs EXEC. Pure. */
 #pragma once
@@ -17,7 +17,7 @@ struct session_watches {
     bool is_refused; /* A WATCH has failed. */
 };
 
-struct transaction {
+struct multi_queue {
     bool failed; /* A command was rejected, so EXEC will abort; or EXEC's reply is an error. */
     uint32_t count;
     /* For each command: a big-endian u32 size, then its packed arguments. A large request stays in
@@ -40,33 +40,32 @@ struct transaction {
     struct splices shared_replies; /* Of `replies`. */
 };
 
-/* Create session->transaction, which can queue up to max-request-bytes. */
-void transaction_begin(struct session *session);
-/* Free session->transaction, if there is one, and forget the watched keys. */
-void transaction_end(struct session *session);
+/* Create session->multi, which can queue up to max-request-bytes. */
+void multi_queue_begin(struct session *session);
+/* Free session->multi, if there is one, and forget the watched keys. */
+void multi_queue_end(struct session *session);
 /* Forget the watched keys, and any refused WATCH. */
-void transaction_unwatch(struct session *session);
+void multi_queue_unwatch(struct session *session);
 /* Note that a WATCH has failed, so that the next EXEC aborts. */
-void transaction_refuse_watch(struct session *session);
+void multi_queue_refuse_watch(struct session *session);
 
 /* Queue a copy of a command, or a reference to `share` if that is not NULL and holds its request.
- * Return false, and change nothing, if the transaction would exceed its size. */
-MUST_CHECK bool transaction_add(struct transaction *transaction, const struct bytes *argv,
-                                uint32_t argc, struct refbuf *share);
+ * Return false, and change nothing, if the queue would exceed its size. */
+MUST_CHECK bool multi_queue_add(struct multi_queue *multi, const struct bytes *argv, uint32_t argc,
+                                struct refbuf *share);
 /* Return the buffer of the queued request that holds `argument`, or NULL if it was copied. */
-struct refbuf *transaction_find_share(const struct transaction *transaction, struct bytes argument);
+struct refbuf *multi_queue_find_share(const struct multi_queue *multi, struct bytes argument);
 /* Keep the results of the committed transaction: in `share` if that holds them, or else a copy. */
-void transaction_set_results(struct transaction *transaction, struct bytes results,
-                             struct refbuf *share);
+void multi_queue_set_results(struct multi_queue *multi, struct bytes results, struct refbuf *share);
 /* Make EXEC abort, and free the queued commands, which it will not read. */
-void transaction_fail(struct transaction *transaction);
+void multi_queue_fail(struct multi_queue *multi);
 /* Return the arguments of the command at `*offset`, and advance `*offset` to the next command. The
- * array is allocated in `arena` and points into the transaction. */
-const struct bytes *transaction_read(const struct transaction *transaction, size_t *offset,
+ * array is allocated in `arena` and points into the queue. */
+const struct bytes *multi_queue_read(const struct multi_queue *multi, size_t *offset,
                                      struct arena *arena, uint32_t *argc);
-/* Return true if `transaction` is not NULL and EXEC is executing it. */
-bool transaction_is_running(const struct transaction *transaction);
+/* Return true if `multi` is not NULL and EXEC is executing it. */
+bool multi_queue_is_running(const struct multi_queue *multi);
 /* Return the bytes of the commands and replies, or 0 for NULL. */
-size_t transaction_memory(const struct transaction *transaction);
+size_t multi_queue_memory(const struct multi_queue *multi);
 /* Return the number of queued commands, or -1 for NULL, as CLIENT LIST shows it. */
-int transaction_count(const struct transaction *transaction);
+int multi_queue_count(const struct multi_queue *multi);
