@@ -57,6 +57,9 @@ SIDE_EFFECT = re.compile(r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
                          r"\b(?:prng_\w+|reader_(?!left)\w+|uv_hrtime|"
                          r"\w+_(?:add|alloc|new|next|pop|push|put|remove|set|take))(?=\()")
 
+# C converts a number to an enum silently.
+NUMBER_AS_LEVEL = re.compile(r"\b(?:env_log|node_env_log|clients_log)\([^,()]+,\s*\d")
+
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
 FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)
 
@@ -224,6 +227,8 @@ def check_product(source, layers):
             yield source.line_at(call.start()), f"{call[1]} is banned: {BANNED[call[1]]}"
         elif call[1] in ALLOCATORS and not source.path.startswith("base/"):
             yield source.line_at(call.start()), f"{call[1]} is allowed only in base/; use mem_alloc"
+    for call in NUMBER_AS_LEVEL.finditer(source.code):
+        yield source.line_at(call.start()), "a number as a log level; use enum log_level"
     for body in FUNCTION_BODY.finditer(source.code):
         length = body[0].count("\n") - 1
         if length > FUNCTION_LINES_MAX:

@@ -325,9 +325,9 @@ static void io_scan_family(void *context, uint64_t id, int family, struct bytes 
         &(struct storage_range){(enum storage_family)family, 0, from, to, entries_max, bytes_max});
 }
 
-static void io_log(void *context, int level, const char *text)
+static void io_log(void *context, enum log_level level, const char *text)
 {
-    node_env_log(env_of(context), (enum log_level)level, "%s", text);
+    node_env_log(env_of(context), level, "%s", text);
 }
 
 static void io_corrupt(void *context)
@@ -589,11 +589,6 @@ static void client_random(void *context, uint8_t *out, size_t size)
     node_env_random_secure(env_of(context), out, size);
 }
 
-static void client_log(void *context, enum log_level level, const char *text)
-{
-    node_env_log(env_of(context), level, "%s", text);
-}
-
 static void client_export_trace(void *context, struct bytes line)
 {
     node_env_effect(env_of(context), EFFECT_TRACE)->trace.line = client_keep(context, line);
@@ -636,7 +631,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .quorum_stats = client_quorum_stats,
         .shell_stats = client_shell_stats,
         .random = client_random,
-        .log = client_log,
+        .log = io_log,
         .export_trace = client_export_trace,
         .stop = client_stop,
         .clock_ns = node->clock_ns,

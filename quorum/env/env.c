@@ -75,13 +75,11 @@ void env_release(struct env *env)
     arena_release(&env->step);
 }
 
-void env_log(struct env *env, int level, const char *format, ...)
+void env_log(struct env *env, enum log_level level, const char *format, ...)
 {
     char text[512];
     va_list arguments;
 
-    ASSERT(level >= 1);
-    ASSERT(level <= 3);
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);

@@ -84,8 +84,8 @@ void env_init(struct env *env, const struct options *config, const struct quorum
               struct dispatcher dispatcher);
 /* Free all memory. Scans in flight are dropped without a callback. */
 void env_release(struct env *env);
-/* Log a line of at most 511 bytes. Levels: 1 notice, 2 warning, 3 error. */
-void env_log(struct env *env, int level, const char *format, ...) PRINTF_LIKE(3, 4);
+/* Log a line of at most 511 bytes. */
+void env_log(struct env *env, enum log_level level, const char *format, ...) PRINTF_LIKE(3, 4);
 /* Set the time for a call that needs no scratch memory of its own. */
 void env_set_now(struct env *env, struct now now);
 /* Begin a step at time `now`. Unless the call is nested, the scratch arena is reset. */

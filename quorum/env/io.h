@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/err.h"
+#include "base/log_level.h"
 #include "base/timers.h"
 #include "quorum/record/txn_request.h"
 
@@ -67,8 +68,8 @@ struct quorum_io {
                         uint32_t entries_max, uint32_t bytes_max);
     /* Write a record in the open batch, or delete it if `value` is NULL. */
     void (*put)(void *context, int family, struct bytes key, const struct bytes *value);
-    /* Log a line. Levels: 1 notice, 2 warning, 3 error. */
-    void (*log)(void *context, int level, const char *text);
+    /* Log a line. */
+    void (*log)(void *context, enum log_level level, const char *text);
     /* A table file is corrupt and the other replicas are healthy: the node should set its store
      * aside and rebuild from an empty one. */
     void (*discard_store)(void *context);

@@ -188,7 +188,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     buf_clear(&flush->from_key);
     if (err != OK) {
         if (!flush->sweep->health->file_corrupt) {
-            env_log(flush->env, 3, "the flushed keys of partition %u cannot be read: %s",
+            env_log(flush->env, LOG_ERROR, "the flushed keys of partition %u cannot be read: %s",
                     flush->partition, err_text(err));
         }
         repeat_pass(flush);

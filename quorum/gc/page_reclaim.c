@@ -378,7 +378,7 @@ static void on_descriptor_read(void *context, uint64_t token, const struct txn_r
         reclaim->head_key = key_encode(&reclaim->arena, database, name);
         schedule(reclaim, read_head, 0);
     } else {
-        env_log(reclaim->all->env, 3,
+        env_log(reclaim->all->env, LOG_ERROR,
                 "the descriptor of a collection in slot %u is malformed; its pages are kept",
                 key_slot(result->record.key));
         end(reclaim, true /* is_complete */);

@@ -384,7 +384,7 @@ static void on_batch_end(void *context, enum err err)
     sweep->credit[batch->lane] -= MIN(sweep->credit[batch->lane], batch->visits);
     if (err != OK) {
         if (!sweep->health->file_corrupt) {
-            env_log(sweep->env, 3, "the due index cannot be read: %s", err_text(err));
+            env_log(sweep->env, LOG_ERROR, "the due index cannot be read: %s", err_text(err));
         }
         vnodes_notify_scan_failed(sweep->vnodes, err);
         sweep->resume_ns = now_ns + SWEEP_FAILED_MS * MS;

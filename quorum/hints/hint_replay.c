@@ -258,7 +258,8 @@ static void window_send(struct hints *hints, struct hint_target *target,
             continue;
         }
         if (err != OK) {
-            env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
+            env_log(env, LOG_ERROR,
+                    "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                     err_text(err));
             hint_drop(hints, (uint16_t)(target - hints->targets), be64_at(entries[i].key.data + 2),
                       size, HINT_CORRUPT);
@@ -288,7 +289,7 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
     }
     target->scan_id = 0;
     if (err != OK) {
-        env_log(env, 2, "cannot read hints: %s; retrying", err_text(err));
+        env_log(env, LOG_WARNING, "cannot read hints: %s; retrying", err_text(err));
     }
     if (err != OK || count == 0) {
         target->cursor = 0;

@@ -285,7 +285,8 @@ void hint_recover(struct hints *hints, struct bytes key, struct bytes value)
         struct buf *corrupt = &hints->corrupt; /* Recovery must not write yet. */
         env->stats.hints_corrupt++;
         env->stats.hints_recovered++;
-        env_log(env, 3, "dropped an unreadable hint: %s; anti-entropy will deliver the write",
+        env_log(env, LOG_ERROR,
+                "dropped an unreadable hint: %s; anti-entropy will deliver the write",
                 err_text(err == OK ? ERR_MALFORMED : err));
         buf_put_be32(corrupt, (uint32_t)key.size);
         buf_put_bytes(corrupt, key);
@@ -382,7 +383,7 @@ static bool hint_fits(struct hints *hints, uint64_t size)
     env->stats.hints_rejected++;
     if (!hints->full) {
         hints->full = true;
-        env_log(env, 2,
+        env_log(env, LOG_WARNING,
                 "hint storage is full (%llu bytes, hint-bytes-max is %llu): this node refuses new "
                 "hints, and anti-entropy will deliver the missed writes",
                 (unsigned long long)hints->bytes, (unsigned long long)env->config->hint_bytes_max);

@@ -78,7 +78,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     disk_scan->failures = 0;
     disk_scan->reading = disk_scan->scan_id != 0; /* The failure may be that of another module. */
     if (!disk_scan->health->file_corrupt) {
-        env_log(env, 3, "a table file of the store is corrupt; %s",
+        env_log(env, LOG_ERROR, "a table file of the store is corrupt; %s",
                 env->n == 1
                     ? "there is no other copy: restore a backup"
                     : "the store will be discarded and rebuilt once all other members are up");
@@ -308,7 +308,8 @@ static void check_slots(struct disk_scan *disk_scan, struct bytes last)
         return;
     }
     if (is_only_copy && !disk_scan->has_mismatch) {
-        env_log(env, 3, "records of partition %u are missing from the disk; there is no other copy",
+        env_log(env, LOG_ERROR,
+                "records of partition %u are missing from the disk; there is no other copy",
                 partition);
     }
     if (is_only_copy) { /* The lost keys no longer count, so a flush could pass over them. */

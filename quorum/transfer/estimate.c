@@ -147,11 +147,11 @@ static void log_start(struct transfers *transfers)
         behind += transfer != NULL && transfer->progress.reason == TRANSFER_TRUNCATED;
     }
     if (behind > 0) {
-        env_log(transfers->env, 1,
+        env_log(transfers->env, LOG_INFO,
                 "partition transfer started: %u partitions are behind, and keep serving", behind);
     }
     if (transfers->catching_up_count > behind) {
-        env_log(transfers->env, 1,
+        env_log(transfers->env, LOG_INFO,
                 "partition transfer started: %u partitions count toward no quorum until it ends",
                 transfers->catching_up_count - behind);
     }
@@ -169,14 +169,14 @@ static void log_progress(struct transfers *transfers, uint32_t left)
         report->began_ns = report->logged_ns = now_ns;
         log_start(transfers);
     } else if (transfers->catching_up_count == 0 && report->began_ns != 0) {
-        env_log(env, 1, "partition transfer finished: %llu keys, %llu bytes in %llu s", keys, bytes,
-                (unsigned long long)((now_ns - report->began_ns) / SECOND_NS));
+        env_log(env, LOG_INFO, "partition transfer finished: %llu keys, %llu bytes in %llu s", keys,
+                bytes, (unsigned long long)((now_ns - report->began_ns) / SECOND_NS));
         report->began_ns = 0;
     } else if (left > 0 && !(transfers->paused && report->began_ns == 0) &&
                now_ns - report->logged_ns > PROGRESS_LOG_S * SECOND_NS) {
         uint32_t eta_s = estimate_seconds(transfers);
         report->logged_ns = now_ns;
-        env_log(env, 1,
+        env_log(env, LOG_INFO,
                 "partition transfer in progress: %u partitions left, %llu keys, %llu bytes; time "
                 "left: %s",
                 left, keys, bytes,

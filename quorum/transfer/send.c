@@ -497,14 +497,14 @@ static void log_unsendable(struct transfers *transfers, uint16_t partition)
     uint32_t first = slot_partition_first(partition, env->options.partitions_count);
 
     if (placement_has_other_copy(env, partition)) {
-        env_log(env, 3,
+        env_log(env, LOG_ERROR,
                 "cannot send partition %u: a record is corrupt or missing; another replica must "
                 "send it",
                 partition);
     } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)WARN_INTERVAL_MS * 1000000 ||
                transfers->sender.warned_ns == 0) {
         transfers->sender.warned_ns = env->now.ns;
-        env_log(env, 3,
+        env_log(env, LOG_ERROR,
                 "cannot send partition %u: a record is unreadable, and there is no other copy. "
                 "Overwrite or delete that key, or run `ringfort repair --rebuild --slots %u-%u` to "
                 "discard the unreadable records",
@@ -690,8 +690,9 @@ static void transfer_send_on_scan(void *context, uint64_t id, enum err err,
             return;
         }
         if (err != OK) {
-            env_log(transfers->env, 3, "cannot read partition %u to send it to another replica: %s",
-                    job->partition, err_text(err));
+            env_log(transfers->env, LOG_ERROR,
+                    "cannot read partition %u to send it to another replica: %s", job->partition,
+                    err_text(err));
             if (transfers->vnodes->handoffs[job->partition].keeps) { /* No scrub reads it. */
                 vnodes_notify_scan_failed(transfers->vnodes, err);
             } else {

@@ -1540,8 +1540,8 @@ static void log_if_lost(struct transfers *transfers, const struct transfer *tran
     }
     for (uint32_t i = 0; i < chunk->keys_count; i++) {
         if (bytes_equal(chunk->keys[i].key, key)) {
-            env_log(transfers->env, 3, "a record in slot %u is lost: no replica can read it",
-                    key_slot(key));
+            env_log(transfers->env, LOG_ERROR,
+                    "a record in slot %u is lost: no replica can read it", key_slot(key));
             return;
         }
     }
@@ -1748,7 +1748,7 @@ static bool restore_quarantined(struct transfers *transfers, struct transfer *tr
         return false;
     }
     if (object_is_empty(&object)) {
-        env_log(transfers->env, 3,
+        env_log(transfers->env, LOG_ERROR,
                 "cannot read a record in slot %u, and this node is its only replica",
                 key_slot(key));
         return true;
@@ -2181,7 +2181,7 @@ static void transfer_on_scan(void *context, uint64_t id, enum err err,
     }
     err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
     if (err != OK) {
-        env_log(transfers->env, 3,
+        env_log(transfers->env, LOG_ERROR,
                 "transfer of partition %u cannot read the local records, and will retry: %s",
                 transfer->partition, err_text(err));
         vnodes_notify_suspect(transfers->vnodes, transfer->partition);

@@ -51,7 +51,7 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
     ASSERT(health->corrupt_count <= env->options.partitions_count);
     health_recheck(health);
     env->stats.scrub_corrupt_vnodes++;
-    env_log(env, 2, "partition %u is corrupt and will be rebuilt from other replicas: %s",
+    env_log(env, LOG_WARNING, "partition %u is corrupt and will be rebuilt from other replicas: %s",
             partition, what);
 }
 

@@ -529,7 +529,7 @@ static void reader_add_block(struct env *env, struct archive_reader *reader,
 {
     if (block->value.size < CHECKSUM_SIZE ||
         be64_at(block->value.data) != block_checksum(block->key, block->value)) {
-        env_log(env, 2, "a block of the dot log has a wrong checksum and is skipped");
+        env_log(env, LOG_WARNING, "a block of the dot log has a wrong checksum and is skipped");
         return;
     }
     buf_put_bytes(&reader->entries, block_entries(block->value));
@@ -548,7 +548,8 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         return; /* The replica asks again. */
     }
     if (err != OK) {
-        env_log(env, 2, "a part of the dot log cannot be read and is skipped: %s", err_text(err));
+        env_log(env, LOG_WARNING, "a part of the dot log cannot be read and is skipped: %s",
+                err_text(err));
     }
     for (size_t i = 0; i < count && err == OK; i++) {
         reader_add_block(env, reader, &blocks[i]);

@@ -465,7 +465,8 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
         }
     } else {
         env->stats.corrupt_records++;
-        env_log(env, 3, "a record of slot %u cannot be read: %s", key_slot(key), err_text(err));
+        env_log(env, LOG_ERROR, "a record of slot %u cannot be read: %s", key_slot(key),
+                err_text(err));
         vnodes_notify_suspect(store->vnodes, partition_of_key(env, key));
     }
     for (struct load_waiter *waiter = load->first; waiter != NULL;) {

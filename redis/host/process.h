@@ -2,6 +2,7 @@
 #pragma once
 
 #include "base/duration_histogram.h"
+#include "base/log_level.h"
 #include "storage/storage.h"
 
 /* The kind of Redis server that a client port presents. */
@@ -11,9 +12,6 @@ enum listener_mode {
     LISTENER_SENTINEL,   /* sentinel-listen: a Redis Sentinel. */
     LISTENERS_COUNT,
 };
-
-/* LOG_AUDIT is shown as "info", but is above every value of log-level. */
-enum log_level { LOG_DEBUG, LOG_INFO, LOG_WARNING, LOG_ERROR, LOG_AUDIT };
 
 /* The latest compaction that RF.COMPACT has started. */
 struct compaction_report {

@@ -130,7 +130,7 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
     }
 }
 
-static void on_log(void *context, int level, const char *text)
+static void on_log(void *context, enum log_level level, const char *text)
 {
     (void)context, (void)level, (void)text;
 }

@@ -62,12 +62,12 @@ static inline void fixture_on_put(void *context, int family, struct bytes key,
     }
 }
 
-static inline void fixture_on_log(void *context, int level, const char *text)
+static inline void fixture_on_log(void *context, enum log_level level, const char *text)
 {
     struct fixture *fixture = context;
 
     (void)text;
-    fixture->errors_count += level == 3;
+    fixture->errors_count += level == LOG_ERROR;
 }
 
 static inline void fixture_init(struct fixture *fixture, struct dispatcher dispatcher)
