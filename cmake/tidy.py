@@ -57,8 +57,10 @@ SIDE_EFFECT = re.compile(r"\+\+|--|(?:<<|>>|[-+*/%&|^]|(?<![=!<>]))=(?!=)|"
                          r"\b(?:prng_\w+|reader_(?!left)\w+|uv_hrtime|"
                          r"\w+_(?:add|alloc|new|next|pop|push|put|remove|set|take))(?=\()")
 
-# C converts a number to an enum silently.
+# Numbers that have a name in base/.
 NUMBER_AS_LEVEL = re.compile(r"\b(?:env_log|node_env_log|clients_log)\([^,()]+,\s*\d")
+PRIVATE_UNIT = re.compile(r"\b(?:US|MS|MILLI|SECOND|(?:MS|SECOND)_NS|NS_PER_(?:US|MS|SECOND)) = \d")
+BARE_UNIT = re.compile(r"[*/%] (?:\(\w+\))?1000000(?:000)?U?L*\b")
 
 COMMENT_OR_LITERAL = re.compile(r'/\*.*?\*/|//[^\n]*|"(?:[^"\\\n]|\\.)*"|\'(?:[^\'\\\n]|\\.)*\'', re.S)
 FUNCTION_BODY = re.compile(r"^\{\n.*?^\}", re.S | re.M)
@@ -202,6 +204,9 @@ def check_lines(source):
         # gcc accepts this silently, because the constant comes from a system header.
         if re.match(r"(enum | +[A-Z][A-Z0-9_]* = ).*\b(UINT32_MAX|U?INT64_MAX|SIZE_MAX)\b", code):
             yield number, "an enumerator beyond int, which clang refuses"
+        if source.path != "base/time_units.h" and (PRIVATE_UNIT.search(code) or
+                                                   source.is_product and BARE_UNIT.search(code)):
+            yield number, "a unit of time of its own; use base/time_units.h"
         # Only .c files that contain a mutant are compiled again for the mutant programs.
         if source.path.endswith(".h") and source.path != "base/mutant.h" and re.search(r"\bMUTANT\(", code):
             yield number, "a mutant belongs in a .c file"

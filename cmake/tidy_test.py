@@ -57,6 +57,8 @@ CASES = [
     ({"ring/j.h": "void f(void) { MAYBE(a += 1); }"}, "ring/j.h:1: `+=` in an argument of MAYBE"),
     ({"tests/c.h": "int f(void) { return MIN(prng_next(p), 1); }"}, "tests/c.h:1: `prng_next` in an argument of MIN"),
     ({"ring/k.h": "void f(void) { env_log(env, 3, text); }"}, "ring/k.h:1: a number as a log level"),
+    ({"ring/l.h": "int f(void) { return ms * 1000000ULL; }"}, "ring/l.h:1: a unit of time of its own"),
+    ({"tests/d.h": "enum { MS = 1000000 };"}, "tests/d.h:1: a unit of time of its own"),
     ({"tests/b.h": f"/* {'x' * 95} */"}, "tests/b.h:1: 101 columns"),
     ({"ring/g.h": "/* TO" "DO: later */"}, "ring/g.h:1: a note to do something later"),
     ({"ring/h.h": "int f(void)\n{\n" + "    g();\n" * 71 + "}\n"}, "ring/h.h:2: a function of 71 lines"),

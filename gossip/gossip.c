@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "base/prng.h"
+#include "base/time_units.h"
 #include "gossip/probe_order.h"
 #include "gossip/replay_window.h"
 
@@ -307,7 +308,7 @@ static void probe_begin(struct gossip *gossip, uint64_t now_ns)
     unsigned health = gossip->stats.health;
 
     *probe = (struct probe){.member = next_target(gossip), .began_ns = now_ns};
-    gossip->period_ns = now_ns + timing_period_ms(timing, health) * 1000000ULL;
+    gossip->period_ns = now_ns + timing_period_ms(timing, health) * NS_PER_MS;
     if (probe->member == ROSTER_NONE) {
         probe->indirect_ns = UINT64_MAX;
         return;
@@ -315,7 +316,7 @@ static void probe_begin(struct gossip *gossip, uint64_t now_ns)
     const struct link *link = gossip->links[probe->member];
     uint32_t timeout_ms =
         timing_timeout_ms(timing, health, link ? link->srtt_us : 0, link ? link->rttvar_us : 0);
-    probe->indirect_ns = now_ns + timeout_ms * 1000000ULL;
+    probe->indirect_ns = now_ns + timeout_ms * NS_PER_MS;
     probe->number = ++gossip->number;
     gossip->stats.probes++;
     send_ping(gossip, probe->member, probe->number);
@@ -407,7 +408,7 @@ static bool was_paused(struct gossip *gossip, uint64_t now_ns)
 {
     uint64_t late_ns = now_ns - MIN(now_ns, gossip->period_ns);
 
-    if (late_ns < gossip->options.timing->probe_ms * 1000000ULL || MUTANT(gossip_pause_ignored)) {
+    if (late_ns < gossip->options.timing->probe_ms * NS_PER_MS || MUTANT(gossip_pause_ignored)) {
         return false;
     }
     gossip->stats.pauses++;
@@ -624,7 +625,7 @@ struct gossip *gossip_new(const struct gossip_options *options, uint64_t now_ns)
         gossip->relays[i].target = ROSTER_NONE;
     }
     gossip->relays_ns = UINT64_MAX;
-    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing->probe_ms * 1000000ULL);
+    gossip->period_ns = now_ns + prng_below(&gossip->prng, options->timing->probe_ms * NS_PER_MS);
     buf_init(&gossip->out, DATAGRAM_SIZE_MAX);
     gossip->timer = (struct timer){.fire = on_timer, .context = gossip};
     schedule(gossip);

@@ -1,6 +1,7 @@
 #include "gossip/table.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 
 enum { EXPIRES_PER_PERIOD = 5 }; /* Maximum scans of the suspects per probe period. */
 
@@ -89,13 +90,13 @@ static uint64_t deadline_ns(const struct table *table, const struct table_record
     if (record->rumor.accusers_count < timing_accusers_needed(table->active_count)) {
         return UINT64_MAX;
     }
-    return record->since_ns + 1000000 * timing_suspicion_ms(table->timing, table->active_count,
-                                                            record->rumor.accusers_count);
+    return record->since_ns + NS_PER_MS * timing_suspicion_ms(table->timing, table->active_count,
+                                                              record->rumor.accusers_count);
 }
 
 static uint64_t scan_interval_ns(const struct table *table)
 {
-    return table->timing->probe_ms * 1000000ULL / EXPIRES_PER_PERIOD;
+    return table->timing->probe_ms * NS_PER_MS / EXPIRES_PER_PERIOD;
 }
 
 /* Update the counts, timers and broadcast queue after the member's rumor changed from `before`. */

@@ -1,5 +1,6 @@
 #include "node/shutdown.h"
 
+#include "base/time_units.h"
 #include "node/wiring.h"
 
 enum {
@@ -30,7 +31,7 @@ static bool peers_have_acknowledged(const struct node *node)
  * cluster client that receives MOVED instead continues at another node and sends nothing more. */
 static bool clients_have_moved(const struct node *node)
 {
-    return clients_are_redirected(node->clients, node->env.now.ns - CLIENT_QUIET_MS * 1000000ULL) ||
+    return clients_are_redirected(node->clients, node->env.now.ns - CLIENT_QUIET_MS * NS_PER_MS) ||
            elapsed_ms(node) >= REDIRECT_MS;
 }
 

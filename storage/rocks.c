@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
 #include "storage/rocks_failure.h"
@@ -533,7 +534,7 @@ void rocks_reclaim_space(struct storage *storage)
  * rocks_compaction_resume_flush). The C API has no event for that. */
 static void wait_for_due_flush(struct rocks *rocks)
 {
-    enum { POLL_NS = 1000000 };
+    enum { POLL_NS = NS_PER_MS };
     uint64_t errors = atomic_load(&rocks->compactions_failed);
 
     while (property(rocks, STORAGE_DATA, "rocksdb.mem-table-flush-pending") != 0 &&

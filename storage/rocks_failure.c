@@ -9,8 +9,9 @@
 #include <time.h>
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 
-enum { WAIT_FOR_CAUSE_NS = 200 * 1000 * 1000 };
+enum { WAIT_FOR_CAUSE_NS = 200 * NS_PER_MS };
 
 /* Classify a RocksDB status. The C API exposes only its text. */
 static enum err err_of_status(const char *status)

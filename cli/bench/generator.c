@@ -1,5 +1,6 @@
 #include "cli/bench/generator.h"
 
+#include "base/time_units.h"
 #include "node/io/redis_client.h"
 
 #include <errno.h>
@@ -10,7 +11,7 @@
 #include <time.h>
 #include <unistd.h>
 
-enum { SECOND_NS = 1000000000, CHECK_NS = SECOND_NS / 10, EVENTS_MAX = 64 };
+enum { CHECK_NS = NS_PER_SECOND / 10, EVENTS_MAX = 64 };
 
 struct request {
     uint64_t due_ns, sent_ns, key;
@@ -45,7 +46,7 @@ static uint64_t clock_ns(void)
     struct timespec now;
 
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
+    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
 static void record_failure(struct generator *generator, const char *message, uint64_t count)
@@ -142,7 +143,7 @@ static uint64_t next_due_ns(const struct generator *generator)
 {
     uint64_t rate = generator->plan->rate, index = generator->issued;
 
-    return generator->start_ns + index / rate * SECOND_NS + index % rate * SECOND_NS / rate;
+    return generator->start_ns + index / rate * NS_PER_SECOND + index % rate * NS_PER_SECOND / rate;
 }
 
 static bool can_issue(const struct generator *generator)
@@ -266,10 +267,10 @@ static void report(struct generator *generator)
         .succeeded = results->all.count,
         .failed = results->failed,
         .requests_per_second = (double)histogram_count_up_to(generator->recent, UINT64_MAX) *
-                               SECOND_NS / (double)(generator->now_ns - generator->report_ns),
+                               NS_PER_SECOND / (double)(generator->now_ns - generator->report_ns),
         .p99_ms = (double)histogram_percentile(generator->recent, 99) / 1e6,
         .fraction = fraction,
-        .seconds_left = fraction > 0 ? elapsed_ns / SECOND_NS * (1 - fraction) / fraction : -1,
+        .seconds_left = fraction > 0 ? elapsed_ns / NS_PER_SECOND * (1 - fraction) / fraction : -1,
     });
     histogram_clear(generator->recent);
     generator->report_ns = generator->now_ns;
@@ -289,7 +290,7 @@ static void check(struct generator *generator)
             drop(generator, connection, "timeout", "no reply arrived within --timeout");
         }
     }
-    if (plan->report != NULL && generator->now_ns - generator->report_ns >= SECOND_NS) {
+    if (plan->report != NULL && generator->now_ns - generator->report_ns >= NS_PER_SECOND) {
         report(generator);
     }
 }
@@ -324,7 +325,7 @@ static bool poll_once(struct generator *generator)
     }
     if (wake_ns != generator->timer_ns) { /* Setting the timer also clears its expiry. */
         struct itimerspec at = {
-            .it_value = {(time_t)(wake_ns / SECOND_NS), (long)(wake_ns % SECOND_NS)}};
+            .it_value = {(time_t)(wake_ns / NS_PER_SECOND), (long)(wake_ns % NS_PER_SECOND)}};
         generator->timer_ns = wake_ns;
         if (timerfd_settime(generator->timer, TFD_TIMER_ABSTIME, &at, NULL) != 0) {
             return false;
@@ -404,7 +405,7 @@ void generator_run(struct redis_client **connections, unsigned count, struct wor
     generator->count = count;
     generator->requests_max = plan->requests_max;
     if (plan->rate > 0 && plan->duration_ns > 0) {
-        double scheduled = (double)plan->duration_ns * (double)plan->rate / SECOND_NS;
+        double scheduled = (double)plan->duration_ns * (double)plan->rate / NS_PER_SECOND;
         generator->requests_max = MIN(plan->requests_max, (uint64_t)MAX(scheduled, 1));
     }
     generator->connections = mem_alloc_zero(count, sizeof(struct connection));

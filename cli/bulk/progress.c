@@ -1,6 +1,8 @@
 /* cli/bulk/progress.c - the progress line of a long subcommand, on standard error. */
 #include "cli/bulk/progress.h"
 
+#include "base/time_units.h"
+
 #include <inttypes.h>
 #include <stdarg.h>
 #include <stdio.h>
@@ -15,7 +17,7 @@ uint64_t progress_now_ms(void)
     struct timespec now;
 
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
 }
 
 int64_t progress_unix_ms(void)
@@ -23,7 +25,7 @@ int64_t progress_unix_ms(void)
     struct timespec now;
 
     clock_gettime(CLOCK_REALTIME, &now);
-    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / 1000000;
+    return (int64_t)now.tv_sec * 1000 + now.tv_nsec / (long)NS_PER_MS;
 }
 
 void progress_begin(struct progress *progress)

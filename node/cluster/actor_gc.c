@@ -1,6 +1,7 @@
 #include "node/cluster/actor_gc.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/maintenance.h"
 #include "quorum/membership.h"
 
@@ -171,7 +172,7 @@ void actor_gc_on_durable(struct actor_gc *gc, uint64_t sequence)
 void actor_gc_on_tick(struct actor_gc *gc)
 {
     struct node_env *env = gc->env;
-    uint64_t exchange_ns = (uint64_t)env->options.anti_entropy_interval_ms * 1000000;
+    uint64_t exchange_ns = env->options.anti_entropy_interval_ms * NS_PER_MS;
     bool closing = is_closing(gc);
     struct generation_facts facts;
 

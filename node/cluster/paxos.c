@@ -1,5 +1,6 @@
 #include "node/cluster/paxos.h"
 
+#include "base/time_units.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -206,7 +207,7 @@ static void on_reply(struct paxos *paxos, uint16_t from, const struct paxos_mess
         send_to_voters(paxos, PAXOS_ACCEPT);
     } else if (step == PROPOSAL_PREEMPTED) {
         paxos->retry_at_ns =
-            env->now.ns + prng_below(&env->prng, PREEMPTED_BACKOFF_MS * 1000000ULL) + 1;
+            env->now.ns + prng_below(&env->prng, PREEMPTED_BACKOFF_MS * NS_PER_MS) + 1;
         node_env_mark(env, DIRTY_PROPOSAL);
     } else if (step == PROPOSAL_CHOSEN) {
         struct bytes value = arena_copy_bytes(&env->step, buf_bytes(&paxos->proposal.value));

@@ -1,6 +1,7 @@
 #include "node/cluster/progress.h"
 
 #include "base/eta.h"
+#include "base/time_units.h"
 #include "quorum/membership.h"
 
 #include <string.h>
@@ -9,8 +10,6 @@ enum {
     RECHECK_MS = 500,   /* The interval at which moves that wait for disk space are considered. */
     RECOUNT_MS = 10000, /* Counting the partitions that will move here computes a placement. */
 };
-
-static const uint64_t SECOND_NS = 1000000000;
 
 void progress_init(struct progress_tracker *progress)
 {
@@ -219,9 +218,10 @@ void progress_on_tick(struct progress_tracker *progress)
 void progress_on_eta(struct progress_tracker *progress, uint16_t member, uint64_t eta_s)
 {
     ASSERT(member < progress->members->count);
-    progress->ends_ns[member] = eta_s == 0            ? 0
-                                : eta_s < ETA_UNKNOWN ? progress->env->now.ns + eta_s * SECOND_NS
-                                                      : UINT64_MAX;
+    progress->ends_ns[member] = eta_s == 0 ? 0
+                                : eta_s < ETA_UNKNOWN
+                                    ? progress->env->now.ns + eta_s * NS_PER_SECOND
+                                    : UINT64_MAX;
 }
 
 uint32_t progress_eta_s(const struct progress_tracker *progress)
@@ -239,7 +239,7 @@ uint32_t progress_eta_s(const struct progress_tracker *progress)
     if (latest->paused || end_ns == 0 || end_ns == UINT64_MAX) {
         return ETA_UNKNOWN;
     }
-    return (uint32_t)((MAX(end_ns, now_ns + 1) - now_ns + SECOND_NS - 1) / SECOND_NS);
+    return (uint32_t)((MAX(end_ns, now_ns + 1) - now_ns + NS_PER_SECOND - 1) / NS_PER_SECOND);
 }
 
 uint32_t progress_count_reported(const struct progress_tracker *progress)

@@ -1,5 +1,6 @@
 #include "node/cluster/view_cache.h"
 
+#include "base/time_units.h"
 #include "config/address.h"
 #include "quorum/membership.h"
 #include "ring/change_target.h"
@@ -386,7 +387,7 @@ const struct cluster_view *view_cache_get(struct view_cache *cache)
     uint8_t n, r, w;
 
     if (node_env_take(env, DIRTY_VIEW) || view->members == NULL ||
-        env->now.ns - cache->built_ns > MAX_AGE_MS * 1000000ULL) {
+        env->now.ns - cache->built_ns > MAX_AGE_MS * NS_PER_MS) {
         rebuild(cache);
     }
     view->has_duplicate = link_is_refused(cache->links);

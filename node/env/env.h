@@ -13,6 +13,7 @@
 #include "base/budget.h"
 #include "base/list.h"
 #include "base/prng.h"
+#include "base/time_units.h"
 #include "config/options.h"
 #include "node/env/event.h"
 #include "quorum/quorum.h"
@@ -132,11 +133,11 @@ static inline bool node_env_take(struct node_env *env, enum node_dirty flag)
 /* Return the monotonic time `ms` milliseconds from now, in nanoseconds. */
 static inline uint64_t node_env_after_ns(const struct node_env *env, uint64_t ms)
 {
-    return env->now.ns + ms * 1000000;
+    return env->now.ns + ms * NS_PER_MS;
 }
 
 /* Return the whole milliseconds since the monotonic time `then_ns`, or 0 if it is in the future. */
 static inline uint64_t node_env_since_ms(const struct node_env *env, uint64_t then_ns)
 {
-    return (env->now.ns - MIN(env->now.ns, then_ns)) / 1000000;
+    return (env->now.ns - MIN(env->now.ns, then_ns)) / NS_PER_MS;
 }

@@ -1,6 +1,7 @@
 #include "node/identity/duplicate.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "config/address.h"
 #include "quorum/membership.h"
 
@@ -20,7 +21,7 @@ enum finding { FOUND_UNIQUE, FOUND_UNDECIDED, FOUND_DUPLICATE };
 
 static uint64_t ago_ns(const struct duplicates *duplicates, uint64_t ms)
 {
-    return duplicates->env->now.ns - MIN(duplicates->env->now.ns, ms * 1000000);
+    return duplicates->env->now.ns - MIN(duplicates->env->now.ns, ms * NS_PER_MS);
 }
 
 static struct connection *connection_of(const struct duplicates *duplicates, uint16_t member)
@@ -355,7 +356,7 @@ const struct control_run *duplicate_list_runs(struct duplicates *duplicates,
 void duplicate_on_run(struct duplicates *duplicates, enum connection_state state, uint64_t sent_ns,
                       const struct control_run *run)
 {
-    uint64_t alive_ns = sent_ns - MIN(sent_ns, REPORT_MS * 1000000ULL);
+    uint64_t alive_ns = sent_ns - MIN(sent_ns, REPORT_MS * NS_PER_MS);
 
     ASSERT(state >= CONNECTION_ESTABLISHED);
     if (run->member < duplicates->members->count &&
@@ -412,7 +413,7 @@ static void on_missed_writes(struct duplicates *duplicates)
 
     ASSERT(link_is_refused(duplicates->links));
     if (duplicates->missed_last_ns == 0 ||
-        now_ns - duplicates->missed_last_ns > NOTICE_VALID_MS * 1000000ULL) {
+        now_ns - duplicates->missed_last_ns > NOTICE_VALID_MS * NS_PER_MS) {
         duplicates->missed_first_ns = now_ns;
     }
     duplicates->missed_last_ns = now_ns;

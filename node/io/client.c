@@ -1,5 +1,6 @@
 #include "node/io/client.h"
 
+#include "base/time_units.h"
 #include "node/io/socket.h"
 
 #include <netinet/in.h>
@@ -143,7 +144,7 @@ static bool backlog_timed_out(struct client *client, size_t pending)
         client->full_since_ns = waits ? now_ns : 0;
     }
     return waits && now_ns - client->full_since_ns >=
-                        client->set->options->request_timeout_ms * (BACKLOG_TIMEOUTS * 1000000ULL);
+                        client->set->options->request_timeout_ms * (BACKLOG_TIMEOUTS * NS_PER_MS);
 }
 
 static void backlog_check(struct client *client)
@@ -499,7 +500,7 @@ static bool subscriber_is_slow(struct client *client, size_t size)
         client->above_soft_ns = now_ns;
     }
     bool too_long = client->above_soft_ns != 0 &&
-                    now_ns - client->above_soft_ns > options->pubsub_output_soft_ms * 1000000ULL;
+                    now_ns - client->above_soft_ns > options->pubsub_output_soft_ms * NS_PER_MS;
     return too_long || (pending > 0 && pending + size > options->pubsub_output_max_bytes);
 }
 

@@ -1,5 +1,6 @@
 #include "node/io/compactor.h"
 
+#include "base/time_units.h"
 #include "storage/rocks_wal.h"
 
 #include <errno.h>
@@ -8,7 +9,6 @@
 enum {
     PLAN_TICKS = 5,
     STOP_POLL_MS = 10,
-    SECOND_NS = 1000000000,
 };
 
 void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
@@ -25,8 +25,8 @@ static bool wait_for_stop(struct compactor *compactor, uint64_t duration_ns)
 
     clock_gettime(CLOCK_REALTIME, &until);
     duration_ns += (uint64_t)until.tv_nsec;
-    until.tv_sec += (time_t)(duration_ns / SECOND_NS);
-    until.tv_nsec = (long)(duration_ns % SECOND_NS);
+    until.tv_sec += (time_t)(duration_ns / NS_PER_SECOND);
+    until.tv_nsec = (long)(duration_ns % NS_PER_SECOND);
     while (sem_timedwait(&compactor->stop, &until) != 0) {
         if (errno != EINTR) {
             return false;

@@ -6,6 +6,7 @@
 #include <unistd.h>
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "node/io/ballast.h"
 #include "node/io/datadir.h"
 #include "quorum/record/object.h"
@@ -14,12 +15,12 @@
 enum {
     SCAN_ARENA_SIZE = 64 * 1024,
     READ_ARENA_SIZE = 64,     /* Per key. Thousands of reads may be in flight. */
-    READ_TASK_NS = 1000000,   /* The intended duration of a task that reads records. */
+    READ_TASK_NS = NS_PER_MS, /* The intended duration of a task that reads records. */
     READ_MEMORY_DIVISOR = 16, /* The part of memory-bytes for the records of running reads. */
     READ_NS_WEIGHT = 8,       /* A task contributes 1/8 to the moving average of the read time. */
 };
 
-static const uint64_t COMPACTION_LOG_NS = (uint64_t)60 * 1000000000;
+static const uint64_t COMPACTION_LOG_NS = 60 * NS_PER_SECOND;
 
 struct disk_task {
     uv_work_t work;
@@ -82,7 +83,7 @@ static void marker_or_die(struct disk *disk, int error)
 /* Return the nanoseconds until the commit marker must be synced, or UINT64_MAX if it is clean. */
 static uint64_t marker_due_ns(const struct disk *disk)
 {
-    uint64_t period_ns = disk->options->commit_marker_sync_ms * (uint64_t)1000000;
+    uint64_t period_ns = disk->options->commit_marker_sync_ms * NS_PER_MS;
     uint64_t ago_ns = uv_hrtime() - disk->commit_marker_file->synced_ns;
 
     if (!disk->commit_marker_file->is_dirty) {
@@ -133,7 +134,7 @@ static void commit_timed(struct disk *disk)
     uint64_t began_ns = uv_hrtime();
 
     commit_or_die(disk);
-    uint64_t took_ms = (uv_hrtime() - began_ns) / 1000000;
+    uint64_t took_ms = (uv_hrtime() - began_ns) / NS_PER_MS;
     if (took_ms >= DISK_SLOW_MS) {
         log_line(disk->log, LOG_WARNING,
                  "a write to %s took %llu ms, during which this node served no requests: check the "

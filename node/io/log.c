@@ -10,6 +10,7 @@
 
 #include "base/hash.h"
 #include "base/json.h"
+#include "base/time_units.h"
 
 _Static_assert((int)OPTION_LOG_DEBUG == (int)LOG_DEBUG, "the two enums of log levels must match");
 _Static_assert((int)OPTION_LOG_ERROR == (int)LOG_ERROR, "the two enums of log levels must match");
@@ -42,7 +43,7 @@ static struct buf format_line(const struct log *log, enum log_level level, const
     char when[32];
     size_t when_size = strftime(when, sizeof(when), "%Y-%m-%dT%H:%M:%S", &parts);
     snprintf(when + when_size, sizeof(when) - when_size, ".%03dZ",
-             (int)(now.tv_nsec / 1000000) % 1000);
+             (int)(now.tv_nsec / (long)NS_PER_MS) % 1000);
     struct buf line;
     buf_init(&line, SIZE_MAX);
     if (log->options->log_format == LOG_FORMAT_JSON) {
@@ -123,7 +124,7 @@ static uint64_t now_ms(void)
 {
     struct timespec now;
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
 }
 
 static void recent_end(struct log *log, struct log_recent *recent)

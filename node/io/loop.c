@@ -1,5 +1,6 @@
 #include "node/io/loop.h"
 
+#include "base/time_units.h"
 #include "node/io/tcp_stream.h"
 
 #include <string.h>
@@ -13,7 +14,7 @@ enum {
     AFTER_PAUSE_MS = 1000,     /* For this long after a pause, input may be stale. */
 };
 
-static const uint64_t SLICE_NS = LOOP_SLICE_MS * 1000000ULL;
+static const uint64_t SLICE_NS = LOOP_SLICE_MS * NS_PER_MS;
 
 /* End the slice that began at `began_ns`, and detect a pause. */
 static void slice_end(struct loop *loop, uint64_t began_ns)
@@ -22,8 +23,8 @@ static void slice_end(struct loop *loop, uint64_t began_ns)
 
     loop->slice_ns_max = MAX(loop->slice_ns_max, now_ns - began_ns);
     loop->is_time_fresh = false;
-    if (now_ns - began_ns >= PAUSE_MS * 1000000ULL) {
-        loop->resumed_ms = now_ns / 1000000;
+    if (now_ns - began_ns >= PAUSE_MS * NS_PER_MS) {
+        loop->resumed_ms = now_ns / NS_PER_MS;
     }
 }
 
@@ -145,7 +146,7 @@ void loop_stamp(struct loop *loop, struct event *event)
     if (!loop->is_time_fresh) {
         struct timespec wall;
         clock_gettime(CLOCK_REALTIME, &wall);
-        loop->wall_ms = (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / 1000000;
+        loop->wall_ms = (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / (long)NS_PER_MS;
         loop->now_ns = uv_hrtime();
         loop->is_time_fresh = true;
     }
@@ -237,7 +238,7 @@ void loop_deadline(struct loop *loop, uint64_t deadline_ns)
         return;
     }
     uint64_t now_ms = uv_now(&loop->uv);
-    uint64_t deadline_ms = MAX((deadline_ns + 999999) / 1000000, now_ms + 1);
+    uint64_t deadline_ms = MAX((deadline_ns + NS_PER_MS - 1) / NS_PER_MS, now_ms + 1);
     if (deadline_ms != loop->deadline_ms) {
         uv_timer_start(&loop->deadline, on_deadline, deadline_ms - now_ms, 0);
         loop->deadline_ms = deadline_ms;
@@ -251,7 +252,7 @@ void loop_again(struct loop *loop)
 
 void loop_refresh_clock(struct loop *loop)
 {
-    if (loop->is_time_fresh && uv_hrtime() - loop->now_ns >= STALE_CLOCK_MS * 1000000ULL) {
+    if (loop->is_time_fresh && uv_hrtime() - loop->now_ns >= STALE_CLOCK_MS * NS_PER_MS) {
         slice_end(loop, loop->now_ns);
     }
 }

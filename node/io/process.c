@@ -1,5 +1,6 @@
 #include "node/io/process.h"
 
+#include "base/time_units.h"
 #include "node/io/http.h"
 
 #include <sched.h>
@@ -63,7 +64,7 @@ static uint64_t resident_bytes(void)
 
 static uint64_t timeval_us(struct timeval time)
 {
-    return (uint64_t)time.tv_sec * 1000000 + (uint64_t)time.tv_usec;
+    return (uint64_t)time.tv_sec * US_PER_SECOND + (uint64_t)time.tv_usec;
 }
 
 void process_stats(struct shell_stats *stats)
@@ -146,12 +147,12 @@ uint64_t process_now_ms(void)
     struct timespec now;
 
     (void)clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / 1000000;
+    return (uint64_t)now.tv_sec * 1000 + (uint64_t)now.tv_nsec / NS_PER_MS;
 }
 
 void process_sleep_ms(long ms)
 {
-    const struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * 1000000};
+    const struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * (long)NS_PER_MS};
 
     (void)nanosleep(&time, NULL);
 }

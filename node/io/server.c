@@ -1,5 +1,6 @@
 #include "node/io/server.h"
 
+#include "base/time_units.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
 #include "node/io/datadir.h"
@@ -513,8 +514,7 @@ static void on_signal(uv_signal_t *handle, int number)
         tls_reload_now(&server->tls);
         return;
     }
-    if (server->signal_ns != 0 &&
-        now_ns - server->signal_ns >= (uint64_t)SECOND_SIGNAL_MS * 1000000) {
+    if (server->signal_ns != 0 && now_ns - server->signal_ns >= SECOND_SIGNAL_MS * NS_PER_MS) {
         log_fatal(&server->log, "received %s again: exiting now, the next start will recover",
                   name);
     }

@@ -1,5 +1,7 @@
 #include "node/io/systemd.h"
 
+#include "base/time_units.h"
+
 #include <stddef.h>
 #include <stdio.h>
 #include <stdlib.h>
@@ -96,8 +98,9 @@ static void *keeper_main(void *context)
     do {
         systemd_keep_alive();
         clock_gettime(CLOCK_MONOTONIC, &until);
-        uint64_t ms = (uint64_t)until.tv_nsec / 1000000 + interval_ms;
-        until = (struct timespec){until.tv_sec + (time_t)(ms / 1000), (long)(ms % 1000) * 1000000};
+        uint64_t ms = (uint64_t)until.tv_nsec / NS_PER_MS + interval_ms;
+        until = (struct timespec){until.tv_sec + (time_t)(ms / 1000),
+                                  (long)(ms % 1000) * (long)NS_PER_MS};
     } while (sem_clockwait(&keeper->stop, CLOCK_MONOTONIC, &until) != 0);
     return NULL;
 }

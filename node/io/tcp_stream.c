@@ -1,5 +1,7 @@
 #include "node/io/tcp_stream.h"
 
+#include "base/time_units.h"
+
 #include <string.h>
 #include <unistd.h>
 
@@ -152,7 +154,7 @@ static void on_alloc(uv_handle_t *handle, size_t suggested, uv_buf_t *out)
     struct loop *loop = stream->loop;
     bool was_read = stream->read_iteration == loop->iterations;
     bool must_wait = stream->handshake != NULL && !stream->handshake->is_urgent &&
-                     loop->handshakes_ns >= LOOP_SLICE_MS * 1000000ULL;
+                     loop->handshakes_ns >= LOOP_SLICE_MS * NS_PER_MS;
     stream->read_iteration = loop->iterations;
     *out = uv_buf_init((char *)loop->read_buffer, was_read || must_wait ? 0 : LOOP_READ_SIZE);
 }

@@ -1,6 +1,7 @@
 #include "node/peer/clock_skew.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 
 #include <stdlib.h>
 
@@ -13,7 +14,7 @@ enum {
 
 static int64_t monotonic_ms(const struct clock_skew *skew)
 {
-    return (int64_t)(skew->env->now.ns / 1000000);
+    return (int64_t)(skew->env->now.ns / NS_PER_MS);
 }
 
 /* A skewed clock must return to half the limit, so that its state does not flap. */
@@ -51,17 +52,17 @@ static int64_t extrapolate_ms(struct clock_skew *skew, uint64_t now_ns)
         skew->latest_ns = now_ns;
     }
     uint64_t passed_ns = skew->latest_ns == 0 ? 0 : now_ns - skew->latest_ns;
-    return skew->latest_ms + (int64_t)(passed_ns / 32 * 31 / 1000000);
+    return skew->latest_ms + (int64_t)(passed_ns / 32 * 31 / NS_PER_MS);
 }
 
 static bool has_median(const struct clock_skew *skew, uint64_t now_ns)
 {
-    return skew->median_offset_ms != 0 && now_ns < skew->compare_at_ns + MEDIAN_TTL_MS * 1000000ULL;
+    return skew->median_offset_ms != 0 && now_ns < skew->compare_at_ns + MEDIAN_TTL_MS * NS_PER_MS;
 }
 
 int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event)
 {
-    int64_t median_ms = skew->median_offset_ms + (int64_t)(event->now_ns / 1000000);
+    int64_t median_ms = skew->median_offset_ms + (int64_t)(event->now_ns / NS_PER_MS);
     bool is_skewed =
         has_median(skew, event->now_ns) &&
         llabs(event->wall_ms - median_ms) > limit_ms(skew, &skew->clocks[skew->members->self]);

@@ -1,6 +1,7 @@
 #include "node/peer/link.h"
 
 #include "base/refbuf.h"
+#include "base/time_units.h"
 #include "node/peer/wire.h"
 #include "quorum/membership.h"
 
@@ -720,7 +721,7 @@ static bool tick_connection(struct links *links, struct connection *connection)
         link_update(links, connection->member);
         return true;
     }
-    if (links->env->now.ns - connection->opened_ns <= HANDSHAKE_TIMEOUT_MS * 1000000ULL) {
+    if (links->env->now.ns - connection->opened_ns <= HANDSHAKE_TIMEOUT_MS * NS_PER_MS) {
         return true;
     }
     if (connection->dialed) {

@@ -10,6 +10,7 @@
 #include "quorum/anti_entropy/exchange.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/anti_entropy/orphan.h"
 #include "quorum/anti_entropy/pull.h"
 #include "quorum/coordinator/quorum_database.h"
@@ -41,7 +42,7 @@ enum {
     ROUND_PARTS = 4,           /* A split round visits the partitions in this many steps. */
 };
 
-static const uint64_t ROUND_STEP_NS = 1000000;
+static const uint64_t ROUND_STEP_NS = NS_PER_MS;
 
 static void on_timer(void *context, struct timer *timer);
 
@@ -463,8 +464,7 @@ static void round_begin(struct anti_entropy *anti_entropy)
     uint32_t start = round->next % env->options.partitions_count;
 
     ASSERT(round->step == 0);
-    anti_entropy->next_round_ns =
-        env->now.ns + (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
+    anti_entropy->next_round_ns = env->now.ns + env->config->anti_entropy_interval_ms * NS_PER_MS;
     vnodes_begin_round(anti_entropy->vnodes);
     log_gc_begin_round(&anti_entropy->log_gc, anti_entropy->vnodes);
     *round = (struct anti_entropy_round){

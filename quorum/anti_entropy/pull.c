@@ -10,6 +10,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/anti_entropy/exchange.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/deferred.h"
@@ -185,7 +186,7 @@ static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_
 
     for (unsigned i = 0; i < replicas->count; i++) {
         uint64_t since_ns = pull->missing_since_ns[i];
-        if (since_ns != 0 && env->now.ns - since_ns >= (uint64_t)PULL_GRACE_MS * 1000000 &&
+        if (since_ns != 0 && env->now.ns - since_ns >= PULL_GRACE_MS * NS_PER_MS &&
             member_is_live(env, replicas->members[i]) &&
             !dotset_covers(&partition->vector, &partition->reports[i])) {
             sources |= 1U << i;
@@ -226,7 +227,7 @@ static void pull_partition(struct anti_entropy *anti_entropy, uint16_t index)
 /* Return true if a pull is in flight. A pull that has timed out is closed. */
 static bool is_open(struct anti_entropy *anti_entropy, struct pull_state *pull)
 {
-    uint64_t timeout_ns = (uint64_t)PULL_TIMEOUT_MS * 1000000;
+    uint64_t timeout_ns = PULL_TIMEOUT_MS * NS_PER_MS;
 
     if (pull->requested_ns != 0 && !pull->is_paused &&
         anti_entropy->env->now.ns - pull->requested_ns >= timeout_ns) {

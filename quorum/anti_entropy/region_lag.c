@@ -1,6 +1,7 @@
 /* quorum/anti_entropy/region_lag.c - measures how far the other regions are behind this node. */
 #include "quorum/anti_entropy/region_lag.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/vnodes.h"
@@ -112,10 +113,10 @@ static uint64_t age_ms_of(const struct env *env, const struct lag_mark *mark, ui
 {
     const struct member *member = &env->members[index];
     uint64_t patience_ms = (uint64_t)CONFIRM_ROUNDS * env->config->anti_entropy_interval_ms;
-    uint64_t bound_ms = (env->now.ns - mark->confirmed_ns) / 1000000;
+    uint64_t bound_ms = (env->now.ns - mark->confirmed_ns) / NS_PER_MS;
     bool keeps_up =
         member->live && member->live_since_ns <= mark->confirmed_ns &&
-        (env->now.ns - MAX(mark->taken_ns, mark->confirmed_ns)) / 1000000 <= patience_ms;
+        (env->now.ns - MAX(mark->taken_ns, mark->confirmed_ns)) / NS_PER_MS <= patience_ms;
 
     return keeps_up ? MIN(bound_ms, member->ping_us / 1000) : bound_ms;
 }

@@ -2,6 +2,7 @@
 #include "quorum/coordinator/coordinator.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/decide.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"
@@ -325,14 +326,14 @@ static void send_forward(struct forward *forward, uint16_t member)
         .request = forward->pending.id,
         .key = request->op.key,
         .forward.op = request->op,
-        .forward.sent_ms = env->now.ns / 1000000,
+        .forward.sent_ms = env->now.ns / NS_PER_MS,
     };
 
     ASSERT(member != env->options.self);
     if (request_fail_if_overdue(coordinator, request)) {
         return;
     }
-    message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / 1000000, 1U);
+    message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / NS_PER_MS, 1U);
     env->stats.ops_forwarded++;
     latency_sent(&env->members[member].latencies[LATENCY_RESULT], message.request, env->now.ns);
     send_message(env, member, &message);

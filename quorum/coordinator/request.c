@@ -2,6 +2,7 @@
 #include "quorum/coordinator/request.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
@@ -164,7 +165,7 @@ struct request *request_new(struct coordinator *coordinator, const struct op *op
         .client_member = client_member,
     };
     round_init(&request->round, coordinator->rounds, &options,
-               env->now.ns + (uint64_t)op->timeout_ms * 1000000);
+               env->now.ns + op->timeout_ms * NS_PER_MS);
     return request;
 }
 
@@ -240,7 +241,7 @@ void request_finish(struct coordinator *coordinator, struct request *request, en
     result->slot = key_slot(request->op.key);
     result->epoch = env->replicas[request->partition].epoch;
     result->partition = request->partition;
-    result->waited_ms = (uint32_t)((env->now.ns - request->round.start_ns) / 1000000);
+    result->waited_ms = (uint32_t)((env->now.ns - request->round.start_ns) / NS_PER_MS);
     result->waits = request->round.stopwatch.waits;
     env->stats.outcome_no_quorum += outcome == OUTCOME_NO_QUORUM;
     env->stats.outcome_uncertain += outcome == OUTCOME_UNCERTAIN;
@@ -281,7 +282,7 @@ void request_release_all(struct coordinator *coordinator)
  * pipeline would wait for the full timeout, one after the other. */
 static uint64_t suspect_wait_deadline_ns(const struct request *request)
 {
-    uint64_t waited_ns = MIN(request->op.waited_ms, request->op.timeout_ms) * 1000000ULL;
+    uint64_t waited_ns = MIN(request->op.waited_ms, request->op.timeout_ms) * NS_PER_MS;
 
     return request->round.pending.deadline_ns - MIN(waited_ns, request->round.pending.deadline_ns);
 }

@@ -21,6 +21,7 @@
 #pragma once
 
 #include "base/duration_histogram.h"
+#include "base/time_units.h"
 #include "quorum/env/latency.h"
 #include "quorum/record/key.h"
 #include "quorum/record/op.h"
@@ -136,7 +137,7 @@
     SAMPLED(txn_blocked_intents, intent_index_count_blocked(quorum->txn.recovery.index), GAUGE, \
         TRANSACTIONS, "ringfort_transaction_blocked_intents", \
         "Write intents on this node that block their keys because their decision has no quorum.") \
-    SAMPLED(txn_oldest_intent_ms, intent_index_oldest_ns(quorum->txn.recovery.index) / 1000000, \
+    SAMPLED(txn_oldest_intent_ms, intent_index_oldest_ns(quorum->txn.recovery.index) / NS_PER_MS, \
         GAUGE, TRANSACTIONS, "ringfort_transaction_oldest_intent_age_seconds", \
         "Age of the oldest unresolved write intent, or 0.") \
     \

@@ -2,6 +2,7 @@
 #include "quorum/env/hlc.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/rank.h"
 #include "ring/configuration.h"
@@ -21,7 +22,7 @@ void hlc_observe(struct env *env, uint64_t hlc)
 /* The monotonic clock at 15/16 of its speed, so that the wall clock catches up with any lead. */
 static int64_t slowed_ms(const struct env *env)
 {
-    return (int64_t)((env->now.ns - env->now.ns / 16) / 1000000);
+    return (int64_t)((env->now.ns - env->now.ns / 16) / NS_PER_MS);
 }
 
 void hlc_note_time(struct env *env)
@@ -44,7 +45,7 @@ uint64_t hlc_next(struct env *env, uint64_t seen)
 
 static int64_t monotonic_ms(const struct env *env)
 {
-    return (int64_t)(env->now.ns / 1000000);
+    return (int64_t)(env->now.ns / NS_PER_MS);
 }
 
 /* The timestamp of a transaction is up to RANK_GAP_MS old. */
@@ -128,7 +129,7 @@ int64_t wall_clock_unconfirmed_ms(const struct env *env)
     uint64_t confirm_ns = env->wall_clock.confirm_ns;
     uint64_t left_ns = confirm_ns == 0 ? JUMP_DELAY_NS : confirm_ns - MIN(confirm_ns, env->now.ns);
 
-    return (int64_t)(left_ns / 1000000);
+    return (int64_t)(left_ns / NS_PER_MS);
 }
 
 uint64_t wall_clock_reported_ms(const struct env *env)

@@ -2,10 +2,9 @@
 #include "quorum/env/latency.h"
 
 #include "base/base.h"
+#include "base/time_units.h"
 
 enum { MEAN_OF = 4, BUSY_MS = 50 };
-
-static const uint64_t MS_NS = 1000000;
 
 static void latency_note(struct latency *latency, uint64_t took_ns, uint64_t now_ns)
 {
@@ -26,10 +25,10 @@ void latency_sent(struct latency *latency, uint64_t id, uint64_t now_ns)
 {
     ASSERT(id != 0);
     if (latency->timed != 0) {
-        if (latency_age_ns(latency, now_ns) < LATENCY_GIVE_UP_MS * MS_NS) {
+        if (latency_age_ns(latency, now_ns) < LATENCY_GIVE_UP_MS * NS_PER_MS) {
             return;
         }
-        latency_note(latency, LATENCY_GIVE_UP_MS * MS_NS, now_ns);
+        latency_note(latency, LATENCY_GIVE_UP_MS * NS_PER_MS, now_ns);
     }
     latency->timed = id;
     latency->timed_ns = now_ns;
@@ -44,7 +43,7 @@ void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns)
 
 void latency_busy(struct latency *latency, uint64_t now_ns)
 {
-    latency->mean_ns = MAX(latency->mean_ns, BUSY_MS * MS_NS);
+    latency->mean_ns = MAX(latency->mean_ns, BUSY_MS * NS_PER_MS);
     latency->received_ns = now_ns;
 }
 
@@ -55,7 +54,7 @@ uint64_t latency_expected_ns(const struct latency *latency, uint64_t now_ns)
 
 bool latency_is_slow(uint64_t expected_ns, uint64_t best_ns)
 {
-    return expected_ns > LATENCY_TIMES * best_ns + LATENCY_SLACK_MS * MS_NS;
+    return expected_ns > LATENCY_TIMES * best_ns + LATENCY_SLACK_MS * NS_PER_MS;
 }
 
 bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns)
@@ -63,5 +62,5 @@ bool latency_probe_is_due(const struct latency *latency, uint64_t now_ns)
     uint64_t open_ms = latency->timed != 0 ? LATENCY_GIVE_UP_MS : LATENCY_PROBE_MS;
     uint64_t since_ns = latency->timed != 0 ? latency->timed_ns : latency->received_ns;
 
-    return now_ns - since_ns >= open_ms * MS_NS;
+    return now_ns - since_ns >= open_ms * NS_PER_MS;
 }

@@ -2,13 +2,12 @@
 #include "quorum/env/snitch.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/latency.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-
-static const uint64_t MS = 1000000;
 
 /* Return the replicas in `among` that are much slower than the best for this kind of request. */
 static uint32_t slow_at(const struct env *env, uint16_t partition, uint32_t among,
@@ -88,7 +87,7 @@ static bool is_recent(const struct latency *probes, uint64_t now_ns)
 {
     uint64_t last_ns = MAX(probes->timed_ns, probes->received_ns);
 
-    return last_ns != 0 && now_ns - last_ns < 2 * LATENCY_GIVE_UP_MS * MS;
+    return last_ns != 0 && now_ns - last_ns < 2 * LATENCY_GIVE_UP_MS * NS_PER_MS;
 }
 
 static void probe(struct env *env, uint16_t member)
@@ -135,8 +134,8 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
     uint64_t now_ns = env->now.ns;
     uint64_t own_ns = latency_expected_ns(&env->members[member].probes, now_ns), best_ns = own_ns;
 
-    if (own_ns <= SNITCH_VERY_SLOW_MS * MS || !is_recent(&env->members[member].probes, now_ns) ||
-        MUTANT(slow_coordinator_selected)) {
+    if (own_ns <= SNITCH_VERY_SLOW_MS * NS_PER_MS ||
+        !is_recent(&env->members[member].probes, now_ns) || MUTANT(slow_coordinator_selected)) {
         return false;
     }
     for (unsigned i = 0; i < replicas->count; i++) {
@@ -146,7 +145,7 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
         }
     }
     snitch_probe(env, member, partition);
-    return own_ns > SNITCH_VERY_SLOW_TIMES * best_ns + SNITCH_VERY_SLOW_MS * MS;
+    return own_ns > SNITCH_VERY_SLOW_TIMES * best_ns + SNITCH_VERY_SLOW_MS * NS_PER_MS;
 }
 
 /* -- Hedged requests. */
@@ -155,7 +154,7 @@ uint64_t snitch_hedge_delay_ns(const struct env *env, uint16_t member)
 {
     ASSERT(member != QUORUM_MEMBER_NONE);
     uint64_t p95_ns = hedge_p95_ns(&env->members[member].times);
-    return MAX(p95_ns != 0 ? p95_ns : env->config->hedge_ms * MS, MS);
+    return MAX(p95_ns != 0 ? p95_ns : env->config->hedge_ms * NS_PER_MS, NS_PER_MS);
 }
 
 void snitch_on_hedgeable(struct env *env)
@@ -173,7 +172,8 @@ bool snitch_may_hedge(struct env *env, uint64_t half_ns, uint64_t *retry_ns)
 
     if (!affordable && !late && !MUTANT(hedge_unbounded)) {
         env->stats.hedges_denied++;
-        *retry_ns = overload ? UINT64_MAX : env->now.ns + MAX(env->config->hedge_ms * MS, MS);
+        *retry_ns =
+            overload ? UINT64_MAX : env->now.ns + MAX(env->config->hedge_ms * NS_PER_MS, NS_PER_MS);
         return false;
     }
     env->stats.hedges_sent += !late;

@@ -2,11 +2,11 @@
 #include "quorum/env/throttle.h"
 
 #include "base/histogram.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/record/message.h"
 
-static const uint64_t MS = 1000000;
 static const int64_t UNIT = 1000000; /* One unit of work, as a debt. */
 
 enum {
@@ -41,7 +41,7 @@ enum {
 /* Return true if `at_ns`, which is 0 for never, lies within the last `ms` milliseconds. */
 static bool is_recent(const struct env *env, uint64_t at_ns, uint64_t ms)
 {
-    return at_ns != 0 && env->now.ns - at_ns < ms * MS;
+    return at_ns != 0 && env->now.ns - at_ns < ms * NS_PER_MS;
 }
 
 /* Count a member, which may be this node, as working. Windows are judged from now on. */
@@ -55,9 +55,9 @@ static void note_work(struct env *env, uint16_t member)
         throttle->window_end_ns = UINT64_MAX;
         throttle->probe_left = throttle->worked_windows = 0;
         throttle->has_reported = false;
-        timer_set(env->background, &throttle->timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
+        timer_set(env->background, &throttle->timer, env->now.ns + THROTTLE_WINDOW_MS * NS_PER_MS);
     }
-    throttle->working_until_ns = env->now.ns + WORKING_MS * MS;
+    throttle->working_until_ns = env->now.ns + WORKING_MS * NS_PER_MS;
     env->members[member].working_until_ns = throttle->working_until_ns;
 }
 
@@ -127,7 +127,7 @@ bool throttle_permits(struct env *env, struct throttle_stream *stream, uint64_t 
 {
     int64_t rate = (int64_t)current_rate(env);
     /* The limit keeps the product from overflowing. A stream that waits asks more often. */
-    int64_t elapsed_us = (int64_t)MIN((env->now.ns - stream->paid_ns) / 1000, 100 * MS);
+    int64_t elapsed_us = (int64_t)MIN((env->now.ns - stream->paid_ns) / 1000, 100 * NS_PER_MS);
 
     stream->paid_ns = env->now.ns;
     stream->debt = rate == 0 ? 0 : MAX(stream->debt - elapsed_us * rate, -rate * CREDIT_MS * 1000);
@@ -135,7 +135,7 @@ bool throttle_permits(struct env *env, struct throttle_stream *stream, uint64_t 
         return true;
     }
     uint64_t wait_us = (uint64_t)(stream->debt / rate) + 1;
-    *retry_ns = env->now.ns + MIN(wait_us * 1000, THROTTLE_WINDOW_MS * MS);
+    *retry_ns = env->now.ns + MIN(wait_us * 1000, THROTTLE_WINDOW_MS * NS_PER_MS);
     env->throttle.has_waited = true;
     note_own_work(env);
     return false;
@@ -268,10 +268,10 @@ void throttle_on_latency(struct env *env, uint64_t took_us)
 
     if (env->now.ns >= throttle->window_end_ns) {
         (void)judge_window(throttle, true /* is_undisturbed */);
-        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * MS;
+        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * NS_PER_MS;
     }
     if (throttle->period.count == 0) {
-        throttle->period_end_ns = env->now.ns + PERIOD_MS * MS;
+        throttle->period_end_ns = env->now.ns + PERIOD_MS * NS_PER_MS;
     }
     throttle->window.count++;
     throttle->window.total_us += took_us;
@@ -336,9 +336,9 @@ static void end_window(void *context, struct timer *timer)
     }
     end_work_window(env);
     if (env->now.ns < throttle->working_until_ns) {
-        timer_set(env->background, timer, env->now.ns + THROTTLE_WINDOW_MS * MS);
+        timer_set(env->background, timer, env->now.ns + THROTTLE_WINDOW_MS * NS_PER_MS);
     } else {
-        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * MS;
+        throttle->window_end_ns = env->now.ns + THROTTLE_WINDOW_MS * NS_PER_MS;
     }
 }
 

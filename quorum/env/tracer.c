@@ -5,6 +5,7 @@
  *     | requested (1 bit) | 1 (1 bit) | a request id (50 bits) | index (12 bits) | */
 #include "quorum/env/tracer.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 
 enum {
@@ -15,7 +16,6 @@ enum {
 
 _Static_assert(TRACE_SPANS_MAX <= 1 << INDEX_BITS, "a span has room for its index");
 
-static const uint64_t MS = 1000000;
 static const uint64_t REQUESTED = 1ULL << 63, INDEX_MASK = (1U << INDEX_BITS) - 1;
 
 /* A trace that began here, or a fragment: what one message of another member's trace has caused. */
@@ -98,7 +98,7 @@ static struct recording *recording_new(struct tracer *tracer, bool is_requested)
 
     while (!has_room(tracer, flag, 1) && !list_empty(&tracer->expendable)) {
         struct recording *oldest = CONTAINER_OF(tracer->expendable.next, struct recording, link);
-        if (now_ns < oldest->began_ns + EXPENDABLE_MS * MS) {
+        if (now_ns < oldest->began_ns + EXPENDABLE_MS * NS_PER_MS) {
             break;
         }
         tracer->env->stats.trace_spans_dropped += oldest->trace.count;
@@ -226,7 +226,7 @@ uint64_t tracer_close(struct tracer *tracer, uint64_t id, const char *error)
     span->end_ns = (int64_t)tracer_clock_ns(tracer);
     span_set_text(span->error, bytes_of(error != NULL ? error : ""));
     if ((id & INDEX_MASK) == 0) { /* A fragment begins with an arrival, which is never open. */
-        recording_of(tracer, id)->deadline_ns = tracer->now->ns + TRACE_WAIT_MS * MS;
+        recording_of(tracer, id)->deadline_ns = tracer->now->ns + TRACE_WAIT_MS * NS_PER_MS;
     }
     tracer_unhold(tracer, id);
     return span->parent;
@@ -371,7 +371,7 @@ static struct recording *fragment_new(struct tracer *tracer, struct message_trac
     ASSERT(source.hops > 0);
     if (fragment != NULL) {
         fragment->source = source;
-        fragment->deadline_ns = tracer->now->ns + FRAGMENT_MS * MS;
+        fragment->deadline_ns = tracer->now->ns + FRAGMENT_MS * NS_PER_MS;
         list_push_back(&tracer->expendable, &fragment->link);
     }
     return fragment;

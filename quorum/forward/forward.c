@@ -3,13 +3,12 @@
 #include "quorum/forward/forward.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/env/snitch.h"
 #include "quorum/vnode/vnodes.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     TRANSIT_MAX_MS =
@@ -146,7 +145,7 @@ static uint64_t next_check_ns(const struct forward *forward, uint16_t member)
                    : UINT64_MAX;
     }
     if (member != env->options.self) {
-        at_ns = env->now.ns + MAX(waited_ns, SNITCH_VERY_SLOW_MS * MS);
+        at_ns = env->now.ns + MAX(waited_ns, SNITCH_VERY_SLOW_MS * NS_PER_MS);
     }
     bool is_patient = is_repeatable(forward) && waited_ns < forward->plan.patience_ns;
     return is_patient ? MIN(at_ns, forward->sent_ns + forward->plan.patience_ns) : at_ns;
@@ -441,13 +440,13 @@ uint64_t forward_start_by_ns(const struct env *env, uint16_t from, const struct 
                              uint64_t sent_ms, uint32_t timeout_ms)
 {
     const struct clock_offset *lag = &env->members[from].lag;
-    uint64_t now_ns = env->now.ns, grace_ns = RESUME_GRACE_MS * MS;
+    uint64_t now_ns = env->now.ns, grace_ns = RESUME_GRACE_MS * NS_PER_MS;
     uint64_t after_ns = message->sent_after_ns != 0 ? message->sent_after_ns : now_ns;
-    int64_t sender_ns = (int64_t)(MIN(sent_ms, (uint64_t)INT64_MAX / (4 * MS)) * MS);
+    int64_t sender_ns = (int64_t)(MIN(sent_ms, (uint64_t)INT64_MAX / (4 * NS_PER_MS)) * NS_PER_MS);
     bool known = lag->known && sent_ms != 0 && !MUTANT(forward_lag_ignored);
 
     if (MUTANT(forward_age_ignored)) {
-        return now_ns + UINT32_MAX * MS;
+        return now_ns + UINT32_MAX * NS_PER_MS;
     }
     if (message->sent_after_ns < env->woke_ns && now_ns < env->woke_ns + grace_ns) {
         return 0; /* The message may have waited for the whole pause of this process. */
@@ -456,8 +455,8 @@ uint64_t forward_start_by_ns(const struct env *env, uint16_t from, const struct 
         return 0; /* The send time is in the future, so this machine was suspended. */
     }
     uint64_t sent_ns = known ? MAX((uint64_t)MAX(sender_ns + lag->most_ns, 0), after_ns)
-                             : after_ns + TRANSIT_MAX_MS * MS;
-    return MIN(sent_ns, now_ns) + timeout_ms * MS;
+                             : after_ns + TRANSIT_MAX_MS * NS_PER_MS;
+    return MIN(sent_ns, now_ns) + timeout_ms * NS_PER_MS;
 }
 
 void forward_reply(struct env *env, struct forward_origin origin, struct message *answer)

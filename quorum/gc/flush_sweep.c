@@ -2,6 +2,7 @@
 #include "quorum/gc/flush_sweep.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -32,7 +33,7 @@ static void advance(struct flush_sweep *flush);
 static void sleep_ms(struct flush_sweep *flush, uint64_t delay_ms)
 {
     flush->work = 0;
-    timer_set(flush->env->background, &flush->timer, flush->env->now.ns + delay_ms * 1000000);
+    timer_set(flush->env->background, &flush->timer, flush->env->now.ns + delay_ms * NS_PER_MS);
 }
 
 static void on_timer(void *context, struct timer *timer)

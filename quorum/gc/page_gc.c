@@ -2,14 +2,13 @@
 #include "quorum/gc/page_gc.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     /* By then the other replicas have the write too, and have published the event of an expiry. */
@@ -59,7 +58,7 @@ static void arm(struct page_gc *gc)
         return;
     }
     int64_t left_ms = cursor - wall_clock_ms(env);
-    uint64_t wait_ns = left_ms <= 0 || left_ms > DELAY_MAX_MS ? 1 : (uint64_t)left_ms * MS;
+    uint64_t wait_ns = left_ms <= 0 || left_ms > DELAY_MAX_MS ? 1 : (uint64_t)left_ms * NS_PER_MS;
     timer_set(env->timers, &gc->timer, MAX(env->now.ns + wait_ns, gc->read_ns));
 }
 
@@ -117,7 +116,7 @@ static void on_read_end(void *context, enum err err)
     struct page_gc *gc = context;
 
     if (err != OK) {
-        gc->read_ns = gc->env->now.ns + FAILED_MS * MS;
+        gc->read_ns = gc->env->now.ns + FAILED_MS * NS_PER_MS;
         vnodes_notify_scan_failed(gc->vnodes, err);
     }
     arm(gc);

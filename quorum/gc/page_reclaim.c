@@ -18,6 +18,7 @@
 #include "quorum/gc/page_reclaim.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
@@ -25,8 +26,6 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/txn/commit.h"
 #include "quorum/vnode/vnodes.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     TIMEOUT_MS = 5000, /* Of one step. */
@@ -75,7 +74,7 @@ static void retry(struct page_reclaim *reclaim)
         reclaim->all->env->stats.page_gc_failures++;
         end(reclaim, false /* is_complete */);
     } else {
-        schedule(reclaim, read_descriptor, RETRY_MS * MS << reclaim->failures++);
+        schedule(reclaim, read_descriptor, RETRY_MS * NS_PER_MS << reclaim->failures++);
     }
 }
 
@@ -93,7 +92,7 @@ static void on_timer(void *context, struct timer *timer)
 
 static uint64_t deadline_ns(const struct page_reclaim *reclaim)
 {
-    return reclaim->all->env->now.ns + TIMEOUT_MS * MS;
+    return reclaim->all->env->now.ns + TIMEOUT_MS * NS_PER_MS;
 }
 
 /* -- Rule 7: the pages. */
@@ -114,7 +113,7 @@ static void next_batch(struct page_reclaim *reclaim)
     }
     ASSERT(reclaim->batch_end > reclaim->next_page);
     reclaim->next_page = reclaim->batch_end;
-    schedule(reclaim, scan_pages, MS);
+    schedule(reclaim, scan_pages, NS_PER_MS);
 }
 
 static void on_pages_deleted(void *context, uint64_t token, const struct txn_commit_result *result)

@@ -2,6 +2,7 @@
 #include "quorum/gc/sweep.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -18,8 +19,6 @@
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/sweep_schedule.h"
 #include "quorum/vnode/vnodes.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     SWEEP_PERIOD_MS = 10,   /* The pause between scans while there is work. */
@@ -64,7 +63,7 @@ static void wake(struct sweep *sweep)
 {
     if (!sweep->reader.busy) {
         timer_set_by(sweep->env->background, &sweep->timer,
-                     MAX(sweep->env->now.ns + SWEEP_LATE_MS * MS, sweep->resume_ns));
+                     MAX(sweep->env->now.ns + SWEEP_LATE_MS * NS_PER_MS, sweep->resume_ns));
     }
 }
 
@@ -356,17 +355,17 @@ static uint32_t unpaid(const struct sweep *sweep, uint32_t count)
 static uint64_t pause_after_batch_ns(struct sweep *sweep)
 {
     const struct sweep_batch *batch = &sweep->batch;
-    uint64_t took_ns = MIN(sweep->env->now.ns - batch->began_ns, SWEEP_IDLE_MS * MS);
+    uint64_t took_ns = MIN(sweep->env->now.ns - batch->began_ns, SWEEP_IDLE_MS * NS_PER_MS);
     uint32_t loads = unpaid(sweep, batch->loads);
 
     if (sweep->reader.more && loads > 0 && !is_throttled(sweep, batch->lane) &&
         throttle_delays_clients(sweep->env)) {
-        return MAX(took_ns * loads / batch->visits, SWEEP_LATE_MS * MS);
+        return MAX(took_ns * loads / batch->visits, SWEEP_LATE_MS * NS_PER_MS);
     }
     /* The last batch of a backlog is often tiny, and each partition has one. */
     bool hurries = sweep->reader.more || batch->lane == SWEEP_BACKLOGS ||
                    sweep_schedule_lag_ms(sweep->schedule) >= SWEEP_IDLE_MS;
-    return (hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS) * MS;
+    return (hurries ? SWEEP_LATE_MS : SWEEP_PERIOD_MS) * NS_PER_MS;
 }
 
 static void on_batch_end(void *context, enum err err)
@@ -387,14 +386,14 @@ static void on_batch_end(void *context, enum err err)
             env_log(sweep->env, LOG_ERROR, "the due index cannot be read: %s", err_text(err));
         }
         vnodes_notify_scan_failed(sweep->vnodes, err);
-        sweep->resume_ns = now_ns + SWEEP_FAILED_MS * MS;
+        sweep->resume_ns = now_ns + SWEEP_FAILED_MS * NS_PER_MS;
     }
-    set_next(sweep, MAX(sweep->resume_ns, now_ns + deletes / DELETES_PER_MS * MS));
+    set_next(sweep, MAX(sweep->resume_ns, now_ns + deletes / DELETES_PER_MS * NS_PER_MS));
 }
 
 bool sweep_has_clients(const struct sweep *sweep)
 {
-    return sweep->env->now.ns - sweep->env->last_request_ns < BUSY_MS * MS;
+    return sweep->env->now.ns - sweep->env->last_request_ns < BUSY_MS * NS_PER_MS;
 }
 
 /* An entry can lead to a visit in each lane: an expired counter is retried, and leaves a tombstone.
@@ -493,7 +492,7 @@ static void on_timer(void *context, struct timer *timer)
             return;
         }
     }
-    timer_set_by(sweep->env->background, timer, sweep->env->now.ns + SWEEP_IDLE_MS * MS);
+    timer_set_by(sweep->env->background, timer, sweep->env->now.ns + SWEEP_IDLE_MS * NS_PER_MS);
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)

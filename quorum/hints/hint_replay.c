@@ -3,6 +3,7 @@
 #include "quorum/hints/hint_replay.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
@@ -18,11 +19,8 @@ enum {
     WINDOW_BYTES = 256 * 1024,
     WINDOW_TIMEOUT_MS = 5000,
     RETRY_MS = 1000, /* The delay after a refusal or a read error. */
-    DAY_MS = 86400000,
-    WRITTEN_MS = 1, /* The delay until the open batch has been written. */
+    WRITTEN_MS = 1,  /* The delay until the open batch has been written. */
 };
-
-static const uint64_t MILLI = 1000000;
 
 /* A hint that was sent and not yet acknowledged. */
 struct hint_sent {
@@ -39,10 +37,10 @@ static void tokens_fill(struct hints *hints)
 {
     uint64_t rate = hints->env->config->hint_bytes_per_second;
     int64_t full = (int64_t)MAX(rate / 4, (uint64_t)1);
-    uint64_t ms = (hints->env->now.ns - hints->tokens_at_ns) / MILLI;
+    uint64_t ms = (hints->env->now.ns - hints->tokens_at_ns) / NS_PER_MS;
 
-    hints->tokens_at_ns += ms * MILLI;
-    ms = MIN(ms, (uint64_t)DAY_MS);
+    hints->tokens_at_ns += ms * NS_PER_MS;
+    ms = MIN(ms, (uint64_t)MS_PER_DAY);
     hints->tokens = MIN(full, hints->tokens + (int64_t)(rate * ms / 1000));
 }
 
@@ -54,7 +52,7 @@ static uint64_t tokens_at_ns(const struct hints *hints)
     if (hints->tokens > 0) {
         return 0;
     }
-    return hints->tokens_at_ns + ((uint64_t)(-hints->tokens) * 1000 / rate + 2) * MILLI;
+    return hints->tokens_at_ns + ((uint64_t)(-hints->tokens) * 1000 / rate + 2) * NS_PER_MS;
 }
 
 /* -- Reading. */
@@ -137,7 +135,7 @@ static void on_response(struct pending_request *request, uint16_t from,
     if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
         hint_drop(hints, sent->target, sent->sequence, sent->size, HINT_DELIVERED);
     } else {
-        target->retry_at_ns = hints->env->now.ns + RETRY_MS * MILLI;
+        target->retry_at_ns = hints->env->now.ns + RETRY_MS * NS_PER_MS;
     }
     sent_free(hints, sent);
     deliver(hints);
@@ -170,7 +168,7 @@ static struct hint_sent *window_add(struct hints *hints, const struct hint *hint
     }
     ASSERT(target->sent_count < HINT_WINDOW);
     target->window[target->sent_count++] = sent;
-    target->window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * MILLI;
+    target->window_end_ns = hints->env->now.ns + WINDOW_TIMEOUT_MS * NS_PER_MS;
     return sent;
 }
 
@@ -268,7 +266,7 @@ static void window_send(struct hints *hints, struct hint_target *target,
         target->oldest_ms = MIN(target->oldest_ms, hint.stored_ms);
         target->cursor = hint.sequence + 1;
         if (!hint_send(hints, &hint, size, stale)) {
-            target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
+            target->retry_at_ns = env->now.ns + RETRY_MS * NS_PER_MS;
         }
     }
     for (unsigned i = 0; i < HINT_WINDOW; i++) {
@@ -293,7 +291,7 @@ static void hint_on_scan(void *context, uint64_t id, enum err err,
     }
     if (err != OK || count == 0) {
         target->cursor = 0;
-        target->retry_at_ns = env->now.ns + RETRY_MS * MILLI;
+        target->retry_at_ns = env->now.ns + RETRY_MS * NS_PER_MS;
     } else {
         window_send(hints, target, entries, count);
     }
@@ -340,7 +338,7 @@ static void deliver(struct hints *hints)
         if (due && hints->commit->batch_open) {
             /* A scan could still find hints that the open batch deletes, and they would be dropped
              * twice. */
-            target->retry_at_ns = env->now.ns + WRITTEN_MS * MILLI;
+            target->retry_at_ns = env->now.ns + WRITTEN_MS * NS_PER_MS;
         } else if (due) {
             window_read(hints, i);
         }

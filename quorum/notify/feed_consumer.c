@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -12,8 +13,6 @@
 #include "quorum/record/key.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     LOCAL_SIZE_MAX = 32 * 1024 * 1024, /* A further local message is dropped, as on a link. */
@@ -235,7 +234,7 @@ static void on_timer(void *context, struct timer *timer)
         }
     }
     if (env->now.ns >= consumer->ping_ns) {
-        consumer->ping_ns = env->now.ns + FEED_PING_MS * MS;
+        consumer->ping_ns = env->now.ns + FEED_PING_MS * NS_PER_MS;
         send_to_all(consumer, ping(consumer));
     }
     timer_set(env->timers, timer, consumer->ping_ns);
@@ -347,7 +346,7 @@ static struct write *write_of(struct feed_consumer *consumer, const struct messa
         write = mem_alloc(sizeof(*write) + change->key.size);
         *write = (struct write){
             .identity = identity,
-            .deadline_ns = consumer->env->now.ns + WAITING_MS * MS,
+            .deadline_ns = consumer->env->now.ns + WAITING_MS * NS_PER_MS,
             .state = *state,
             .key = {memcpy(write + 1, change->key.data, change->key.size), change->key.size},
         };
@@ -386,7 +385,7 @@ static void on_prefix_change(struct feed_consumer *consumer, const struct messag
         free_write(consumer, write);
     } else if (announces) {
         write->is_announced = true;
-        write->deadline_ns = consumer->env->now.ns + ANNOUNCED_MS * MS;
+        write->deadline_ns = consumer->env->now.ns + ANNOUNCED_MS * NS_PER_MS;
         list_remove(&write->link);
         list_push_back(&consumer->announced, &write->link);
     }
@@ -655,7 +654,7 @@ void feed_consumer_start(struct feed_consumer *consumer)
         consumer->has_keys = mem_alloc_zero(env->options.partitions_count, sizeof(bool));
     }
     consumer->is_started = true;
-    consumer->ping_ns = env->now.ns + FEED_PING_MS * MS;
+    consumer->ping_ns = env->now.ns + FEED_PING_MS * NS_PER_MS;
     timer_set(env->timers, &consumer->timer, consumer->ping_ns);
     open_links(consumer);
 }

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
@@ -11,8 +12,6 @@
 #include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     RECENT_COUNT = 32768,
@@ -42,7 +41,7 @@ struct recent_change {
 
 uint64_t feed_lease_ns(const struct env *env)
 {
-    return MAX(env->config->peer_alive_ms + FEED_PING_MS, (uint32_t)LEASE_MIN_MS) * MS;
+    return MAX(env->config->peer_alive_ms + FEED_PING_MS, (uint32_t)LEASE_MIN_MS) * NS_PER_MS;
 }
 
 uint64_t feed_prefix_hash(struct bytes name, size_t size)
@@ -139,7 +138,7 @@ static void on_timer(void *context, struct timer *timer)
     } else {
         feed->is_broken = feed->is_expired = true;
         remove_keys(feeds, feed);
-        timer_set(env->timers, timer, env->now.ns + feed_lease_ns(env) + FEED_PING_MS * MS);
+        timer_set(env->timers, timer, env->now.ns + feed_lease_ns(env) + FEED_PING_MS * NS_PER_MS);
     }
     if (has_targets) {
         (void)raise_event(feeds, (struct feed_event){.kind = FEED_EVENT_SOURCE_LOST});
@@ -461,17 +460,17 @@ static void report_old_intents(struct feeds *feeds)
     const struct list *head = &feeds->intents->intents;
     uint64_t now_ns = feeds->env->now.ns, reported = feeds->intent_serial;
 
-    if (intent_index_oldest_ns(feeds->intents) < INTENT_AGE_MS * MS ||
+    if (intent_index_oldest_ns(feeds->intents) < INTENT_AGE_MS * NS_PER_MS ||
         now_ns < feeds->intents_check_ns) {
         return;
     }
-    feeds->intents_check_ns = now_ns + INTENTS_CHECK_MS * MS;
+    feeds->intents_check_ns = now_ns + INTENTS_CHECK_MS * NS_PER_MS;
     for (struct list *item = head->prev; item != head; item = item->prev) {
         const struct intent_entry *entry = CONTAINER_OF(item, struct intent_entry, link);
         if (entry->serial <= reported) {
             return;
         }
-        if (now_ns - entry->since_ns >= INTENT_AGE_MS * MS) {
+        if (now_ns - entry->since_ns >= INTENT_AGE_MS * NS_PER_MS) {
             feeds->intent_serial = MAX(feeds->intent_serial, entry->serial);
             if (!key_is_internal(entry->key)) {
                 report(feeds, entry->key, (struct message_feed){.kind = FEED_CHANGE});

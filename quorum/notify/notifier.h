@@ -11,6 +11,7 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/time_units.h"
 #include "quorum/notify/feeds.h"
 #include "quorum/record/message.h"
 #include "ring/configuration.h"
@@ -19,7 +20,7 @@ struct env;
 struct vnodes;
 
 enum {
-    NOTIFY_RETRY_NS = 200 * 1000 * 1000, /* The interval at which a lost message is repeated. */
+    NOTIFY_RETRY_NS = 200 * NS_PER_MS, /* The interval at which a lost message is repeated. */
     /* The most that one member may subscribe to, counting each key with NOTIFY_KEY_OVERHEAD. */
     NOTIFY_MEMBER_BYTES_MAX = 64 * 1024 * 1024,
     NOTIFY_KEY_OVERHEAD = 256,

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/notify/notifier.h"
@@ -10,7 +11,7 @@
 #include "quorum/vnode/vnodes.h"
 
 /* A replica's first NOTIFY waits so long for those of the others, so that they cause one report. */
-enum { FIRST_REPORT_WAIT_NS = 5 * 1000 * 1000 };
+enum { FIRST_REPORT_WAIT_NS = 5 * NS_PER_MS };
 
 /* The subscription at one replica. */
 struct target {

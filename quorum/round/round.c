@@ -3,6 +3,7 @@
 #include "quorum/round/round.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -16,8 +17,6 @@
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     PREFERRED_MS = 100,      /* The longest wait for a preferred quorum. */
@@ -670,7 +669,7 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     round->complete = round->wakes_owner = false;
     round->sent = round->counted = round->failed = round->excluded = round->retries_count = 0;
     round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
-    round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * MS : UINT64_MAX;
+    round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * NS_PER_MS : UINT64_MAX;
     round->timed_ns = 0;
     trace_round(round);
 }
@@ -727,7 +726,7 @@ static bool start_query(struct round *round, const struct object *local,
         /* The wait leaves at least half of the remaining time to the owner. */
         uint64_t left_ns = round->pending.deadline_ns - MIN(now_ns, round->pending.deadline_ns);
         round->need = query->preferred;
-        round->preferred_until_ns = now_ns + MIN(PREFERRED_MS * MS, left_ns / 2);
+        round->preferred_until_ns = now_ns + MIN(PREFERRED_MS * NS_PER_MS, left_ns / 2);
     }
     if (round->arbitrates) {
         prepare_arbitration(round);
@@ -816,7 +815,8 @@ static void start_write(struct round *round, const struct round_write *write)
         (void)group_commit_defer(commit, defers);
     }
     if (is_deferred(write->message) && round->retry_ns != UINT64_MAX) {
-        round->retry_ns += GROUP_COMMIT_DEFER_MS * MS; /* No acknowledgement is late before. */
+        round->retry_ns +=
+            GROUP_COMMIT_DEFER_MS * NS_PER_MS; /* No acknowledgement is late before. */
     }
     arm(round);
     send_write(round);
@@ -1220,7 +1220,7 @@ static void retry(struct round *round)
     uint32_t again = round_ready(round) & ~round->excluded;
 
     trace_scope_mark(&round->pending.trace, "retry");
-    round->retry_ns = round->rounds->env->now.ns + RETRY_MS * MS;
+    round->retry_ns = round->rounds->env->now.ns + RETRY_MS * NS_PER_MS;
     round->sent &=
         ~(again & (++round->retries_count % RETRIES_PER_RESEND == 0 ? UINT32_MAX : round->failed));
     round->failed &= ~again;

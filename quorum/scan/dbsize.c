@@ -1,6 +1,7 @@
 /* quorum/scan/dbsize.c - DBSIZE: counts the keys of the whole cluster. */
 #include "quorum/scan/dbsize.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
@@ -241,9 +242,8 @@ void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callba
     request->waiter = waiter;
     request->query = query;
     request->intent_serial = dbsize->intents->serial;
-    request->intent_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * 1000000;
-    pending_add(env, &request->pending, &COUNT, dbsize,
-                env->now.ns + (uint64_t)query.timeout_ms * 1000000);
+    request->intent_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
+    pending_add(env, &request->pending, &COUNT, dbsize, env->now.ns + query.timeout_ms * NS_PER_MS);
     start_attempt(dbsize, request);
 }
 

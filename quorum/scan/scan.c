@@ -4,6 +4,7 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/coordinator/request.h"
 #include "quorum/env/env.h"
@@ -322,7 +323,7 @@ static void finish(struct key_scans *scans, struct scan_request *request, enum o
         .needed = (uint8_t)needed,
         .got = (uint8_t)got,
         .slot = (uint16_t)MIN(request->position >> 32, (uint64_t)SLOTS_COUNT - 1),
-        .waited_ms = (uint32_t)((env->now.ns - request->start_ns) / 1000000),
+        .waited_ms = (uint32_t)((env->now.ns - request->start_ns) / NS_PER_MS),
         .keys = request->keys,
         .types = request->types,
         .keys_count = request->keys_count,
@@ -382,8 +383,7 @@ static void retry_or_fail(struct key_scans *scans, struct scan_part *part)
     part->refusers_count = 0;
     part->awaits_retry = true;
     trace_scope_stage(&part->pending.trace, "wait to retry");
-    pending_wake_at(scans->env, &part->pending,
-                    scans->env->now.ns + (uint64_t)RETRY_DELAY_MS * 1000000);
+    pending_wake_at(scans->env, &part->pending, scans->env->now.ns + RETRY_DELAY_MS * NS_PER_MS);
 }
 
 /* Request the page at the part's position, in place of any other. The part may fail at once. */
@@ -485,10 +485,10 @@ void key_scan_start(struct key_scans *scans, const struct list_query *query, str
     request->position = request->planned = query->position;
     request->slow_member = QUORUM_MEMBER_NONE;
     request->start_ns = env->now.ns;
-    request->enough_ns = env->now.ns + (query->enough_ms != 0 ? query->enough_ms * 1000000ULL
+    request->enough_ns = env->now.ns + (query->enough_ms != 0 ? query->enough_ms * NS_PER_MS
                                                               : query->timeout_ms * 500000ULL);
     pending_add(env, &request->pending, &REQUEST, scans,
-                env->now.ns + (uint64_t)query->timeout_ms * 1000000);
+                env->now.ns + query->timeout_ms * NS_PER_MS);
     if (has_enough(scans, request)) {
         finish(scans, request, OUTCOME_DONE, 0, 0);
     } else {
@@ -601,7 +601,7 @@ static void page_verify(struct key_scans *scans, struct scan_request *request)
         if (candidate->live == 0 || candidate->accepted) {
             continue;
         }
-        uint64_t left_ms = time_left_ns(env, request) / 1000000;
+        uint64_t left_ms = time_left_ns(env, request) / NS_PER_MS;
         struct op op = {
             .kind = OP_GET,
             .key = key_encode(&env->step, request->query.database, candidate->user),

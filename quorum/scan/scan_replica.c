@@ -13,6 +13,7 @@
 
 #include "base/glob.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -153,7 +154,7 @@ static uint64_t read_limit(const struct key_scans *scans, struct local_scan *sca
 /* Adapt the length of the gaps that are read to the duration of a read. */
 static void adapt_gaps(struct key_scans *scans, const struct local_scan *scan, bool more)
 {
-    uint64_t taken_ms = (scans->env->now.ns - scan->start_ns) / 1000000;
+    uint64_t taken_ms = (scans->env->now.ns - scan->start_ns) / NS_PER_MS;
 
     if (taken_ms >= GAP_SLOW_MS) {
         scans->gap_slots = GAP_SLOTS_MIN;
@@ -371,7 +372,7 @@ static void respond(struct key_scans *scans, struct local_scan *scan, struct byt
     }
     read_ahead(scans, scan);
     scan->is_waiting = false;
-    timer_set(env->timers, &scan->timer, env->now.ns + KEPT_MS * 1000000ULL);
+    timer_set(env->timers, &scan->timer, env->now.ns + KEPT_MS * NS_PER_MS);
     deliver(scans, scan->from, &response, scan->revealed);
 }
 

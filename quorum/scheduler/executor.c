@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
@@ -22,7 +23,7 @@ enum {
     LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
     OUTPUT_KEEP_SIZE = 64 * 1024,
     OWN_TOKEN_MARGIN_MS = 30000, /* How long a node's own token outlives the deadline of its job. */
-    ALLOWANCE_PER_KEY_NS = 1000000,
+    ALLOWANCE_PER_KEY_NS = NS_PER_MS,
     ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
     LEAD_MIN_NS = 2000000,       /* Expiry times and clocks are rounded to milliseconds. */
 };
@@ -614,7 +615,7 @@ static void commit(struct txn_executor *executor)
     executor->phase = TXN_EXECUTOR_COMMITTING;
     stopwatch_charge(&executor->stopwatch, executor->env->now.ns, WAIT_EXECUTION);
     /* Only whole milliseconds are added, so a small transaction keeps its timeout. */
-    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / 1000000 * 1000000;
+    uint64_t transfer_ns = written_size * ALLOWANCE_PER_BYTE_NS / NS_PER_MS * NS_PER_MS;
     uint64_t until_ns = deadline_ns(executor, txn_allowance_ns(count) + transfer_ns);
     executor->commit_from_ns = executor->env->now.ns;
     executor->commit_timeout_ns = until_ns - MIN(until_ns, executor->env->now.ns);
@@ -652,7 +653,8 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
                        struct txn_executor_hooks hooks)
 {
     const struct txn_view_options options = {
-        .now_ms = env->now.wall_ms + (int64_t)((lead.execution_ns + lead.preparation_ns) / 1000000),
+        .now_ms =
+            env->now.wall_ms + (int64_t)((lead.execution_ns + lead.preparation_ns) / NS_PER_MS),
         .began_ns = env->now.ns,
         .hash_seed = env->options.hash_seed,
         .prng = &env->prng,
@@ -679,7 +681,7 @@ void txn_executor_init(struct txn_executor *executor, struct env *env,
     };
     LIST_FOR (item, jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        executor->timeout_ns = MAX(executor->timeout_ns, (uint64_t)job->timeout_ms * 1000000);
+        executor->timeout_ns = MAX(executor->timeout_ns, job->timeout_ms * NS_PER_MS);
         buf_clear(&job->output);
         for (uint32_t i = 0; i < job->keys_count; i++) {
             txn_view_prefetch(executor->view, job->keys[i].key);

@@ -2,6 +2,7 @@
 #include "quorum/scheduler/reservation.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
@@ -11,7 +12,6 @@
 
 enum {
     ACTIVE_MAX = 256, /* Further reservations are ignored until some have ended. */
-    NS_PER_MS = 1000000,
 };
 
 struct active {

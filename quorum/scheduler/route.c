@@ -1,6 +1,7 @@
 /* quorum/scheduler/route.c - the table of contended keys, and the choice of a coordinator. */
 #include "quorum/scheduler/route.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/object.h"
@@ -12,7 +13,7 @@ enum {
     KEY_ENCODING_SIZE_MAX = 4, /* The bytes that precede each key of a forwarded job. */
 };
 
-static const uint64_t ROUTE_TTL_NS = 1000000000;
+static const uint64_t ROUTE_TTL_NS = NS_PER_SECOND;
 
 void txn_routes_init(struct txn_routes *routes, struct vnodes *vnodes)
 {
@@ -96,7 +97,7 @@ struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *
         .fullest = DISK_SPACE_OK, /* A coordinator stores the decision. */
         .excluded = self >= 0 && !can_commit && !job->read_only ? 1U << self : 0,
         .repeatable = txn_job_is_repeatable(job),
-        .grace_ns = job->timeout_ms * 1000000ULL,
+        .grace_ns = job->timeout_ms * NS_PER_MS,
     };
 }
 

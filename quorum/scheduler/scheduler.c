@@ -7,6 +7,7 @@
  * A job in any later state can return to INCOMING, and a job in any state but HELD can finish. */
 #include "quorum/scheduler/scheduler.h"
 
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
@@ -18,7 +19,6 @@
 
 enum {
     REROUTE_MS = 20,
-    NS_PER_MS = 1000000,
     STREAM_JOB_SIZE_MAX = 64 * 1024,
     STEPS_PER_TURN = 4096,
     YIELDS_PER_TURN = 4,
@@ -95,7 +95,7 @@ static void deliver(struct env *env, const struct callback *waiter, const struct
 static void resume_awaiting_memory(struct txn_scheduler *scheduler)
 {
     struct env *env = scheduler->env;
-    uint64_t deadline_ns = env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS;
+    uint64_t deadline_ns = env->now.ns + env->config->txn_time_max_ms * NS_PER_MS;
     struct txn_job *first = CONTAINER_OF(scheduler->awaiting_memory.next, struct txn_job, link);
 
     LIST_FOR (item, &scheduler->awaiting_memory) {
@@ -229,7 +229,7 @@ static void forward_as_router(const struct txn_scheduler *scheduler, struct txn_
 static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     struct env *env = scheduler->env;
-    uint64_t at_ns = env->now.ns + REROUTE_MS * (uint64_t)NS_PER_MS;
+    uint64_t at_ns = env->now.ns + REROUTE_MS * NS_PER_MS;
 
     if (!has_only_outcome(job, OUTCOME_NO_QUORUM)) {
         return false;
@@ -339,7 +339,7 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     job->is_repeat = true;
-    job->suspects_until_ns = scheduler->env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
+    job->suspects_until_ns = scheduler->env->now.ns + job->timeout_ms * NS_PER_MS;
     take_back(scheduler, job);
 }
 
@@ -553,7 +553,7 @@ static void on_job_timeout(struct pending_request *request)
  * applied long after that, over the later writes of their clients. */
 static void on_origin_lost(struct env *env, struct txn_job *job)
 {
-    txn_job_cut_off(job, env, env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS);
+    txn_job_cut_off(job, env, env->now.ns + job->timeout_ms * NS_PER_MS);
 }
 
 static void on_job_member(struct pending_request *request, struct member_change change)
@@ -580,7 +580,7 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
     if (job->origin.member == QUORUM_MEMBER_NONE) { /* The time of a sender has run on. */
         deadline_ns += paused_ns;
         job->suspects_until_ns += paused_ns;
-    } else if (paused_ns >= (uint64_t)job->timeout_ms * NS_PER_MS) {
+    } else if (paused_ns >= job->timeout_ms * NS_PER_MS) {
         on_origin_lost(env, job); /* The sender waits no longer than that for a suspect member. */
     }
     if (job->state == TXN_JOB_SUSPENDED) {
@@ -697,10 +697,10 @@ void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_reque
         return;
     }
     job->started_ms = env->now.wall_ms;
-    job->suspects_until_ns = env->now.ns + (uint64_t)job->timeout_ms * NS_PER_MS;
+    job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
     job->stream = stream;
     adopt(scheduler, job,
-          env->now.ns + (uint64_t)env->config->txn_time_max_ms * NS_PER_MS +
+          env->now.ns + env->config->txn_time_max_ms * NS_PER_MS +
               txn_allowance_ns(job->keys_count));
     if (stream != 0) {
         map_set(&scheduler->streams, stream, job);

@@ -14,6 +14,7 @@
 #include "quorum/scrub/compare.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/anti_entropy/exchange.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
@@ -203,8 +204,7 @@ static void rebuild_turn_next(struct scrub *scrub)
     uint32_t partitions = scrub->env->options.partitions_count;
 
     if (scrub->health->corrupt_count == 0 ||
-        (turn->request.id != 0 &&
-         scrub->env->now.ns - turn->requested_ns < (uint64_t)TURN_MS * 1000000)) {
+        (turn->request.id != 0 && scrub->env->now.ns - turn->requested_ns < TURN_MS * NS_PER_MS)) {
         return;
     }
     for (uint32_t p = 0; p < partitions; p++) {
@@ -322,7 +322,7 @@ static void expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
     scrub->next = partition;
     scrub->expedited_count = count;
     timer_set_by(scrub->env->background, &scrub->timer,
-                 scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
+                 scrub->env->now.ns + EXPEDITED_MS * NS_PER_MS);
 }
 
 void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
@@ -332,7 +332,7 @@ void scrub_expedite(struct scrub *scrub, uint32_t partition, uint32_t count)
     }
     expedite(scrub, partition, MIN(count, scrub->env->options.partitions_count));
     timer_set_by(scrub->env->background, &scrub->timer,
-                 scrub->env->now.ns + (uint64_t)EXPEDITED_MS * 1000000);
+                 scrub->env->now.ns + EXPEDITED_MS * NS_PER_MS);
 }
 
 void scrub_on_request(struct scrub *scrub, uint16_t from, const struct message *request)
@@ -428,10 +428,10 @@ static void compare_end(struct scrub *scrub, unsigned count, unsigned self)
     } else if (health->since_ns == 0) {
         health_set_outlier(scrub->health, scrub->partition, env->now.ns);
         comparison->confirmed_ns = env->now.ns;
-    } else if (!comparison->no_majority && waited_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+    } else if (!comparison->no_majority && waited_ns >= CONFIRM_MS * NS_PER_MS) {
         health_mark_corrupt(scrub->health, scrub->partition,
                             "its checksums differ from those of the majority");
-    } else if (comparison->no_majority && waited_ns >= (uint64_t)NO_MAJORITY_MS * 1000000 &&
+    } else if (comparison->no_majority && waited_ns >= NO_MAJORITY_MS * NS_PER_MS &&
                verdicts_first_to_rebuild(&verdicts) == self) {
         health_mark_corrupt(scrub->health, scrub->partition,
                             "no majority of replicas agrees, and this replica has the fewest keys");
@@ -494,7 +494,7 @@ static void compare_next(struct scrub *scrub)
         const struct partition_health *health = &scrub->health->partitions[p];
         const struct comparison *comparison = &scrub->comparisons[p];
         if (health->since_ns != 0 && !health->corrupt &&
-            env->now.ns - comparison->confirmed_ns >= (uint64_t)CONFIRM_MS * 1000000) {
+            env->now.ns - comparison->confirmed_ns >= CONFIRM_MS * NS_PER_MS) {
             scrub->comparisons[p].confirmed_ns = env->now.ns;
             compare_begin(scrub, (uint16_t)p);
             return;
@@ -504,7 +504,7 @@ static void compare_next(struct scrub *scrub)
         uint32_t p = scrub->next;
         const struct comparison *comparison = &scrub->comparisons[p];
         bool due = scrub->expedited_count > 0 || !comparison->identical ||
-                   env->now.ns - comparison->compared_ns >= (uint64_t)REPEAT_MS * 1000000;
+                   env->now.ns - comparison->compared_ns >= REPEAT_MS * NS_PER_MS;
         scrub->next = (p + 1) % partitions;
         scrub->expedited_count -= scrub->expedited_count > 0;
         if (due && replica_index(env, (uint16_t)p, env->options.self) >= 0) {
@@ -522,17 +522,17 @@ static void on_timer(void *context, struct timer *timer)
     uint64_t wait_ms = scrub->expedited_count > 0 ? EXPEDITED_MS : COMPARE_MS;
 
     if (timer->at_ns == 0) {
-        timer_set(env->background, timer, env->now.ns + (uint64_t)START_DELAY_MS * 1000000);
+        timer_set(env->background, timer, env->now.ns + START_DELAY_MS * NS_PER_MS);
         return;
     }
-    timer_set(env->background, timer, env->now.ns + wait_ms * 1000000);
+    timer_set(env->background, timer, env->now.ns + wait_ms * NS_PER_MS);
     if (env->n == 1) {
         scrub->expedited_count = 0; /* There is no other replica. */
         return;
     }
     rebuild_turn_next(scrub);
-    bool is_recent = scrub->requested_ns != 0 &&
-                     env->now.ns - scrub->requested_ns < (uint64_t)COMPARE_MS * 1000000;
+    bool is_recent =
+        scrub->requested_ns != 0 && env->now.ns - scrub->requested_ns < COMPARE_MS * NS_PER_MS;
     if (is_recent && scrub->request.id != 0) {
         return; /* Responses are in flight. */
     }
@@ -580,7 +580,7 @@ void scrub_verify(struct scrub *scrub, uint32_t first, uint32_t last, struct ver
             out->unknown++;
             continue;
         }
-        out->oldest_ms = MAX(out->oldest_ms, age_ns / 1000000);
+        out->oldest_ms = MAX(out->oldest_ms, age_ns / NS_PER_MS);
         if (scrub->verdicts[slot] == VERDICT_SAME) {
             out->identical++;
         } else if (out->differing++ < VERIFY_SLOTS_MAX) {

@@ -12,6 +12,7 @@
 #include "quorum/scrub/disk_scan.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -48,7 +49,7 @@ void disk_scan_wake(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
 
-    timer_set_by(env->background, &disk_scan->timer, env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+    timer_set_by(env->background, &disk_scan->timer, env->now.ns + WRITTEN_MS * NS_PER_MS);
 }
 
 /* Schedule a partition ahead of the regular pass, after a read error or a rebuild. */
@@ -71,7 +72,7 @@ static void disk_scan_on_failure(void *context, enum err err)
     struct env *env = disk_scan->env;
 
     ASSERT(err != OK);
-    timer_set(env->background, &disk_scan->timer, env->now.ns + (uint64_t)FAILED_MS * 1000000);
+    timer_set(env->background, &disk_scan->timer, env->now.ns + FAILED_MS * NS_PER_MS);
     if (err != ERR_CORRUPT || ++disk_scan->failures < FAILURES_MAX) {
         return;
     }
@@ -130,7 +131,7 @@ uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
 {
     int64_t age_ns = (int64_t)disk_scan->env->now.ns - disk_scan->read_ns[partition];
 
-    return disk_scan->env->serving ? (uint64_t)MAX(age_ns, (int64_t)0) / 1000000 : 0;
+    return disk_scan->env->serving ? (uint64_t)MAX(age_ns, (int64_t)0) / NS_PER_MS : 0;
 }
 
 /* -- The stored position.
@@ -170,7 +171,8 @@ static void discard_sum(struct disk_scan *disk_scan)
 static void save_position(struct disk_scan *disk_scan, uint32_t partition, struct bytes next_key)
 {
     struct env *env = disk_scan->env;
-    int64_t pass_ms = env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / 1000000;
+    int64_t pass_ms =
+        env->now.wall_ms - ((int64_t)env->now.ns - disk_scan->pass_ns) / (int64_t)NS_PER_MS;
     struct buf record;
 
     buf_init(&record, SIZE_MAX);
@@ -190,8 +192,7 @@ static void save_progress(struct disk_scan *disk_scan)
     struct bytes next_key = buf_bytes(&disk_scan->recount.next_key);
 
     if (disk_scan->is_regular && !disk_scan->has_unreadable && !disk_scan->has_mismatch &&
-        !found->is_spoiled &&
-        disk_scan->env->now.ns - disk_scan->saved_ns >= (uint64_t)SAVE_MS * 1000000) {
+        !found->is_spoiled && disk_scan->env->now.ns - disk_scan->saved_ns >= SAVE_MS * NS_PER_MS) {
         recount_resume(&disk_scan->saved, next_key, found->sum);
         save_position(disk_scan, disk_scan->partition, next_key);
         save_sum(disk_scan);
@@ -250,7 +251,8 @@ void disk_scan_serve(struct disk_scan *disk_scan)
     int64_t age_ms = env->now.wall_ms - disk_scan->stored_pass_ms;
     bool is_known = disk_scan->stored_pass_ms != 0 && age_ms >= 0;
 
-    disk_scan->pass_ns = (int64_t)env->now.ns - (is_known ? MIN(age_ms, age_max_ms) * 1000000 : 0);
+    disk_scan->pass_ns =
+        (int64_t)env->now.ns - (is_known ? MIN(age_ms, age_max_ms) * (int64_t)NS_PER_MS : 0);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         disk_scan->read_ns[p] = disk_scan->pass_ns;
     }
@@ -377,7 +379,7 @@ static void disk_scan_on_result(void *context, uint64_t id, enum err err,
         check_slots(disk_scan, (struct bytes){NULL, 0});
         partition_end(disk_scan);
     }
-    uint64_t wait_ns = bytes * 1000000000 / env->config->scrub_bytes_per_second;
+    uint64_t wait_ns = bytes * NS_PER_SECOND / env->config->scrub_bytes_per_second;
     wait_ns *= env->requests_in_flight >= BUSY ? BUSY_TIMES : 1;
     timer_set(env->background, &disk_scan->timer, env->now.ns + wait_ns);
 }
@@ -431,7 +433,7 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
 {
     struct env *env = disk_scan->env;
     uint32_t partitions = env->options.partitions_count;
-    int64_t period_ns = (int64_t)env->config->scrub_period_s * 1000000000;
+    int64_t period_ns = (int64_t)(env->config->scrub_period_s * NS_PER_SECOND);
 
     ASSERT(disk_scan->next <= partitions);
     for (uint32_t i = 1; i <= partitions && disk_scan->due_count > 0; i++) {
@@ -489,14 +491,14 @@ static void on_timer(void *context, struct timer *timer)
     if (disk_scan->scan_id != 0) {
         return; /* The result of the scan sets the timer. */
     }
-    timer_set(env->background, timer, env->now.ns + (uint64_t)IDLE_MS * 1000000);
+    timer_set(env->background, timer, env->now.ns + IDLE_MS * NS_PER_MS);
     if (disk_scan->health->file_corrupt && may_discard_store(disk_scan)) {
         health_set_file_corrupt(disk_scan->health, false);
         env->options.io.discard_store(env->options.io.context);
         return;
     }
     if (disk_scan->commit->batch_open) { /* The scan must see all earlier writes. */
-        timer_set(env->background, timer, env->now.ns + (uint64_t)WRITTEN_MS * 1000000);
+        timer_set(env->background, timer, env->now.ns + WRITTEN_MS * NS_PER_MS);
     } else if (disk_scan->reading) {
         scan_next(disk_scan);
     } else {

@@ -3,10 +3,9 @@
 #include "quorum/transfer/estimate.h"
 
 #include "base/eta.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/transfer/transfer.h"
-
-static const uint64_t SECOND_NS = 1000000000;
 
 enum {
     /* The rate is sampled at an interval of this share of the remaining time, within these limits.
@@ -22,7 +21,7 @@ static uint64_t window_ns(const struct transfer_report *report)
 {
     uint32_t seconds = report->eta_s == ETA_UNKNOWN ? 0 : report->eta_s / WINDOW_DIVISOR;
 
-    return MIN(MAX(seconds, (uint32_t)WINDOW_MIN_S), (uint32_t)WINDOW_MAX_S) * SECOND_NS;
+    return MIN(MAX(seconds, (uint32_t)WINDOW_MIN_S), (uint32_t)WINDOW_MAX_S) * NS_PER_SECOND;
 }
 
 static bool is_stalled(const struct transfer_report *report, uint64_t now_ns)
@@ -121,7 +120,7 @@ static uint32_t seconds_for(const struct transfers *transfers, double cost)
     if (cost < 0 || is_stalled(&transfers->report, now_ns) || (done == 0 && cost > 0)) {
         return ETA_UNKNOWN;
     }
-    double elapsed_s = (double)(now_ns - measures->older.at_ns) / (double)SECOND_NS;
+    double elapsed_s = (double)(now_ns - measures->older.at_ns) / (double)NS_PER_SECOND;
     double seconds = done > 0 ? elapsed_s * cost / (double)done : 0;
     return seconds < ETA_UNKNOWN - 1 ? (uint32_t)seconds + 1 : ETA_UNKNOWN;
 }
@@ -170,10 +169,10 @@ static void log_progress(struct transfers *transfers, uint32_t left)
         log_start(transfers);
     } else if (transfers->catching_up_count == 0 && report->began_ns != 0) {
         env_log(env, LOG_INFO, "partition transfer finished: %llu keys, %llu bytes in %llu s", keys,
-                bytes, (unsigned long long)((now_ns - report->began_ns) / SECOND_NS));
+                bytes, (unsigned long long)((now_ns - report->began_ns) / NS_PER_SECOND));
         report->began_ns = 0;
     } else if (left > 0 && !(transfers->paused && report->began_ns == 0) &&
-               now_ns - report->logged_ns > PROGRESS_LOG_S * SECOND_NS) {
+               now_ns - report->logged_ns > PROGRESS_LOG_S * NS_PER_SECOND) {
         uint32_t eta_s = estimate_seconds(transfers);
         report->logged_ns = now_ns;
         env_log(env, LOG_INFO,
@@ -196,7 +195,7 @@ void estimate_update(struct transfers *transfers)
     bool has_turned = (transfers->catching_up_count > 0) != (report->began_ns != 0);
     uint32_t left;
 
-    if (now_ns - report->updated_ns < SECOND_NS / UPDATES_PER_SECOND && !has_turned) {
+    if (now_ns - report->updated_ns < NS_PER_SECOND / UPDATES_PER_SECOND && !has_turned) {
         return;
     }
     double cost = cost_left(transfers, &left);

@@ -11,6 +11,7 @@
 #include "quorum/transfer/send.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
@@ -409,7 +410,7 @@ uint64_t transfer_send_at_ns(const struct transfers *transfers)
         if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended) {
             return transfers->sender.retry_ns > transfers->sender.filled_ns
                        ? transfers->sender.retry_ns
-                       : transfers->sender.filled_ns + (uint64_t)FILL_MS * 1000000;
+                       : transfers->sender.filled_ns + FILL_MS * NS_PER_MS;
         }
     }
     return UINT64_MAX;
@@ -501,7 +502,7 @@ static void log_unsendable(struct transfers *transfers, uint16_t partition)
                 "cannot send partition %u: a record is corrupt or missing; another replica must "
                 "send it",
                 partition);
-    } else if (env->now.ns - transfers->sender.warned_ns >= (uint64_t)WARN_INTERVAL_MS * 1000000 ||
+    } else if (env->now.ns - transfers->sender.warned_ns >= WARN_INTERVAL_MS * NS_PER_MS ||
                transfers->sender.warned_ns == 0) {
         transfers->sender.warned_ns = env->now.ns;
         env_log(env, LOG_ERROR,

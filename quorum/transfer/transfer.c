@@ -5,6 +5,7 @@
 #include "quorum/transfer/transfer.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
@@ -595,7 +596,7 @@ static bool cleanup_is_due(const struct transfers *transfers, const struct trans
 
     ASSERT(transfer->progress.reason == TRANSFER_DROPPING);
     return !transfer->scanning &&
-           (transfer->requested_ns == 0 || waited_ns >= (uint64_t)FAILED_MS * 1000000);
+           (transfer->requested_ns == 0 || waited_ns >= FAILED_MS * NS_PER_MS);
 }
 
 /* Scan the next keys and then delete them. No batch may be open. The cleanup ends in the callback
@@ -960,7 +961,7 @@ static bool push_to_replicas(struct transfers *transfers, struct transfer *trans
     if (due) {
         transfer->push_at_ns =
             env->now.ns +
-            (uint64_t)(2 * env->config->anti_entropy_interval_ms + REPORT_DELAY_MS) * 1000000;
+            (uint64_t)(2 * env->config->anti_entropy_interval_ms + REPORT_DELAY_MS) * NS_PER_MS;
     }
     return done;
 }
@@ -975,11 +976,11 @@ static void rebuild_push_step(struct transfers *transfers, struct transfer *tran
     if (reach == REACH_LIVE) {
         transfer->all_live_ns = now_ns;
         if (push_to_replicas(transfers, transfer) || MUTANT(rebuild_without_flush) ||
-            now_ns - transfer->requested_ns >= (uint64_t)PUSH_TIMEOUT_MS * 1000000) {
+            now_ns - transfer->requested_ns >= PUSH_TIMEOUT_MS * NS_PER_MS) {
             rebuild_discard(transfers, transfer->partition);
         }
     } else if (reach == REACH_DOWN ||
-               now_ns - transfer->all_live_ns >= (uint64_t)PUSH_SUSPECT_MS * 1000000) {
+               now_ns - transfer->all_live_ns >= PUSH_SUSPECT_MS * NS_PER_MS) {
         /* The other replicas need this one, and nothing is discarded yet. */
         catchup_cancel_push(transfers, transfer->partition);
     } else {
@@ -1287,7 +1288,7 @@ static bool transfer_has_merged_survivors(const struct transfers *transfers,
 
     ASSERT(transfer->merges_all);
     if (transfer->absent_at_ns == 0) {
-        transfer->absent_at_ns = env->now.ns + (uint64_t)RECOVERY_WAIT_MS * 1000000;
+        transfer->absent_at_ns = env->now.ns + RECOVERY_WAIT_MS * NS_PER_MS;
     }
     for (unsigned i = 0; i < count; i++) {
         bool is_awaited =
@@ -1404,7 +1405,7 @@ static bool transfer_choose_sender(struct transfers *transfers, struct transfer 
     }
     bool keep_waiting =
         transfer->sender != QUORUM_MEMBER_NONE &&
-        transfers->env->now.ns - transfer->sender_down_ns < (uint64_t)SENDER_DOWN_MS * 1000000;
+        transfers->env->now.ns - transfer->sender_down_ns < SENDER_DOWN_MS * NS_PER_MS;
     if (keep_waiting || chosen == QUORUM_MEMBER_NONE) {
         return false;
     }
@@ -1434,7 +1435,7 @@ static void transfer_retry_later(struct transfers *transfers, struct transfer *t
     pending_remove(transfers->env, &transfer->request.pending);
     transfer->retry = true;
     transfer->requested_ns =
-        transfers->env->now.ns - (uint64_t)(REQUEST_TIMEOUT_MS - UNREADABLE_MS) * 1000000;
+        transfers->env->now.ns - (REQUEST_TIMEOUT_MS - UNREADABLE_MS) * NS_PER_MS;
     transfer->request.awaited = true; /* The request timeout triggers the retry. */
 }
 
@@ -2377,7 +2378,7 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
     uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
 
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
-    if (waited_ns > (uint64_t)REFUSED_MS * 1000000) {
+    if (waited_ns > REFUSED_MS * NS_PER_MS) {
         transfer->refused = 0;
     }
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor) {
@@ -2399,7 +2400,7 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
         }
     } else if (transfer->request.response != NULL) {
         take_response(transfers, transfer);
-    } else if (!transfer->request.awaited || waited_ns >= (uint64_t)REQUEST_TIMEOUT_MS * 1000000) {
+    } else if (!transfer->request.awaited || waited_ns >= REQUEST_TIMEOUT_MS * NS_PER_MS) {
         transfer->request.awaited = false;
         end_or_request(transfers, transfer, in_flight);
     }
@@ -2456,7 +2457,7 @@ static void run_due(struct transfers *transfers)
     if (transfers->at_ns > env->now.ns) {
         return;
     }
-    transfers->at_ns = env->now.ns + (uint64_t)STEP_MS * 1000000;
+    transfers->at_ns = env->now.ns + STEP_MS * NS_PER_MS;
     if (transfers->catching_up_count + transfers->moving_count > 0) {
         step_all(transfers);
     }

@@ -2,6 +2,7 @@
 #include "quorum/txn/absence.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
@@ -65,7 +66,7 @@ void txn_absences_serve(struct txn_absences *absences)
 /* Return the latest time that any member's wall clock can have shown at `at_ns`; 0 stays 0. */
 static int64_t latest_wall_ms(const struct env *env, uint64_t at_ns)
 {
-    int64_t age_ms = (int64_t)((env->now.ns - MIN(at_ns, env->now.ns)) / 1000000);
+    int64_t age_ms = (int64_t)((env->now.ns - MIN(at_ns, env->now.ns)) / NS_PER_MS);
 
     return at_ns == 0 ? 0 : env->now.wall_ms - age_ms + env->config->max_clock_drift_ms;
 }

@@ -1,6 +1,7 @@
 /* quorum/txn/call_codec.c - converts between a call and MESSAGE_TXN_CALL. */
 #include "quorum/txn/call_codec.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -24,7 +25,7 @@ void txn_call_send(struct env *env, uint16_t member, uint64_t id, const struct t
 {
     const struct txn_access *access = &call->access;
     const struct version version = version_of(&access->write);
-    uint64_t left_ms = (call->deadline_ns - MIN(call->deadline_ns, env->now.ns)) / 1000000;
+    uint64_t left_ms = (call->deadline_ns - MIN(call->deadline_ns, env->now.ns)) / NS_PER_MS;
     struct message message = {
         .type = MESSAGE_TXN_CALL,
         .partition = partition_of_key(env, access->read.key),
@@ -72,7 +73,7 @@ bool txn_call_decode(const struct message *message, uint64_t now_ns, struct txn_
         .after = body->after,
         .deferred = body->deferred,
         .watch = body->watch,
-        .deadline_ns = now_ns + body->left_ms * 1000000ULL,
+        .deadline_ns = now_ns + body->left_ms * NS_PER_MS,
         .wall_ms = (int64_t)MIN(body->wall_ms, (uint64_t)INT64_MAX),
     };
     if (out->access.writes && body->versions->kind == VERSION_VALUE) {

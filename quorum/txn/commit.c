@@ -15,13 +15,12 @@
 
 #include "base/coverage.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/throttle.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/layer.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
@@ -311,7 +310,7 @@ static uint64_t size_of(const struct item *item)
 static void extend_deadline(struct transaction *txn)
 {
     const struct env *env = txn->protocol->env;
-    uint64_t deadline_ns = MIN(env->now.ns + RESOLVE_TIMEOUT_MS * MS, env->drain_ns);
+    uint64_t deadline_ns = MIN(env->now.ns + RESOLVE_TIMEOUT_MS * NS_PER_MS, env->drain_ns);
 
     if (deadline_ns > txn->attempt.deadline_ns && txn->decision != NULL) {
         txn->attempt.deadline_ns = deadline_ns;
@@ -414,7 +413,7 @@ static uint64_t call_item(struct transaction *txn, uint32_t index)
         .deferred = txn->phase == RESOLVING && defers_resolution(txn),
         .watch = keeps_watch ? 0 : item->watch,
         .deadline_ns = txn->phase == RESOLVING
-                           ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * MS
+                           ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * NS_PER_MS
                            : txn->attempt.deadline_ns,
     };
 
@@ -621,7 +620,7 @@ static bool awaits_time(struct transaction *txn)
         txn->waiter.time_ms <= env->now.wall_ms || MUTANT(lead_not_awaited)) {
         return false;
     }
-    uint64_t at_ns = env->now.ns + (uint64_t)(txn->waiter.time_ms - env->now.wall_ms) * MS;
+    uint64_t at_ns = env->now.ns + (uint64_t)(txn->waiter.time_ms - env->now.wall_ms) * NS_PER_MS;
     if (at_ns >= txn->attempt.deadline_ns) { /* The clock has been set back. */
         txn->result.outcome = OUTCOME_CONFLICT;
         return false;

@@ -2,6 +2,7 @@
 #include "quorum/txn/decision.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/txn/call.h"
@@ -13,7 +14,7 @@
 #include "ring/slot.h"
 
 enum {
-    IDLE_NS = 1000000000,
+    IDLE_NS = NS_PER_SECOND,
     TICK_NS = 50000000,      /* Between looks at a proposal whose outcome is not known yet. */
     SLOW_MIN_NS = 20000000,  /* Prepared transactions wait this long for the others, */
     SLOW_TIMES = 3,          /* plus this multiple of the time that the first one took. */
@@ -278,7 +279,7 @@ static void decided(struct txn_decision *decision, enum outcome outcome)
 
 static uint64_t decide_until_ns(const struct txn_decision *decision)
 {
-    return decision->deadline_ns + TXN_DECIDE_OVERTIME_MS * (uint64_t)1000000;
+    return decision->deadline_ns + TXN_DECIDE_OVERTIME_MS * NS_PER_MS;
 }
 
 /* Return true if no replica can have collected the decision's tombstone since the use began, so

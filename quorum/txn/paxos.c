@@ -2,6 +2,7 @@
 #include "quorum/txn/paxos.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/op.h"
@@ -367,7 +368,7 @@ static void delete_loaded(struct txn_op *op, const struct object *object)
 
 void txn_paxos_delete(struct txn_ops *ops, const struct decision_name *name)
 {
-    uint64_t deadline_ns = ops->env->now.ns + DELETE_TIMEOUT_MS * 1000000ULL;
+    uint64_t deadline_ns = ops->env->now.ns + DELETE_TIMEOUT_MS * NS_PER_MS;
     struct deleter *deleter = txn_op_new(ops, sizeof(*deleter), decision_key(name, &ops->env->step),
                                          deadline_ns, delete_failed);
 

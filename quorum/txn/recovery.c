@@ -2,14 +2,13 @@
 #include "quorum/txn/recovery.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/txn/call.h"
 #include "quorum/txn/op.h"
 #include "quorum/txn/paxos.h"
 #include "quorum/txn/resolve.h"
 #include "quorum/vnode/layer.h"
-
-static const uint64_t MS = 1000000;
 
 enum {
     PERIOD_MS = 50,         /* Between looks at the index. */
@@ -74,7 +73,7 @@ static void on_decision(void *context, uint64_t token, const struct txn_reply *r
     ASSERT(inquiry->until_ns == UINT64_MAX);
     inquiry->known = reply->outcome == OUTCOME_DONE &&
                      txn_chosen_set_decode(reply->record.value, &inquiry->arena, &inquiry->chosen);
-    inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * MS;
+    inquiry->until_ns = now_ns + (inquiry->known ? TIMEOUT_MS : RETRY_MS) * NS_PER_MS;
     if (inquiry->known) {
         walk_by(recovery, now_ns);
     }
@@ -88,7 +87,7 @@ static struct txn_call call_about(const struct inquiry *inquiry, enum txn_call_k
     return (struct txn_call){.kind = kind,
                              .access.read.key = decision_key(&inquiry->name, &env->step),
                              .decision = inquiry->name,
-                             .deadline_ns = env->now.ns + timeout_ms * MS};
+                             .deadline_ns = env->now.ns + timeout_ms * NS_PER_MS};
 }
 
 static void on_inquired(void *context, uint64_t token, const struct txn_reply *reply)
@@ -140,7 +139,7 @@ static void resolver_end(struct txn_op *op, enum outcome outcome)
 
     ASSERT(recovery->resolving > 0);
     if (recovery->resolving-- == RESOLVING_MAX && outcome == OUTCOME_DONE) {
-        walk_by(recovery, recovery->env->now.ns + MS);
+        walk_by(recovery, recovery->env->now.ns + NS_PER_MS);
     }
     txn_op_free(op);
 }
@@ -163,8 +162,9 @@ static void resolve(struct txn_op *op, const struct object *object)
 static void recover_intent(struct txn_recovery *recovery, const struct inquiry *inquiry,
                            struct txn_chosen intent)
 {
-    struct resolver *resolver = txn_op_new(recovery->ops, sizeof(*resolver), intent.key,
-                                           recovery->env->now.ns + TIMEOUT_MS * MS, resolver_end);
+    struct resolver *resolver =
+        txn_op_new(recovery->ops, sizeof(*resolver), intent.key,
+                   recovery->env->now.ns + TIMEOUT_MS * NS_PER_MS, resolver_end);
 
     ASSERT(inquiry->known);
     resolver->recovery = recovery;
@@ -190,7 +190,7 @@ static void on_committed(void *context, uint64_t token, const struct txn_reply *
     ASSERT(inquiry->calling);
     ASSERT(inquiry->finished < inquiry->chosen.count);
     inquiry->calling = false;
-    inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * MS;
+    inquiry->until_ns = inquiry->recovery->env->now.ns + TIMEOUT_MS * NS_PER_MS;
     inquiry->finished += reply->outcome == OUTCOME_DONE;
     if (reply->outcome == OUTCOME_DONE && !inquiry->stepping) {
         finish_decision(inquiry);
@@ -210,7 +210,8 @@ static void finish_decision(struct inquiry *inquiry)
         const struct txn_call call = {.kind = TXN_CALL_COMMIT,
                                       .access.read.key = inquiry->chosen.items[at].key,
                                       .dot = inquiry->chosen.items[at].dot,
-                                      .deadline_ns = recovery->env->now.ns + TIMEOUT_MS * MS};
+                                      .deadline_ns =
+                                          recovery->env->now.ns + TIMEOUT_MS * NS_PER_MS};
         inquiry->calling = true;
         inquiry->until_ns = UINT64_MAX;
         txn_call_start(recovery->calls, &call, QUORUM_MEMBER_NONE,
@@ -235,7 +236,7 @@ static bool is_due(const struct txn_recovery *recovery, const struct intent_entr
 {
     const struct env *env = recovery->env;
     uint16_t coordinator = entry->decision.member;
-    uint64_t age_ms = (env->now.ns - entry->since_ns) / MS;
+    uint64_t age_ms = (env->now.ns - entry->since_ns) / NS_PER_MS;
 
     if (env->now.ns < entry->retry_ns) {
         return false;
@@ -265,7 +266,7 @@ static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uin
         return false;
     }
     if (!rounds_can_run(recovery->ops->rounds, entry->partition)) {
-        intent_index_postpone(entry, env->now.ns + retry_ms * MS);
+        intent_index_postpone(entry, env->now.ns + retry_ms * NS_PER_MS);
         return true;
     }
     struct inquiry *inquiry = find_inquiry(recovery, &entry->decision);
@@ -276,8 +277,8 @@ static bool visit(struct txn_recovery *recovery, struct intent_entry *entry, uin
         (struct due){{arena_copy_bytes(&env->step, entry->key), entry->dot}, entry->decision};
     if (inquiry != NULL) {
         work->size += entry->size;
-        inquiry->until_ns = MAX(inquiry->until_ns, env->now.ns + TIMEOUT_MS * MS);
-        intent_index_postpone(entry, env->now.ns + retry_ms * MS);
+        inquiry->until_ns = MAX(inquiry->until_ns, env->now.ns + TIMEOUT_MS * NS_PER_MS);
+        intent_index_postpone(entry, env->now.ns + retry_ms * NS_PER_MS);
     }
     return inquiry != NULL;
 }
@@ -322,9 +323,9 @@ static void walk(struct txn_recovery *recovery,
         }
     }
     if (work.size >= WALK_SIZE_MAX) {
-        walk_by(recovery, env->now.ns + WALK_PAUSE_MS * MS);
+        walk_by(recovery, env->now.ns + WALK_PAUSE_MS * NS_PER_MS);
     } else if (work.count == RESOLVING_MAX) {
-        walk_by(recovery, env->now.ns + MS);
+        walk_by(recovery, env->now.ns + NS_PER_MS);
     }
 }
 
@@ -337,7 +338,7 @@ static void on_timer(void *context, struct timer *timer)
         recovery->env->drain_ns != UINT64_MAX) {
         return;
     }
-    recovery->next_ns = now_ns + PERIOD_MS * MS;
+    recovery->next_ns = now_ns + PERIOD_MS * NS_PER_MS;
     timer_set(recovery->env->background, timer, recovery->next_ns);
     LIST_FOR_SAFE (link, after, &recovery->all) {
         struct inquiry *inquiry = CONTAINER_OF(link, struct inquiry, link);

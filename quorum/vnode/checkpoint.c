@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -151,7 +152,7 @@ static void set_timer(struct checkpoint *checkpoint)
     struct env *env = checkpoint->layer->env;
     uint64_t period_s = MAX(env->config->deleted_data_max_age_s / ERASE_DIVISOR, 1U);
 
-    timer_set(env->background, &checkpoint->timer, env->now.ns + period_s * 1000000000);
+    timer_set(env->background, &checkpoint->timer, env->now.ns + period_s * NS_PER_SECOND);
 }
 
 static void on_timer(void *context, struct timer *timer)

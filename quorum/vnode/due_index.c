@@ -1,6 +1,7 @@
 /* quorum/vnode/due_index.c - the due index: the records that need a visit, on disk and by time. */
 #include "quorum/vnode/due_index.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/record/key.h"
@@ -227,7 +228,7 @@ static void count_down(struct due_reader *reader)
         finish(reader, OK);
         return;
     }
-    int64_t idle_ms = (int64_t)((index->env->now.ns - queue->active_ns) / 1000000);
+    int64_t idle_ms = (int64_t)((index->env->now.ns - queue->active_ns) / NS_PER_MS);
     int64_t horizon = reader->end + LOOKAHEAD_MIN_MS + LOOKAHEAD_FACTOR * idle_ms;
     bool is_cancelled_often = reader->queue == DUE_EXPIRY || reader->queue == DUE_FIELDS;
     scan(reader, is_cancelled_often ? MIN(horizon, DUE_TIME_MAX + 1) : DUE_TIME_MAX + 1, 1,

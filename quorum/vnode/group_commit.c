@@ -3,6 +3,7 @@
 #include "quorum/vnode/group_commit.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 
@@ -196,7 +197,7 @@ uint64_t group_commit_close(struct group_commit *commit)
     }
     if (group_commit_is_deferred(commit, commit->sequence)) {
         timer_set_by(commit->env->timers, &commit->timer,
-                     commit->env->now.ns + GROUP_COMMIT_DEFER_MS * (uint64_t)1000000);
+                     commit->env->now.ns + GROUP_COMMIT_DEFER_MS * NS_PER_MS);
     } else if (commit->follows_deferred) {
         timer_cancel(commit->env->timers, &commit->timer);
         group_commit_require_sync(commit); /* Whatever `sync` says: a deferred batch may need it. */

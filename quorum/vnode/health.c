@@ -2,6 +2,7 @@
 #include "quorum/vnode/health.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/group_commit.h"
@@ -147,7 +148,7 @@ void health_on_rebuild(struct health *health, uint16_t partition)
     health_clear_loss(health, partition);
     if (state->corrupt) { /* A rebuild that merely restarts does not extend the backoff. */
         state->tries = (uint8_t)MIN(state->tries + 1, (int)BACKOFF_DOUBLINGS_MAX);
-        state->not_before_ns = health->env->now.ns + wait_ms * 1000000;
+        state->not_before_ns = health->env->now.ns + wait_ms * NS_PER_MS;
         state->corrupt = false;
         state->since_ns = 0;
         ASSERT(health->corrupt_count > 0);

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
@@ -307,7 +308,7 @@ static uint16_t decision_partition(const struct intent_index *index,
 static bool is_blocked(const struct intent_index *index, const struct intent_entry *entry)
 {
     const struct env *env = index->env;
-    uint64_t age_ms = (env->now.ns - entry->since_ns) / 1000000;
+    uint64_t age_ms = (env->now.ns - entry->since_ns) / NS_PER_MS;
 
     if (age_ms < BLOCKED_AFTER_MS ||
         vnode_has_quorum(index->vnodes, decision_partition(index, entry))) {

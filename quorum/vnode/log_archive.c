@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/deferred.h"
 #include "quorum/env/env.h"
@@ -39,8 +40,6 @@ enum {
     TAIL_BYTES_MIN = 64 * 1024,
     TAIL_BYTES_MAX = 16 * 1024 * 1024,
 };
-
-static const uint64_t MILLI = 1000000;
 
 /* The blocks from the end of the previous run to `end`, exclusive. */
 struct run {
@@ -452,7 +451,7 @@ static bool readers_expire(const struct env *env, struct partition_archive *arch
 
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
         struct archive_reader *reader = archive->readers[i];
-        if (reader != NULL && env->now.ns - reader->pulled_ns >= IDLE_MS * MILLI) {
+        if (reader != NULL && env->now.ns - reader->pulled_ns >= IDLE_MS * NS_PER_MS) {
             buf_clear_shrink(&reader->entries, 0);
             reader->is_loaded = false;
         }
@@ -611,7 +610,8 @@ static bool reader_accept(const struct env *env, struct archive_reader *reader, 
     const struct dotset *theirs = &pull->pull.vector->vector;
     bool has_fewer = !dotset_covers(theirs, &reader->theirs);
 
-    if (reader->is_reading || (has_fewer && env->now.ns - reader->pulled_ns < OVERLAP_MS * MILLI)) {
+    if (reader->is_reading ||
+        (has_fewer && env->now.ns - reader->pulled_ns < OVERLAP_MS * NS_PER_MS)) {
         return false;
     }
     if (has_fewer) { /* The replica has restarted without some of what it was sent. */

@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/vnode/vnodes.h"
@@ -73,7 +74,7 @@ static uint64_t due_ns(const struct orphan_set *orphans, uint16_t partition)
     const struct env *env = orphans->env;
     uint64_t turn = (uint64_t)MAX(replica_index(env, partition, env->options.self), 0);
 
-    return env->now.ns + (AFTER_MS + turn * TURN_MS) * 1000000;
+    return env->now.ns + (AFTER_MS + turn * TURN_MS) * NS_PER_MS;
 }
 
 /* -- Recording. */
@@ -216,7 +217,7 @@ const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partitio
 
 bool orphan_set_is_quiet(const struct orphan_set *orphans)
 {
-    return orphans->env->now.ns - orphans->moved_ns >= (uint64_t)AFTER_MS * 1000000;
+    return orphans->env->now.ns - orphans->moved_ns >= AFTER_MS * NS_PER_MS;
 }
 
 void orphan_set_retry(struct orphan_set *orphans)
@@ -270,7 +271,7 @@ void orphan_set_resolve_due(struct orphan_set *orphans, struct orphan_resolver r
                    (note->compacts || !is_known(orphans, note))) {
             ASSERT(note->tries <= RETRY_DOUBLED_MAX);
             uint64_t wait_ms = (uint64_t)RETRY_MS << note->tries;
-            note->due_ns = env->now.ns + wait_ms * 1000000;
+            note->due_ns = env->now.ns + wait_ms * NS_PER_MS;
             note->tries = (uint8_t)MIN(note->tries + 1, (int)RETRY_DOUBLED_MAX);
             list_remove(&note->link);
             list_push_back(&due, &note->link);

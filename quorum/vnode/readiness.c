@@ -1,6 +1,7 @@
 /* quorum/vnode/readiness.c - decides whether a vnode has caught up. */
 #include "quorum/vnode/readiness.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
@@ -41,7 +42,7 @@ void readiness_reset(struct readiness *readiness, uint16_t partition, bool wait)
     ASSERT(partition < env->options.partitions_count);
     readiness->by_partition[partition] = (struct vnode_readiness){
         .behind = list->self >= 0 && list->count > 1,
-        .not_before_ns = env->now.ns + wait_ms * 1000000,
+        .not_before_ns = env->now.ns + wait_ms * NS_PER_MS,
     };
 }
 
@@ -97,7 +98,7 @@ void readiness_on_live(struct readiness *readiness, uint16_t member)
 
 void readiness_on_sleep(struct readiness *readiness, uint64_t slept_ns)
 {
-    if (slept_ns < (uint64_t)LONG_PAUSE_MS * 1000000) {
+    if (slept_ns < LONG_PAUSE_MS * NS_PER_MS) {
         return;
     }
     for (uint32_t p = 0; p < readiness->env->options.partitions_count; p++) {

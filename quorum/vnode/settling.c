@@ -2,6 +2,7 @@
 #include "quorum/vnode/settling.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/record/intent.h"
@@ -85,7 +86,7 @@ static bool has_writes_of(const struct vnodes *vnodes, uint16_t partition, unsig
     const struct vnode *vnode = &vnodes->partitions[partition];
     const struct member *member = &env->members[env->replicas[partition].members[replica]];
     unsigned rounds = STEADY_ROUNDS + (member->is_remote ? VNODE_REMOTE_REPORT_ROUNDS : 0);
-    uint64_t steady_ns = rounds * (uint64_t)env->config->anti_entropy_interval_ms * 1000000;
+    uint64_t steady_ns = rounds * env->config->anti_entropy_interval_ms * NS_PER_MS;
 
     if (!replica_is_ready(vnodes, partition, replica) || !vnode->report_valid[replica]) {
         return false;

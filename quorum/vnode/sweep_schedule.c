@@ -3,6 +3,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
@@ -460,7 +461,7 @@ void sweep_schedule_unswept(struct sweep_schedule *schedule, uint16_t partition)
 {
     set_swept(schedule, partition, UNSWEPT);
     partition_of(schedule, partition)->retry_ns =
-        schedule->env->now.ns + (uint64_t)UNSWEPT_RETRY_MS * 1000000;
+        schedule->env->now.ns + UNSWEPT_RETRY_MS * NS_PER_MS;
 }
 
 bool sweep_schedule_flush_is_due(const struct sweep_schedule *schedule, uint16_t index)

@@ -1,6 +1,7 @@
 #include "redis/command/clients.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/acl/catalog.h"
 #include "redis/activity/report.h"
 #include "redis/command/admin/acl_log.h"
@@ -43,7 +44,7 @@
 #include "redis/session/session.h"
 #include "redis/types/runner.h"
 
-enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = 1000 * 1000 * 1000 };
+enum { ARENA_BLOCK_SIZE = 64 * 1024, SAMPLE_NS = NS_PER_SECOND };
 
 static struct acl *load_users(const struct options *options)
 {

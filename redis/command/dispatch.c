@@ -1,5 +1,6 @@
 #include "redis/command/dispatch.h"
 
+#include "base/time_units.h"
 #include "quorum/quorum.h"
 #include "quorum/txn/commit.h"
 #include "redis/acl/acl.h"
@@ -404,7 +405,7 @@ static bool resolve_consistency(struct invocation *in)
     if (!consistency_resolve(in->session, &in->consistency, &call->consistency, &in->reply)) {
         return false;
     }
-    call->consistency.waited_ms = (uint32_t)((in->clients->now.ns - call->arrived_ns) / 1000000);
+    call->consistency.waited_ms = (uint32_t)((in->clients->now.ns - call->arrived_ns) / NS_PER_MS);
     return true;
 }
 
@@ -530,7 +531,7 @@ static enum session_block execute_queued(struct session *session, const struct b
 #define ABORTED "EXECABORT Transaction discarded because of"
 
 enum {
-    SLICE_NS = 10 * 1000 * 1000, /* EXEC yields to the event loop after this time. */
+    SLICE_NS = 10 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
     AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
 };
 
@@ -972,7 +973,7 @@ enum session_block dispatch_execute(struct session *session, const struct bytes 
 void dispatch_resume(struct call *call)
 {
     struct clients *clients = call->clients;
-    uint64_t timeout_ns = (uint64_t)clients->options->request_timeout_ms * 1000000;
+    uint64_t timeout_ns = clients->options->request_timeout_ms * NS_PER_MS;
     /* The arguments are copied because a coalesced operation can outlive this call. */
     struct bytes packed = arena_copy_bytes(&clients->arena, buf_bytes(&call->args));
     uint32_t argc;

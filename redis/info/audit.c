@@ -1,6 +1,7 @@
 #include "redis/info/audit.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
@@ -18,7 +19,7 @@ enum {
     ADMIN_SIZE_MAX = 1024 * 1024, /* What is shown of an accepted command of an administrator. */
     SOURCES_MAX = 32,             /* Of each kind of failure, in one period. */
     SOURCE_LINES_MAX = 10,
-    PERIOD_NS = 1000 * 1000 * 1000,
+    PERIOD_NS = NS_PER_SECOND,
 };
 
 /* The kinds have separate limits, so that a flood of one hides nothing of another. */

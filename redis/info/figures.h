@@ -10,6 +10,7 @@
  * Nothing here runs on the path of a request. Pure. */
 #pragma once
 
+#include "base/time_units.h"
 #include "redis/info/alerts.h"
 #include "redis/session/env.h"
 
@@ -45,7 +46,7 @@
         "Active alerts.") \
     VARYING(alerts, SOURCE_ALERTS, GAUGE, "ringfort_alert", "kind", \
         "Active alerts of this kind, as ringfort status shows them.") \
-    SAMPLED(uptime_ms, (clients->now.ns - clients->started_ns) / 1000000, GAUGE, NONE, \
+    SAMPLED(uptime_ms, (clients->now.ns - clients->started_ns) / NS_PER_MS, GAUGE, NONE, \
         "ringfort_uptime_seconds", "Time since the node started.") \
     SAMPLED(certificate_expiry_ms, known_if_positive(shell->certificate_expiry_ms), GAUGE, NONE, \
         "ringfort_certificate_expiry_timestamp_seconds", \

@@ -1,6 +1,7 @@
 /* redis/info/prometheus.c - writes the metrics and their reference page. */
 #include "redis/info/prometheus.h"
 
+#include "base/time_units.h"
 #include "redis/info/command_stats.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
@@ -79,7 +80,7 @@ static const char *format_figure(const struct writer *writer, uint64_t figure)
     const char *suffix = strrchr(writer->row->name, '_');
     bool is_us = suffix != NULL && strcmp(suffix, "_us") == 0;
     bool is_ms = suffix != NULL && strcmp(suffix, "_ms") == 0;
-    uint64_t divisor = is_us ? 1000000 : is_ms ? 1000 : 1;
+    uint64_t divisor = is_us ? US_PER_SECOND : is_ms ? 1000 : 1;
     uint64_t fraction = figure % divisor;
     int digits = is_us ? 6 : 3;
 

@@ -1,5 +1,6 @@
 #include "redis/info/redis_sections.h"
 
+#include "base/time_units.h"
 #include "redis/info/command_stats.h"
 #include "redis/resp/slot_map.h"
 #include "redis/script/scripts.h"
@@ -13,8 +14,6 @@
 #include <string.h>
 
 typedef unsigned long long ull;
-
-enum { ONE_S_NS = 1000000000 };
 
 /* The constant fields of three sections. */
 static const char PERSISTENCE[] =
@@ -90,7 +89,7 @@ void redis_sections_put_server(struct clients *clients, enum listener_mode liste
     const struct cluster_view *view = clients_view(clients);
     const struct view_member *self = view->members_count > 0 ? view->members + view->self : NULL;
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
-    uint64_t up_s = (clients->now.ns - clients->started_ns) / ONE_S_NS;
+    uint64_t up_s = (clients->now.ns - clients->started_ns) / NS_PER_SECOND;
     bool cluster = listener_mode == LISTENER_CLUSTER;
     unsigned port = self == NULL ? 0 : cluster ? self->cluster_port : self->client_port;
 
@@ -166,13 +165,13 @@ void redis_sections_put_cpu(struct clients *clients, struct buf *out)
     uint64_t user_us = shell == NULL ? 0 : shell->cpu_user_us;
 
     buf_printf(out, "used_cpu_sys:%llu.%06llu\r\nused_cpu_user:%llu.%06llu\r\n",
-               (ull)(system_us / 1000000), (ull)(system_us % 1000000), (ull)(user_us / 1000000),
-               (ull)(user_us % 1000000));
+               (ull)(system_us / US_PER_SECOND), (ull)(system_us % US_PER_SECOND),
+               (ull)(user_us / US_PER_SECOND), (ull)(user_us % US_PER_SECOND));
     buf_printf(out, "used_cpu_sys_children:0.000000\r\nused_cpu_user_children:0.000000\r\n");
     buf_printf(out,
                "used_cpu_sys_main_thread:%llu.%06llu\r\nused_cpu_user_main_thread:%llu.%06llu\r\n",
-               (ull)(system_us / 1000000), (ull)(system_us % 1000000), (ull)(user_us / 1000000),
-               (ull)(user_us % 1000000));
+               (ull)(system_us / US_PER_SECOND), (ull)(system_us % US_PER_SECOND),
+               (ull)(user_us / US_PER_SECOND), (ull)(user_us % US_PER_SECOND));
 }
 
 void redis_sections_put_commandstats(struct clients *clients, struct buf *out)

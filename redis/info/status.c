@@ -1,6 +1,7 @@
 #include "redis/info/status.h"
 
 #include "base/json.h"
+#include "base/time_units.h"
 #include "redis/info/alerts.h"
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
@@ -42,7 +43,7 @@ static const char *address_text(struct arena *arena, const char *host, unsigned 
 /* Return how long a member has been in its state. For this node, that is its uptime. */
 static uint64_t since_ms(const struct clients *clients, const struct view_member *member)
 {
-    return member->self ? (clients->now.ns - clients->started_ns) / 1000000 : member->since_ms;
+    return member->self ? (clients->now.ns - clients->started_ns) / NS_PER_MS : member->since_ms;
 }
 
 /* Count each member's partitions and primary partitions. All counts are 0 before bootstrap. */
@@ -370,7 +371,7 @@ void status_put_text(struct clients *clients, struct buf *out)
     const struct options *options = clients->options;
     char age[FORMAT_DURATION_SIZE];
 
-    format_duration((clients->now.ns - clients->started_ns) / 1000000, age);
+    format_duration((clients->now.ns - clients->started_ns) / NS_PER_MS, age);
     buf_printf(out, "version:%s\ncluster:%s\nnode:%s\nuptime:%s\n", RINGFORT_VERSION,
                view->cluster_name, self_name(view), age);
     buf_printf(out, "state:%s\n",

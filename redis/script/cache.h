@@ -8,11 +8,12 @@
 
 #include "base/list.h"
 #include "base/map.h"
+#include "base/time_units.h"
 #include "quorum/record/rank.h"
 
 enum {
     /* Each script that is in use costs a node one read per lease, and each removal takes one. */
-    SCRIPT_LEASE_NS = 100 * 1000 * 1000,
+    SCRIPT_LEASE_NS = 100 * NS_PER_MS,
     /* The delay of a removal. The margin allows for clocks that run at different rates. */
     SCRIPT_DELAY_NS = SCRIPT_LEASE_NS + SCRIPT_LEASE_NS / 10,
     SCRIPT_CACHE_SIZE = 8 * 1024 * 1024, /* All copies together, with their names. */

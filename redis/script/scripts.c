@@ -2,6 +2,7 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/script/cache.h"
 
@@ -66,7 +67,7 @@ void scripts_free(struct scripts *scripts)
 
 void scripts_tick(struct scripts *scripts, uint64_t now_ns)
 {
-    uint64_t second = now_ns / 1000000000;
+    uint64_t second = now_ns / NS_PER_SECOND;
     char text[128];
 
     if (second == scripts->logged.second) {
@@ -282,7 +283,7 @@ const struct script_run *scripts_find_busy(const struct scripts *scripts, bool i
 {
     for (unsigned i = 0; i < scripts->active_count; i++) {
         if (is_busy(scripts->active[i], is_function, user)) {
-            *duration_ms = vm_used_ns(scripts->active[i]->vm) / 1000000;
+            *duration_ms = vm_used_ns(scripts->active[i]->vm) / NS_PER_MS;
             return &scripts->active[i]->shared;
         }
     }

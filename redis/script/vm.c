@@ -2,6 +2,7 @@
 
 #include "base/fiber.h"
 #include "base/list.h"
+#include "base/time_units.h"
 
 #include <lauxlib.h>
 #include <lua.h>
@@ -221,7 +222,7 @@ void vm_start(struct vm *vm, const struct vm_task *task)
     vm->heap_max = vm->heap_size + task->memory_max;
     vm->stack_max = MIN(MAX(task->memory_max / 2, STACK_LIMIT_MIN), STACK_LIMIT_MAX);
     vm->used_ns = 0;
-    vm->used_max_ns = task->time_max_ms * 1000000;
+    vm->used_max_ns = task->time_max_ms * NS_PER_MS;
     prng_init(&vm->prng, task->seed);
     vm_allow_input(vm->lua, task->input_size);
 }
@@ -344,9 +345,9 @@ void vm_restrict_time(lua_State *lua, uint64_t time_ms)
 {
     struct vm *vm = vm_of(lua);
 
-    vm->used_max_ns = vm->task.time_max_ms * 1000000;
+    vm->used_max_ns = vm->task.time_max_ms * NS_PER_MS;
     if (time_ms > 0) {
-        vm->used_max_ns = MIN(vm->used_max_ns, vm->used_ns + time_ms * 1000000);
+        vm->used_max_ns = MIN(vm->used_max_ns, vm->used_ns + time_ms * NS_PER_MS);
     }
 }
 

@@ -18,11 +18,12 @@
 
 #include "base/bytes.h"
 #include "base/prng.h"
+#include "base/time_units.h"
 
 struct lua_State;
 struct vm;
 
-enum { VM_SLICE_NS = 2 * 1000 * 1000 };
+enum { VM_SLICE_NS = 2 * NS_PER_MS };
 
 enum vm_status {
     VM_FINISHED,      /* The task has returned. The interpreter can run another task. */

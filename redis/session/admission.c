@@ -1,5 +1,6 @@
 #include "redis/session/admission.h"
 
+#include "base/time_units.h"
 #include "redis/session/inflight.h"
 #include "redis/session/session.h"
 
@@ -135,7 +136,7 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
 
     if (elapsed_ms >= timeout_ms) {
         /* An operation that started before the last halving says nothing about the new window. */
-        if (clients->now.ns >= admission->halved_ns + elapsed_ms * 1000000ULL) {
+        if (clients->now.ns >= admission->halved_ns + elapsed_ms * NS_PER_MS) {
             admission->window = MAX(admission->window / 2, MIN(window_max, (uint32_t)WINDOW_MIN));
             admission->halved_ns = clients->now.ns;
         }

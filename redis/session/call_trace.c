@@ -1,5 +1,6 @@
 #include "redis/session/call_trace.h"
 
+#include "base/time_units.h"
 #include "redis/session/invocation.h"
 
 /* The layout of a traceparent: 00-4bf92f3577b34da6a3ce929d0e0e4736-00f067aa0ba902b7-01 */
@@ -103,7 +104,7 @@ struct call_trace call_trace_begin(const struct invocation *in, uint64_t queued_
         .start_ns = start_ns,
         .is_requested = trace.wraps_reply,
         .waiter = {clients->hooks.on_trace, clients, session->id},
-        .start_unix_ns = (uint64_t)clients->now.wall_ms * 1000000 + start_ns - clients->now.ns,
+        .start_unix_ns = (uint64_t)clients->now.wall_ms * NS_PER_MS + start_ns - clients->now.ns,
         .database = session->database,
         .is_sampled = samples,
         .wants_json = reply == TRACE_REPLY_JSON,

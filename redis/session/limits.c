@@ -1,5 +1,6 @@
 #include "redis/session/limits.h"
 
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
 #include "redis/session/guarantees.h"
@@ -12,8 +13,7 @@
 
 #include <stdio.h>
 
-static const uint64_t SECOND_NS = 1000000000;
-static const uint64_t STALLED_NS = 10ULL * 1000000000;
+static const uint64_t STALLED_NS = 10 * NS_PER_SECOND;
 
 enum { STALLED_BYTES_MIN = 1024 * 1024 };
 
@@ -151,7 +151,7 @@ static void close_idle(void *context, struct timer *timer)
 {
     struct clients *clients = context;
     uint64_t now_ns = clients->now.ns;
-    uint64_t timeout_ns = clients->options->client_idle_s * SECOND_NS;
+    uint64_t timeout_ns = clients->options->client_idle_s * NS_PER_SECOND;
     uint64_t next_ns = now_ns + timeout_ns; /* A session that opens later cannot be due earlier. */
     LIST_FOR_SAFE (item, after, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
@@ -162,7 +162,7 @@ static void close_idle(void *context, struct timer *timer)
             lifecycle_close_after_replies(session);
         }
     }
-    timer_set(clients->timers, timer, MAX(next_ns, now_ns + SECOND_NS / 10));
+    timer_set(clients->timers, timer, MAX(next_ns, now_ns + NS_PER_SECOND / 10));
 }
 
 void limits_init(struct clients *clients)

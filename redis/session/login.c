@@ -1,6 +1,7 @@
 #include "redis/session/login.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/session.h"
 
@@ -14,9 +15,9 @@ enum {
     SOURCES_COUNT = 1024,
 };
 
-static const uint64_t FAILURE_NS = 1000000000; /* The time in which one failure leaks away. */
-static const uint64_t DELAY_NS = 100000000;    /* Doubles with each failure of the connection. */
-static const uint64_t SPACING_NS = 10000000;   /* Between delayed attempts from one address. */
+static const uint64_t FAILURE_NS = NS_PER_SECOND; /* The time in which one failure leaks away. */
+static const uint64_t DELAY_NS = 100000000;       /* Doubles with each failure of the connection. */
+static const uint64_t SPACING_NS = 10000000;      /* Between delayed attempts from one address. */
 
 /* The leaky bucket of all source addresses with the same hash. */
 struct login_source {

@@ -1,6 +1,7 @@
 #include "redis/session/operation.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
 #include "redis/session/guarantees.h"
@@ -512,7 +513,7 @@ void operation_start(struct call *call, uint32_t part, const struct op *op)
         struct op_result overdue = {
             .outcome = OUTCOME_NO_QUORUM,
             .slot = key_slot(op->key),
-            .waited_ms = (uint32_t)((clients->now.ns - call->arrived_ns) / 1000000),
+            .waited_ms = (uint32_t)((clients->now.ns - call->arrived_ns) / NS_PER_MS),
         };
         call->on_op(call, part, &overdue);
         return;

@@ -1,6 +1,7 @@
 #include "redis/session/pipeline.h"
 
 #include "base/refbuf.h"
+#include "base/time_units.h"
 #include "redis/rdb/payload.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
@@ -17,9 +18,9 @@
 enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
     ARENA_RESET_BYTES = 64 * 1024,
-    SLICE_NS = 10 * 1000 * 1000,     /* A pipeline yields to the event loop after this time. */
-    GIVE_UP_NS = 1000 * 1000 * 1000, /* See pipeline_on_end. */
-    WITH_WORDS_MAX = 20,             /* RF.WITH, its options and the name of the command. */
+    SLICE_NS = 10 * NS_PER_MS,  /* A pipeline yields to the event loop after this time. */
+    GIVE_UP_NS = NS_PER_SECOND, /* See pipeline_on_end. */
+    WITH_WORDS_MAX = 20,        /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
     UPLOAD_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
 };
@@ -227,7 +228,7 @@ static void restart_upload_timeout(struct clients *clients)
 
     timer_cancel(clients->timers, &clients->upload_timeout);
     clients->upload_timeout = (struct timer){.fire = on_upload_timeout, .context = clients};
-    timer_set(clients->timers, &clients->upload_timeout, clients->now.ns + wait_ms * 1000000);
+    timer_set(clients->timers, &clients->upload_timeout, clients->now.ns + wait_ms * NS_PER_MS);
 }
 
 /* If the memory budget has no room for a large, incomplete request, let it wait or refuse it. */

@@ -1,6 +1,7 @@
 #include "redis/session/routing.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
@@ -327,7 +328,7 @@ static void on_timer(void *context, struct timer *timer)
     struct routing *routing = clients->routing;
     const struct cluster_view *view = clients_view(clients);
 
-    timer_set(clients->timers, timer, clients->now.ns + (uint64_t)CHECK_MS * 1000000);
+    timer_set(clients->timers, timer, clients->now.ns + CHECK_MS * NS_PER_MS);
     if (view->place == NULL) {
         return;
     }

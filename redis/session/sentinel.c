@@ -1,6 +1,7 @@
 #include "redis/session/sentinel.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/session.h"
 
@@ -14,7 +15,6 @@ enum { ASKERS_COUNT = 1024, ASKED_MS = 3000, ASKED_REPEAT_MS = 1000, ASKED_SIZE_
 /* Carries "HOST MASTER-NAME". As a shard channel, it matches no pattern on an older node. */
 #define ASKED_CHANNEL BYTES_LITERAL("__sentinel__:asked-for-replicas")
 
-static const uint64_t MS = 1000000;
 static const char SEPARATORS[] = " ,\t\r\n";
 
 struct master {
@@ -118,10 +118,11 @@ bool sentinel_is_replica(const struct cluster_view *view, const struct view_memb
 /* Record a question from `host`. Return false if one has been recorded just before. */
 static bool record_asker(struct clients *clients, struct bytes host)
 {
-    uint64_t hash = hash_seeded(host, clients->seed), until_ns = clients->now.ns + ASKED_MS * MS;
+    uint64_t hash = hash_seeded(host, clients->seed),
+             until_ns = clients->now.ns + ASKED_MS * NS_PER_MS;
     struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
 
-    if (asker->hash == hash && asker->until_ns + ASKED_REPEAT_MS * MS > until_ns) {
+    if (asker->hash == hash && asker->until_ns + ASKED_REPEAT_MS * NS_PER_MS > until_ns) {
         return false;
     }
     *asker = (struct asker){hash, until_ns};
@@ -172,7 +173,7 @@ const struct view_member *sentinel_master_for(const struct session *session)
     const struct asker *asker = &clients->sentinel->askers[hash % ASKERS_COUNT];
 
     if (session->listener_mode != LISTENER_STANDALONE || asker->hash != hash ||
-        clients->now.ns >= MIN(asker->until_ns, session->opened_ns + ASKED_MS * MS)) {
+        clients->now.ns >= MIN(asker->until_ns, session->opened_ns + ASKED_MS * NS_PER_MS)) {
         return NULL;
     }
     const struct cluster_view *view = clients_view(clients);
@@ -282,7 +283,7 @@ static bool must_delay(struct clients *clients)
         return false;
     }
     if (sentinel->due_ns == 0) {
-        sentinel->due_ns = clients->now.ns + (uint64_t)RECONNECT_MS * 1000000;
+        sentinel->due_ns = clients->now.ns + RECONNECT_MS * NS_PER_MS;
     }
     return clients->now.ns < sentinel->due_ns;
 }
@@ -333,8 +334,7 @@ static void on_timer(void *context, struct timer *timer)
 
     clients->sentinel->is_watching = may_have_subscribers(clients);
     timer_set(clients->timers, timer,
-              clients->sentinel->is_watching ? clients->now.ns + (uint64_t)CHECK_MS * 1000000
-                                             : UINT64_MAX);
+              clients->sentinel->is_watching ? clients->now.ns + CHECK_MS * NS_PER_MS : UINT64_MAX);
     sentinel_check(clients);
 }
 
@@ -348,7 +348,6 @@ void sentinel_on_subscribe(struct session *session, struct bytes name)
         sentinel->is_watching = true;
         sentinel->announced.port = 0;
         sentinel_check(clients); /* This only records the master. */
-        timer_set(clients->timers, &sentinel->check,
-                  clients->now.ns + (uint64_t)CHECK_MS * 1000000);
+        timer_set(clients->timers, &sentinel->check, clients->now.ns + CHECK_MS * NS_PER_MS);
     }
 }

@@ -4,6 +4,7 @@
 
 #include "base/hash.h"
 #include "base/refbuf.h"
+#include "base/time_units.h"
 #include "quorum/notify/feed_consumer.h"
 #include "redis/acl/acl.h"
 #include "redis/session/call.h"
@@ -14,8 +15,6 @@
 #include "redis/session/session.h"
 
 #include <string.h>
-
-static const uint64_t MS = 1000000;
 
 enum {
     PREFIXES_SIZE_MAX = 16 * 1024 * 1024,
@@ -161,7 +160,7 @@ static void on_timer(void *context, struct timer *timer)
         timer_set(clients->timers, timer, clients->now.ns);
     } else if (keys->count > 0) {
         timer_set(clients->timers, timer,
-                  MIN(clients->now.ns + LIMITS_CHECK_MS * MS,
+                  MIN(clients->now.ns + LIMITS_CHECK_MS * NS_PER_MS,
                       first != NULL ? first->expiry.key : UINT64_MAX));
     }
 }
@@ -248,10 +247,11 @@ void tracking_on_read(struct call *call, const struct tracked_read *read)
     }
     client->has_reads = true;
     cached_keys_add_reader(&tracking->keys, entry, client->id, &tracking->by_id);
-    uint64_t check_ns = clients->now.ns + LIMITS_CHECK_MS * MS;
+    uint64_t check_ns = clients->now.ns + LIMITS_CHECK_MS * NS_PER_MS;
     if (read->expiry_ms > 0) { /* The replicas report an expiry only when their sweep finds it. */
         int64_t ttl_ms = MIN(MAX(read->expiry_ms - clients->now.wall_ms, (int64_t)0), ttl_max_ms);
-        cached_keys_expire_by(&tracking->keys, entry, clients->now.ns + (uint64_t)ttl_ms * MS);
+        cached_keys_expire_by(&tracking->keys, entry,
+                              clients->now.ns + (uint64_t)ttl_ms * NS_PER_MS);
         check_ns = MIN(check_ns, entry->expiry.key);
     }
     timer_set_by(clients->timers, &tracking->timer, check_ns);
@@ -636,9 +636,9 @@ static void on_flush_timer(void *context, struct timer *timer)
     const struct tracking *tracking = ((struct clients *)context)->tracking;
 
     (void)timer;
-    announce_flush(context,
-                   tracking->flush_announced_ns == 0 ||
-                       tracking->flush_ns >= tracking->flush_announced_ns + FLUSH_REPEATED_MS * MS);
+    announce_flush(context, tracking->flush_announced_ns == 0 ||
+                                tracking->flush_ns >=
+                                    tracking->flush_announced_ns + FLUSH_REPEATED_MS * NS_PER_MS);
 }
 
 static void on_flushed(struct clients *clients, bool has_keys)
@@ -649,7 +649,8 @@ static void on_flushed(struct clients *clients, bool has_keys)
         tracking->flush_ns = clients->now.ns;
     }
     timer_set(clients->timers, &tracking->flush_timer,
-              MIN(clients->now.ns + FLUSH_QUIET_MS * MS, tracking->flush_ns + FLUSH_DELAY_MS * MS));
+              MIN(clients->now.ns + FLUSH_QUIET_MS * NS_PER_MS,
+                  tracking->flush_ns + FLUSH_DELAY_MS * NS_PER_MS));
     if (has_keys) {
         drop_keys(clients, true /* is_flush */);
     }

@@ -11,6 +11,8 @@
  * The output is one struct sample per request, in completion order and host byte order. Times are
  * from CLOCK_MONOTONIC. */
 
+#include "base/time_units.h"
+
 #include <arpa/inet.h>
 #include <errno.h>
 #include <netinet/in.h>
@@ -29,7 +31,6 @@
 
 enum { PORTS_MAX = 16, SETTLE_S = 3, VALUE_SIZE_MAX = 1024, REPLY_MAX = VALUE_SIZE_MAX + 64 };
 enum { ENDED_OK, ENDED_ERROR, ENDED_LOST };
-static const uint64_t SECOND_NS = 1000000000;
 
 struct sample {
     uint64_t due_ns;
@@ -84,7 +85,7 @@ static uint64_t now_ns(void)
     struct timespec now;
 
     clock_gettime(CLOCK_MONOTONIC, &now);
-    return (uint64_t)now.tv_sec * SECOND_NS + (uint64_t)now.tv_nsec;
+    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
 static void connect_to(struct load *load, struct connection *connection, unsigned port)
@@ -203,7 +204,8 @@ static void start_request(struct load *load, unsigned index, const struct reques
 
 static void set_timer(int timer, uint64_t at_ns)
 {
-    struct itimerspec when = {.it_value = {(time_t)(at_ns / SECOND_NS), (long)(at_ns % SECOND_NS)}};
+    struct itimerspec when = {
+        .it_value = {(time_t)(at_ns / NS_PER_SECOND), (long)(at_ns % NS_PER_SECOND)}};
 
     if (timerfd_settime(timer, TFD_TIMER_ABSTIME, &when, NULL) != 0) {
         fail("timerfd_settime");
@@ -222,20 +224,20 @@ static void run(struct load *load, size_t total, uint64_t rate, uint32_t keys, u
 {
     int timer = timerfd_create(CLOCK_MONOTONIC, TFD_CLOEXEC);
     struct epoll_event events[64], tick = {.events = EPOLLIN, .data.ptr = NULL};
-    uint64_t start_ns = now_ns(), end_ns = start_ns + total * SECOND_NS / rate;
+    uint64_t start_ns = now_ns(), end_ns = start_ns + total * NS_PER_SECOND / rate;
     size_t sent = 0;
 
     if (timer < 0 || epoll_ctl(load->epoll, EPOLL_CTL_ADD, timer, &tick) != 0) {
         fail("timerfd");
     }
-    while (sent < total || (load->open > 0 && now_ns() < end_ns + SETTLE_S * SECOND_NS)) {
+    while (sent < total || (load->open > 0 && now_ns() < end_ns + SETTLE_S * NS_PER_SECOND)) {
         if (is_interrupted && sent < total) {
             total = sent;
             end_ns = now_ns();
             continue;
         }
-        uint64_t next_ns =
-            sent < total ? start_ns + sent * SECOND_NS / rate : end_ns + SETTLE_S * SECOND_NS;
+        uint64_t next_ns = sent < total ? start_ns + sent * NS_PER_SECOND / rate
+                                        : end_ns + SETTLE_S * NS_PER_SECOND;
         if (sent < total && next_ns <= now_ns()) {
             struct request request = {next_ns, (uint32_t)rand() % keys,
                                       (unsigned)rand() % 100 < reads};

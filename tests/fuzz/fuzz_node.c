@@ -1,6 +1,7 @@
 #include "tests/fuzz/fuzz_node.h"
 
 #include "base/refbuf.h"
+#include "base/time_units.h"
 
 #include <string.h>
 
@@ -109,7 +110,7 @@ void fuzz_node_settle(struct fuzz_node *node)
 
 void fuzz_node_pass(struct fuzz_node *node, uint64_t ms)
 {
-    cluster_run(&node->cluster, ms * MS);
+    cluster_run(&node->cluster, ms * NS_PER_MS);
 }
 
 /* ---- Start and stop ---- */
@@ -128,7 +129,7 @@ void fuzz_node_start(struct fuzz_node *node, const struct options *options, stru
     cluster_init(cluster, 1);
     *cluster->options = *options;
     cluster->hooks = (struct cluster_hooks){.step = step, .effect = on_effect};
-    cluster->now_ns = SECOND;
+    cluster->now_ns = NS_PER_SECOND;
     cluster->overdue_ns = 0;
 
     struct host *host = node->host = &cluster->hosts[0];

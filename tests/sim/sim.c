@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/coverage.h"
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/caches.h"
@@ -20,7 +21,6 @@
 #include "tests/sim/world/state.h"
 
 enum {
-    MILLI = 1000000,
     STUCK_MAX = 200000,    /* Limit on events at one virtual instant. */
     SETTLE_MAX_MS = 60000, /* Time limit for convergence after the faults end. */
     IDLE_MAX_MS = 20000,
@@ -137,7 +137,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
         node_init(sim, i);
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes - sim->swarm.late; i++) {
-        node_start_after(sim, i, prng_below(&sim->prng, 200 * MILLI));
+        node_start_after(sim, i, prng_below(&sim->prng, 200 * NS_PER_MS));
     }
     members_begin(sim);
     clients_begin(sim);
@@ -189,7 +189,7 @@ uint64_t sim_awake_ns(const struct sim *sim)
 static void drain(struct sim *sim)
 {
     uint64_t awake_ns = sim_awake_ns(sim);
-    uint64_t until_ns = awake_ns + (uint64_t)(IDLE_MAX_MS + CLIENT_WAIT_MAX_MS) * MILLI;
+    uint64_t until_ns = awake_ns + (uint64_t)(IDLE_MAX_MS + CLIENT_WAIT_MAX_MS) * NS_PER_MS;
     sim_until(sim, awake_ns);
     while (sim->failed == CHECK_NONE && (clients_busy(sim) || !net_clients_quiet(sim))) {
         if (sim->now_ns >= until_ns) {
@@ -197,9 +197,9 @@ static void drain(struct sim *sim)
                      IDLE_MAX_MS);
             return;
         }
-        sim_until(sim, sim->now_ns + 10 * MILLI);
+        sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
     }
-    sim_until(sim, sim->now_ns + (uint64_t)sim->swarm.request_timeout_ms * MILLI);
+    sim_until(sim, sim->now_ns + (uint64_t)sim->swarm.request_timeout_ms * NS_PER_MS);
 }
 
 /* Record whether any node considers a member suspect or dead, so that wait_all_alive is known to be
@@ -217,14 +217,14 @@ static void note_suspected(struct sim *sim)
 /* Run until every node reports all members as alive. */
 static void wait_all_alive(struct sim *sim)
 {
-    uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MAX_MS * NS_PER_MS;
     for (unsigned i = 0; i < sim->swarm.shape.nodes && sim->failed == CHECK_NONE;) {
         bool all_alive =
             sim->nodes[i].core != NULL && liveness_all_alive(&sim->nodes[i].core->liveness);
         if (all_alive || member_has_left(sim, i)) {
             i++;
         } else if (sim->now_ns < until_ns) {
-            sim_until(sim, sim->now_ns + 250 * MILLI);
+            sim_until(sim, sim->now_ns + 250 * NS_PER_MS);
         } else {
             sim_fail(sim, CHECK_GOSSIP,
                      "%s does not report all members alive %d s after the faults ended",
@@ -254,14 +254,14 @@ static void settle(struct sim *sim)
     /* Only the periodic replica comparison finds a record that was silently lost before a
      * restart. */
     uint64_t max_ms = (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
-    uint64_t until_ns = sim->now_ns + max_ms * MILLI;
+    uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
     char detail[sizeof(sim->detail)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
         unsigned damaged = damaged_replicas(sim);
         if (damaged < damaged_min) {
             damaged_min = damaged;
-            until_ns = sim->now_ns + max_ms * MILLI;
+            until_ns = sim->now_ns + max_ms * NS_PER_MS;
         }
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_CONVERGENCE, "%d s after the faults ended: %s",
@@ -269,7 +269,7 @@ static void settle(struct sim *sim)
             invariants_explain(sim);
             return;
         }
-        sim_until(sim, sim->now_ns + 250 * MILLI);
+        sim_until(sim, sim->now_ns + 250 * NS_PER_MS);
     }
 }
 

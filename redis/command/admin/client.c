@@ -1,5 +1,6 @@
 #include "redis/command/admin/client.h"
 
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client_tracking.h"
 #include "redis/session/hold.h"
@@ -186,8 +187,8 @@ void client_describe(struct buf *out, struct session *session)
     buf_printf(out, "id=%llu addr=%s laddr=%s fd=0 name=%s age=%llu idle=%llu flags=%s db=%u",
                (unsigned long long)session_client_id(session), session->address,
                client_local_address(session, local), session->name,
-               (unsigned long long)((now_ns - session->opened_ns) / 1000000000),
-               (unsigned long long)((now_ns - session_active_ns(session)) / 1000000000),
+               (unsigned long long)((now_ns - session->opened_ns) / NS_PER_SECOND),
+               (unsigned long long)((now_ns - session_active_ns(session)) / NS_PER_SECOND),
                client_flags(session, flags), session->database);
     buf_printf(out, " sub=%u psub=%u ssub=%u multi=%d", session->subscriptions.counts[CHANNEL_NAME],
                session->subscriptions.counts[CHANNEL_PATTERN],
@@ -245,9 +246,9 @@ enum run run_client_pause(struct invocation *in)
         reply_ok(&in->reply); /* In Redis the deadline overflows, and nothing is paused. */
         return RUN_REPLIED;
     }
-    uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / 1000000
+    uint64_t until_ns = (uint64_t)ms > (UINT64_MAX - clients->now.ns - 1) / NS_PER_MS
                             ? UINT64_MAX
-                            : clients->now.ns + (uint64_t)ms * 1000000;
+                            : clients->now.ns + (uint64_t)ms * NS_PER_MS;
     hold_pause(clients, until_ns, all);
     reply_ok(&in->reply);
     return RUN_REPLIED;

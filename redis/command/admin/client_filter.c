@@ -1,5 +1,6 @@
 #include "redis/command/admin/client_filter.h"
 
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/command/admin/client.h"
 #include "redis/session/invocation.h"
@@ -217,7 +218,7 @@ static bool is_name(const char *name, struct bytes wanted)
 
 static bool has_passed(const struct session *session, uint64_t since_ns, int64_t seconds)
 {
-    return (session->clients->now.ns - since_ns) / 1000000000 >= (uint64_t)seconds;
+    return (session->clients->now.ns - since_ns) / NS_PER_SECOND >= (uint64_t)seconds;
 }
 
 static bool meets(const struct session *session, enum client_field field,

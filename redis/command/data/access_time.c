@@ -1,5 +1,6 @@
 #include "redis/command/data/access_time.h"
 
+#include "base/time_units.h"
 #include "redis/session/call.h"
 #include "redis/session/env.h"
 
@@ -42,7 +43,7 @@ int64_t access_time_idle_s(const struct clients *clients, uint8_t database, uint
     uint32_t tag;
     const struct access_time *entry = entry_of(clients, database, position, &tag);
     int64_t used_ms = MAX(written_ms, entry->tag == tag ? entry->at_s * (int64_t)1000 : 0);
-    int64_t uptime_ms = (int64_t)((clients->now.ns - clients->started_ns) / 1000000);
+    int64_t uptime_ms = (int64_t)((clients->now.ns - clients->started_ns) / NS_PER_MS);
 
     return MIN(MAX(clients->now.wall_ms - used_ms, (int64_t)0), uptime_ms) / 1000;
 }

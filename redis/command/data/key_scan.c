@@ -2,6 +2,7 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/resp/slot_map.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
@@ -302,7 +303,7 @@ static void on_flushed_page(struct call *call)
 
 static uint32_t scan_left_ms(const struct call *call)
 {
-    uint64_t passed_ms = (call->clients->now.ns - call->started_ns) / 1000000;
+    uint64_t passed_ms = (call->clients->now.ns - call->started_ns) / NS_PER_MS;
 
     return SCAN_MS - (uint32_t)MIN(passed_ms, (uint64_t)SCAN_MS);
 }

@@ -5,6 +5,7 @@
  * The program first creates the keys, which also caches them. Callgrind then counts one pass of
  * each command over those keys, and writes one profile per command. The three nodes have default
  * options. Callgrind collects only inside node_step, which excludes the harness and the stores. */
+#include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"
 
 #include <stdio.h>
@@ -56,7 +57,7 @@ static void start(struct cluster *cluster)
         host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, BOOTSTRAP_MS * MS);
+    cluster_run(cluster, BOOTSTRAP_MS * NS_PER_MS);
     for (unsigned client = 0; client < CLIENTS; client++) {
         buf_init(&replies[client], SIZE_MAX);
         (void)cluster_connect(cluster, 0, LISTENER_STANDALONE);
@@ -67,7 +68,7 @@ static void start(struct cluster *cluster)
  * unless every reply equals `expected`. */
 static void call_all(struct cluster *cluster, const struct buf *requests, struct bytes expected)
 {
-    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * MS;
+    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * NS_PER_MS;
 
     for (unsigned client = 0; client < CLIENTS; client++) {
         struct event event = {.type = EVENT_CLIENT_BYTES,
@@ -113,7 +114,7 @@ static void run_pass(struct cluster *cluster, int64_t count, const char *const w
             buf_release(&requests[client]);
         }
     }
-    cluster_run(cluster, SETTLE_MS * MS);
+    cluster_run(cluster, SETTLE_MS * NS_PER_MS);
 }
 
 static void count_pass(struct cluster *cluster, int64_t count, const char *const words[3],

@@ -8,6 +8,7 @@
  * An fsync takes a thousand times as long as anything else, so the virtual time that the client
  * waits is the number of sequential fsyncs. The linker redirects the calls of memcpy and memmove to
  * this file, which counts those inside node_step. */
+#include "base/time_units.h"
 #include "node/peer/wire.h"
 #include "tests/lib/harnesses/cluster.h"
 
@@ -184,7 +185,7 @@ static void send_line(struct cluster *cluster, enum client client, struct buf *l
 /* Run until the client has a reply, and return the time of the reply. */
 static uint64_t await_reply(struct cluster *cluster, enum client client)
 {
-    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * MS;
+    uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * NS_PER_MS;
 
     while (replied_ns[client] == 0) {
         step_until(cluster, deadline_ns);
@@ -206,7 +207,7 @@ static void start(struct cluster *cluster)
         host->sync_ns = SYNC_NS;
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, BOOTSTRAP_MS * MS);
+    cluster_run(cluster, BOOTSTRAP_MS * NS_PER_MS);
     for (enum client client = CLIENT_MAIN; client < CLIENTS_END; client++) {
         (void)cluster_connect(cluster, host_of(client), LISTENER_STANDALONE);
     }
@@ -239,7 +240,7 @@ static void run_request(struct cluster *cluster, const struct workload *workload
     if (workload->waiter != 0) {
         buf_printf(&line, "BLPOP%s0", strchr(request, ' '));
         send_line(cluster, workload->waiter, &line);
-        cluster_run(cluster, SETTLE_MS * MS);
+        cluster_run(cluster, SETTLE_MS * NS_PER_MS);
     }
     uint64_t sent_ns = cluster->now_ns;
     jobs_count += workload->has_workers;
@@ -261,17 +262,17 @@ static void measure(struct cluster *cluster, const struct workload *workload)
         ask_for_job(cluster, worker);
     }
     run_request(cluster, workload); /* Creates the keys, and compiles the script. */
-    cluster_run(cluster, SETTLE_MS * MS);
+    cluster_run(cluster, SETTLE_MS * NS_PER_MS);
     counts = (struct counts){0};
     for (unsigned i = 0; i < REQUESTS; i++) {
         run_request(cluster, workload);
     }
     uint64_t pushed_ns = cluster->now_ns;
     while (jobs_count > 0) {
-        step_until(cluster, pushed_ns + REPLY_MAX_MS * MS);
+        step_until(cluster, pushed_ns + REPLY_MAX_MS * NS_PER_MS);
     }
     counts.done_ns += cluster->now_ns - pushed_ns;
-    cluster_run(cluster, SETTLE_MS * MS);
+    cluster_run(cluster, SETTLE_MS * NS_PER_MS);
     printf("%-16s %8.1f %13.0f %7.1f %6.1f %17.1f %15.1f %12.0f %12.1f\n", workload->name,
            (double)counts.messages / each, (double)counts.message_bytes / each,
            (double)counts.records / each, (double)counts.fsyncs / each,

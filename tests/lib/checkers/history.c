@@ -4,8 +4,7 @@
 #include <string.h>
 
 #include "base/bytes.h"
-
-enum { MILLI = 1000000 };
+#include "base/time_units.h"
 
 void history_init(struct history *history)
 {
@@ -80,12 +79,12 @@ static struct window window_of(const struct history *history, const struct histo
                                const struct history_clocks *clocks)
 {
     enum { ROUNDING_MS = 2 };
-    uint64_t spread_ns = (clocks->spread_ms + ROUNDING_MS) * MILLI;
-    uint64_t live_ns = op->expiry_ms * MILLI;
+    uint64_t spread_ns = (clocks->spread_ms + ROUNDING_MS) * NS_PER_MS;
+    uint64_t live_ns = op->expiry_ms * NS_PER_MS;
     uint64_t from_ns = op->invoke_ns + live_ns;
     uint64_t applied_ns = applied_by_ns(history, op);
     bool endless = applied_ns == UINT64_MAX;
-    uint64_t last_ns = endless ? op->invoke_ns + clocks->unknown_ms * MILLI : applied_ns;
+    uint64_t last_ns = endless ? op->invoke_ns + clocks->unknown_ms * NS_PER_MS : applied_ns;
 
     return (struct window){from_ns > spread_ns ? from_ns - spread_ns : 0,
                            last_ns + live_ns + spread_ns, endless};

@@ -2,6 +2,7 @@
 #include "tests/lib/harnesses/cluster.h"
 
 #include "base/prng.h"
+#include "base/time_units.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -40,7 +41,8 @@ struct pending {
 static uint64_t seen_ns(const struct host *host, uint64_t at_ns)
 {
     if (at_ns < host->paused_until_ns) {
-        at_ns = host->paused_until_ns + MS; /* After a pause, timers run before socket events. */
+        at_ns =
+            host->paused_until_ns + NS_PER_MS; /* After a pause, timers run before socket events. */
     }
     return host->turn_ns == 0 ? at_ns : (at_ns + host->turn_ns - 1) / host->turn_ns * host->turn_ns;
 }
@@ -136,7 +138,7 @@ static void dial(struct cluster *cluster, unsigned from, const struct effect_pee
     struct route route = route_of(cluster, from, to);
 
     if (!route.ignores_dials) {
-        uint64_t delay_ns = route.is_cut ? DIAL_TIMEOUT_MS * MS : 2 * route.delay_ns;
+        uint64_t delay_ns = route.is_cut ? DIAL_TIMEOUT_MS * NS_PER_MS : 2 * route.delay_ns;
         struct pending *pending = post(cluster, from, delay_ns, EVENT_PEER_FAILED, 0);
         pending->event.peer_failed.member = effect->member;
         pending->dialed = to;
@@ -474,8 +476,9 @@ static void after_step(struct cluster *cluster, unsigned index, bool ends_turn,
 
 static struct now now_at(const struct cluster *cluster, const struct host *host)
 {
-    return (struct now){cluster->now_ns,
-                        CLUSTER_WALL_START_MS + (int64_t)(cluster->now_ns / MS) + host->skew_ms};
+    return (struct now){cluster->now_ns, CLUSTER_WALL_START_MS +
+                                             (int64_t)(cluster->now_ns / NS_PER_MS) +
+                                             host->skew_ms};
 }
 
 void cluster_deliver(struct cluster *cluster, unsigned index, struct event *event)
@@ -541,7 +544,7 @@ void cluster_start(struct cluster *cluster, unsigned index)
     } else {
         start.start.configuration = buf_bytes(&host->admission);
     }
-    post_stats(cluster, index, MS);
+    post_stats(cluster, index, NS_PER_MS);
     cluster_deliver(cluster, index, &start);
 }
 
@@ -704,7 +707,7 @@ void cluster_disconnect(struct cluster *cluster, unsigned index, uint64_t id)
 
 static struct resp_value exchange(struct cluster *cluster, unsigned index, const char *line)
 {
-    uint64_t until_ns = cluster->now_ns + CALL_MAX_S * SECOND;
+    uint64_t until_ns = cluster->now_ns + CALL_MAX_S * NS_PER_SECOND;
     struct resp_value reply;
     enum err err;
 
@@ -745,8 +748,9 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
 {
     *cluster = (struct cluster){
         .options = mem_alloc(sizeof(struct options)),
-        .network_ns = MS / 4,
-        .overdue_ns = MS, /* The timers of an event loop have a resolution of one millisecond. */
+        .network_ns = NS_PER_MS / 4,
+        .overdue_ns =
+            NS_PER_MS, /* The timers of an event loop have a resolution of one millisecond. */
         .hosts = mem_alloc_zero(hosts_count, sizeof(struct host)),
         .hosts_count = hosts_count,
         .ends_count = 2, /* 0 is not an id. */
@@ -767,8 +771,8 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
                        (i + 1) & 255);
         host->directory.storage = memory_new();
         host->deadline_ns = UINT64_MAX;
-        host->sync_ns = 2 * MS;
-        host->scan_ns = host->read_ns = MS / 10;
+        host->sync_ns = 2 * NS_PER_MS;
+        host->scan_ns = host->read_ns = NS_PER_MS / 10;
         buf_init(&host->admission, SIZE_MAX);
     }
 }

@@ -17,7 +17,6 @@
 #include "base/list.h"
 #include "node/node.h"
 
-static const uint64_t MS = 1000000, SECOND = 1000000000;    /* In nanoseconds. */
 static const int64_t CLUSTER_WALL_START_MS = 1750000000000; /* An arbitrary day in 2025. */
 
 enum { HOST_NONE = INT32_MAX };

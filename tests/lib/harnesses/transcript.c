@@ -1,5 +1,6 @@
 #include "tests/lib/harnesses/transcript.h"
 
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
@@ -123,10 +124,10 @@ static bool form(struct world *world)
     for (unsigned i = 0; i < world->nodes_count; i++) {
         world_start(world, i);
     }
-    while (!all_serve(world) && world->cluster.now_ns < FORM_MAX_MS * MS) {
+    while (!all_serve(world) && world->cluster.now_ns < FORM_MAX_MS * NS_PER_MS) {
         (void)cluster_step(&world->cluster, UINT64_MAX);
     }
-    cluster_run(&world->cluster, REST_MS * MS - world->cluster.now_ns % MS);
+    cluster_run(&world->cluster, REST_MS * NS_PER_MS - world->cluster.now_ns % NS_PER_MS);
     world->quiet = false;
     world->origin_ns = world->cluster.now_ns;
     return all_serve(world);
@@ -263,7 +264,7 @@ static bool do_command(struct world *world, const struct line *line)
         }
         args[i] = with_line_end(world, padded(world, args[i]));
     }
-    uint64_t until_ns = world->cluster.now_ns + REPLY_MAX_MS * MS;
+    uint64_t until_ns = world->cluster.now_ns + REPLY_MAX_MS * NS_PER_MS;
     world_command(world, node, listener_mode, args, count);
     while (waits && world->nodes[node].clients[listener_mode].waiting > 0 &&
            world->cluster.now_ns < until_ns) {
@@ -378,7 +379,7 @@ static bool do_join(struct world *world, const struct line *line)
                    line->count == 3 ? world->nodes[replaced].name : "");
     print_line(world, "%s asks %s to admit it", it->name, world->nodes[through].name);
     for (uint64_t ms = 0; ms < REPLY_MAX_MS && !result.agreed && result.problem == NULL; ms++) {
-        cluster_run(&world->cluster, MS);
+        cluster_run(&world->cluster, NS_PER_MS);
         membership_change(&world->cluster.hosts[through].core->membership, &request, &result);
     }
     buf_put_bytes(&it->admission, result.configuration);
@@ -476,27 +477,27 @@ static bool do_property(struct world *world, const struct line *line, unsigned n
 
     if (line_is(line, "sync", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a sync of %s takes %lld ms", it->name, (long long)value);
-        host->sync_ns = (uint64_t)value * MS;
+        host->sync_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
     if (line_is(line, "scan", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "a scan of %s takes %lld ms", it->name, (long long)value);
-        host->scan_ns = (uint64_t)value * MS;
+        host->scan_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
     if (line_is(line, "read", 3) && number_of(line->words[2], 0, 100000, &value)) {
         print_line(world, "reading a record of %s takes %lld ms", it->name, (long long)value);
-        host->read_ns = (uint64_t)value * MS;
+        host->read_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
     if (line_is(line, "busy", 3) && number_of(line->words[2], 1, 1000, &value)) {
         print_line(world, "a turn of %s takes %lld ms", it->name, (long long)value);
-        host->turn_ns = (uint64_t)value * MS;
+        host->turn_ns = (uint64_t)value * NS_PER_MS;
         return true;
     }
     if (line_is(line, "pause", 3) && number_of(line->words[2], 1, 100000, &value)) {
         print_line(world, "%s stands still for %lld ms", it->name, (long long)value);
-        cluster_pause(&world->cluster, node, world->cluster.now_ns + (uint64_t)value * MS);
+        cluster_pause(&world->cluster, node, world->cluster.now_ns + (uint64_t)value * NS_PER_MS);
         return true;
     }
     if (line_is(line, "free", 3) && number_of(line->words[2], 0, 100000, &value)) {
@@ -563,7 +564,7 @@ static void change_link(struct world *world, const struct line *line, unsigned a
     } else if (line_is(line, "abandon", 3)) {
         cluster_abandon(&world->cluster, a, b);
     } else if (line->count == 4 && bytes_to_i64(line->words[3], &value)) {
-        there->delay_ns = back->delay_ns = (uint64_t)value * MS;
+        there->delay_ns = back->delay_ns = (uint64_t)value * NS_PER_MS;
     } else {
         cluster_block(&world->cluster, a, b, line_is(line, "block", 3));
     }
@@ -764,8 +765,9 @@ static bool do_load(struct world *world, const struct line *line)
         }
     }
     end = MIN(end + 1, line->count);
-    world_load(world, nodes, count, (unsigned)ms, line_is(line, "burst", line->count) ? 0 : MS,
-               line->words + end, line->count - end);
+    world_load(world, nodes, count, (unsigned)ms,
+               line_is(line, "burst", line->count) ? 0 : NS_PER_MS, line->words + end,
+               line->count - end);
     return true;
 }
 
@@ -781,7 +783,7 @@ static bool do_line(struct world *world, struct line line)
     }
     if (line_is(&line, "at", line.count) && line.count > 2 &&
         number_of(line.words[1], 0, INT32_MAX, &ms)) {
-        uint64_t at_ns = world->origin_ns + (uint64_t)ms * MS;
+        uint64_t at_ns = world->origin_ns + (uint64_t)ms * NS_PER_MS;
         if (at_ns >= world->cluster.now_ns) {
             cluster_run(&world->cluster, at_ns - world->cluster.now_ns);
         }
@@ -789,7 +791,7 @@ static bool do_line(struct world *world, struct line line)
         line.count -= 2;
     }
     if (line_is(&line, "wait", 2) && number_of(line.words[1], 0, INT32_MAX, &ms)) {
-        cluster_run(&world->cluster, (uint64_t)ms * MS);
+        cluster_run(&world->cluster, (uint64_t)ms * NS_PER_MS);
         return true;
     }
     if (line_is(&line, "lost", line.count)) {

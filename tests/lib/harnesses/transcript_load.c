@@ -2,6 +2,7 @@
  *
  * Each request has its own connection, so no request waits for another. Only the latency
  * percentiles are printed, and for a given command the conflicts of transactions. */
+#include "base/time_units.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
 #include "node/wiring.h"
@@ -102,9 +103,9 @@ static void print_load(struct world *world, struct load *load)
     qsort(load->requests, count, sizeof(load->requests[0]), took_compare);
     print_line(world,
                "%zu requests: half took %u ms, 99 %% up to %u ms, all up to %u ms; %zu failed",
-               count, (unsigned)(load->requests[count / 2].took_ns / MS),
-               (unsigned)(load->requests[count * 99 / 100].took_ns / MS),
-               (unsigned)(load->requests[count - 1].took_ns / MS), load->failed);
+               count, (unsigned)(load->requests[count / 2].took_ns / NS_PER_MS),
+               (unsigned)(load->requests[count * 99 / 100].took_ns / NS_PER_MS),
+               (unsigned)(load->requests[count - 1].took_ns / NS_PER_MS), load->failed);
 }
 
 void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count, unsigned count,
@@ -115,7 +116,7 @@ void world_load(struct world *world, const unsigned *nodes, unsigned nodes_count
                         .words = words,
                         .words_count = words_count};
     uint64_t conflicts = conflicts_of(world);
-    uint64_t end_ns = world->cluster.now_ns + count * step_ns + LOAD_END_MS * MS;
+    uint64_t end_ns = world->cluster.now_ns + count * step_ns + LOAD_END_MS * NS_PER_MS;
 
     world->load = &load;
     world->quiet = true;

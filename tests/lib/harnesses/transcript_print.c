@@ -1,4 +1,5 @@
 /* tests/lib/harnesses/transcript_print.c - prints transcript lines, replies and disk contents. */
+#include "base/time_units.h"
 #include "quorum/record/object.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
@@ -9,7 +10,7 @@
 #include <stdlib.h>
 #include <string.h>
 
-enum { ACTOR_DIGITS = 16, TOKEN_SIZE_MIN = 48, DAY_MS = 24 * 3600 * 1000 };
+enum { ACTOR_DIGITS = 16, TOKEN_SIZE_MIN = 48 };
 
 /* -- Actors. */
 
@@ -70,7 +71,7 @@ void print_line(struct world *world, const char *format, ...)
     va_start(arguments, format);
     (void)vsnprintf(text, sizeof(text), format, arguments);
     va_end(arguments);
-    unsigned long long ms = (world->cluster.now_ns - world->origin_ns) / MS;
+    unsigned long long ms = (world->cluster.now_ns - world->origin_ns) / NS_PER_MS;
     if (world->shows.milliseconds) {
         buf_printf(world->out, "[%5llu] ", ms);
     } else {
@@ -91,7 +92,7 @@ void print_line(struct world *world, const char *format, ...)
 
 int64_t world_since_ms(const struct world *world, int64_t wall_ms)
 {
-    return wall_ms - CLUSTER_WALL_START_MS - (int64_t)(world->origin_ns / MS);
+    return wall_ms - CLUSTER_WALL_START_MS - (int64_t)(world->origin_ns / NS_PER_MS);
 }
 
 /* -- Replies. */
@@ -108,7 +109,7 @@ static void format_reply(struct world *world, struct buf *out, const struct resp
         return;
     case RESP_INTEGER: {
         int64_t since = world_since_ms(world, reply->integer);
-        if (since > -DAY_MS && since < DAY_MS) {
+        if (since > -(int64_t)MS_PER_DAY && since < (int64_t)MS_PER_DAY) {
             buf_printf(out, "(time %lld)", (long long)since); /* Unix ms, relative to the start. */
         } else {
             buf_printf(out, "%lld", (long long)reply->integer);

@@ -2,6 +2,7 @@
  * that print what the nodes do. */
 #include "tests/lib/harnesses/transcript_world.h"
 
+#include "base/time_units.h"
 #include "node/peer/wire.h"
 #include "quorum/record/bulk.h"
 #include "quorum/vnode/journal.h"
@@ -436,7 +437,7 @@ void world_init(struct world *world, struct buf *out)
             resp_client_init(&node->clients[listener_mode].parser, SIZE_MAX);
         }
         for (unsigned other = 0; other < WORLD_NODES_MAX; other++) {
-            world->routes[i][other].delay_ns = MS;
+            world->routes[i][other].delay_ns = NS_PER_MS;
         }
     }
 }

@@ -2,13 +2,12 @@
  * protocol. */
 #include "tests/lib/harnesses/txn_cluster.h"
 
+#include "base/time_units.h"
 #include "quorum/dispatch.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
 
 enum { RECORDS_MAX = 4096, TIMEOUT_MS = 60000 };
-
-static const uint64_t MS = 1000000;
 
 /* A message, or else a disk read or scan of node `envelope.to`. */
 struct txn_cluster_event {
@@ -21,8 +20,8 @@ struct txn_cluster_event {
 
 struct now txn_cluster_now(const struct txn_cluster *cluster)
 {
-    return (struct now){cluster->now_ns,
-                        1750000000000 + cluster->wall_offset_ms + (int64_t)(cluster->now_ns / MS)};
+    return (struct now){cluster->now_ns, 1750000000000 + cluster->wall_offset_ms +
+                                             (int64_t)(cluster->now_ns / NS_PER_MS)};
 }
 
 static void push(struct txn_cluster *cluster, struct txn_cluster_event event)
@@ -169,7 +168,7 @@ struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_
     arena_init(&cluster->arena, 1 << 16);
     place_init(&cluster->place, MEMBERS, count, TXN_CLUSTER_PARTITIONS, n, NULL);
     cluster->count = count;
-    cluster->now_ns = 1000 * MS;
+    cluster->now_ns = 1000 * NS_PER_MS;
     cluster->timeout_ms = TIMEOUT_MS;
     cluster->queue = ARENA_ARRAY(&cluster->arena, struct txn_cluster_event, TXN_CLUSTER_QUEUE_MAX);
     cluster->parked = ARENA_ARRAY(&cluster->arena, struct envelope, TXN_CLUSTER_QUEUE_MAX);
@@ -309,7 +308,7 @@ static uint64_t step_nodes(struct txn_cluster *cluster)
 
 void txn_cluster_run(struct txn_cluster *cluster, uint32_t ms)
 {
-    uint64_t until_ns = cluster->now_ns + ms * MS;
+    uint64_t until_ns = cluster->now_ns + ms * NS_PER_MS;
 
     for (uint64_t next_ns = cluster->now_ns; next_ns <= until_ns; next_ns = step_nodes(cluster)) {
         cluster->now_ns = next_ns;
@@ -398,7 +397,7 @@ const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t 
     struct quorum *quorum = cluster->nodes[node].quorum;
 
     env_enter(&quorum->env, txn_cluster_now(cluster));
-    txn_read(&quorum->txn, key, cluster->now_ns + TIMEOUT_MS * MS,
+    txn_read(&quorum->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
              (struct txn_read_waiter){.on_read = on_txn_read,
                                       .context = cluster,
                                       .token = (uintptr_t)outcome,
@@ -438,7 +437,7 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
     }
     env_enter(&quorum->env, txn_cluster_now(cluster));
-    txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * MS,
+    txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
                (struct txn_commit_waiter){.on_done = on_txn_done,
                                           .context = outcome,
                                           .predecessor = cluster->predecessor,

@@ -2,6 +2,7 @@
 
 #include <inttypes.h>
 
+#include "base/time_units.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -9,7 +10,6 @@ enum {
     AUDIT_MAX_MS = 30000,
     COUNT_MAX_MS = 10000, /* A key count that hit a read error restarts within this time. */
     DATABASES = 2,
-    MILLI = 1000000,
 };
 
 /* Return the first key not yet read through `node`, or keys_count if all have been read. */
@@ -65,7 +65,7 @@ bool audit_on_size(struct sim *sim, const struct sim_client *client, const struc
     }
     if (loose || reply->integer == expected) {
         sim->workload.counted[node]++;
-    } else if (sim->now_ns > sim->converged_ns + (uint64_t)COUNT_MAX_MS * MILLI) {
+    } else if (sim->now_ns > sim->converged_ns + (uint64_t)COUNT_MAX_MS * NS_PER_MS) {
         sim_fail(sim, CHECK_CONVERGENCE, "DBSIZE of n%u is %" PRId64 ", expected %" PRId64 " keys",
                  node + 1, reply->integer, expected);
     }
@@ -117,11 +117,11 @@ void audit_on_reply(struct sim *sim, struct sim_client *client, const struct com
     unsigned node = client->index - CLIENTS_AUDIT;
     struct sim_key *key = &sim->workload.keys[command->keys[0]];
     if (reply->type == RESP_ERROR) {
-        client_wake(sim, client->index, (uint64_t)RETRY_MS * MILLI);
+        client_wake(sim, client->index, (uint64_t)RETRY_MS * NS_PER_MS);
         return;
     }
     bool counts = command->kind == COMMAND_DBSIZE && sim->workload.counted[node] < DATABASES;
-    client_wake(sim, client->index, counts ? (uint64_t)RETRY_MS * MILLI : 0);
+    client_wake(sim, client->index, counts ? (uint64_t)RETRY_MS * NS_PER_MS : 0);
     if (command->kind == COMMAND_KEYS) {
         sim->workload.listed[node]++;
         return;
@@ -180,9 +180,9 @@ void audit_run(struct sim *sim)
     }
     /* Corrupt replicas are rebuilt one at a time, which takes longer. */
     uint64_t max_ms = sim->swarm.faults[FAULT_CORRUPTION] ? 2 * AUDIT_MAX_MS : AUDIT_MAX_MS;
-    uint64_t until_ns = sim->now_ns + max_ms * MILLI;
+    uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     while (sim->failed == CHECK_NONE && !audit_done(sim) && sim->now_ns < until_ns) {
-        sim_until(sim, sim->now_ns + 10 * MILLI);
+        sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
     }
     if (sim->failed == CHECK_NONE && !audit_done(sim)) {
         for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {

@@ -5,9 +5,8 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "tests/sim/sim.h"
-
-static const uint64_t MILLI = 1000000;
 
 enum {
     CACHES_COUNT = 4,
@@ -291,7 +290,7 @@ static void on_set(struct sim *sim, const struct request *request)
         bool may_stay_absent = meets_delete && entry->value[0] == '\0';
         if (entry->is_cached && entry->read_ns < request->sent_ns && entry->deadline_ns == 0 &&
             !may_stay_absent) {
-            entry->deadline_ns = sim->now_ns + bound_ms * MILLI;
+            entry->deadline_ns = sim->now_ns + bound_ms * NS_PER_MS;
         }
     }
 }
@@ -455,14 +454,14 @@ void caches_begin(struct sim *sim)
     prng_init(&caches->prng, sim->swarm.seed ^ 0x4341434845ULL);
     caches->step.run = run_step;
     caches->step_ns = (1 + sim->swarm.net.high / 4) << prng_below(&caches->prng, 5);
-    caches->step_ns = MIN(caches->step_ns, 10 * MILLI);
+    caches->step_ns = MIN(caches->step_ns, 10 * NS_PER_MS);
     caches->has_flushes = prng_chance(&caches->prng, 4);
     arena_init(&caches->arena, 1024);
     for (unsigned i = 0; i < CACHES_COUNT; i++) {
         resp_client_init(&caches->items[i].data.parser, 1 << 20);
         resp_client_init(&caches->items[i].target.parser, 1 << 20);
     }
-    sim_after(sim, &caches->step, 200 * MILLI);
+    sim_after(sim, &caches->step, 200 * NS_PER_MS);
 }
 
 bool caches_have_flushes(const struct sim *sim)
@@ -482,13 +481,13 @@ static bool is_busy(const struct sim_caches *caches)
 
 static void wait_for_replies(struct sim *sim)
 {
-    uint64_t until_ns = sim->now_ns + CLIENT_WAIT_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + CLIENT_WAIT_MAX_MS * NS_PER_MS;
 
     while (sim->failed == CHECK_NONE && is_busy(sim->caches)) {
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_LIVENESS, "a client with a cache gets no reply");
         }
-        sim_until(sim, sim->now_ns + 10 * MILLI);
+        sim_until(sim, sim->now_ns + 10 * NS_PER_MS);
     }
 }
 
@@ -498,7 +497,7 @@ void caches_check(struct sim *sim)
         return;
     }
     wait_for_replies(sim);
-    sim_until(sim, sim->now_ns + QUIET_MS * MILLI);
+    sim_until(sim, sim->now_ns + QUIET_MS * NS_PER_MS);
     for (unsigned i = 0; i < CACHES_COUNT && is_guaranteed(sim); i++) {
         struct cache *cache = &sim->caches->items[i];
         for (unsigned key = 0; key < KEYS_COUNT && sim->failed == CHECK_NONE; key++) {

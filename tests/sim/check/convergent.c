@@ -5,10 +5,9 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "tests/sim/sim.h"
-
-static const uint64_t MILLI = 1000000;
 
 enum {
     KEYS_COUNT = 16,
@@ -65,7 +64,7 @@ struct sim_convergent {
 static bool has_good_clocks(const struct sim *sim)
 {
     return !sim->swarm.faults[FAULT_CLOCK] && sim->swarm.wall_spread_ms < 100 &&
-           sim->swarm.wall_drift_ppm <= 1000 && sim->swarm.load_ns < 60000 * MILLI;
+           sim->swarm.wall_drift_ppm <= 1000 && sim->swarm.load_ns < 60000 * NS_PER_MS;
 }
 
 void convergent_init(struct sim *sim)
@@ -187,7 +186,7 @@ static void send_flush(struct sim *sim, struct sim_client *client)
 static bool may_write(const struct sim *sim, const struct key *key, bool is_home)
 {
     return key->style == STYLE_SESSION
-               ? is_home || regions_fault_is_new(sim, TTL_MIN_MS * MILLI)
+               ? is_home || regions_fault_is_new(sim, TTL_MIN_MS * NS_PER_MS)
                : key->style != STYLE_WINDOW || !is_home || key->ends_ns == 0;
 }
 
@@ -197,7 +196,8 @@ static unsigned expire_percent(const struct sim *sim, const struct key *key, boo
     case STYLE_EXPIRING:
         return 7;
     case STYLE_WINDOW:
-        return is_home || (key->ends_ns != 0 && sim->now_ns > key->ends_ns + 100 * MILLI) ? 25 : 0;
+        return is_home || (key->ends_ns != 0 && sim->now_ns > key->ends_ns + 100 * NS_PER_MS) ? 25
+                                                                                              : 0;
     case STYLE_SESSION:
         return is_home ? 40 : 0;
     default:
@@ -227,10 +227,10 @@ static enum verb choose_verb(struct sim *sim, const struct key *key, enum type t
 static uint64_t choose_ttl_ms(struct sim *sim, struct key *key, bool is_home)
 {
     if (key->style == STYLE_SESSION) { /* The last extensions make it last until the audit. */
-        return sim->now_ns + TTL_MAX_MS * MILLI < sim->swarm.load_ns ? TTL_MAX_MS : TTL_LONG_MS;
+        return sim->now_ns + TTL_MAX_MS * NS_PER_MS < sim->swarm.load_ns ? TTL_MAX_MS : TTL_LONG_MS;
     }
     if (key->style == STYLE_WINDOW && is_home) {
-        key->ends_ns = sim->now_ns + TTL_MIN_MS * MILLI;
+        key->ends_ns = sim->now_ns + TTL_MIN_MS * NS_PER_MS;
         return TTL_MIN_MS;
     }
     return key->style == STYLE_WINDOW || prng_chance(&sim->prng, 3)
@@ -449,7 +449,7 @@ static struct sim_client *wait_for_client(struct sim *sim, unsigned node, uint64
         if (sim->now_ns > until_ns) {
             sim_fail(sim, CHECK_LIVENESS, "n%u does not serve the convergent keys", node + 1);
         }
-        sim_until(sim, sim->now_ns + MILLI);
+        sim_until(sim, sim->now_ns + NS_PER_MS);
     } while (sim->failed == CHECK_NONE && (!client->open || client->count > 0));
     return sim->failed == CHECK_NONE ? client : NULL;
 }
@@ -457,7 +457,7 @@ static struct sim_client *wait_for_client(struct sim *sim, unsigned node, uint64
 /* Read every key through `node`, and return the index of each read in `reads`. */
 static void read_all(struct sim *sim, unsigned node, size_t reads[KEYS_COUNT])
 {
-    uint64_t until_ns = sim->now_ns + AUDIT_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + AUDIT_MAX_MS * NS_PER_MS;
     struct sim_client *client = wait_for_client(sim, node, until_ns);
 
     for (unsigned i = 0; i < KEYS_COUNT && client != NULL;) {
@@ -472,7 +472,7 @@ static void read_all(struct sim *sim, unsigned node, size_t reads[KEYS_COUNT])
 static void list_all(struct sim *sim, unsigned node)
 {
     const struct command command = {.kind = COMMAND_CONVERGENT, .keys[0] = ALL_KEYS};
-    uint64_t until_ns = sim->now_ns + AUDIT_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + AUDIT_MAX_MS * NS_PER_MS;
     unsigned before = sim->convergent->listings_count;
     struct sim_client *client;
 
@@ -532,14 +532,14 @@ static const struct key *find_garbage(struct sim *sim, unsigned node)
 
 static void wait_for_collection(struct sim *sim)
 {
-    uint64_t until_ns = sim->now_ns + COLLECT_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + COLLECT_MAX_MS * NS_PER_MS;
 
     for (unsigned node = 0; node < sim->swarm.shape.nodes && sim->failed == CHECK_NONE;) {
         const struct key *key = member_has_left(sim, node) ? NULL : find_garbage(sim, node);
         if (key == NULL) {
             node++;
         } else if (sim->now_ns < until_ns) {
-            sim_until(sim, sim->now_ns + 250 * MILLI);
+            sim_until(sim, sim->now_ns + 250 * NS_PER_MS);
         } else {
             sim_fail(sim, CHECK_COLLECTED, "n%u still stores %s, which is empty or has expired",
                      node + 1, key->name);
@@ -556,7 +556,7 @@ void convergent_check(struct sim *sim)
     if (sim->convergent == NULL || sim->failed != CHECK_NONE) {
         return;
     }
-    sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * MILLI);
+    sim_until(sim, sim->now_ns + (TTL_MAX_MS + 500) * NS_PER_MS);
     audit(sim);
     for (unsigned i = 0; i < KEYS_COUNT && is_guaranteed; i++) {
         if (sim->convergent->keys[i].style != STYLE_MIXED) {

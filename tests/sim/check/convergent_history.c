@@ -2,9 +2,8 @@
 
 #include <inttypes.h>
 
+#include "base/time_units.h"
 #include "tests/sim/sim.h"
-
-static const uint64_t MILLI = 1000000;
 
 #define FOR_OPS(op, history)                                                                       \
     for (const struct convergent_op *op = (history)->ops, *op##_end = op + (history)->count;       \
@@ -56,7 +55,7 @@ static bool adds(const struct convergent_op *op, unsigned element)
 
 static uint64_t skew_ns(const struct sim *sim)
 {
-    return (uint64_t)(sim->wall_high_ms - sim->wall_low_ms + 2) * MILLI;
+    return (uint64_t)(sim->wall_high_ms - sim->wall_low_ms + 2) * NS_PER_MS;
 }
 
 static bool may_set_ttl(const struct convergent_op *op)
@@ -66,13 +65,13 @@ static bool may_set_ttl(const struct convergent_op *op)
 
 static bool may_have_expired(const struct sim *sim, const struct convergent_op *ttl, uint64_t at_ns)
 {
-    return at_ns >= ttl->invoke_ns + ttl->amount * MILLI - skew_ns(sim);
+    return at_ns >= ttl->invoke_ns + ttl->amount * NS_PER_MS - skew_ns(sim);
 }
 
 static bool has_expired(const struct sim *sim, const struct convergent_op *ttl, uint64_t at_ns)
 {
     return ttl->status == OP_STATUS_DONE &&
-           at_ns > ttl->ret_ns + ttl->amount * MILLI + skew_ns(sim);
+           at_ns > ttl->ret_ns + ttl->amount * NS_PER_MS + skew_ns(sim);
 }
 
 /* Return whether `next` has replaced `ttl` in time, both for the reply and for every write that

@@ -4,9 +4,9 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "tests/sim/sim.h"
 
-static const uint64_t MILLI = 1000000;
 /* The time for all work within a region. It is less than the shortest WAN round trip. */
 static const uint64_t LOCAL_MAX_NS = 40000000;
 
@@ -113,11 +113,11 @@ void latency_check(struct sim *sim, const struct sim_client *client, const struc
     }
     if (reply != NULL && reply->type == RESP_ERROR && !resp_is_error(reply, "WRONGTYPE")) {
         sim_fail(sim, CHECK_AVAILABLE, "%s of client %u failed on n%u after %" PRIu64 " ms: %.*s",
-                 name, client->index, client->node + 1, took_ns / MILLI,
+                 name, client->index, client->node + 1, took_ns / NS_PER_MS,
                  (int)MIN(reply->text.size, (size_t)200), (const char *)reply->text.data);
     } else if (!is_excused(sim, command, took_ns > limit_ns) && took_ns > limit_ns) {
         sim_fail(sim, CHECK_ROUND_TRIPS,
                  "%s of client %u took %" PRIu64 " ms on n%u, and may take %" PRIu64 " ms", name,
-                 client->index, took_ns / MILLI, client->node + 1, limit_ns / MILLI);
+                 client->index, took_ns / NS_PER_MS, client->node + 1, limit_ns / NS_PER_MS);
     }
 }

@@ -4,9 +4,8 @@
 #include <inttypes.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "tests/sim/sim.h"
-
-static const uint64_t MILLI = 1000000;
 
 enum {
     KEYS_COUNT = 256, /* Enough for four pages. */
@@ -253,7 +252,7 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
         }
     }
     scans->kind = NONE;
-    sim_after(sim, &scans->step, around(&scans->prng, (has_failed ? 50 : 2) * MILLI));
+    sim_after(sim, &scans->step, around(&scans->prng, (has_failed ? 50 : 2) * NS_PER_MS));
 }
 
 void scans_on_bytes(struct sim *sim, struct bytes bytes)
@@ -288,7 +287,7 @@ void scans_on_closed(struct sim *sim)
     scans->kind = NONE;
     scans->connection = 0;
     sim_cancel(sim, &scans->step);
-    sim_after(sim, &scans->step, around(&scans->prng, 50 * MILLI));
+    sim_after(sim, &scans->step, around(&scans->prng, 50 * NS_PER_MS));
 }
 
 void scans_begin(struct sim *sim)
@@ -302,7 +301,7 @@ void scans_begin(struct sim *sim)
     scans->has_flushes = prng_chance(&scans->prng, 4);
     arena_init(&scans->arena, 1024);
     resp_client_init(&scans->parser, 1 << 20);
-    sim_after(sim, &scans->step, 200 * MILLI);
+    sim_after(sim, &scans->step, 200 * NS_PER_MS);
 }
 
 bool scans_have_flushes(const struct sim *sim)

@@ -3,10 +3,11 @@
 #include <inttypes.h>
 #include <stdlib.h>
 
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "tests/sim/sim.h"
 
-enum { MILLI = 1000000, DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
+enum { DRIFT_MAX_MS = 500 /* The default of max-clock-drift-ms. */ };
 enum {
     WAIT_MAX_MS = 10000,
     LOOK_MS = 250,
@@ -58,7 +59,7 @@ static bool misjudged(const struct sim *sim, unsigned *by, unsigned *whom)
 
 void skew_check(struct sim *sim)
 {
-    uint64_t until_ns = sim->now_ns + (uint64_t)WAIT_MAX_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + (uint64_t)WAIT_MAX_MS * NS_PER_MS;
     unsigned by = 0, whom = 0;
     while (sim->failed == CHECK_NONE && misjudged(sim, &by, &whom)) {
         if (sim->now_ns >= until_ns) {
@@ -69,7 +70,7 @@ void skew_check(struct sim *sim)
                      node_wall_ms(sim, whom) - median_ms(sim));
             return;
         }
-        sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * MILLI);
+        sim_until(sim, sim->now_ns + (uint64_t)LOOK_MS * NS_PER_MS);
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (sim->nodes[i].core != NULL && sim->nodes[i].core->clock_skew.clocks[i].skewed) {

@@ -2,14 +2,13 @@
 #include <inttypes.h>
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "storage/memory.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/data_loss.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
-
-enum { MILLI = 1000000 };
 
 static const int64_t CLOCK_FAR_MS = 30LL * 24 * 3600 * 1000;
 
@@ -283,7 +282,7 @@ void faults_end(struct sim *sim)
     sim->swarm.net.spike_one_in = sim->swarm.client_net.spike_one_in = 0;
     sim->swarm.disk_sync.spike_one_in = sim->swarm.disk_read.spike_one_in = 0;
     if (sim->swarm.slow_reads) {
-        sim->swarm.disk_read = (struct delay){.low = MILLI / 100, .high = MILLI};
+        sim->swarm.disk_read = (struct delay){.low = NS_PER_MS / 100, .high = NS_PER_MS};
     }
     sim_cancel(sim, &sim->fault);
     net_partition_end(sim);

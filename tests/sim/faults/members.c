@@ -5,13 +5,14 @@
 #include <string.h>
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
 #include "ring/region.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
 
-enum { MILLI = 1000000, RETRY_MS = 100 };
+enum { RETRY_MS = 100 };
 
 static unsigned first_late(const struct sim *sim)
 {
@@ -438,7 +439,7 @@ static void members_run(struct sim *sim, struct sim_event *event)
     if (removes_region(sim) && sim->members.turn < ARRAY_COUNT(CHANGES)) {
         (leaves && sim->swarm.layout.change == LAYOUT_LOSES_REGION ? lose_region_step
                                                                    : change_step)(sim);
-        sim_after(sim, event, RETRY_MS * MILLI);
+        sim_after(sim, event, RETRY_MS * NS_PER_MS);
         return;
     }
     if (joins) {
@@ -455,7 +456,7 @@ static void members_run(struct sim *sim, struct sim_event *event)
         (sim->swarm.at_once && sim->members.turn < CHANGES_CONCURRENT)) {
         change_step(sim);
     }
-    sim_after(sim, event, RETRY_MS * MILLI);
+    sim_after(sim, event, RETRY_MS * NS_PER_MS);
 }
 
 void members_on_configuration(struct sim *sim, unsigned node, struct bytes bytes)
@@ -498,7 +499,7 @@ void members_begin(struct sim *sim)
     if (sim->swarm.late + sim->swarm.leavers > 0) {
         /* A region should have writes of its own before it goes. */
         sim_after(sim, &sim->members.event,
-                  removes_region(sim) ? sim->swarm.load_ns / 2 : 500 * MILLI);
+                  removes_region(sim) ? sim->swarm.load_ns / 2 : 500 * NS_PER_MS);
     }
 }
 

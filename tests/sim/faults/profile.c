@@ -3,9 +3,8 @@
 #include <string.h>
 
 #include "base/base.h"
+#include "base/time_units.h"
 #include "tests/sim/faults/swarm.h"
-
-static const uint64_t US = 1000, MS = 1000 * 1000;
 
 static void only_faults(struct swarm *swarm, uint32_t kinds)
 {
@@ -40,7 +39,7 @@ static void busy(struct swarm *swarm, unsigned ops)
     swarm->clients_count = 6;
     swarm->pipeline_max = 1;
     swarm->ops_max = ops;
-    swarm->load_ns = 4000 * MS;
+    swarm->load_ns = 4000 * NS_PER_MS;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / ops;
     swarm->locality = true;
 }
@@ -51,7 +50,7 @@ static void busy_partition(struct swarm *swarm, uint64_t load_ms)
     wide_limits(swarm);
     busy(swarm, 600);
     swarm->partitions = 1;
-    swarm->load_ns = load_ms * MS;
+    swarm->load_ns = load_ms * NS_PER_MS;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
     swarm->write_percent = 60;
 }
@@ -68,10 +67,10 @@ static void profile_resend(struct swarm *swarm, struct prng *prng, bool any_shap
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_LINK);
     wide_limits(swarm);
     busy(swarm, 600);
-    swarm->faults_gap_ns = (5 + prng_below(prng, 20)) * MS;
-    swarm->outage_ns = 100 * MS;
-    swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
-    swarm->disk_sync = (struct delay){20 * MS, 150 * MS, 1, 0};
+    swarm->faults_gap_ns = (5 + prng_below(prng, 20)) * NS_PER_MS;
+    swarm->outage_ns = 100 * NS_PER_MS;
+    swarm->net = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
+    swarm->disk_sync = (struct delay){20 * NS_PER_MS, 150 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 1000;
 }
 
@@ -90,10 +89,10 @@ static void profile_holes(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->write_percent = 50;
     swarm->context_none_percent = 5;
     swarm->context_stale_percent = 0;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * MS;
-    swarm->outage_ns = 200 * MS;
-    swarm->net = (struct delay){500 * US, 10 * MS, 10, 10};
-    swarm->disk_sync = (struct delay){50 * US, 500 * US, 1, 0};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * NS_PER_MS;
+    swarm->outage_ns = 200 * NS_PER_MS;
+    swarm->net = (struct delay){500 * NS_PER_US, 10 * NS_PER_MS, 10, 10};
+    swarm->disk_sync = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
 }
 
 /* Wall clocks agree and advance in 50 ms steps, so different nodes pick equal timestamps. */
@@ -106,7 +105,7 @@ static void profile_ties(struct swarm *swarm, struct prng *prng, bool any_shape)
     only_keys(swarm, KEY_PLAIN, 2);
     busy(swarm, 800);
     swarm->write_percent = 60;
-    swarm->net = (struct delay){2 * MS, 8 * MS, 1, 0};
+    swarm->net = (struct delay){2 * NS_PER_MS, 8 * NS_PER_MS, 1, 0};
     swarm->wall_step_ms = 50;
     swarm->wall_spread_ms = swarm->wall_drift_ppm = 0;
     swarm->faults[FAULT_CLOCK] = false;
@@ -137,11 +136,11 @@ static void profile_logs(struct swarm *swarm, struct prng *prng, bool any_shape)
     swarm->write_percent = 70;
     swarm->delete_percent = 30;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (30 + prng_below(prng, 100)) * MS;
-    swarm->outage_ns = (20 + prng_below(prng, 200)) * MS;
-    swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
-    swarm->disk_read = (struct delay){MS, 30 * MS, 1, 0};
-    swarm->disk_sync = (struct delay){50 * US, MS, 1, 0};
+    swarm->faults_gap_ns = (30 + prng_below(prng, 100)) * NS_PER_MS;
+    swarm->outage_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
+    swarm->disk_read = (struct delay){NS_PER_MS, 30 * NS_PER_MS, 1, 0};
+    swarm->disk_sync = (struct delay){50 * NS_PER_US, NS_PER_MS, 1, 0};
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 100;
     swarm->slow_reads = true;
@@ -160,10 +159,10 @@ static void profile_version_vectors(struct swarm *swarm, struct prng *prng, bool
     only_faults(swarm, 1U << FAULT_RESET | 1U << FAULT_HALF_OPEN);
     wide_limits(swarm);
     busy(swarm, 300);
-    swarm->load_ns = 2000 * MS;
-    swarm->faults_gap_ns = (5 + prng_below(prng, 30)) * MS;
-    swarm->outage_ns = 50 * MS;
-    swarm->net = (struct delay){MS, 40 * MS, 1, 0};
+    swarm->load_ns = 2000 * NS_PER_MS;
+    swarm->faults_gap_ns = (5 + prng_below(prng, 30)) * NS_PER_MS;
+    swarm->outage_ns = 50 * NS_PER_MS;
+    swarm->net = (struct delay){NS_PER_MS, 40 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -175,9 +174,9 @@ static void profile_crash(struct swarm *swarm, struct prng *prng, bool any_shape
     wide_limits(swarm);
     busy(swarm, 500);
     swarm->down_max = swarm->shape.nodes;
-    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = 50 * MS;
-    swarm->disk_sync = (struct delay){MS, 30 * MS, 1, 0};
+    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = 50 * NS_PER_MS;
+    swarm->disk_sync = (struct delay){NS_PER_MS, 30 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -194,10 +193,10 @@ static void profile_blackout(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->write_percent = 30;
     swarm->delete_percent = 20;
     swarm->down_max = swarm->shape.nodes;
-    swarm->faults_gap_ns = (60 + prng_below(prng, 100)) * MS;
-    swarm->outage_ns = 5 * MS;
-    swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
-    swarm->disk_sync = (struct delay){2 * MS, 40 * MS, 1, 0};
+    swarm->faults_gap_ns = (60 + prng_below(prng, 100)) * NS_PER_MS;
+    swarm->outage_ns = 5 * NS_PER_MS;
+    swarm->net = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
+    swarm->disk_sync = (struct delay){2 * NS_PER_MS, 40 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -215,11 +214,11 @@ static void profile_restart(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->write_percent = 70;
     swarm->context_none_percent = 60;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 80)) * MS;
-    swarm->outage_ns = 5 * MS;
-    swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
-    swarm->disk_sync = (struct delay){MS, 10 * MS, 30, 5};
-    swarm->disk_read = (struct delay){10 * US, 100 * US, 1, 0};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 80)) * NS_PER_MS;
+    swarm->outage_ns = 5 * NS_PER_MS;
+    swarm->net = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
+    swarm->disk_sync = (struct delay){NS_PER_MS, 10 * NS_PER_MS, 30, 5};
+    swarm->disk_read = (struct delay){10 * NS_PER_US, 100 * NS_PER_US, 1, 0};
     swarm->slow_reads = false;
 }
 
@@ -237,9 +236,9 @@ static void profile_deletes(struct swarm *swarm, struct prng *prng, bool any_sha
     busy(swarm, 500);
     swarm->write_percent = 60;
     swarm->delete_percent = 45;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * MS;
-    swarm->outage_ns = 200 * MS;
-    swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * NS_PER_MS;
+    swarm->outage_ns = 200 * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
 }
 
 static void profile_unreadable(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -249,15 +248,15 @@ static void profile_unreadable(struct swarm *swarm, struct prng *prng, bool any_
     wide_limits(swarm);
     busy(swarm, 400);
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = 100 * MS;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = 100 * NS_PER_MS;
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 50;
     /* Frequent new keys and long loop iterations create keys during the startup key count. */
     swarm->keys[KEY_QUORUM] = 1;
     swarm->keys[KEY_EXPIRY] = 0;
     swarm->once_max = 300;
-    swarm->turn_ns = 5 * MS;
+    swarm->turn_ns = 5 * NS_PER_MS;
     swarm->turn_events_max = 30;
 }
 
@@ -268,8 +267,8 @@ static void profile_expiry(struct swarm *swarm, struct prng *prng, bool any_shap
     only_faults(swarm, 1U << FAULT_LINK | 1U << FAULT_PARTITION | 1U << FAULT_RESET);
     wide_limits(swarm);
     busy(swarm, 300);
-    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = 300 * MS;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = 300 * NS_PER_MS;
     swarm->wall_spread_ms = 5;
     swarm->wall_drift_ppm = 50;
 }
@@ -290,10 +289,10 @@ static void profile_sloppy(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->delete_percent = (unsigned)(prng_chance(prng, 2) ? 45 : 10);
     swarm->once_max = 120;
     swarm->down_max = 2 + (unsigned)prng_below(prng, 2);
-    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = 500 * MS;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = 500 * NS_PER_MS;
     swarm->wall_spread_ms = 5;
-    swarm->disk_sync = (struct delay){MS, 30 * MS, 1, 0};
+    swarm->disk_sync = (struct delay){NS_PER_MS, 30 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -314,12 +313,12 @@ static void profile_handoff(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->write_percent = 50;
     swarm->delete_percent = (unsigned)(prng_chance(prng, 2) ? 40 : 10);
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * MS;
-    swarm->outage_ns = 100 * MS;
-    swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
-    swarm->disk_sync = (struct delay){50 * US, MS, 1, 0};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 100)) * NS_PER_MS;
+    swarm->outage_ns = 100 * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
+    swarm->disk_sync = (struct delay){50 * NS_PER_US, NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 50;
-    swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * MS;
+    swarm->moves_gap_ns = (5 + prng_below(prng, 20)) * NS_PER_MS;
 }
 
 /* Replicas collect range tombstones at different times, while replica sets change. Flushes are
@@ -328,10 +327,10 @@ static void profile_flushes(struct swarm *swarm, struct prng *prng, bool any_sha
 {
     profile_handoff(swarm, prng, any_shape);
     swarm->flush_percent = 1 + (unsigned)prng_below(prng, 3);
-    swarm->think_ns = 20 * MS;
+    swarm->think_ns = 20 * NS_PER_MS;
     swarm->log_small = prng_chance(prng, 3);
     swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
-    swarm->moves_gap_ns = (20 + prng_below(prng, 200)) * MS;
+    swarm->moves_gap_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
 }
 
 /* Links break and stall constantly in a cluster with fallbacks, which strict writes must not
@@ -349,10 +348,10 @@ static void profile_strict(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->write_percent = 50;
     swarm->delete_percent = 10;
     swarm->raised_percent = 0;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * MS;
-    swarm->outage_ns = 100 * MS;
-    swarm->net = (struct delay){MS, 20 * MS, 10, 10};
-    swarm->disk_sync = (struct delay){50 * US, 500 * US, 1, 0};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * NS_PER_MS;
+    swarm->outage_ns = 100 * NS_PER_MS;
+    swarm->net = (struct delay){NS_PER_MS, 20 * NS_PER_MS, 10, 10};
+    swarm->disk_sync = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
     swarm->peer_alive_ms = 600;
 }
 
@@ -369,8 +368,8 @@ static void profile_stale_disk(struct swarm *swarm, struct prng *prng, bool any_
     swarm->write_percent = 80;
     swarm->delete_percent = 50;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (300 + prng_below(prng, 400)) * MS;
-    swarm->outage_ns = 20 * MS;
+    swarm->faults_gap_ns = (300 + prng_below(prng, 400)) * NS_PER_MS;
+    swarm->outage_ns = 20 * NS_PER_MS;
     swarm->anti_entropy_interval_ms = 20;
 }
 
@@ -389,8 +388,8 @@ static void profile_data_loss(struct swarm *swarm, struct prng *prng, bool any_s
     busy(swarm, 900);
     swarm->write_percent = 60;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * MS;
-    swarm->outage_ns = 50 * MS;
+    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * NS_PER_MS;
+    swarm->outage_ns = 50 * NS_PER_MS;
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -400,8 +399,8 @@ static void profile_rebuild_errors(struct swarm *swarm, struct prng *prng, bool 
     profile_data_loss(swarm, prng, any_shape);
     only_faults(swarm, 1U << FAULT_DATA_LOSS | 1U << FAULT_DISK_READ);
     swarm->keys[KEY_PLAIN] = 6;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * MS;
-    swarm->outage_ns = 200 * MS;
+    swarm->faults_gap_ns = (20 + prng_below(prng, 60)) * NS_PER_MS;
+    swarm->outage_ns = 200 * NS_PER_MS;
     swarm->cache_bytes = 0;
     swarm->disk_miss_percent = 50;
 }
@@ -440,8 +439,8 @@ static void profile_counters(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->delete_percent = 20;
     swarm->ttl_percent = (unsigned)prng_below(prng, 2) * 15;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = 100 * MS;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = 100 * NS_PER_MS;
     swarm->wall_spread_ms = 5;
 }
 
@@ -455,8 +454,8 @@ static void profile_pipeline(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->client_pipeline_max = 1000;
     swarm->clients_count = 3;
     swarm->delete_percent = 5;
-    swarm->think_ns = 1 * MS;
-    swarm->net = (struct delay){500 * US, 5 * MS, 10, 10};
+    swarm->think_ns = 1 * NS_PER_MS;
+    swarm->net = (struct delay){500 * NS_PER_US, 5 * NS_PER_MS, 10, 10};
 }
 
 /* Replicas are rebuilt after repeated corruption or data loss, during partial writes and handoffs.
@@ -484,12 +483,12 @@ static void profile_corruption(struct swarm *swarm, struct prng *prng, bool any_
     swarm->log_small = prng_chance(prng, 4);
     swarm->log_bytes = swarm->log_small ? 256 : swarm->log_bytes;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = (50 + prng_below(prng, 300)) * MS;
-    swarm->net = (struct delay){200 * US, 5 * MS, 10, 20};
+    swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = (50 + prng_below(prng, 300)) * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 10, 20};
     swarm->cache_bytes = prng_chance(prng, 2) ? 0 : swarm->cache_bytes;
     swarm->anti_entropy_interval_ms = 50;
-    swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * MS : 0;
+    swarm->moves_gap_ns = prng_chance(prng, 2) ? (100 + prng_below(prng, 1000)) * NS_PER_MS : 0;
 }
 
 /* A disk silently loses records, and restarts clear the caches that could reveal the loss. */
@@ -504,8 +503,8 @@ static void profile_silent_loss(struct swarm *swarm, struct prng *prng, bool any
     wide_limits(swarm);
     busy(swarm, 300);
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * MS;
-    swarm->outage_ns = 50 * MS;
+    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * NS_PER_MS;
+    swarm->outage_ns = 50 * NS_PER_MS;
     swarm->anti_entropy_interval_ms = 200;
 }
 
@@ -518,7 +517,7 @@ static void profile_outdated(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->keys[KEY_CAUSAL] = swarm->keys[KEY_QUORUM] = 2;
     only_faults(swarm, 1U << FAULT_SILENT_LOSS);
     swarm->reverts_records = true;
-    swarm->think_ns = (5 + prng_below(prng, 60)) * MS;
+    swarm->think_ns = (5 + prng_below(prng, 60)) * NS_PER_MS;
     swarm->write_percent = 60;
     swarm->delete_percent = 40;
     swarm->ttl_percent = (unsigned)prng_below(prng, 2) * 15;
@@ -540,8 +539,8 @@ static void profile_clone(struct swarm *swarm, struct prng *prng, bool any_shape
                            (uint32_t)prng_below(prng, 2) << FAULT_STOP);
     wide_limits(swarm);
     busy(swarm, 300);
-    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * MS;
-    swarm->outage_ns = (50 + prng_below(prng, 1000)) * MS;
+    swarm->faults_gap_ns = (100 + prng_below(prng, 400)) * NS_PER_MS;
+    swarm->outage_ns = (50 + prng_below(prng, 1000)) * NS_PER_MS;
 }
 
 /* Almost no causal write has a context, so a key gets more siblings than a context can name. */
@@ -562,8 +561,8 @@ static void profile_siblings(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->delete_percent = 0;
     swarm->context_none_percent = 99;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (50 + prng_below(prng, 400)) * MS;
-    swarm->outage_ns = 200 * MS;
+    swarm->faults_gap_ns = (50 + prng_below(prng, 400)) * NS_PER_MS;
+    swarm->outage_ns = 200 * NS_PER_MS;
 }
 
 /* Repeated power failures leave enough time for actor GC, which then meets data loss, late hints
@@ -584,8 +583,8 @@ static void profile_actor_gc(struct swarm *swarm, struct prng *prng, bool any_sh
     busy_partition(swarm, 30000);
     swarm->delete_percent = 30;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (300 + prng_below(prng, 2000)) * MS;
-    swarm->outage_ns = (20 + prng_below(prng, 200)) * MS;
+    swarm->faults_gap_ns = (300 + prng_below(prng, 2000)) * NS_PER_MS;
+    swarm->outage_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -608,10 +607,10 @@ static void profile_msets(struct swarm *swarm, struct prng *prng, bool any_shape
     swarm->write_percent = 70;
     swarm->delete_percent = (unsigned)(prng_chance(prng, 2) ? 40 : 5);
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = (50 + prng_below(prng, 1000)) * MS;
+    swarm->faults_gap_ns = (20 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = (50 + prng_below(prng, 1000)) * NS_PER_MS;
     swarm->anti_entropy_interval_ms = 50;
-    swarm->moves_gap_ns = prng_chance(prng, 3) ? (20 + prng_below(prng, 100)) * MS : 0;
+    swarm->moves_gap_ns = prng_chance(prng, 3) ? (20 + prng_below(prng, 100)) * NS_PER_MS : 0;
 }
 
 /* Only the keys change, so transactions meet every fault that the seed generates. */
@@ -620,7 +619,7 @@ static void profile_transactions(struct swarm *swarm, struct prng *prng, bool an
     if (prng_chance(prng, 5) && swarm->late == 0) {
         profile_members(swarm, prng, any_shape);
     } else if (swarm->shape.nodes > 1 && prng_chance(prng, 4)) {
-        swarm->moves_gap_ns = (10 + prng_below(prng, 200)) * MS;
+        swarm->moves_gap_ns = (10 + prng_below(prng, 200)) * NS_PER_MS;
     }
     only_keys(swarm, KEY_LIST, 2 + (unsigned)prng_below(prng, 4));
     swarm->keys[KEY_ACCOUNT] = prng_chance(prng, 2) ? 3 + (unsigned)prng_below(prng, 2) : 0;
@@ -652,9 +651,9 @@ static void profile_recovery(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->cluster_mode_percent = 0;
     swarm->delete_percent = 45;
     swarm->down_max = 1;
-    swarm->faults_gap_ns = (30 + prng_below(prng, 200)) * MS;
-    swarm->outage_ns = (100 + prng_below(prng, 500)) * MS;
-    swarm->net = (struct delay){200 * US, 5 * MS, 20, 20};
+    swarm->faults_gap_ns = (30 + prng_below(prng, 200)) * NS_PER_MS;
+    swarm->outage_ns = (100 + prng_below(prng, 500)) * NS_PER_MS;
+    swarm->net = (struct delay){200 * NS_PER_US, 5 * NS_PER_MS, 20, 20};
     swarm->anti_entropy_interval_ms = 50;
 }
 
@@ -683,19 +682,19 @@ static void profile_isolation(struct swarm *swarm, struct prng *prng, bool any_s
 {
     busy_transactions(swarm, prng, any_shape, 1U << FAULT_STALL, 3000);
     swarm->write_percent = 40;
-    swarm->faults_gap_ns = (3 + prng_below(prng, 15)) * MS;
-    swarm->outage_ns = (10 + prng_below(prng, 60)) * MS;
-    swarm->net = swarm->client_net = (struct delay){20 * US, 200 * US, 1, 0};
-    swarm->disk_sync = (struct delay){100 * US, MS, 30, 10};
+    swarm->faults_gap_ns = (3 + prng_below(prng, 15)) * NS_PER_MS;
+    swarm->outage_ns = (10 + prng_below(prng, 60)) * NS_PER_MS;
+    swarm->net = swarm->client_net = (struct delay){20 * NS_PER_US, 200 * NS_PER_US, 1, 0};
+    swarm->disk_sync = (struct delay){100 * NS_PER_US, NS_PER_MS, 30, 10};
 }
 
 static void profile_ballots(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     busy_transactions(swarm, prng, any_shape, 1U << FAULT_STALL | 1U << FAULT_RESET, 6000);
-    swarm->faults_gap_ns = (8 + prng_below(prng, 30)) * MS;
-    swarm->outage_ns = (30 + prng_below(prng, 150)) * MS;
-    swarm->net = (struct delay){50 * US, MS, 30, 10};
-    swarm->disk_sync = (struct delay){100 * US, 5 * MS, 10, 5};
+    swarm->faults_gap_ns = (8 + prng_below(prng, 30)) * NS_PER_MS;
+    swarm->outage_ns = (30 + prng_below(prng, 150)) * NS_PER_MS;
+    swarm->net = (struct delay){50 * NS_PER_US, NS_PER_MS, 30, 10};
+    swarm->disk_sync = (struct delay){100 * NS_PER_US, 5 * NS_PER_MS, 10, 5};
 }
 
 static void profile_outages(struct swarm *swarm, struct prng *prng, bool any_shape)
@@ -703,10 +702,10 @@ static void profile_outages(struct swarm *swarm, struct prng *prng, bool any_sha
     busy_transactions(swarm, prng, any_shape,
                       1U << FAULT_PAUSE | (uint32_t)prng_below(prng, 2) << FAULT_STALL, 25000);
     swarm->think_ns /= 3;
-    swarm->faults_gap_ns = (200 + prng_below(prng, 600)) * MS;
-    swarm->outage_ns = 5000 * MS;
-    swarm->net = (struct delay){MS, 10 * MS, 1, 0};
-    swarm->disk_sync = (struct delay){5 * MS, 40 * MS, 1, 0};
+    swarm->faults_gap_ns = (200 + prng_below(prng, 600)) * NS_PER_MS;
+    swarm->outage_ns = 5000 * NS_PER_MS;
+    swarm->net = (struct delay){NS_PER_MS, 10 * NS_PER_MS, 1, 0};
+    swarm->disk_sync = (struct delay){5 * NS_PER_MS, 40 * NS_PER_MS, 1, 0};
     swarm->anti_entropy_interval_ms = 200;
 }
 
@@ -726,13 +725,13 @@ static void profile_settling(struct swarm *swarm, struct prng *prng, bool any_sh
     busy(swarm, 80);
     swarm->strands_write = true;
     swarm->partitions = 1;
-    swarm->load_ns = 16000 * MS;
+    swarm->load_ns = 16000 * NS_PER_MS;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
     swarm->write_percent = 60;
     swarm->delete_percent = flushes ? 50 : 80;
     swarm->flush_percent = flushes ? 5 : 0;
     swarm->ttl_percent = 0;
-    swarm->outage_ns = 14000 * MS;
+    swarm->outage_ns = 14000 * NS_PER_MS;
     swarm->peer_alive_ms = 1000;
     swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)100);
 }
@@ -745,8 +744,8 @@ static void profile_overload(struct swarm *swarm, struct prng *prng, bool any_sh
     swarm->only_slow = true;
     swarm->request_timeout_ms = 500;
     swarm->peer_alive_ms = 1000;
-    swarm->net = (struct delay){100 * US, 5 * MS, 20, 50};
-    swarm->disk_sync = (struct delay){5 * MS, 60 * MS, 15, 10};
+    swarm->net = (struct delay){100 * NS_PER_US, 5 * NS_PER_MS, 20, 50};
+    swarm->disk_sync = (struct delay){5 * NS_PER_MS, 60 * NS_PER_MS, 15, 10};
     swarm->anti_entropy_interval_ms = 200;
 }
 
@@ -766,12 +765,12 @@ static void profile_caches(struct swarm *swarm, struct prng *prng, bool any_shap
     only_faults(swarm, prng_chance(prng, 2) ? 1U << FAULT_PARTITION | 1U << FAULT_RESET : 0);
     wide_limits(swarm);
     busy(swarm, 30);
-    swarm->load_ns = 8000 * MS;
-    swarm->faults_gap_ns = 2000 * MS;
-    swarm->outage_ns = 4000 * MS;
+    swarm->load_ns = 8000 * NS_PER_MS;
+    swarm->faults_gap_ns = 2000 * NS_PER_MS;
+    swarm->outage_ns = 4000 * NS_PER_MS;
     swarm->peer_alive_ms = 1000;
-    swarm->net = (struct delay){100 * US, 500 * US, 40, 5};
-    swarm->client_net = (struct delay){20 * US, 100 * US, 1, 1000};
+    swarm->net = (struct delay){100 * NS_PER_US, 500 * NS_PER_US, 40, 5};
+    swarm->client_net = (struct delay){20 * NS_PER_US, 100 * NS_PER_US, 1, 1000};
 }
 
 /* Few other commands run, and the clocks often agree well enough for TTLs. See draw_convergent. */
@@ -830,9 +829,9 @@ static void draw_layout(struct swarm *swarm, struct prng *prng)
 static void calm_regions(struct swarm *swarm)
 {
     only_faults(swarm, 0);
-    swarm->net = (struct delay){50 * US, 500 * US, 1, 0};
-    swarm->client_net = (struct delay){20 * US, 200 * US, 1, 0};
-    swarm->disk_sync = swarm->disk_read = (struct delay){50 * US, MS, 1, 0};
+    swarm->net = (struct delay){50 * NS_PER_US, 500 * NS_PER_US, 1, 0};
+    swarm->client_net = (struct delay){20 * NS_PER_US, 200 * NS_PER_US, 1, 0};
+    swarm->disk_sync = swarm->disk_read = (struct delay){50 * NS_PER_US, NS_PER_MS, 1, 0};
     swarm->slow_reads = false;
     swarm->requests_max = 1000;
     swarm->wall_spread_ms = MIN(swarm->wall_spread_ms, (int64_t)5);
@@ -852,7 +851,7 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     for (unsigned a = 0; a < layout->count; a++) {
         for (unsigned b = 0; b < a; b++) {
             if (delay_ns == 0 || !is_uniform) { /* Round trips take 60 to 200 ms. */
-                delay_ns = SIM_WAN_DELAY_MIN_NS + prng_below(prng, 70 * MS);
+                delay_ns = SIM_WAN_DELAY_MIN_NS + prng_below(prng, 70 * NS_PER_MS);
             }
             layout->delay_ns[a][b] = layout->delay_ns[b][a] = delay_ns;
         }
@@ -872,9 +871,9 @@ static void profile_regions(struct swarm *swarm, struct prng *prng, bool any_sha
     swarm->raised_percent = layout->change == LAYOUT_FIXED ? swarm->raised_percent : 0;
     swarm->clients_count = 4;
     swarm->ops_max = 200;
-    swarm->load_ns = (8000 + prng_below(prng, 10000)) * MS;
-    swarm->think_ns = 100 * MS;
-    swarm->faults_gap_ns = MAX(swarm->faults_gap_ns, 500 * MS);
+    swarm->load_ns = (8000 + prng_below(prng, 10000)) * NS_PER_MS;
+    swarm->think_ns = 100 * NS_PER_MS;
+    swarm->faults_gap_ns = MAX(swarm->faults_gap_ns, 500 * NS_PER_MS);
     swarm->request_timeout_ms = swarm->peer_alive_ms = 1000;
     swarm->anti_entropy_interval_ms = MAX(swarm->anti_entropy_interval_ms, 200U);
     swarm->peer_queue_max_bytes =

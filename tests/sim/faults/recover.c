@@ -3,13 +3,13 @@
 #include <inttypes.h>
 #include <stdio.h>
 
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "ring/slot.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/sim.h"
 
 enum {
-    MILLI = 1000000,
     SHARE = 6,         /* One run in SHARE ends with this scenario. */
     RETRY_MS = 100,    /* The operator's retry interval. */
     ANSWER_MS = 20000, /* Time limit for an operator command. */
@@ -79,7 +79,7 @@ static void submit(struct sim *sim, const struct bytes *args, size_t count, cons
 {
     const struct command command = {.kind = COMMAND_OPERATOR, .must_fail = true};
     struct sim_client *client = &sim->clients.items[CLIENTS_AUDIT];
-    uint64_t until_ns = sim->now_ns + (uint64_t)ANSWER_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + (uint64_t)ANSWER_MS * NS_PER_MS;
 
     for (sim->granted = false; !sim->granted && sim->failed == CHECK_NONE;) {
         if (sim->now_ns >= until_ns) {
@@ -89,7 +89,7 @@ static void submit(struct sim *sim, const struct bytes *args, size_t count, cons
         } else if (!client->open && !client_is_waking(sim, client->index)) {
             client_wake(sim, client->index, 0);
         }
-        sim_until(sim, sim->now_ns + RETRY_MS * MILLI);
+        sim_until(sim, sim->now_ns + RETRY_MS * NS_PER_MS);
     }
 }
 
@@ -117,13 +117,13 @@ static bool is_settled(const struct sim *sim)
 
 static void wait_until(struct sim *sim, bool (*condition)(const struct sim *sim), const char *what)
 {
-    uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MS * MILLI;
+    uint64_t until_ns = sim->now_ns + (uint64_t)SETTLE_MS * NS_PER_MS;
 
     while (sim->failed == CHECK_NONE && !condition(sim)) {
         if (sim->now_ns >= until_ns) {
             sim_fail(sim, CHECK_RECOVER, "%s, after %d s", what, SETTLE_MS / 1000);
         }
-        sim_until(sim, sim->now_ns + RETRY_MS * MILLI);
+        sim_until(sim, sim->now_ns + RETRY_MS * NS_PER_MS);
     }
 }
 

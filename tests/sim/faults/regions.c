@@ -2,10 +2,10 @@
 
 #include <stdio.h>
 
+#include "base/time_units.h"
 #include "ring/region.h"
 #include "tests/sim/sim.h"
 
-static const uint64_t MILLI = 1000000, SECOND = 1000000000;
 /* The time in which nodes start, connect and notice a failure. */
 static const uint64_t SETTLE_NS = 3000000000;
 
@@ -177,7 +177,7 @@ static void end_fault(struct sim *sim)
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if ((regions->down >> regions_of(sim, i) & 1) != 0) {
-            node_start_after(sim, i, prng_below(&sim->prng, 100 * MILLI));
+            node_start_after(sim, i, prng_below(&sim->prng, 100 * NS_PER_MS));
         }
     }
     regions->down = 0;
@@ -187,15 +187,15 @@ static void fault_run(struct sim *sim, struct sim_event *event)
 {
     struct sim_regions *regions = sim->regions;
     /* Availability is checked only if the nodes have had time to recover from the last fault. */
-    uint64_t least_ns = sim->swarm.layout.is_calm ? SETTLE_NS : 100 * MILLI;
+    uint64_t least_ns = sim->swarm.layout.is_calm ? SETTLE_NS : 100 * NS_PER_MS;
 
     (regions->is_faulty ? end_fault : begin_fault)(sim);
     regions->is_faulty = !regions->is_faulty;
     regions->changed_ns = sim->now_ns;
     if (regions->is_faulty) {
-        sim_after(sim, event, 200 * MILLI + prng_below(&sim->prng, 7 * SECOND));
+        sim_after(sim, event, 200 * NS_PER_MS + prng_below(&sim->prng, 7 * NS_PER_SECOND));
     } else if (regions->splits_count < SPLITS_MAX) {
-        sim_after(sim, event, least_ns + prng_below(&sim->prng, 2 * SECOND));
+        sim_after(sim, event, least_ns + prng_below(&sim->prng, 2 * NS_PER_SECOND));
     }
 }
 
@@ -204,14 +204,14 @@ void regions_begin(struct sim *sim)
     if (sim->swarm.layout.count == 0) {
         return;
     }
-    uint64_t least_ns = sim->swarm.layout.is_calm ? SETTLE_NS + SECOND : SECOND;
+    uint64_t least_ns = sim->swarm.layout.is_calm ? SETTLE_NS + NS_PER_SECOND : NS_PER_SECOND;
     sim->regions = mem_alloc_zero(1, sizeof(*sim->regions));
     sim->regions->event.run = fault_run;
-    sim->regions->changed_ns = SECOND; /* The cluster has formed by then. */
+    sim->regions->changed_ns = NS_PER_SECOND; /* The cluster has formed by then. */
     for (unsigned r = 0; r < SIM_REGIONS_MAX; r++) {
-        sim->regions->lacked_ns[r] = SECOND;
+        sim->regions->lacked_ns[r] = NS_PER_SECOND;
     }
-    sim_after(sim, &sim->regions->event, least_ns + prng_below(&sim->prng, 2 * SECOND));
+    sim_after(sim, &sim->regions->event, least_ns + prng_below(&sim->prng, 2 * NS_PER_SECOND));
 }
 
 void regions_end_faults(struct sim *sim)
@@ -253,7 +253,7 @@ bool regions_is_healthy(const struct sim *sim, unsigned region, uint64_t since_n
     const struct layout *layout = &sim->swarm.layout;
     bool comes_or_goes = layout->change != LAYOUT_FIXED && layout->change != LAYOUT_REPLACES_NODE &&
                          region == layout->count - 1;
-    bool is_healthy = layout->is_calm && !comes_or_goes && since_ns > SETTLE_NS + SECOND;
+    bool is_healthy = layout->is_calm && !comes_or_goes && since_ns > SETTLE_NS + NS_PER_SECOND;
 
     for (unsigned i = 0; i < sim->swarm.shape.nodes && is_healthy; i++) {
         const struct sim_node *node = &sim->nodes[i];

@@ -1,11 +1,11 @@
 #include "tests/sim/faults/swarm.h"
 
+#include "base/time_units.h"
+
 #include <string.h>
 
 enum { PROFILE_ONE_IN = 10, LARGE_ONE_IN = 20, MEMBERS_ONE_IN = 5, LONG_ONE_IN = 10 };
 enum { REGIONS_ONE_IN = 25, CONVERGENT_ONE_IN = 8 };
-
-static const uint64_t US = 1000, MS = 1000 * 1000, SECOND = 1000 * 1000 * 1000;
 
 /* Every shape has R + W > N, which the checked guarantees need. Repeated entries are chosen more
  * often. Shapes with more nodes than N exercise forwarding. */
@@ -72,7 +72,7 @@ static void draw_load(struct swarm *swarm, struct prng *prng)
         swarm->once_max = ONCE_MANY;
         swarm->ops_max = 600;
     }
-    swarm->load_ns = (2 + prng_below(prng, 8)) * SECOND;
+    swarm->load_ns = (2 + prng_below(prng, 8)) * NS_PER_SECOND;
     swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
     swarm->write_percent = (unsigned)PICK(prng, 30, 50, 50, 70);
     swarm->delete_percent = (unsigned)PICK(prng, 10, 20, 45);
@@ -104,9 +104,9 @@ static void draw_faults(struct swarm *swarm, struct prng *prng)
         memset(swarm->faults, 0, sizeof(swarm->faults));
         swarm->faults_any = false;
     }
-    swarm->faults_from_ns = prng_chance(prng, 4) ? 0 : SECOND;
-    swarm->faults_gap_ns = PICK(prng, 50, 150, 500, 1500) * MS;
-    swarm->outage_ns = PICK(prng, 20, 200, 1000, 3000) * MS;
+    swarm->faults_from_ns = prng_chance(prng, 4) ? 0 : NS_PER_SECOND;
+    swarm->faults_gap_ns = PICK(prng, 50, 150, 500, 1500) * NS_PER_MS;
+    swarm->outage_ns = PICK(prng, 20, 200, 1000, 3000) * NS_PER_MS;
     swarm->down_max = 1 + (unsigned)prng_below(prng, swarm->shape.nodes);
     swarm->wall_spread_ms = (int64_t)PICK(prng, 0, 5, 100, 3000, 3600 * 1000);
     swarm->wall_drift_ppm = (int64_t)PICK(prng, 0, 50, 1000, 100000);
@@ -115,24 +115,25 @@ static void draw_faults(struct swarm *swarm, struct prng *prng)
 
 static void draw_delays(struct swarm *swarm, struct prng *prng)
 {
-    uint64_t net = PICK(prng, 50, 500, 5000) * US;
+    uint64_t net = PICK(prng, 50, 500, 5000) * NS_PER_US;
     unsigned spike = (unsigned)PICK(prng, 2, 20, 200);
     unsigned one_in = (unsigned)PICK(prng, 0, 200, 30);
     swarm->net = (struct delay){net / 10, net, spike, one_in};
-    swarm->client_net = (struct delay){20 * US, 200 * US, 10, one_in};
-    uint64_t sync = PICK(prng, 20, 200, 5000) * US;
+    swarm->client_net = (struct delay){20 * NS_PER_US, 200 * NS_PER_US, 10, one_in};
+    uint64_t sync = PICK(prng, 20, 200, 5000) * NS_PER_US;
     swarm->disk_sync = (struct delay){sync / 4, sync, spike, one_in};
-    swarm->disk_read = (struct delay){10 * US, PICK(prng, 50, 500, 10000) * US, spike, one_in};
+    swarm->disk_read =
+        (struct delay){10 * NS_PER_US, PICK(prng, 50, 500, 10000) * NS_PER_US, spike, one_in};
     if (prng_chance(prng, 12)) { /* Reads are so slow that much can happen during one. */
-        swarm->disk_read = (struct delay){MS, 700 * MS, 1, 0};
+        swarm->disk_read = (struct delay){NS_PER_MS, 700 * NS_PER_MS, 1, 0};
         swarm->slow_reads = true;
     }
     swarm->split_one_in = (unsigned)PICK(prng, 0, 20, 3);
     swarm->turn_events_max = (unsigned)PICK(prng, 1, 3, 8, 30);
-    swarm->turn_ns = 50 * US;
+    swarm->turn_ns = 50 * NS_PER_US;
     swarm->disk_miss_percent = (unsigned)PICK(prng, 0, 20, 100);
     swarm->disk_late = prng_chance(prng, 2);
-    swarm->sync_delay_ns = PICK(prng, 0, 0, 1000) * US;
+    swarm->sync_delay_ns = PICK(prng, 0, 0, 1000) * NS_PER_US;
 }
 
 static void draw_limits(struct swarm *swarm, struct prng *prng)
@@ -163,7 +164,7 @@ static void calm(struct swarm *swarm)
     swarm->request_timeout_ms = 1000;
     swarm->net.spike_one_in = swarm->disk_sync.spike_one_in = 0;
     swarm->disk_read.spike_one_in = 0;
-    swarm->disk_read.high = MIN(swarm->disk_read.high, 10 * MS);
+    swarm->disk_read.high = MIN(swarm->disk_read.high, 10 * NS_PER_MS);
     swarm->disk_read.low = MIN(swarm->disk_read.low, swarm->disk_read.high);
     swarm->peer_queue_max_bytes = 16 << 20;
     swarm->peer_alive_ms = 1000;
@@ -201,7 +202,7 @@ static void cut_down(struct swarm *swarm, const struct swarm_options *options)
         swarm->ops_max = MIN(swarm->ops_max, options->ops_max);
     }
     if (options->load_ms_max > 0) {
-        swarm->load_ns = MIN(swarm->load_ns, options->load_ms_max * MS);
+        swarm->load_ns = MIN(swarm->load_ns, options->load_ms_max * NS_PER_MS);
     }
 }
 
@@ -321,7 +322,7 @@ static void draw_moves(struct swarm *swarm, enum profile profile)
     struct prng prng;
     prng_init(&prng, swarm->seed ^ 0x4d4f564553ULL);
     if (profile == PROFILE_RANDOM && swarm->shape.nodes > 1 && prng_chance(&prng, 3)) {
-        swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * MS;
+        swarm->moves_gap_ns = PICK(&prng, 10, 50, 200) * NS_PER_MS;
     }
     if (swarm->faults[FAULT_DATA_LOSS] || swarm->faults[FAULT_SILENT_LOSS] ||
         swarm->faults[FAULT_CLONE] || swarm->late + swarm->leavers > 0) {
@@ -353,7 +354,7 @@ static void draw_length(struct swarm *swarm)
     swarm->think_ns *= times;
     swarm->faults_gap_ns *= times;
     swarm->outage_ns *= PICK(&prng, 1, times / 4, times);
-    swarm->moves_gap_ns = MIN(swarm->moves_gap_ns * times, 5 * SECOND);
+    swarm->moves_gap_ns = MIN(swarm->moves_gap_ns * times, 5 * NS_PER_SECOND);
     swarm->anti_entropy_interval_ms = 1000;
 }
 

@@ -1,6 +1,7 @@
 #include "tests/sim/scale/churn.h"
 
 #include "base/prng.h"
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
 #include "tests/sim/scale/scale.h"
@@ -70,7 +71,7 @@ static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 /* Let time pass. Return whether to go on waiting for `what`. */
 static bool keep_waiting(struct churn *churn, unsigned *polls, const char *what)
 {
-    cluster_run(&churn->cluster, POLL_MS * MS);
+    cluster_run(&churn->cluster, POLL_MS * NS_PER_MS);
     for (unsigned i = 0; i < HOSTS; i++) {
         const struct host *host = &churn->cluster.hosts[i];
         check(churn, !churn->is_member[i] || host->fatal[0] == '\0', "%s stopped: %s", host->name,
@@ -337,7 +338,7 @@ bool churn_run(const struct churn_options *options)
         run_round(&churn);
         churn.round++;
         if (churn.failure[0] == '\0' &&
-            clock_ns(CLOCK_MONOTONIC) > reported_ns + PROGRESS_S * SECOND) {
+            clock_ns(CLOCK_MONOTONIC) > reported_ns + PROGRESS_S * NS_PER_SECOND) {
             reported_ns = clock_ns(CLOCK_MONOTONIC);
             report(&churn);
         }

@@ -1,5 +1,6 @@
 /* tests/sim/scale/main.c - the command line of `./dev sim --scale` and `./dev sim --churn`. */
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "ring/configuration.h"
 #include "ring/slot.h"
 #include "tests/sim/scale/churn.h"
@@ -81,7 +82,8 @@ int main(int count, char **words)
         fputs(USAGE, stderr);
         return 2;
     }
-    uint64_t deadline_ns = clock_ns(CLOCK_MONOTONIC) + (uint64_t)arguments.minutes * 60 * SECOND;
+    uint64_t deadline_ns =
+        clock_ns(CLOCK_MONOTONIC) + (uint64_t)arguments.minutes * 60 * NS_PER_SECOND;
     if (arguments.joins == 0) {
         const struct sizing_options options = {(unsigned)arguments.nodes,
                                                (unsigned)arguments.partitions, arguments.full_mesh,

@@ -1,6 +1,7 @@
 /* tests/sim/scale/scale.h - what the scale and the churn test share. */
 #pragma once
 
+#include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 
@@ -12,7 +13,7 @@ static inline uint64_t clock_ns(clockid_t clock)
     struct timespec now;
 
     clock_gettime(clock, &now);
-    return (uint64_t)now.tv_sec * SECOND + (uint64_t)now.tv_nsec;
+    return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
 }
 
 /* Create a cluster whose first `members_count` hosts are members. No process runs yet. */
@@ -20,5 +21,5 @@ static inline void scale_init(struct cluster *cluster, unsigned hosts_count, uns
 {
     cluster_init(cluster, hosts_count);
     cluster_set_members(cluster, members_count);
-    cluster->now_ns = cluster->stats_ns = SECOND;
+    cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
 }

@@ -1,5 +1,6 @@
 #include "tests/sim/scale/sizing.h"
 
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "tests/sim/scale/scale.h"
 
@@ -100,7 +101,7 @@ static bool in_time(struct sizing *sizing, const char *phase, unsigned done, uns
         printf("the time is up while %s: raise --minutes\n", phase);
         return false;
     }
-    if (real_ns > sizing->reported_ns + PROGRESS_S * SECOND) {
+    if (real_ns > sizing->reported_ns + PROGRESS_S * NS_PER_SECOND) {
         sizing->reported_ns = real_ns;
         printf("%s: %u of %u, %zu MB\n", phase, done, all, mem_used() >> 20);
         (void)fflush(stdout);
@@ -111,7 +112,7 @@ static bool in_time(struct sizing *sizing, const char *phase, unsigned done, uns
 static bool run_for(struct sizing *sizing, const char *phase, unsigned seconds)
 {
     for (unsigned ms = 0; ms < seconds * 1000; ms += SLICE_MS) {
-        cluster_run(&sizing->cluster, SLICE_MS * MS);
+        cluster_run(&sizing->cluster, SLICE_MS * NS_PER_MS);
         if (!in_time(sizing, phase, ms, seconds * 1000)) {
             return false;
         }
@@ -132,14 +133,14 @@ static bool form(struct sizing *sizing)
     for (unsigned i = 1; i < nodes; i++) {
         cluster_start(cluster, i);
         /* Real nodes do not tick in step. If they did, both ends would send each heartbeat. */
-        cluster_pause(cluster, i, cluster->now_ns + (1 + i % 40) * MS);
+        cluster_pause(cluster, i, cluster->now_ns + (1 + i % 40) * NS_PER_MS);
         if (!in_time(sizing, "starting nodes", i, nodes)) {
             return false;
         }
     }
     find_sharing(sizing);
-    while (serving < nodes && cluster->now_ns < FORM_MAX_S * SECOND) {
-        cluster_run(cluster, SLICE_MS * MS);
+    while (serving < nodes && cluster->now_ns < FORM_MAX_S * NS_PER_SECOND) {
+        cluster_run(cluster, SLICE_MS * NS_PER_MS);
         serving = 0;
         for (unsigned i = 0; i < nodes; i++) {
             serving += cluster_serves(cluster, i);
@@ -204,7 +205,7 @@ static bool measure_requests(struct sizing *sizing, const char *command, const c
             return false;
         }
     }
-    cluster_run(cluster, 10 * MS); /* The last acknowledgements follow the reply. */
+    cluster_run(cluster, 10 * NS_PER_MS); /* The last acknowledgements follow the reply. */
     printf("  messages per %-8s %.1f\n", command, (double)(sizing->messages - before) / REQUESTS);
     return true;
 }
@@ -236,7 +237,7 @@ static bool measure_join(struct sizing *sizing)
                 cluster_start(cluster, sizing->options->nodes);
             }
         }
-        cluster_run(cluster, SLICE_MS * MS);
+        cluster_run(cluster, SLICE_MS * NS_PER_MS);
         if (ms > FORM_MAX_S * 1000 ||
             !in_time(sizing, "joining milliseconds", ms, FORM_MAX_S * 1000)) {
             printf("the join has not finished\n");

@@ -4,6 +4,7 @@
 #include <stdio.h>
 #include <string.h>
 
+#include "base/time_units.h"
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/latency.h"
 #include "tests/sim/check/scans.h"
@@ -14,7 +15,7 @@ struct sim_client_events {
     struct sim_event wake, give_up;
 };
 
-enum { REPLIES_MAX = 64 << 20, MILLI = 1000000 };
+enum { REPLIES_MAX = 64 << 20 };
 
 static bool is_audit(const struct sim_client *client)
 {
@@ -93,9 +94,9 @@ static void watch(struct sim *sim, struct sim_client *client)
         sim_cancel(sim, &client->events->give_up);
         return;
     }
-    uint64_t wait_ns = (uint64_t)CLIENT_WAIT_MAX_MS * MILLI;
+    uint64_t wait_ns = (uint64_t)CLIENT_WAIT_MAX_MS * NS_PER_MS;
     if (!sim->faults_ended) {
-        wait_ns = around(&sim->prng, 4 * (uint64_t)sim->swarm.request_timeout_ms * MILLI);
+        wait_ns = around(&sim->prng, 4 * (uint64_t)sim->swarm.request_timeout_ms * NS_PER_MS);
     }
     sim_after(sim, &client->events->give_up, wait_ns);
 }
@@ -112,9 +113,9 @@ static void give_up_run(struct sim *sim, struct sim_event *event)
     /* The time limit starts when the node's pause ends. */
     uint64_t from_ns = MAX(client->commands[client->first].sent_ns,
                            MIN(sim->nodes[client->node].paused_until_ns, sim->now_ns));
-    uint64_t waited_ms = (sim->now_ns - from_ns) / MILLI;
+    uint64_t waited_ms = (sim->now_ns - from_ns) / NS_PER_MS;
     if (waited_ms < CLIENT_WAIT_MAX_MS) { /* The timeout was set during the fault phase. */
-        sim_after(sim, event, (CLIENT_WAIT_MAX_MS - waited_ms) * MILLI);
+        sim_after(sim, event, (CLIENT_WAIT_MAX_MS - waited_ms) * NS_PER_MS);
         return;
     }
     sim_fail(sim, CHECK_LIVENESS, "client %u: no reply from n%u for %" PRIu64 " ms, %u in flight",
@@ -248,7 +249,8 @@ static void reset_client(struct sim *sim, struct sim_client *client)
     watch(sim, client);
     /* In a long run, the clients that move between nodes would connect all the time. */
     bool moves = is_convergent(sim, client) || is_timed(sim, client);
-    client_wake(sim, client->index, around(&sim->prng, moves ? sim->swarm.think_ns : 20 * MILLI));
+    client_wake(sim, client->index,
+                around(&sim->prng, moves ? sim->swarm.think_ns : 20 * NS_PER_MS));
 }
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
@@ -326,6 +328,6 @@ void clients_begin(struct sim *sim)
 
     ASSERT(count <= SIM_CLIENTS_MAX);
     for (unsigned i = 0; i < count; i++) {
-        client_wake(sim, i, prng_below(&sim->prng, 100 * MILLI));
+        client_wake(sim, i, prng_below(&sim->prng, 100 * NS_PER_MS));
     }
 }

@@ -1,9 +1,10 @@
 /* tests/unit/lib/test_history.c - tests the times at which a history lets a value expire. */
+#include "base/time_units.h"
 #include "tests/lib/checkers/history.h"
 
 #include "tests/lib/unit.h"
 
-enum { MILLI = 1000000, TTL_MS = 100, VALUE = 7 };
+enum { TTL_MS = 100, VALUE = 7 };
 
 static struct history history;
 
@@ -19,9 +20,9 @@ static void begin(void)
 /* Record an operation that takes one millisecond. */
 static void record(uint64_t at_ms, enum lin_kind kind, uint64_t result)
 {
-    const struct history_op op = {.kind = kind, .invoke = at_ms, .invoke_ns = at_ms * MILLI};
+    const struct history_op op = {.kind = kind, .invoke = at_ms, .invoke_ns = at_ms * NS_PER_MS};
 
-    history_done(&history, history_add(&history, &op), at_ms + 1, (at_ms + 1) * MILLI, result);
+    history_done(&history, history_add(&history, &op), at_ms + 1, (at_ms + 1) * NS_PER_MS, result);
 }
 
 static enum lin_verdict finish(void)

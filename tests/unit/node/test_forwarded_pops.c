@@ -1,5 +1,6 @@
 /* tests/unit/node/test_forwarded_pops.c - a blocking pop loses no element when the node to which it
  * was forwarded fails, at any moment. */
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/stats.h"
 
@@ -51,15 +52,15 @@ static void start_pop(struct cluster *cluster, const char *prepare)
     for (unsigned i = 0; i < 3; i++) {
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, 2 * SECOND);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
     (void)send_line(cluster, COORDINATOR, "RPUSH q x\r\n");
     (void)send_line(cluster, ORIGIN, "RPUSH q x\r\n");
-    cluster_run(cluster, 100 * MS);
+    cluster_run(cluster, 100 * NS_PER_MS);
     (void)cluster_call(cluster, ORIGIN, 0, "%s", prepare);
     uint64_t count = forwarded_count(cluster);
     worker = send_line(cluster, ORIGIN, "BLPOP q 0.05\r\n");
     while (forwarded_count(cluster) == count) {
-        ck_assert(cluster_step(cluster, cluster->now_ns + 10 * MS));
+        ck_assert(cluster_step(cluster, cluster->now_ns + 10 * NS_PER_MS));
     }
 }
 
@@ -69,9 +70,9 @@ TEST(a_pop_takes_one_element_whenever_its_coordinator_dies)
         struct cluster cluster;
 
         start_pop(&cluster, "LPUSH q first");
-        cluster_run(&cluster, moment * MS);
+        cluster_run(&cluster, moment * NS_PER_MS);
         cluster_kill(&cluster, COORDINATOR, false /* power */);
-        cluster_run(&cluster, 2 * SECOND);
+        cluster_run(&cluster, 2 * NS_PER_SECOND);
         ck_assert_str_eq(received, "*2\r\n$1\r\nq\r\n$5\r\nfirst\r\n");
         ck_assert_int_eq(cluster_call(&cluster, OTHER, 0, "LLEN q").integer, 2);
         cluster_release(&cluster);
@@ -84,13 +85,13 @@ TEST(a_coordinator_that_resumes_takes_nothing_for_a_pop_that_has_ended)
         struct cluster cluster;
 
         start_pop(&cluster, "DEL q");
-        cluster_run(&cluster, moment * MS / 4);
-        cluster_pause(&cluster, COORDINATOR, cluster.now_ns + 400 * MS);
+        cluster_run(&cluster, moment * NS_PER_MS / 4);
+        cluster_pause(&cluster, COORDINATOR, cluster.now_ns + 400 * NS_PER_MS);
         cluster_reset(&cluster, ORIGIN, COORDINATOR);
-        cluster_run(&cluster, 300 * MS);
+        cluster_run(&cluster, 300 * NS_PER_MS);
         ck_assert_str_eq(received, "*-1\r\n");
         ck_assert_int_eq(cluster_call(&cluster, OTHER, 0, "RPUSH q late").integer, 1);
-        cluster_run(&cluster, 2 * SECOND);
+        cluster_run(&cluster, 2 * NS_PER_SECOND);
         ck_assert_int_eq(cluster_call(&cluster, OTHER, 0, "LLEN q").integer, 1);
         cluster_release(&cluster);
     }

@@ -1,5 +1,6 @@
 /* tests/unit/node/test_join.c - the speed and the estimated time of a whole join, in virtual time.
  */
+#include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/stats.h"
 
@@ -15,14 +16,14 @@ static void start(struct cluster *cluster, unsigned hosts_count, uint32_t partit
     cluster_init(cluster, hosts_count);
     cluster_set_members(cluster, hosts_count - 1);
     cluster->options->partitions = partitions_count;
-    cluster->now_ns = cluster->stats_ns = SECOND;
+    cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     cluster->options->n = hosts_count;
     cluster->options->r = cluster->options->w = 2;
     cluster->options->consistency = CONSISTENCY_QUORUM;
     for (unsigned i = 0; i + 1 < hosts_count; i++) {
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, 2 * SECOND);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
 }
 
 static void fill(struct cluster *cluster, const char *prefix, unsigned count, int value_size)
@@ -35,7 +36,7 @@ static void fill(struct cluster *cluster, const char *prefix, unsigned count, in
         buf_printf(&line, "SET %s%u %0*u\r\n", prefix, i, value_size, i);
         if (i % BATCH == BATCH - 1) {
             cluster_send(cluster, 0, id, buf_bytes(&line));
-            cluster_run(cluster, 20 * MS);
+            cluster_run(cluster, 20 * NS_PER_MS);
             buf_clear(&line);
         }
     }
@@ -49,7 +50,7 @@ static void join_last(struct cluster *cluster)
     struct resp_value reply = {0};
 
     for (unsigned i = 0; i < 100 && reply.type != RESP_BULK; i++) {
-        cluster_run(cluster, 10 * MS);
+        cluster_run(cluster, 10 * NS_PER_MS);
         reply = cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1", host->name, host->address);
     }
     ck_assert_int_eq(reply.type, RESP_BULK);
@@ -99,7 +100,7 @@ static void check_estimates(uint32_t partitions_count, unsigned change_s, unsign
         if (end_s == change_s && change_s != 0) {
             set_rate(&cluster, "64kb");
         }
-        cluster_run(&cluster, SECOND);
+        cluster_run(&cluster, NS_PER_SECOND);
     }
     ck_assert_uint_gt(end_s, first_s + 30);
     for (unsigned at_s = first_s; at_s + 2 < end_s; at_s++) {
@@ -131,10 +132,10 @@ TEST(a_slow_join_takes_one_configuration_per_second)
     fill(&cluster, "key", 2000, 1000);
     set_rate(&cluster, "64kb");
     join_last(&cluster);
-    cluster_run(&cluster, 2 * SECOND);
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
     const struct configuration *latest = &cluster.hosts[0].core->topology.latest;
     uint64_t number = latest->number, copies = latest->copies;
-    cluster_run(&cluster, RUN_S * SECOND);
+    cluster_run(&cluster, RUN_S * NS_PER_SECOND);
     ck_assert_uint_gt(copies - latest->copies, 10 * RUN_S);
     ck_assert_uint_le(latest->number - number, RUN_S + 1);
     cluster_release(&cluster);
@@ -143,7 +144,7 @@ TEST(a_slow_join_takes_one_configuration_per_second)
 /* Write to the first host, one key after the other. */
 static void write_for(struct cluster *cluster, unsigned seconds)
 {
-    uint64_t end_ns = cluster->now_ns + seconds * SECOND;
+    uint64_t end_ns = cluster->now_ns + seconds * NS_PER_SECOND;
 
     for (unsigned i = 0; cluster->now_ns < end_ns; i++) {
         struct resp_value reply = cluster_call(cluster, 0, 0, "SET {tag}%u new", i * 7 % 3000);

@@ -1,5 +1,6 @@
 /* tests/unit/node/test_regions.c - regional requests beside global ones, the lag of a region, and
  * the traffic between regions, on whole nodes in the layout 3+3. */
+#include "base/time_units.h"
 #include "quorum/stats.h"
 
 #include "tests/lib/harnesses/cluster.h"
@@ -17,7 +18,7 @@ static struct route route(struct cluster *cluster, unsigned from, unsigned to)
 {
     bool crosses = from / REGION_NODES != to / REGION_NODES;
 
-    return (struct route){.delay_ns = crosses ? WAN_MS * MS : cluster->network_ns,
+    return (struct route){.delay_ns = crosses ? WAN_MS * NS_PER_MS : cluster->network_ns,
                           .is_cut = crosses && is_split};
 }
 
@@ -62,7 +63,7 @@ static void start(struct cluster *cluster)
     for (unsigned i = 0; i < NODES; i++) {
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, 5 * SECOND);
+    cluster_run(cluster, 5 * NS_PER_SECOND);
 }
 
 /* Return a figure of the other region from the INFO of a node. */
@@ -94,7 +95,7 @@ static void expect_local(struct cluster *cluster, unsigned index, const char *co
     struct resp_value reply = cluster_call(cluster, index, 0, "%s%u", command, number);
 
     ck_assert_msg(reply.type != RESP_ERROR, "%.*s", (int)reply.text.size, reply.text.data);
-    ck_assert_uint_lt(cluster->now_ns - start_ns, WAN_MS * MS);
+    ck_assert_uint_lt(cluster->now_ns - start_ns, WAN_MS * NS_PER_MS);
 }
 
 TEST(the_lag_counts_the_writes_of_a_split_until_they_have_arrived)
@@ -104,13 +105,13 @@ TEST(the_lag_counts_the_writes_of_a_split_until_they_have_arrived)
     create(&cluster, 4);
     start(&cluster);
     expect_local(&cluster, 0, "INCR k", 0);
-    cluster_run(&cluster, 8 * SECOND);
+    cluster_run(&cluster, 8 * NS_PER_SECOND);
     ck_assert_uint_eq(sum_of(&cluster, "lag_writes") + sum_of(&cluster, "lag_ms"), 0);
 
     set_split(&cluster, true);
     for (unsigned i = 0; i < 3; i++) {
         expect_local(&cluster, i, "INCR k", i);
-        cluster_run(&cluster, 10 * SECOND);
+        cluster_run(&cluster, 10 * NS_PER_SECOND);
     }
     ck_assert_uint_eq(figure(&cluster, 0, "live"), 0);
     ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 3);
@@ -120,11 +121,11 @@ TEST(the_lag_counts_the_writes_of_a_split_until_they_have_arrived)
 
     cluster_kill(&cluster, 0, false);
     cluster_start(&cluster, 0);
-    cluster_run(&cluster, 5 * SECOND);
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
     ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 3);
 
     set_split(&cluster, false);
-    cluster_run(&cluster, 15 * SECOND);
+    cluster_run(&cluster, 15 * NS_PER_SECOND);
     ck_assert_uint_eq(sum_of(&cluster, "lag_writes") + sum_of(&cluster, "lag_ms"), 0);
     cluster_release(&cluster);
 }
@@ -138,14 +139,14 @@ TEST(a_region_is_not_behind_by_its_own_writes)
     start(&cluster);
     for (unsigned i = 0; i < 6; i++) {
         expect_local(&cluster, NODES - 1, "INCR k", 0);
-        cluster_run(&cluster, 400 * MS);
+        cluster_run(&cluster, 400 * NS_PER_MS);
     }
     set_split(&cluster, true);
-    cluster_run(&cluster, 20 * SECOND);
+    cluster_run(&cluster, 20 * NS_PER_SECOND);
     ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 0);
 
     expect_local(&cluster, 0, "INCR k", 0);
-    cluster_run(&cluster, 3 * SECOND);
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
     ck_assert_uint_eq(figure(&cluster, 0, "lag_writes"), 1);
     ck_assert_uint_ge(figure(&cluster, 0, "lag_ms"), 3000);
     ck_assert_uint_le(figure(&cluster, 0, "lag_ms"), 4100);
@@ -165,7 +166,7 @@ static void write_steadily(struct cluster *cluster, unsigned rate, unsigned seco
         unsigned number = (unsigned)(cluster->now_ns / 1000) * 2654435761U;
         (void)snprintf(line, sizeof(line), "SET key:%u %0100d\r\n", number, 0);
         cluster_send(cluster, i % NODES, ids[i % NODES], bytes_of(line));
-        cluster_run(cluster, SECOND / rate);
+        cluster_run(cluster, NS_PER_SECOND / rate);
     }
 }
 
@@ -208,7 +209,7 @@ TEST(a_regional_request_does_not_queue_behind_global_ones)
                      bytes_of(line));
     }
     for (unsigned i = 0; i < 20; i++) {
-        cluster_run(&cluster, 100 * MS);
+        cluster_run(&cluster, 100 * NS_PER_MS);
         expect_local(&cluster, 0, "MSET a 1 b 2 c ", i);
     }
     cluster_release(&cluster);
@@ -229,17 +230,17 @@ TEST(the_end_of_a_long_split_delays_no_request)
     for (unsigned i = 0; i < 60; i++) {
         expect_local(&cluster, i % NODES, i % 5 == 0 ? "DEL k" : "INCR k", i % 17);
         expect_local(&cluster, i % NODES, "SETEX short 1 ", i);
-        cluster_run(&cluster, 300 * MS);
+        cluster_run(&cluster, 300 * NS_PER_MS);
     }
     set_split(&cluster, false);
     for (unsigned i = 0; i < 300; i++) {
         expect_local(&cluster, i % NODES, i % 7 == 0 ? "KEYS k" : "INCR after", 0);
         quorum_stats(node_quorum(cluster.hosts[i % NODES].core), &stats);
         catching_up += stats.by_reason[TRANSFER_TRUNCATED] > 0;
-        cluster_run(&cluster, 20 * MS);
+        cluster_run(&cluster, 20 * NS_PER_MS);
     }
     ck_assert_uint_gt(catching_up, 0);
-    cluster_run(&cluster, 15 * SECOND);
+    cluster_run(&cluster, 15 * NS_PER_SECOND);
     for (unsigned i = 0; i < NODES; i++) {
         ck_assert(bytes_equal(cluster_call(&cluster, i, 0, "GET after0").text, bytes_of("257")));
     }

@@ -1,4 +1,5 @@
 /* tests/unit/node/test_scan_work.c - the work and the memory of scans on whole nodes. */
+#include "base/time_units.h"
 #include "node/peer/wire.h"
 #include "quorum/modules.h"
 #include "quorum/stats.h"
@@ -19,18 +20,18 @@ static void start(struct cluster *cluster, uint32_t partitions_count, unsigned k
     cluster_init(cluster, NODES);
     cluster_set_members(cluster, NODES);
     cluster->options->partitions = partitions_count;
-    cluster->now_ns = cluster->stats_ns = SECOND;
+    cluster->now_ns = cluster->stats_ns = NS_PER_SECOND;
     for (unsigned i = 0; i < NODES; i++) {
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, 2 * SECOND);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
     uint64_t id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
     buf_init(&lines, SIZE_MAX);
     for (unsigned i = 1; i <= keys_count; i++) {
         buf_printf(&lines, "SET key:%u v\r\n", i);
         if (i % BATCH == 0) {
             cluster_send(cluster, 0, id, buf_bytes(&lines));
-            cluster_run(cluster, 20 * MS);
+            cluster_run(cluster, 20 * NS_PER_MS);
             buf_clear(&lines);
         }
     }
@@ -87,7 +88,7 @@ TEST(abandoned_scans_keep_few_listings_and_not_for_long)
         ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "SCAN 1 MATCH *%u", i).items_count, 2);
     }
     ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 32);
-    cluster_run(&cluster, 3 * SECOND);
+    cluster_run(&cluster, 3 * NS_PER_SECOND);
     ck_assert_uint_eq(quorum_of(&cluster, 0)->key_scans.kept_count, 0);
     cluster_release(&cluster);
 }
@@ -113,11 +114,11 @@ TEST(a_sparse_database_is_soon_read_in_one_round)
     struct cluster cluster;
 
     start(&cluster, 256, BATCH);
-    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = MS / 2;
+    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = NS_PER_MS / 2;
     for (unsigned i = 0; i < 2; i++) {
         uint64_t begin_ns = cluster.now_ns;
         ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, BATCH);
-        ck_assert(i == 0 || cluster.now_ns - begin_ns < 4 * cluster.network_ns + MS);
+        ck_assert(i == 0 || cluster.now_ns - begin_ns < 4 * cluster.network_ns + NS_PER_MS);
     }
     cluster_release(&cluster);
 }
@@ -130,7 +131,7 @@ static int64_t count_in_cluster_mode(struct cluster *cluster, unsigned index, co
 
     cluster->caller = cluster_connect(cluster, index, LISTENER_CLUSTER);
     cluster_send(cluster, index, cluster->caller, bytes_of(line));
-    cluster_run(cluster, 20 * MS);
+    cluster_run(cluster, 20 * NS_PER_MS);
     ck_assert(resp_client_next(cluster->replies, &cluster->arena, &reply) == OK);
     ck_assert(reply.type == RESP_INTEGER);
     return reply.integer;
@@ -154,9 +155,9 @@ TEST(keys_that_were_read_ahead_for_another_scan_are_not_counted)
     (void)snprintf(text, sizeof(text), "CLUSTER COUNTKEYSINSLOT %u\r\n", slot);
     for (unsigned i = 0; i < NODES; i++) { /* Only the owner of the slot counts it. */
         ck_assert_uint_eq(cluster_call(&cluster, i, 0, "SCAN 1").items_count, 2);
-        cluster_run(&cluster, 20 * MS);
+        cluster_run(&cluster, 20 * NS_PER_MS);
         count += count_in_cluster_mode(&cluster, i, text);
-        cluster_run(&cluster, 3 * SECOND);
+        cluster_run(&cluster, 3 * NS_PER_SECOND);
     }
     ck_assert_int_eq(count, slots[slot]);
     cluster_release(&cluster);
@@ -181,12 +182,12 @@ TEST(many_scans_at_once_request_smaller_pages)
     start(&cluster, 4, 100);
     ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);
     cluster.hooks.effect = count_records;
-    cluster.hosts[0].scan_ns = 100 * MS;
+    cluster.hosts[0].scan_ns = 100 * NS_PER_MS;
     for (unsigned i = 0; i < 120; i++) {
         cluster_send(&cluster, 0, cluster_connect(&cluster, 0, LISTENER_STANDALONE),
                      BYTES_LITERAL("KEYS *\r\n"));
     }
-    cluster_run(&cluster, 50 * MS);
+    cluster_run(&cluster, 50 * NS_PER_MS);
     ck_assert_uint_gt(records_requested, 120 * 64);
     ck_assert_uint_lt(records_requested, 80000);
     ck_assert_uint_eq(cluster_call(&cluster, 0, 0, "KEYS *").items_count, 100);

@@ -1,6 +1,7 @@
 /* tests/unit/node/test_tracing.c - traces of whole requests, on a cluster in virtual time.
  *
  * The monotonic clocks of the hosts are hours apart. A message takes 0.25 ms, and a sync 2 ms. */
+#include "base/time_units.h"
 #include "quorum/env/tracer.h"
 #include "quorum/stats.h"
 #include "tests/lib/harnesses/cluster.h"
@@ -22,7 +23,7 @@ static struct arena arena;
 static void step(struct cluster *all, unsigned index, const struct event *event,
                  struct effects *effects)
 {
-    uint64_t ahead_ns = (index + 1) % 3 * 3600 * SECOND;
+    uint64_t ahead_ns = (index + 1) % 3 * 3600 * NS_PER_SECOND;
     struct event shifted = *event;
 
     shifted.now_ns += ahead_ns;
@@ -70,7 +71,7 @@ static void start(bool has_router)
     for (unsigned i = 0; i < count; i++) {
         cluster_start(&cluster, i);
     }
-    cluster_run(&cluster, 5 * SECOND);
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
     client = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
 }
 
@@ -89,7 +90,7 @@ static void send_line(const char *line)
 
 static struct resp_value receive(void)
 {
-    uint64_t until_ns = cluster.now_ns + 20 * SECOND;
+    uint64_t until_ns = cluster.now_ns + 20 * NS_PER_SECOND;
     struct resp_value reply;
 
     while (resp_client_next(&output, &arena, &reply) != OK) {
@@ -147,7 +148,7 @@ static unsigned count_of(const char *text, const char *part)
 
 static const char *take_exported(void)
 {
-    cluster_run(&cluster, SECOND);
+    cluster_run(&cluster, NS_PER_SECOND);
     const char *text = text_of(buf_bytes(&exported));
     buf_clear(&exported);
     return text;
@@ -156,7 +157,7 @@ static const char *take_exported(void)
 TEST(a_set_shows_each_round_disk_read_and_fsync_on_one_clock)
 {
     start(false);
-    cluster.hosts[2].sync_ns = 30 * MS;
+    cluster.hosts[2].sync_ns = 30 * NS_PER_MS;
     struct resp_value reply = call("RF.WITH TRACE SET k v");
     const char *lines = lines_of(reply);
 
@@ -219,7 +220,7 @@ TEST(a_conflict_shows_as_a_further_attempt)
 {
     start(false);
     ck_assert(call("SET k 1").type == RESP_SIMPLE);
-    cluster_run(&cluster, SECOND);
+    cluster_run(&cluster, NS_PER_SECOND);
     uint64_t rival = cluster_connect(&cluster, 1, LISTENER_STANDALONE);
     cluster_send(&cluster, 1, rival, BYTES_LITERAL("RF.WITH CONSISTENCY quorum SET k 5\r\n"));
     struct resp_value reply = call("RF.WITH TRACE INCR k");
@@ -235,10 +236,10 @@ TEST(a_trace_does_not_wait_for_a_deferred_resolution)
     for (int has_router = 0; has_router <= 1; has_router++) {
         start(has_router);
         ck_assert_int_eq(call("INCR k").integer, 1);
-        cluster_run(&cluster, 500 * MS);
+        cluster_run(&cluster, 500 * NS_PER_MS);
         uint64_t began_ns = cluster.now_ns;
         const char *lines = lines_of(call("RF.WITH TRACE INCR k"));
-        ck_assert_uint_lt(cluster.now_ns - began_ns, 20 * MS);
+        ck_assert_uint_lt(cluster.now_ns - began_ns, 20 * NS_PER_MS);
         EXPECT(lines, "resolve later\n");
         EXPECT_NO(lines, "[");
         stop();
@@ -253,7 +254,7 @@ TEST(a_follower_shows_its_wait_and_its_own_rounds)
     uint64_t rival = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
     for (unsigned i = 1; i < 8; i++) {
         cluster_send(&cluster, 0, rival, BYTES_LITERAL("INCR k\r\n"));
-        cluster_run(&cluster, i * MS / 2);
+        cluster_run(&cluster, i * NS_PER_MS / 2);
         const char *lines = lines_of(call(i % 2 ? "RF.WITH TRACE INCR k" : "RF.WITH TRACE TYPE k"));
         EXPECT_NO(lines, "[");
         has_followed |= strstr(lines, "wait for predecessor\n") != NULL;
@@ -283,8 +284,8 @@ TEST(a_scan_shows_its_own_pages_and_not_the_reads_for_the_next)
 {
     start(false);
     (void)call("EVAL \"for i=1,200 do redis.call('set',i,i) end\" 0");
-    cluster_run(&cluster, SECOND);
-    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = 20 * MS;
+    cluster_run(&cluster, NS_PER_SECOND);
+    cluster.hosts[0].scan_ns = cluster.hosts[2].scan_ns = 20 * NS_PER_MS;
     struct resp_value reply = call("RF.WITH TRACE SCAN 1");
     const char *lines = lines_of(reply);
     ck_assert_uint_eq(count_of(lines, "disk scan\n"), 2);
@@ -304,7 +305,7 @@ TEST(a_pop_that_joins_the_batch_of_its_push_has_a_complete_trace)
 {
     start(false);
     send_line("RF.WITH TRACE BLPOP queue 0");
-    cluster_run(&cluster, SECOND);
+    cluster_run(&cluster, NS_PER_SECOND);
     ck_assert_int_eq(cluster_call(&cluster, 0, 0, "RPUSH queue a b").integer, 2);
     const char *lines = lines_of(receive());
 
@@ -317,7 +318,7 @@ TEST(a_blocked_command_shows_its_wait_and_the_pop)
 {
     start(false);
     send_line("RF.WITH TRACE BLPOP queue 0");
-    cluster_run(&cluster, 30 * SECOND);
+    cluster_run(&cluster, 30 * NS_PER_SECOND);
     ck_assert_int_eq(cluster_call(&cluster, 1, 0, "RPUSH queue job").integer, 1);
     struct resp_value reply = receive();
 
@@ -331,12 +332,12 @@ TEST(a_blocked_command_shows_its_wait_and_the_pop)
 TEST(a_silent_member_delays_the_trace_only_for_a_while)
 {
     start(false);
-    cluster_pause(&cluster, 2, cluster.now_ns + 10 * SECOND);
+    cluster_pause(&cluster, 2, cluster.now_ns + 10 * NS_PER_SECOND);
     uint64_t began_ns = cluster.now_ns;
     EXPECT(lines_of(call("RF.WITH TRACE SET k v")), "WRITE to n3 [no report]\n");
-    ck_assert_uint_lt(cluster.now_ns - began_ns, 2 * TRACE_WAIT_MS * MS);
+    ck_assert_uint_lt(cluster.now_ns - began_ns, 2 * TRACE_WAIT_MS * NS_PER_MS);
 
-    cluster_pause(&cluster, 1, cluster.now_ns + 10 * SECOND);
+    cluster_pause(&cluster, 1, cluster.now_ns + 10 * NS_PER_SECOND);
     struct resp_value reply = call("RF.WITH TRACE GET k");
     ck_assert(resp_is_error(&reply.items[0], "TRYAGAIN"));
     EXPECT(lines_of(reply), "GET [error reply]\n");
@@ -467,10 +468,10 @@ TEST(no_trace_outlasts_its_client)
     for (unsigned i = 0; i < 30 * ARRAY_COUNT(REQUESTS); i++) {
         uint64_t id = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
         cluster_send(&cluster, 0, id, bytes_of(REQUESTS[i % ARRAY_COUNT(REQUESTS)]));
-        cluster_run(&cluster, i * MS / 8);
+        cluster_run(&cluster, i * NS_PER_MS / 8);
         cluster_disconnect(&cluster, 0, id);
     }
-    cluster_run(&cluster, SECOND);
+    cluster_run(&cluster, NS_PER_SECOND);
     for (unsigned i = 0; i < cluster.hosts_count; i++) {
         struct tracer *tracer = quorum_tracer((struct quorum *)node_quorum(cluster.hosts[i].core));
         ck_assert_uint_eq(tracer->by_key.count, 0);
@@ -493,7 +494,7 @@ TEST(sampled_traces_leave_room_for_requested_ones_and_age_out)
     ck_assert(call("SET k v").type == RESP_SIMPLE);
     ck_assert_str_eq(take_exported(), "");
     EXPECT(lines_of(call("RF.WITH TRACE SET k v")), "n2 fsync\n");
-    cluster_run(&cluster, 10 * SECOND);
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
     (void)take_exported();
     ck_assert(call("SET k v").type == RESP_SIMPLE);
     EXPECT(take_exported(), "\"name\":\"SET\"");

@@ -1,6 +1,7 @@
 /* tests/unit/quorum/env/test_throttle.c - background work yields to the latency of clients.
  *
  * The model has one request per millisecond, whose latency depends on the recent rate of work. */
+#include "base/time_units.h"
 #include "quorum/env/throttle.h"
 
 #include "base/hash.h"
@@ -10,8 +11,6 @@
 #include "tests/unit/quorum/vnode/fixture.h"
 
 enum { MIN_RATE = 5000, STEP_UNITS_MAX = 2000 };
-
-static const uint64_t MS = 1000000;
 
 struct model {
     struct fixture fixture;
@@ -44,7 +43,7 @@ static void model_release(struct model *model)
 /* Return true during a stall, which lasts for a tenth of a window that is chosen at random. */
 static bool is_stalled(const struct model *model)
 {
-    uint64_t ms = model->fixture.env.now.ns / MS, window = ms / THROTTLE_WINDOW_MS;
+    uint64_t ms = model->fixture.env.now.ns / NS_PER_MS, window = ms / THROTTLE_WINDOW_MS;
 
     return model->stalls_one_in > 0 && ms % THROTTLE_WINDOW_MS < THROTTLE_WINDOW_MS / 10 &&
            hash_xxh3((struct bytes){(uint8_t *)&window, sizeof(window)}) % model->stalls_one_in ==
@@ -70,7 +69,7 @@ static uint64_t run(struct model *model, unsigned ms)
 
     model->requests = model->harmed = 0;
     for (unsigned i = 0; i < ms; i++) {
-        env_set_now(env, (struct now){env->now.ns + MS, env->now.wall_ms + 1});
+        env_set_now(env, (struct now){env->now.ns + NS_PER_MS, env->now.wall_ms + 1});
         timers_run(env->timers, env->now);
         if (model->latency_us > 0) {
             serve_request(model);

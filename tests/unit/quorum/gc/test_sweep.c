@@ -1,5 +1,6 @@
 /* tests/unit/quorum/gc/test_sweep.c - what expiry, tombstone GC and flushes read and write. All
  * keys share one hash tag. */
+#include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/placement.h"
 #include "quorum/gc/tombstone_gc.h"
@@ -14,7 +15,7 @@
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 
-enum { HOUR_MS = 3600 * 1000, SETTLE_MS = 3000 };
+enum { SETTLE_MS = 3000 };
 
 static struct txn_cluster *cluster_of(uint8_t count)
 {
@@ -75,7 +76,7 @@ TEST(an_expired_key_costs_a_bounded_number_of_reads)
     struct txn_cluster *cluster = cluster_of(1);
 
     set_keys(cluster, 0, LASTING / 2, 0);
-    set_keys(cluster, LASTING / 2, LASTING, HOUR_MS);
+    set_keys(cluster, LASTING / 2, LASTING, MS_PER_HOUR);
     for (unsigned i = 0; i < EXPIRING; i++) {
         set_keys(cluster, LASTING + i, LASTING + i + 1, 500 * (i + 1));
     }
@@ -95,7 +96,7 @@ TEST(the_index_has_one_entry_for_each_key_with_a_ttl)
     set_keys(cluster, 0, 40, 0);
     ck_assert_uint_eq(cluster->nodes[A].due_count, 0);
     for (unsigned refresh = 1; refresh <= 3; refresh++) {
-        set_keys(cluster, 0, 40, refresh * HOUR_MS);
+        set_keys(cluster, 0, 40, refresh * MS_PER_HOUR);
         ck_assert_uint_eq(cluster->nodes[A].due_count, 40);
     }
     set_keys(cluster, 0, 10, 0);
@@ -115,7 +116,7 @@ TEST(a_key_expires_although_the_cursor_had_passed_its_time)
     struct txn_cluster *cluster = cluster_of(1);
 
     set_keys(cluster, 0, 1, 100);
-    set_keys(cluster, 1, 2, HOUR_MS);
+    set_keys(cluster, 1, 2, MS_PER_HOUR);
     txn_cluster_run(cluster, 20000);
     cluster->wall_offset_ms = -15000;
     set_keys(cluster, 2, 3, 100);
@@ -144,7 +145,7 @@ TEST(a_batch_grows_by_the_entries_that_writes_have_added)
     set_keys(cluster, 0, 2000, 500);
     ck_assert_uint_eq(next_batch(cluster), 256);
     ck_assert_uint_eq(next_batch(cluster), 256);
-    set_keys(cluster, 2000, 2500, HOUR_MS);
+    set_keys(cluster, 2000, 2500, MS_PER_HOUR);
     ck_assert_uint_eq(next_batch(cluster), 256 + 500);
     ck_assert_uint_eq(next_batch(cluster), 256);
     txn_cluster_run(cluster, SETTLE_MS);
@@ -268,7 +269,7 @@ TEST(a_write_that_keeps_the_ttl_does_not_write_the_index)
     struct txn_cluster *cluster = cluster_of(1);
     const struct op set = {.kind = OP_SET,
                            .key = key_of(cluster, 0, 0),
-                           .expiry_ms = txn_cluster_now(cluster).wall_ms + HOUR_MS};
+                           .expiry_ms = txn_cluster_now(cluster).wall_ms + (int64_t)MS_PER_HOUR};
 
     run_op(cluster, set);
     cluster->nodes[A].due_count = 0;

@@ -13,6 +13,7 @@
 #pragma once
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -29,7 +30,6 @@
 
 enum {
     NODES = 3,
-    MS = 1000000,
     TICK_NS = 250000,
     COMMIT_MS = 4,
     TIMEOUT_MS = 400,
@@ -178,7 +178,7 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {
-    struct event *event = add_event(self_of(protocol), (uint64_t)world.commit_ms * MS);
+    struct event *event = add_event(self_of(protocol), (uint64_t)world.commit_ms * NS_PER_MS);
 
     (void)deadline_ns;
     world.commits_in_flight++;
@@ -309,7 +309,7 @@ static inline void set_time(uint64_t now_ns)
 {
     world.now_ns = now_ns;
     for (unsigned i = 0; i < NODES; i++) {
-        env_set_now(&world.nodes[i].env, (struct now){now_ns, (int64_t)(now_ns / MS)});
+        env_set_now(&world.nodes[i].env, (struct now){now_ns, (int64_t)(now_ns / NS_PER_MS)});
     }
 }
 
@@ -355,7 +355,7 @@ static inline void world_init(uint8_t n)
             member_set_reach(&node->env, peer, REACH_LIVE, true /* fresh */);
         }
     }
-    set_time(1000ULL * MS);
+    set_time(1000ULL * NS_PER_MS);
 }
 
 static inline void world_release(void)
@@ -409,7 +409,7 @@ static inline void set_reach(unsigned node, uint16_t member, enum reach reach)
 
 static inline void run_ms(unsigned ms)
 {
-    for (uint64_t end_ns = world.now_ns + (uint64_t)ms * MS; world.now_ns < end_ns;) {
+    for (uint64_t end_ns = world.now_ns + (uint64_t)ms * NS_PER_MS; world.now_ns < end_ns;) {
         tick();
     }
 }

@@ -1,6 +1,7 @@
 /* tests/unit/quorum/vnode/test_log_archive.c - a node that was down catches up from the dot logs on
  * disk, at a cost that follows the writes that it has missed. */
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "quorum/env/throttle.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
@@ -34,7 +35,7 @@ static void start(struct cluster *cluster, unsigned nodes, uint32_t partitions, 
     for (unsigned i = 0; i < nodes; i++) {
         cluster_start(cluster, i);
     }
-    cluster_run(cluster, 3 * SECOND);
+    cluster_run(cluster, 3 * NS_PER_SECOND);
 }
 
 /* Send `count` SETs through the first node, in turn to `keys` keys, with values of `size` bytes. */
@@ -49,11 +50,11 @@ static void write_keys(struct cluster *cluster, const char *prefix, unsigned cou
         buf_printf(&commands, "SET %s%u %0*u\r\n", prefix, i % keys, size, i);
         if ((i + 1) % PIPELINE == 0 || i + 1 == count) {
             cluster_send(cluster, 0, client, buf_bytes(&commands));
-            cluster_run(cluster, (keys < PIPELINE ? 500 : 50) * MS);
+            cluster_run(cluster, (keys < PIPELINE ? 500 : 50) * NS_PER_MS);
             buf_clear(&commands);
         }
     }
-    cluster_run(cluster, 2 * SECOND);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
     cluster_disconnect(cluster, 0, client);
     buf_release(&commands);
 }
@@ -61,7 +62,7 @@ static void write_keys(struct cluster *cluster, const char *prefix, unsigned cou
 static void stop(struct cluster *cluster, unsigned index)
 {
     cluster_kill(cluster, index, true /* power */);
-    cluster_run(cluster, 2 * SECOND);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
 }
 
 static void add_record(void *context, struct bytes key, struct bytes value)
@@ -86,7 +87,7 @@ static uint64_t catch_up(struct cluster *cluster, unsigned index)
     ck_assert_uint_ne(content_of(cluster, index), content_of(cluster, 0));
     cluster_start(cluster, index);
     for (unsigned ms = 0; ms < 8000; ms++) {
-        cluster_run(cluster, MS);
+        cluster_run(cluster, NS_PER_MS);
         intervals = MAX(intervals, stats_of(cluster, index).version_vector_entries_max);
     }
     ck_assert_uint_eq(content_of(cluster, index), content_of(cluster, 0));
@@ -124,11 +125,11 @@ static struct cost miss_writes(unsigned stored, unsigned missed)
         ck_assert_uint_le(stats_of(&cluster, i).log_bytes, TAIL_BYTES);
         stop(&cluster, i);
         cluster_start(&cluster, i);
-        cluster_run(&cluster, 50 * MS);
+        cluster_run(&cluster, 50 * NS_PER_MS);
         /* The start has counted the archive without loading it. */
         ck_assert_uint_eq(stats_of(&cluster, i).log_entries, 0);
         ck_assert_uint_eq(stats_of(&cluster, i).log_archive_entries, missed);
-        cluster_run(&cluster, 3 * SECOND);
+        cluster_run(&cluster, 3 * NS_PER_SECOND);
     }
     (void)catch_up(&cluster, ABSENT);
     ck_assert_uint_eq(stats_of(&cluster, ABSENT).transfers_started, 0);
@@ -229,7 +230,7 @@ TEST(a_nearly_full_disk_gives_up_the_archive)
     write_keys(&cluster, "k", 500, 500, 1);
     ck_assert_uint_gt(memory_bytes(cluster.hosts[0].directory.storage, STORAGE_LOG), 10000);
     cluster_deliver(&cluster, 0, &(struct event){.type = EVENT_STATS, .stats = &LOW});
-    cluster_run(&cluster, SECOND);
+    cluster_run(&cluster, NS_PER_SECOND);
     ck_assert_uint_le(memory_bytes(cluster.hosts[0].directory.storage, STORAGE_LOG), 1024);
     /* The other replica's log is enough. */
     (void)catch_up(&cluster, ABSENT);
@@ -247,15 +248,15 @@ TEST(a_long_catch_up_yields_to_clients)
     write_keys(&cluster, "k", MISSED, MISSED, 1);
     cluster.options->background_min_rate = RATE * THROTTLE_LOOKUP_UNITS;
     cluster_start(&cluster, ABSENT);
-    cluster_run(&cluster, 500 * MS);
+    cluster_run(&cluster, 500 * NS_PER_MS);
     for (unsigned ms = 0; ms < 3500; ms += 5) {
         (void)cluster_call(&cluster, ABSENT, 0, "GET other");
-        cluster_run(&cluster, 3 * MS);
+        cluster_run(&cluster, 3 * NS_PER_MS);
     }
     uint64_t fetched = memory_keys(cluster.hosts[ABSENT].directory.storage, STORAGE_DATA);
     ck_assert_uint_gt(fetched, RATE);
     ck_assert_uint_lt(fetched, MISSED);
-    cluster_run(&cluster, 5 * SECOND);
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
     ck_assert_uint_eq(content_of(&cluster, ABSENT), content_of(&cluster, 0));
     cluster_release(&cluster);
 }

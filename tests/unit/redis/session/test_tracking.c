@@ -1,4 +1,5 @@
 /* tests/unit/redis/session/test_tracking.c - invalidations for many clients and keys at once. */
+#include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"
 #include "tests/lib/harnesses/resp_client.h"
 #include "tests/lib/unit.h"
@@ -58,7 +59,7 @@ static struct world *world_new(void)
     cluster->options->n = cluster->options->r = cluster->options->w = 1;
     cluster->hooks.effect = on_effect;
     cluster_start(cluster, 0);
-    cluster_run(cluster, SECOND);
+    cluster_run(cluster, NS_PER_SECOND);
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         resp_client_init(&world->inboxes[i].parser, 1 << 20);
         ASSERT(cluster_connect(cluster, 0, LISTENER_STANDALONE) == i + 1);
@@ -103,9 +104,9 @@ TEST(a_prefix_announces_the_keys_of_one_write_in_one_message)
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON BCAST NOLOOP PREFIX key:\r\n");
     }
-    cluster_run(&world->cluster, 100 * MS);
+    cluster_run(&world->cluster, 100 * NS_PER_MS);
     send_keys(world, 0, "MSET", "v");
-    cluster_run(&world->cluster, SECOND);
+    cluster_run(&world->cluster, NS_PER_SECOND);
     ck_assert_uint_eq(world->inboxes[0].messages_count, 0);
     for (unsigned i = 1; i < CLIENTS_MAX; i++) {
         ck_assert_uint_eq(world->inboxes[i].messages_count, 1);
@@ -123,10 +124,10 @@ TEST(a_long_prefix_announces_only_its_own_keys)
     (void)snprintf(text, sizeof(text), "HELLO 3\r\nCLIENT TRACKING ON BCAST PREFIX %sa\r\n",
                    common);
     send_text(world, 1, text);
-    cluster_run(&world->cluster, 100 * MS);
+    cluster_run(&world->cluster, 100 * NS_PER_MS);
     (void)snprintf(text, sizeof(text), "MSET %sa1 v %sb1 v\r\n", common, common);
     send_text(world, 0, text);
-    cluster_run(&world->cluster, SECOND);
+    cluster_run(&world->cluster, NS_PER_SECOND);
     ck_assert_uint_eq(world->inboxes[1].keys_count, 1);
     world_free(world);
 }
@@ -138,10 +139,10 @@ TEST(too_many_invalidations_at_once_become_one_per_client)
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         send_text(world, i, "HELLO 3\r\nCLIENT TRACKING ON\r\n");
         send_keys(world, i, "EXISTS", "");
-        cluster_run(&world->cluster, 10 * MS);
+        cluster_run(&world->cluster, 10 * NS_PER_MS);
     }
     send_keys(world, 0, "MSET", "v");
-    cluster_run(&world->cluster, SECOND);
+    cluster_run(&world->cluster, NS_PER_SECOND);
     for (unsigned i = 0; i < CLIENTS_MAX; i++) {
         ck_assert_uint_eq(world->inboxes[i].drops_count, 1);
         ck_assert_uint_lt(world->inboxes[i].messages_count, KEYS_COUNT);
@@ -155,7 +156,7 @@ TEST(a_user_cannot_use_up_the_prefixes)
     struct buf line;
 
     send_text(world, 0, "ACL SETUSER a on nopass +client\r\nACL SETUSER b on nopass +client\r\n");
-    cluster_run(&world->cluster, SECOND);
+    cluster_run(&world->cluster, NS_PER_SECOND);
     world->errors_allowed = 16; /* The node has room for 32 such clients. */
     buf_init(&line, SIZE_MAX);
     for (unsigned i = 1; i <= 32; i++) {
@@ -166,11 +167,11 @@ TEST(a_user_cannot_use_up_the_prefixes)
         }
         buf_printf(&line, "\r\n");
         cluster_send(&world->cluster, 0, i + 1, buf_bytes(&line));
-        cluster_run(&world->cluster, SECOND);
+        cluster_run(&world->cluster, NS_PER_SECOND);
     }
     ck_assert_uint_eq(world->errors_allowed, 0);
     send_text(world, 0, "AUTH b x\r\nCLIENT TRACKING ON BCAST PREFIX b:\r\n");
-    cluster_run(&world->cluster, SECOND);
+    cluster_run(&world->cluster, NS_PER_SECOND);
     buf_release(&line);
     world_free(world);
 }
