@@ -291,16 +291,15 @@ static const char *print_paragraph(const char *text, int indent)
     return *end == '\0' ? end : end + 1;
 }
 
-static void print_options(void)
+static void print_category(enum option_category category, const char *title)
 {
     struct buf allowed;
 
     buf_init(&allowed, SIZE_MAX);
-    printf("Options. Sizes take the units kb, mb and gb. The db.0.* options exist for each\n"
-           "database from 0 to 15.\n\n");
+    printf("\n%s:\n", title);
     for (unsigned i = 0; options_key(i) != NULL; i++) {
         const char *key = options_key(i), *initial = options_default(i);
-        if (strncmp(key, "db.", 3) == 0 && strncmp(key, "db.0.", 5) != 0) {
+        if (!help_lists_option(i, category)) {
             continue;
         }
         buf_clear(&allowed);
@@ -310,6 +309,15 @@ static void print_options(void)
         (void)print_paragraph(options_help(i), 6);
     }
     buf_release(&allowed);
+}
+
+static void print_options(void)
+{
+    printf("Options. Sizes take the units kb, mb and gb. The db.0.* options exist for each\n"
+           "database from 0 to 15.\n");
+    print_category(OPTION_MAIN, "Main options");
+    print_category(OPTION_OTHER, "Other options");
+    print_category(OPTION_INTERNAL, "Internal options, for tests and developers");
 }
 
 static int print_subcommand(const struct subcommand *subcommand)

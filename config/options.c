@@ -49,6 +49,7 @@ struct option {
     const char *initial;
     enum option_setting setting;
     const char *help;
+    enum option_category category;
 };
 
 /* Enums and counts are stored as 32-bit numbers. */
@@ -65,8 +66,9 @@ _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
 #define RANGE(kind, min, max) KIND_##kind, min, max, NULL
 #define FORM(kind) RANGE(kind, 0, 0)
 #define CHOICE(...) KIND_CHOICE, 0, 0, NAMES(__VA_ARGS__)
-#define ROW(name, field, ...) \
-    {name, offsetof(struct options, field), sizeof(((struct options *)0)->field), __VA_ARGS__},
+#define ROW(key, field, ...) \
+    {.name = key, offsetof(struct options, field), sizeof(((struct options *)0)->field), \
+     __VA_ARGS__},
 #define OPTION(name, type, field, ...) ROW(name, field, __VA_ARGS__)
 #define GROUP_OPTION(group, name, type, field, ...) ROW(name, group.field, __VA_ARGS__)
 #define BEGIN_GROUP(tag)
@@ -541,6 +543,12 @@ const char *options_key(unsigned index)
 const char *options_help(unsigned index)
 {
     return index < ARRAY_COUNT(OPTIONS) ? OPTIONS[index].help : NULL;
+}
+
+enum option_category options_category(unsigned index)
+{
+    ASSERT(index < ARRAY_COUNT(OPTIONS));
+    return OPTIONS[index].category;
 }
 
 const char *options_default(unsigned index)

@@ -59,6 +59,13 @@ enum option_setting {
     SET_NEVER, /* The option applies when the cluster is created. */
 };
 
+/* Who needs an option. The references list the options by category. */
+enum option_category {
+    OPTION_OTHER,    /* The category of a row that names none. */
+    OPTION_MAIN,     /* Most deployments set the option, or must decide on it. */
+    OPTION_INTERNAL, /* The option exists for tests and developers. */
+};
+
 struct options_member {
     char name[64], address[128], rack[64];
     unsigned weight;
@@ -142,6 +149,8 @@ unsigned options_count(void);
 unsigned options_index(const char *key);
 /* Return when option number `index`, which must exist, can be set. */
 enum option_setting options_setting(unsigned index);
+/* Return the category of option number `index`, which must exist. */
+enum option_category options_category(unsigned index);
 /* Return the value of option number `index`, which must be a number or a size. */
 uint64_t options_number(const struct options *options, unsigned index);
 /* Return the name of option number `index`, or NULL past the last option. */

@@ -4,6 +4,8 @@
  *
  *     OPTION(name, C type, field, values, default, when and where it can be set, description)
  *
+ * OPTION_MAIN or OPTION_INTERNAL after the description lists the option first or last.
+ *
  * options.h includes this file to declare the fields of struct options, and options.c includes it
  * to describe them. `ringfort help config` and the configuration reference are generated from it.
  *
@@ -15,10 +17,10 @@
 /* clang-format off */
 OPTION("data-dir", char[OPTIONS_TEXT_MAX], data_dir, RANGE(TEXT, 1, OPTIONS_TEXT_MAX - 1),
     "./ringfort-data", SET_AT_RESTART,
-    "Directory for this node's data. It is created if it does not exist.")
+    "Directory for this node's data. It is created if it does not exist.", OPTION_MAIN)
 OPTION("client-listen", char[OPTIONS_TEXT_MAX], client_listen, FORM(LISTEN), "127.0.0.1:6379",
     SET_AT_RESTART,
-    "Address for clients that expect a standalone Redis server.")
+    "Address for clients that expect a standalone Redis server.", OPTION_MAIN)
 OPTION("cluster-listen", char[OPTIONS_TEXT_MAX], cluster_listen, FORM(LISTEN), "off",
     SET_AT_RESTART,
     "Address for Redis Cluster clients.")
@@ -31,10 +33,10 @@ OPTION("sentinel-master-names", char[OPTIONS_TEXT_MAX], sentinel_master_names, F
     "Names that SENTINEL MASTERS lists, separated by commas. The other queries accept any name. If "
     "it is empty, client-listen does not know SENTINEL.")
 OPTION("http-listen", char[OPTIONS_TEXT_MAX], http_listen, FORM(LISTEN), "off", SET_AT_RESTART,
-    "Address for the web console, the health checks, /metrics and /v1/keys.")
+    "Address for the web console, the health checks, /metrics and /v1/keys.", OPTION_MAIN)
 OPTION("peer-listen", char[OPTIONS_TEXT_MAX], peer_listen, FORM(LISTEN), OPTIONS_PEER_LISTEN,
     SET_AT_RESTART,
-    "Address for the other nodes of the cluster (TCP and UDP).")
+    "Address for the other nodes of the cluster (TCP and UDP).", OPTION_MAIN)
 OPTION("advertise-client", char[OPTIONS_TEXT_MAX], advertise_client, FORM(ADDRESS), "",
     SET_AT_RESTART,
     "Address at which others reach client-listen, if it differs.")
@@ -53,7 +55,7 @@ OPTION("peer-address-map", char[OPTIONS_TEXT_MAX], peer_address_map, FORM(ADDRES
 OPTION("initial-members", struct options_member[OPTIONS_MEMBERS_MAX], members, FORM(MEMBERS), "",
     SET_NEVER,
     "Members of a new cluster, separated by commas, each as name@host:port with optional "
-    "rack=dc1/r1 and weight=1. The list must be the same on all of them.")
+    "rack=dc1/r1 and weight=1. The list must be the same on all of them.", OPTION_MAIN)
 OPTION("join", char[OPTIONS_TEXT_MAX], join, FORM(ADDRESSES), "", SET_AT_RESTART,
     "Client addresses of members of a running cluster that this node joins.")
 OPTION("replace", char[64], replace, FORM(RACK), "", SET_AT_RESTART,
@@ -68,22 +70,22 @@ OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1
     "cores, and at most one for every 32 partitions.")
 OPTION("rack", char[64], rack, FORM(RACK), "", SET_AT_RESTART,
     "Location of this node, such as dc1/r1. Replicas are spread across racks. The part before the "
-    "first slash is the node's region.")
+    "first slash is the node's region.", OPTION_MAIN)
 OPTION("weight", uint32_t, weight, RANGE(NUMBER, 0, 1000), "1", SET_AT_RESTART,
     "Relative share of the data that this node stores. 0 makes it a router, which stores nothing.")
 OPTION("partitions", uint32_t, partitions, RANGE(POWER, 1, 16384), "1024", SET_NEVER,
     "Number of partitions of the ring. It cannot be changed after the cluster is created.")
 OPTION("n", uint32_t, n, RANGE(REPLICAS, 1, OPTIONS_N_MAX), "3", SET_NEVER,
     "Replication factor: the number of replicas of each key. A count per region, such as "
-    "eu=3,us=3,tie=1, also determines r and w.")
+    "eu=3,us=3,tie=1, also determines r and w.", OPTION_MAIN)
 OPTION("r", uint32_t, r, RANGE(NUMBER, 1, OPTIONS_N_MAX), "2", SET_NEVER,
-    "Number of replicas that must answer a read.")
+    "Number of replicas that must answer a read.", OPTION_MAIN)
 OPTION("w", uint32_t, w, RANGE(NUMBER, 1, OPTIONS_N_MAX), "2", SET_NEVER,
-    "Number of replicas that must acknowledge a write.")
+    "Number of replicas that must acknowledge a write.", OPTION_MAIN)
 OPTION("consistency", enum consistency, consistency, CHOICE("linearizable", "quorum"),
     "linearizable", SET_NEVER,
     "Consistency level. With quorum, a request takes one round trip and the last write wins. It "
-    "cannot be changed after the cluster is created.")
+    "cannot be changed after the cluster is created.", OPTION_MAIN)
 OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_FOR_CLUSTER,
     "With consistency quorum: let fallback nodes acknowledge writes for replicas that are down "
     "(hinted handoff).")
@@ -92,7 +94,8 @@ OPTION("scope", enum scope, scope, CHOICE("global", "region"), "global", SET_FOR
     "only for replicas in the region of the client's node.")
 OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
     "Let replicas confirm an uncached value from a digest in memory, so that only one node reads "
-    "its disk. With no, a read also detects at once a disk that returns a replaced value.")
+    "its disk. With no, a read also detects at once a disk that returns a replaced value.",
+    OPTION_INTERNAL)
 OPTION("sync", enum sync_mode, sync, CHOICE("always", "interval", "os"), "always", SET_AT_RESTART,
     "When plain writes are synced to disk: before they are acknowledged (always), every "
     "sync-interval-ms (interval), or when the operating system decides (os). Transactions are "
@@ -103,7 +106,7 @@ OPTION("sync-interval-ms", uint32_t, sync_interval_ms, RANGE(NUMBER, 10, 60000),
 OPTION("commit-marker-sync-ms", uint32_t, commit_marker_sync_ms, RANGE(NUMBER, 0, 60000), "1000",
     SET_AT_RESTART,
     "Longest delay before the commit marker, which detects lost writes at startup, is synced to "
-    "disk. 0 syncs it before every acknowledgement.")
+    "disk. 0 syncs it before every acknowledgement.", OPTION_INTERNAL)
 OPTION("request-timeout-ms", uint32_t, request_timeout_ms, RANGE(NUMBER, 10, 60000), "1000",
     SET_AT_RUN_TIME,
     "Request timeout. The reply is -TRYAGAIN, or -UNCERTAIN if a write may have been applied.")
@@ -111,7 +114,7 @@ OPTION("max-clock-drift-ms", uint32_t, max_clock_drift_ms, RANGE(NUMBER, 1, 6000
     SET_AT_RESTART,
     "Largest tolerated difference between the clocks of two nodes.")
 OPTION("secret-file", char[OPTIONS_TEXT_MAX], secret_file, FORM(TEXT), "", SET_AT_RESTART,
-    "File with the secret that authenticates and encrypts the traffic between nodes.")
+    "File with the secret that authenticates and encrypts the traffic between nodes.", OPTION_MAIN)
 OPTION("accept-secret-file", char[OPTIONS_TEXT_MAX], accept_secret_file, FORM(TEXT), "",
     SET_AT_RESTART,
     "File with a second secret that this node accepts while the secret is rotated.")
@@ -139,7 +142,7 @@ OPTION("requirepass", char[OPTIONS_TEXT_MAX], requirepass, FORM(SECRET), "", SET
     "Password that clients must send with AUTH. CONFIG SET also gives it to the user default on "
     "all nodes.")
 OPTION("requirepass-file", char[OPTIONS_TEXT_MAX], requirepass_file, FORM(TEXT), "", SET_AT_RESTART,
-    "File with the client password, as an alternative to requirepass.")
+    "File with the client password, as an alternative to requirepass.", OPTION_MAIN)
 OPTION("users-file", char[OPTIONS_TEXT_MAX], users_file, FORM(TEXT), "", SET_AT_RESTART,
     "File with ACL users, one per line, in the format of ACL LIST.")
 OPTION("users-max-stale-ms", uint32_t, users_max_stale_ms, RANGE(NUMBER, 0, 86400000), "0",
@@ -190,7 +193,7 @@ OPTION("timeout", uint32_t, client_idle_s, RANGE(NUMBER, 0, INT32_MAX), "0", SET
     "Close a client connection after this many idle seconds. 0 disables the timeout.")
 OPTION("large-value-bytes", uint64_t, large_value_bytes, RANGE(SIZE, 4 * KB, 8 * MB), "256kb",
     SET_AT_RESTART,
-    "A string of at least this size is stored as pages.")
+    "A string of at least this size is stored as pages.", OPTION_INTERNAL)
 OPTION("max-value-bytes", uint64_t, max_value_bytes, RANGE(SIZE, KB, 512 * MB), "64mb",
     SET_UP_TO_START,
     "Maximum size of a value that one command writes.")
@@ -217,13 +220,13 @@ OPTION("disk-reserve", uint64_t, disk_reserve_bytes, RANGE(SIZE, 0, 1024 * GB), 
 OPTION("client-pipeline-max", uint32_t, client_pipeline_max, RANGE(NUMBER, 1, 1000000), "1024",
     SET_AT_RUN_TIME,
     "Maximum number of commands in flight per connection. Above it, the node stops reading from "
-    "the connection.")
+    "the connection.", OPTION_INTERNAL)
 OPTION("client-output-max-bytes", uint64_t, client_output_max_bytes,
     RANGE(SIZE, 64 * KB, OPTIONS_OUTPUT_MAX), "256mb", SET_FOR_CLUSTER,
     "A connection with more unsent replies than this is closed.")
 OPTION("client-pause-bytes", uint64_t, client_pause_bytes, RANGE(SIZE, 4 * KB, GB), "1mb",
     SET_AT_RUN_TIME,
-    "The node stops reading from a connection with more unsent replies than this.")
+    "The node stops reading from a connection with more unsent replies than this.", OPTION_INTERNAL)
 OPTION("maxmemory-clients", uint64_t, clients_max_bytes, RANGE(SIZE, 0, 1024 * GB), "4gb",
     SET_AT_RUN_TIME,
     "Memory limit for all running commands and the buffers of all connections. Near it, large "
@@ -249,11 +252,12 @@ OPTION("pubsub-output-soft-ms", uint32_t, pubsub_output_soft_ms, RANGE(NUMBER, 0
     SET_FOR_CLUSTER,
     "Time for which a subscriber may exceed pubsub-output-soft-bytes.")
 OPTION("requests-max", uint32_t, requests_max, RANGE(NUMBER, 1, 10000000), "100000", SET_AT_RESTART,
-    "Maximum number of operations in flight on this node. Further requests fail with -BUSY.")
+    "Maximum number of operations in flight on this node. Further requests fail with -BUSY.",
+    OPTION_INTERNAL)
 OPTION("admitted-requests-max", uint32_t, admitted_requests_max, RANGE(NUMBER, 1, 10000000), "1024",
     SET_AT_RUN_TIME,
     "Admission control: maximum number of client operations that run at once. Further operations "
-    "wait, and connections are served round-robin.")
+    "wait, and connections are served round-robin.", OPTION_INTERNAL)
 OPTION("script-max-time-ms", uint32_t, script_max_time_ms, RANGE(NUMBER, 1, 3600000), "5000",
     SET_FOR_CLUSTER,
     "A Lua script or function that executes for longer is aborted, and writes nothing.")
@@ -278,13 +282,13 @@ OPTION("txn-token-ttl-s", uint32_t, txn_token_ttl_s, RANGE(NUMBER, 1, 2592000), 
 OPTION("peer-queue-max-bytes", uint64_t, peer_queue_max_bytes, RANGE(SIZE, MB, 16 * GB), "64mb",
     SET_AT_RESTART,
     "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
-    "repaired by anti-entropy.")
+    "repaired by anti-entropy.", OPTION_INTERNAL)
 OPTION("log-max-bytes", uint64_t, log_max_bytes, RANGE(SIZE, 0, 1024 * GB), "auto", SET_AT_RUN_TIME,
     "Disk space for the log of the writes that other nodes have missed. Above it, some partitions "
     "need a transfer. auto uses 5 percent of the file system.")
 OPTION("transfer-chunk-keys", uint32_t, transfer_chunk_keys, RANGE(NUMBER, 1, 100000), "2000",
     SET_AT_RUN_TIME,
-    "Maximum number of keys in one message of a partition transfer.")
+    "Maximum number of keys in one message of a partition transfer.", OPTION_INTERNAL)
 OPTION("transfer-bytes-per-second", uint64_t, transfer_bytes_per_second,
     RANGE(SIZE, 64 * KB, 64 * GB), "200mb", SET_AT_RUN_TIME,
     "Maximum rate at which this node sends partition transfers.")
@@ -316,7 +320,7 @@ OPTION("quorum-collection-max-bytes", uint64_t, quorum_collection_max_bytes, RAN
     "element counts 16 bytes besides its name and value.")
 OPTION("hedge-ms", uint32_t, hedge_ms, RANGE(NUMBER, 1, 60000), "50", SET_AT_RUN_TIME,
     "Time after which a request is also sent to another replica. It applies until the latency of "
-    "the first replica has been measured.")
+    "the first replica has been measured.", OPTION_INTERNAL)
 OPTION("peer-alive-ms", uint32_t, peer_alive_ms, RANGE(NUMBER, 10, 60000), "1000", SET_AT_RESTART,
     "A peer that has sent nothing for this long is considered down.")
 
@@ -329,34 +333,36 @@ GROUP_OPTION(gossip, "gossip-probe-ms", uint32_t, probe_ms, RANGE(NUMBER, 0, 600
 GROUP_OPTION(gossip, "gossip-timeout-min-ms", uint32_t, timeout_min_ms, RANGE(NUMBER, 1, 30000),
     "50", SET_AT_RUN_TIME,
     "Minimum timeout of a probe. The timeout follows the measured round-trip time, up to half of "
-    "gossip-probe-ms, and is multiplied by the local health score plus 1.")
+    "gossip-probe-ms, and is multiplied by the local health score plus 1.", OPTION_INTERNAL)
 GROUP_OPTION(gossip, "gossip-indirect-probes", uint32_t, indirect,
     RANGE(NUMBER, 1, OPTIONS_INDIRECT_MAX), "3", SET_AT_RUN_TIME,
-    "Number of other members that are asked to probe a member after a direct probe times out.")
+    "Number of other members that are asked to probe a member after a direct probe times out.",
+    OPTION_INTERNAL)
 GROUP_OPTION(gossip, "gossip-health-max", uint32_t, health_max, RANGE(NUMBER, 0, 32), "8",
     SET_AT_RESTART,
     "Maximum local health score. The score starts at 0 and rises with each missed answer, so that "
-    "a slow node waits longer before it suspects others.")
+    "a slow node waits longer before it suspects others.", OPTION_INTERNAL)
 GROUP_OPTION(gossip, "gossip-retransmit-mult", uint32_t, retransmits, RANGE(NUMBER, 2, 20), "4",
     SET_AT_RUN_TIME,
-    "Each membership update is sent this value * ceil(log10(members + 1)) times.")
+    "Each membership update is sent this value * ceil(log10(members + 1)) times.", OPTION_INTERNAL)
 GROUP_OPTION(gossip, "gossip-suspicion-mult", uint32_t, suspicion_min, RANGE(NUMBER, 2, 100), "5",
     SET_AT_RUN_TIME,
     "Minimum time before a suspected member is declared dead: this value * max(1, log10(members)) "
-    "* gossip-probe-ms.")
+    "* gossip-probe-ms.", OPTION_INTERNAL)
 GROUP_OPTION(gossip, "gossip-suspicion-max-mult", uint32_t, suspicion_max, RANGE(NUMBER, 1, 100),
     "6", SET_AT_RUN_TIME,
     "Initial suspicion timeout, as a multiple of the minimum. The timeout falls to the minimum as "
-    "other members confirm the suspicion.")
+    "other members confirm the suspicion.", OPTION_INTERNAL)
 END_GROUP(gossip)
 
 OPTION("gossip-push-pull-ms", uint32_t, gossip_push_pull_ms, RANGE(NUMBER, 1000, 3600000), "30000",
     SET_AT_RUN_TIME,
-    "Interval at which a node exchanges its full member list with one other member over TCP.")
+    "Interval at which a node exchanges its full member list with one other member over TCP.",
+    OPTION_INTERNAL)
 OPTION("anti-entropy-interval-ms", uint32_t, anti_entropy_interval_ms, RANGE(NUMBER, 10, 60000),
     "1000", SET_AT_RUN_TIME,
     "Interval at which replicas exchange version vectors to find missed writes.")
 OPTION("actor-gc-threshold", uint32_t, actor_gc_threshold, RANGE(NUMBER, 0, 65536), "16",
     SET_AT_RUN_TIME,
     "Number of dead actors (node identities from before an unclean stop) that a version vector "
-    "may hold before they are garbage-collected. 0 disables actor GC.")
+    "may hold before they are garbage-collected. 0 disables actor GC.", OPTION_INTERNAL)

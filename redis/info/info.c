@@ -150,6 +150,25 @@ void info_put(const struct session *session, unsigned sections, const struct cou
     }
 }
 
+/* Return whether a field is a counter that is not worth a Prometheus metric. */
+static bool is_diagnostic(const struct metric *metric)
+{
+    return metric->type == METRIC_COUNTER && metric->prometheus == NULL;
+}
+
+static void put_diagnostic_names(struct buf *out, unsigned section)
+{
+    bool is_first = true;
+
+    for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
+        if (metric->section == section && is_diagnostic(metric)) {
+            buf_printf(out, "%s`%s`", is_first ? "\nDiagnostic counters:\n" : ",\n", metric->name);
+            is_first = false;
+        }
+    }
+    buf_printf(out, "%s", is_first ? "" : "\n");
+}
+
 void info_put_reference(struct buf *out, bool markdown)
 {
     for (unsigned i = (unsigned)__builtin_ctz(INFO_RINGFORT); i < ARRAY_COUNT(SECTIONS); i++) {
@@ -159,11 +178,14 @@ void info_put_reference(struct buf *out, bool markdown)
                        : "\nSection %s:\n",
                    SECTIONS[i].name);
         for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
-            if (metric->section == 1U << i) {
+            if (metric->section == 1U << i && !(markdown && is_diagnostic(metric))) {
                 buf_printf(out, markdown ? "| `%s%s` | %s | %s |\n" : "  %s%s (%s)\n      %s\n",
                            metric->name, metric->source == SOURCE_FIGURE ? "" : "0",
                            metric_type_name(metric), metric->help);
             }
+        }
+        if (markdown) {
+            put_diagnostic_names(out, 1U << i);
         }
     }
 }

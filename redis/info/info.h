@@ -36,5 +36,6 @@ unsigned info_sections(const struct bytes *names, uint32_t count);
  * is NULL if they are unknown. */
 void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
               struct buf *out);
-/* Append a description of the fields of Ringfort's own sections, as Markdown or as plain text. */
+/* Append a description of the fields of Ringfort's own sections, as plain text or as Markdown.
+ * The Markdown only names the counters that have no Prometheus metric. */
 void info_put_reference(struct buf *out, bool markdown);

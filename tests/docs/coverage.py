@@ -30,8 +30,7 @@ def mutant_problems(header):
 
 
 def command_problems(page):
-    """The generated reference lists all commands; the test docs_generated keeps it current."""
-    names = re.findall(r"^\* `(RF\.[A-Z]+)", read("docs/reference/commands.md"), re.MULTILINE)
+    names = [name.upper() for name in re.findall(r'{"(rf\.[a-z]+)', read("redis/command/table_ringfort.h"))]
     assert names
     return [f"command {name} is missing" for name in sorted(set(names)) if not re.search(rf"[|,] `{name}\b", page)]
 

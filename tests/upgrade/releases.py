@@ -51,7 +51,7 @@ def protocol_lines():
 
 def configuration_lines():
     """Yield a line for the default of each option, for each of its words, and for both ends of its range."""
-    table = (ROOT / "docs/reference/configuration.md").read_text().split("\n## ")[1]
+    table = (ROOT / "docs/reference/configuration.md").read_text()
     for row in re.findall(r"^\| `.*", table, re.M):
         name, default, allowed = (cell.strip(" `") for cell in row.split("|")[1:4])
         values = [default]

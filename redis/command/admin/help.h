@@ -4,11 +4,15 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "config/options.h"
 #include "redis/resp/spec.h"
 
-/* Append the usage and summary of every command to `out`, by group, as a Markdown page or as plain
- * text. The output is under 64 KB. */
+/* Append the usage and summary of every command to `out`, by group, as plain text or as a Markdown
+ * page. The page omits the commands that other pages describe. The output is under 64 KB. */
 void help_command_reference(const struct command_table *commands, struct buf *out, bool markdown);
+/* Return whether the references list option number `index`, which must exist, under `category`.
+ * The options of database 0 stand for those of all databases. */
+bool help_lists_option(unsigned index, enum option_category category);
 /* Append a Markdown page with every option and every ignored or read-only Redis setting to `out`.
  * The page does not depend on the host or on a running node, and is under 64 KB. */
 void help_config_reference(struct buf *out);
