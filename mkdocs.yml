@@ -14,6 +14,8 @@ theme:
     - search.highlight
   palette:
     primary: blue grey
+extra_css:
+  - docs/site.css
 markdown_extensions:
   - tables
   - pymdownx.highlight

@@ -1,10 +1,4 @@
-#!/usr/bin/python3 -B
 """Parses accepted.txt, the list of accepted differences from Redis.
-
-    accepted.py [--write]
-
-The script checks that the table in docs/clients/redis-compatibility.md matches the list. --write
-updates the table.
 
 Each line is `COMMAND, COMMAND [... WORD WORD] | HOW | REASON`. With words, it applies only to requests that have one
 of them (\\s is a space). The lines below `[SERVER, SERVER]` apply only to those servers (reference.py). HOW is one of:
@@ -25,15 +19,12 @@ of them (\\s is a space). The lines below `[SERVER, SERVER]` apply only to those
 import fnmatch
 import os
 import re
-import sys
 
 from resp import parse, split
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 PATH = os.path.join(HERE, "accepted.txt")
-PAGE = os.path.join(HERE, "..", "..", "..", "docs", "clients", "redis-compatibility.md")
 PROSE = (b"summary", b"complexity", b"history", b"doc_flags", b"deprecated_since", b"replaced_by", b"notes")
-HEAD = "| Command | Server | Accepted difference | Reason |\n| --- | --- | --- | --- |\n"
 LONG_DOUBLE = re.compile(rb"-?[0.]*[1-9](\.?\d){15,}(e[-+]\d+)?")
 
 
@@ -193,32 +184,3 @@ class Accepted:
 
 def as_text(word):
     return word.decode(errors="replace") if isinstance(word, bytes) else word
-
-
-def table(lines):
-    """Return the lines as a Markdown table."""
-    def cell(line):
-        if line.instead:
-            return "answers `" + line.how.replace(" instead of ", "` instead of `") + "`"
-        return f"answers `{line.how[5:]}`" if line.says else line.how
-    return HEAD + "".join(f"| `{line.command}` | {', '.join(line.servers) or 'all'} | {cell(line)} | {line.reason} |\n"
-                          for line in lines if line.is_sent())
-
-
-def main():
-    with open(PAGE, encoding="utf-8") as file:
-        page = file.read()
-    before, head, rest = page.partition(HEAD)
-    _, blank, after = rest.partition("\n\n")
-    fresh = before + table(read()) + blank[1:] + after
-    if "--write" in sys.argv:
-        with open(PAGE, "w", encoding="utf-8") as file:
-            file.write(fresh)
-    elif not head or fresh != page:
-        print("docs/clients/redis-compatibility.md is out of date: run ./dev docs")
-        return 1
-    return 0
-
-
-if __name__ == "__main__":
-    sys.exit(main())
