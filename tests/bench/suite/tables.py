@@ -99,27 +99,34 @@ def systems_table(run, cell):
 
 
 def summary(runs):
-    """Return the README's table with a short caption."""
+    """Return the README's table, in which every figure is a time, and a paragraph on the method."""
     run = runs["default"]
     # A column has a title, a section and a workload.
     columns = [(workload, "default", workload) for workload in run.distinct("workload")]
-    more = [column for column in (("INCR, one client", "sequential", "INCR"), ("BullMQ jobs", "apps", "BullMQ"))
+    more = [column for column in (("INCR, one client", "sequential", "INCR"), ("BullMQ job", "apps", "BullMQ"))
             if column[1] in runs and column[2] in runs[column[1]].distinct("workload")]
 
     def cell(system, _, name, workload):
-        is_measured = system in runs[name].distinct("system")
-        return cost(runs[name], system, workload, figure=FIGURES.get(name, "cpu_us")) if is_measured else ""
+        figure = FIGURES.get(name, "cpu_us")
+        if system not in runs[name].distinct("system"):
+            return ""
+        if figure != "rate":
+            return cost(runs[name], system, workload, figure=figure)
+        time_ms, redis_ms = (1000 / runs[name].median(one, workload, figure=figure) for one in (system, REDIS))
+        return f"{number(time_ms)} ms" + ("" if system == REDIS else f" ({ratio_text(time_ms / redis_ms)}×)")
 
-    settings = (f"Each round of `SET` includes flushes and a compaction; to that end, `write-buffer-bytes` is "
-                f"{write_buffers(run)} in those columns. All other settings are the defaults. " if write_buffers(run) else
+    settings = (f"Settings are the defaults, except that `write-buffer-bytes` is {write_buffers(run)} in the `GET` and `SET` "
+                "columns, so that writes include flushes and a compaction. " if write_buffers(run) else
                 "All settings are the defaults. ")
-    return (f"`GET` and `SET` show the CPU time per operation over all server processes, with {CONNECTIONS} clients and "
-            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. {settings}"
-            + ("The single client shows the time that it waits for each reply. " if "sequential" in runs else "") +
-            "[Benchmarks](docs/benchmarks.md) has more results, and `ringfort bench` measures your own cluster.\n\n"
+    return ("Every figure is the time per operation, so smaller is better. Multiples are relative to redis-server.\n\n"
             + table(["", *[title for title, _, _ in columns + more]], [
                 [LABELS[system].format(**run.row(system)), *[cell(system, *column) for column in columns + more]]
-                for system in run.distinct("system")]))
+                for system in run.distinct("system")])
+            + f"\n\n`GET` and `SET` show the CPU time of all server processes, with {CONNECTIONS} clients and "
+            f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
+            + ("`INCR` shows the wait for each reply. " if "sequential" in runs else "")
+            + ("BullMQ shows the elapsed time divided by the number of jobs. " if "apps" in runs else "")
+            + f"{settings}[Benchmarks](docs/benchmarks.md) has more results.")
 
 
 def default(run):
