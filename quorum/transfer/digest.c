@@ -4,8 +4,9 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/transfer/transfer.h"
+#include "quorum/transfer/cursor.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/summary.h"
@@ -19,10 +20,10 @@ enum {
 
 /* Return true if the digests describe what a scan would return: all records are
  * readable, and no range tombstone hides any. */
-static bool digests_are_usable(const struct transfers *transfers, uint16_t partition)
+static bool digests_are_usable(const struct vnode_layer *layer, uint16_t partition)
 {
-    return transfers->quarantine->records.count == 0 && !transfers->health->file_corrupt &&
-           transfers->vnodes->partitions[partition].range_tombstones_held == 0;
+    return layer->quarantine.records.count == 0 && !layer->health.file_corrupt &&
+           layer->vnodes.partitions[partition].range_tombstones_held == 0;
 }
 
 /* Return the dots that a vnode has applied or stores, in `arena`. */
@@ -39,10 +40,10 @@ static struct dotset known_dots(const struct vnode *vnode, struct arena *arena)
     return copy;
 }
 
-const struct message_digests *digest_list(struct transfers *transfers, uint16_t partition,
+const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t partition,
                                           uint32_t first)
 {
-    struct env *env = transfers->env;
+    struct env *env = layer->env;
     struct message_digests *list = arena_alloc_zero(&env->step, sizeof(*list));
     uint32_t begin, end;
 
@@ -50,42 +51,41 @@ const struct message_digests *digest_list(struct transfers *transfers, uint16_t 
     ASSERT(first >= begin);
     ASSERT(first <= end);
     list->usable =
-        digests_are_usable(transfers, partition) && transfer_copy_is_intact(transfers, partition);
+        digests_are_usable(layer, partition) && health_is_intact(&layer->health, partition);
     /* A receiver learns of an orphan only when it merges the key. */
-    const bool *has_orphan = orphan_set_slots(transfers->orphans, partition);
+    const bool *has_orphan = orphan_set_slots(&layer->orphans, partition);
     struct message_slot_digest *slots =
         ARENA_ARRAY(&env->step, struct message_slot_digest, end - first);
     list->slots = slots;
-    list->dots = known_dots(&transfers->vnodes->partitions[partition], &env->step);
+    list->dots = known_dots(&layer->vnodes.partitions[partition], &env->step);
     for (uint32_t slot = first; slot < end; slot++) {
-        uint64_t digest = summary_slot_digest(transfers->summary, slot);
+        uint64_t digest = summary_slot_digest(&layer->summary, slot);
         /* The digest omits residual dots, which the receiver may lack. */
-        if (has_orphan[slot - begin] || summary_slot_has_residual(transfers->summary, slot)) {
+        if (has_orphan[slot - begin] || summary_slot_has_residual(&layer->summary, slot)) {
             digest = DIGEST_UNKNOWN;
         }
         if (digest != DIGEST_EMPTY) {
             slots[list->slots_count++] = (struct message_slot_digest){
-                (uint16_t)slot, digest, summary_slot_cost(transfers->summary, slot)};
+                (uint16_t)slot, digest, summary_slot_cost(&layer->summary, slot)};
         }
     }
     return list;
 }
 
-/* Return false if every local record must be read. A corrupt vnode rewrites them all. The only
- * replica looks for unreadable ones, of which a leaving member may hold the last intact copy. */
-static bool may_skip(const struct transfers *transfers, const struct transfer *transfer)
+/* Return false if every local record must be read. The only replica looks for unreadable ones, of
+ * which a leaving member may hold the last intact copy. */
+static bool may_skip(const struct vnode_layer *layer, const struct digest_comparison *comparison)
 {
-    return transfer->progress.reason != TRANSFER_CORRUPT &&
-           placement_has_other_copy(transfers->env, transfer->partition) &&
-           digests_are_usable(transfers, transfer->partition);
+    return !comparison->copies_all && placement_has_other_copy(layer->env, comparison->partition) &&
+           digests_are_usable(layer, comparison->partition);
 }
 
 /* Compare the entries of a list with the local slots of `all`. Without `usable`, all differ. */
-static struct slot_difference compare_slots(const struct transfers *transfers,
+static struct slot_difference compare_slots(const struct vnode_layer *layer,
                                             struct slot_difference all,
                                             const struct message_digests *list, bool usable)
 {
-    uint64_t gap_max = transfers->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
+    uint64_t gap_max = layer->env->config->transfer_chunk_keys * VERSION_COST / GAP_DIVISOR;
     struct slot_difference difference = {all.end, all.end, 0};
     uint64_t gap = 0; /* The cost of the equal slots since the last differing one. */
     uint32_t gap_begin = all.end;
@@ -97,7 +97,7 @@ static struct slot_difference compare_slots(const struct transfers *transfers,
         uint64_t cost = listed ? list->slots[at].cost : 0;
         at += listed;
         if (usable && digest != DIGEST_UNKNOWN &&
-            digest == summary_slot_digest(transfers->summary, slot)) {
+            digest == summary_slot_digest(&layer->summary, slot)) {
             gap += cost;
             difference.end = gap > gap_max ? MIN(difference.end, gap_begin) : difference.end;
             continue;
@@ -113,25 +113,23 @@ static struct slot_difference compare_slots(const struct transfers *transfers,
     return at == list->slots_count ? difference : all;
 }
 
-struct slot_difference digest_compare(const struct transfers *transfers,
-                                      const struct transfer *transfer,
+struct slot_difference digest_compare(const struct vnode_layer *layer,
+                                      const struct digest_comparison *comparison,
                                       const struct message_digests *list)
 {
-    const struct vnode *vnode = &transfers->vnodes->partitions[transfer->partition];
+    const struct vnode *vnode = &layer->vnodes.partitions[comparison->partition];
     struct slot_difference all = {0};
 
-    partition_slots(transfers->env, transfer->partition, &all.first, &all.end);
-    all.first =
-        transfer_next_slot(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor));
+    partition_slots(layer->env, comparison->partition, &all.first, &all.end);
+    all.first = transfer_next_slot(layer->env, comparison->partition, comparison->cursor);
     ASSERT(all.first <= all.end);
     if (list == NULL) {
         return all;
     }
-    bool usable = list->usable && may_skip(transfers, transfer);
-    /* A new vnode must also get the tombstones that it covers (restore_tombstones, transfer.c). */
-    if (usable && transfer->progress.reason == TRANSFER_DRAINING &&
-        dotset_covers(&vnode->vector, &list->dots)) {
+    bool usable = list->usable && may_skip(layer, comparison);
+    /* A new vnode must also get the tombstones that it covers (restore_tombstones, receiver.c). */
+    if (usable && comparison->is_drain && dotset_covers(&vnode->vector, &list->dots)) {
         return (struct slot_difference){all.end, all.end, 0};
     }
-    return compare_slots(transfers, all, list, usable);
+    return compare_slots(layer, all, list, usable);
 }

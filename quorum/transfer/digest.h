@@ -15,8 +15,15 @@
 
 #include "quorum/record/message.h"
 
-struct transfer;
-struct transfers;
+struct vnode_layer;
+
+/* What a receiver compares. */
+struct digest_comparison {
+    uint16_t partition;
+    struct bytes cursor; /* The slots before it are left out. */
+    bool copies_all;     /* No slot counts as equal. */
+    bool is_drain;       /* The sender is a leaving member. */
+};
 
 /* The result of a comparison. The slots before `first` are equal. */
 struct slot_difference {
@@ -26,10 +33,10 @@ struct slot_difference {
 
 /* Return the list for this node's copy of a partition, from slot `first` on, in the step's
  * arena. */
-const struct message_digests *digest_list(struct transfers *transfers, uint16_t partition,
+const struct message_digests *digest_list(struct vnode_layer *layer, uint16_t partition,
                                           uint32_t first);
-/* Compare another replica's list with the local slots after the transfer's cursor. A list that is
+/* Compare another replica's list with the local slots after the cursor. A list that is
  * NULL or out of order makes all slots differ. */
-struct slot_difference digest_compare(const struct transfers *transfers,
-                                      const struct transfer *transfer,
+struct slot_difference digest_compare(const struct vnode_layer *layer,
+                                      const struct digest_comparison *comparison,
                                       const struct message_digests *list);

@@ -5,6 +5,7 @@
 #include "base/eta.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
+#include "quorum/transfer/receiver.h"
 #include "quorum/transfer/transfer.h"
 
 enum {
@@ -66,7 +67,8 @@ void estimate_on_comparison(struct transfers *transfers, struct transfer *transf
     struct transfer_measures *measures = &transfers->report.measures;
 
     estimate_on_progress(transfers, 0);
-    if (transfer->slot_end != 0 || transfer->progress.reason == TRANSFER_DRAINING) {
+    if (receiver_has_compared(transfer->receiver) ||
+        transfer->progress.reason == TRANSFER_DRAINING) {
         return;
     }
     if (transfer->merged_count == 0) {
@@ -97,8 +99,8 @@ static double cost_left(const struct transfers *transfers, uint32_t *count)
         }
         (*count)++;
         bool is_first = transfer->merged_count == 0;
-        if (transfer->slot_end != 0) {
-            cost += (double)transfer->cost_left;
+        if (receiver_has_compared(transfer->receiver)) {
+            cost += (double)receiver_cost_left(transfer->receiver);
             cost += is_first ? later * (double)transfer->first_cost : 0;
         } else if (is_first && transfer->progress.reason != TRANSFER_DRAINING) {
             uncompared++;

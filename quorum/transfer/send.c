@@ -17,6 +17,7 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
+#include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
@@ -135,7 +136,7 @@ static void check_begin_scan(const struct transfers *transfers, const struct sen
 {
     struct send_check *check = job->check;
     struct bytes from = buf_bytes(&job->from);
-    uint32_t slot = transfer_next_slot(transfers, job->partition, from);
+    uint32_t slot = transfer_next_slot(transfers->env, job->partition, from);
 
     if (slot < check->slot || slot > check->recount.checked_slot) {
         recount_begin(&check->recount, slot);
@@ -182,7 +183,7 @@ static void check_entries(const struct transfers *transfers, struct send_check *
 static bool check_has_passed(const struct transfers *transfers, const struct send_job *job)
 {
     return !job->check->has_mismatch &&
-           (transfer_copy_is_intact(transfers, job->partition) || MUTANT(transfer_trusts_disk));
+           (health_is_intact(transfers->health, job->partition) || MUTANT(transfer_trusts_disk));
 }
 
 /* Check a scan's result, of which the first `end` entries would form the chunk. Return false if
@@ -298,10 +299,10 @@ static bool range_is_valid(const struct transfers *transfers, uint16_t partition
     uint32_t first, end;
 
     partition_slots(transfers->env, partition, &first, &end);
-    return transfer_cursor_is_valid(transfers, partition, request->after) &&
+    return transfer_cursor_is_valid(transfers->env, partition, request->after) &&
            (request->slot_end == 0 ||
             (request->slot_end <= end &&
-             request->slot_end > transfer_next_slot(transfers, partition, request->after)));
+             request->slot_end > transfer_next_slot(transfers->env, partition, request->after)));
 }
 
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
@@ -562,7 +563,7 @@ static void set_chunk_end(struct transfers *transfers, const struct send_job *jo
         ASSERT(chunk->keys_count > 0);
         chunk->last = chunk->keys[chunk->keys_count - 1].key;
     } else if (job->slot_end < end) {
-        chunk->last = transfer_slot_cursor(transfers, job->slot_end - 1);
+        chunk->last = transfer_slot_cursor(transfers->env, job->slot_end - 1);
     } else {
         chunk->complete = true;
     }
@@ -608,8 +609,9 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
         return;
     }
     job->scan_id = env_next_id(transfers->env);
-    response.chunk.digests = digest_list(
-        transfers, partition, transfer_next_slot(transfers, partition, buf_bytes(&job->from)));
+    response.chunk.digests =
+        digest_list(transfers->layer, partition,
+                    transfer_next_slot(transfers->env, partition, buf_bytes(&job->from)));
     transfers->env->stats.transfer_bytes_sent += message_keys_bytes(&response);
     job_send_when_durable(transfers, job, &response);
 }
@@ -725,7 +727,7 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     uint64_t share = env->config->transfer_bytes_per_second / CHUNKS_PER_SECOND_MIN;
     uint32_t slot_end = reads_ahead(job) ? job->check->ahead_end : job->slot_end;
     struct scan_range range =
-        transfer_range(transfers, job->partition, buf_bytes(&job->from), slot_end);
+        transfer_range(transfers->env, job->partition, buf_bytes(&job->from), slot_end);
 
     ASSERT(job->clock_ready);
     ASSERT(job->scan_id == 0);
@@ -733,7 +735,7 @@ static void job_scan(struct transfers *transfers, struct send_job *job)
     job->scan_id = env_next_id(transfers->env);
     job->sequence = transfers->commit->sequence;
     range.from = reads_ahead(job) ? buf_bytes(&job->check->recount.next_key) : range.from;
-    transfer_limit_range(transfers, &range, job->units_max,
+    transfer_limit_range(transfers->env, &range, job->units_max,
                          (uint32_t)MIN(share + 1, (uint64_t)TRANSFER_CHUNK_BYTES));
     range.entries_max++; /* One more key shows whether the last slot ends. */
     range_scan(env, (struct scan_waiter){transfer_send_on_scan, transfers, job->scan_id}, range);

@@ -1,43 +1,36 @@
 /* quorum/transfer/transfer.c - begins, runs and ends the transfers into this node's vnodes.
  *
- * The first half has the durable record and the reasons for a transfer: catch-up, cleanup, handoff,
- * rebuild and data loss. The second half receives the keys. */
+ * In order: the durable record; the reasons for a transfer, which are catch-up, cleanup, handoff,
+ * rebuild and data loss; the choice of sources; and the steps of all transfers. */
 #include "quorum/transfer/transfer.h"
 
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
-#include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
-#include "quorum/env/range_scan.h"
 #include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
-#include "quorum/record/merge.h"
 #include "quorum/record/message.h"
-#include "quorum/record/timestamp.h"
 #include "quorum/replica/epoch_fence.h"
-#include "quorum/replica/lost_record.h"
 #include "quorum/replica/missed_writes.h"
 #include "quorum/round/round.h"
-#include "quorum/transfer/digest.h"
+#include "quorum/transfer/cursor.h"
+#include "quorum/transfer/deleter.h"
 #include "quorum/transfer/estimate.h"
+#include "quorum/transfer/receiver.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/store_epoch.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
-#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/readiness.h"
 #include "quorum/vnode/store.h"
-#include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
 
 #include <string.h>
 
@@ -47,7 +40,6 @@ enum {
     RECORD_UNSYNCED = 0x40,
     RECORD_MERGES_ALL = 0x20,
     RECORD_INTERVALS_MAX = 65536,
-    SLOT_CURSOR_SIZE = KEY_PREFIX_SIZE + 1,
 };
 
 static struct bytes record_name(struct arena *arena, uint16_t partition)
@@ -67,32 +59,22 @@ static uint32_t *count_of(struct transfers *transfers, enum transfer_reason reas
                : &transfers->moving_count;
 }
 
-/* Make the transfers take their next step by `at_ns`; 0 means at once. */
-static void transfers_step_by(struct transfers *transfers, uint64_t at_ns)
-{
-    transfers->at_ns = MIN(transfers->at_ns, at_ns);
-    timer_set_by(transfers->env->background, &transfers->timer, at_ns);
-}
+static const struct receiver_hooks RECEIVER_HOOKS;
 
-/* Free the chunk that is being applied, if there is one. */
-static void transfer_chunk_release(struct transfer *transfer)
-{
-    if (transfer->merge.chunk != NULL) {
-        arena_release(&transfer->merge.arena);
-        mem_free(transfer->merge.written);
-    }
-    transfer->merge = (struct chunk_merge){0};
-    transfer->scanning = transfer->scan_deferred = false;
-}
+static void cleanup_on_done(void *context, uint16_t partition);
 
-/* Forget the latest request and free its response. A response that arrives later is ignored. */
-static void transfer_request_release(struct transfer *transfer)
+static struct receiver_rules rules_of(enum transfer_reason reason)
 {
-    if (transfer->request.response != NULL) {
-        arena_release(&transfer->request.arena);
-    }
-    transfer->request.response = NULL;
-    transfer->request.awaited = false;
+    bool has_kept_data = transfer_fetches_missed_writes(reason) || reason == TRANSFER_DRAINING;
+
+    return (struct receiver_rules){
+        /* Parts of two copies do not make a whole one. */
+        .needs_whole_copies = !transfer_fetches_missed_writes(reason),
+        .rewrites_all = reason == TRANSFER_CORRUPT,
+        .takes_watermark = !has_kept_data,
+        .is_join = reason == TRANSFER_JOINING,
+        .is_drain = reason == TRANSFER_DRAINING,
+    };
 }
 
 /* Create the transfer of a vnode that has none. Nothing is written to the disk. */
@@ -105,13 +87,33 @@ static struct transfer *transfer_new(struct transfers *transfers, uint16_t parti
     ASSERT(transfers->by_partition[partition] == NULL);
     transfer->partition = partition;
     transfer->progress.reason = reason;
-    transfer->sender = QUORUM_MEMBER_NONE;
-    buf_init(&transfer->progress.cursor, SIZE_MAX);
-    buf_init(&transfer->request.after, SIZE_MAX);
-    dotset_init(&transfer->progress.vector);
+    transfer->all = transfers;
+    transfer->receiver = receiver_new(&(struct receiver_options){
+        .layer = transfers->layer,
+        .epochs = transfers->epochs,
+        .schedule = &transfers->schedule,
+        .throttle = &transfers->receives,
+        .bytes_received = &transfers->env->stats.transfer_bytes_by_reason[reason],
+        .hooks = &RECEIVER_HOOKS,
+        .context = transfer,
+        .partition = partition,
+        .rules = rules_of(reason),
+    });
+    transfer->progress.position = receiver_position(transfer->receiver);
+    if (reason == TRANSFER_DROPPING) {
+        transfer->deleter = deleter_new(&(struct deleter_options){
+            .layer = transfers->layer,
+            .schedule = &transfers->schedule,
+            .throttle = &transfers->deletes,
+            .partition = partition,
+            .on_done = cleanup_on_done,
+            .context = transfers,
+        });
+    }
+    dotset_init(&transfer->interrupted_goal);
     dotset_init(&transfer->goal);
     (*count_of(transfers, reason))++;
-    transfers_step_by(transfers, 0);
+    transfer_schedule_by(&transfers->schedule, 0);
     transfers->by_partition[partition] = transfer;
     vnode_set_transfer(transfers->vnodes, partition, &transfer->progress);
     return transfer;
@@ -124,80 +126,12 @@ static void transfer_free(struct transfers *transfers, struct transfer *transfer
     ASSERT(*count_of(transfers, transfer->progress.reason) > 0);
     transfers->by_partition[transfer->partition] = NULL;
     vnode_set_transfer(transfers->vnodes, transfer->partition, NULL);
-    buf_release(&transfer->progress.cursor);
-    dotset_release(&transfer->progress.vector);
+    receiver_free(transfer->receiver);
+    deleter_free(transfer->deleter);
     dotset_release(&transfer->goal);
-    transfer_chunk_release(transfer);
-    transfer_request_release(transfer);
-    buf_release(&transfer->request.after);
-    pending_remove(transfers->env, &transfer->request.pending);
-    pending_remove(transfers->env, &transfer->scan);
+    dotset_release(&transfer->interrupted_goal);
     (*count_of(transfers, transfer->progress.reason))--;
     mem_free(transfer);
-}
-
-static const struct pending_kind LOCAL_SCAN = {.responses = 0};
-
-/* No key has only bytes of 0xff after its slot, because the keys of database 255 have hash 0. */
-struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot)
-{
-    uint8_t *cursor = arena_alloc(&transfers->env->step, SLOT_CURSOR_SIZE);
-
-    ASSERT(slot < SLOTS_COUNT);
-    memset(cursor, 0xff, SLOT_CURSOR_SIZE);
-    be16_set(cursor, (uint16_t)slot);
-    return (struct bytes){cursor, SLOT_CURSOR_SIZE};
-}
-
-uint32_t transfer_next_slot(const struct transfers *transfers, uint16_t partition,
-                            struct bytes cursor)
-{
-    if (cursor.size == 0) {
-        return slot_partition_first(partition, transfers->env->options.partitions_count);
-    }
-    return key_slot(cursor) + (cursor.size == SLOT_CURSOR_SIZE ? 1U : 0U); /* Keys are longer. */
-}
-
-bool transfer_cursor_is_valid(const struct transfers *transfers, uint16_t partition,
-                              struct bytes cursor)
-{
-    return cursor.size == 0 ||
-           (key_has_slot(cursor) && partition_of_key(transfers->env, cursor) == partition);
-}
-
-struct scan_range transfer_range(struct transfers *transfers, uint16_t partition,
-                                 struct bytes cursor, uint32_t slot_end)
-{
-    struct arena *arena = &transfers->env->step;
-    struct scan_range range = {0};
-
-    ASSERT(slot_end <= SLOTS_COUNT);
-    if (cursor.size > 0) { /* Appending a zero byte gives the next possible key. */
-        uint8_t *next = arena_alloc_zero(arena, cursor.size + 1);
-        memcpy(next, cursor.data, cursor.size);
-        range.from = (struct bytes){next, cursor.size + 1};
-    } else {
-        range.from = key_at_slot(arena, transfer_next_slot(transfers, partition, cursor));
-    }
-    range.to = key_at_slot(arena, slot_end);
-    return range;
-}
-
-void transfer_limit_range(const struct transfers *transfers, struct scan_range *range,
-                          uint32_t units_max, uint32_t bytes_max)
-{
-    uint32_t units = throttle_step_units(transfers->env, units_max);
-
-    range->entries_max = MIN(units, transfers->env->config->transfer_chunk_keys);
-    range->bytes_max = (uint32_t)MIN((uint64_t)units * 1024, (uint64_t)bytes_max);
-}
-
-/* Return the transfer whose latest local scan has this id, or NULL. */
-static struct transfer *transfer_find(struct transfers *transfers, uint64_t scan_id)
-{
-    struct pending_request *scan = pending_find(transfers->env, &LOCAL_SCAN, scan_id);
-
-    return scan != NULL ? CONTAINER_OF(scan, struct transfer, scan) : NULL;
 }
 
 /* Write the durable record of a transfer to the open batch. The record: format u8, reason u8,
@@ -205,6 +139,7 @@ static struct transfer *transfer_find(struct transfers *transfers, uint64_t scan
  * of the chunks, the goal. */
 static void transfer_save(struct transfers *transfers, const struct transfer *transfer)
 {
+    const struct transfer_position *position = receiver_position(transfer->receiver);
     struct buf value;
 
     ASSERT(transfer->merged_count <= QUORUM_REPLICAS_MAX);
@@ -214,14 +149,14 @@ static void transfer_save(struct transfers *transfers, const struct transfer *tr
                (uint8_t)(transfer->progress.reason | (transfer->is_accepted ? RECORD_ACCEPTED : 0) |
                          (transfer->is_unsynced ? RECORD_UNSYNCED : 0) |
                          (transfer->is_unsynced && transfer->merges_all ? RECORD_MERGES_ALL : 0)));
-    buf_put_be16(&value, transfer->sender);
+    buf_put_be16(&value, receiver_sender(transfer->receiver));
     buf_put_u8(&value, transfer->merged_count);
     for (unsigned i = 0; i < transfer->merged_count; i++) {
         buf_put_be16(&value, transfer->merged[i]);
     }
-    buf_put_varint(&value, transfer->progress.cursor.size);
-    buf_put_bytes(&value, buf_bytes(&transfer->progress.cursor));
-    dotset_encode(&transfer->progress.vector, &value);
+    buf_put_varint(&value, position->cursor.size);
+    buf_put_bytes(&value, buf_bytes(&position->cursor));
+    dotset_encode(&position->vector, &value);
     dotset_encode(&transfer->goal, &value);
     group_commit_set_meta(transfers->commit,
                           record_name(&transfers->env->step, transfer->partition),
@@ -252,23 +187,22 @@ enum err transfer_recover(struct transfers *transfers, uint16_t partition, struc
     transfer->is_accepted = (flags & RECORD_ACCEPTED) != 0;
     transfer->is_unsynced = (flags & RECORD_UNSYNCED) != 0;
     transfer->merges_all = (flags & (RECORD_MERGES_ALL | RECORD_ACCEPTED)) != 0;
-    transfer->sender = sender;
     transfer->merged_count = merged;
     for (unsigned i = 0; i < merged; i++) {
         transfer->merged[i] = reader_be16(&in);
     }
     size_t size = (size_t)reader_varint(&in);
-    buf_put_bytes(&transfer->progress.cursor, reader_bytes(&in, size));
-    in.failed = in.failed || !transfer_cursor_is_valid(transfers, partition,
-                                                       buf_bytes(&transfer->progress.cursor));
-    transfer->retry = size > 0; /* The next chunk may have been requested before the restart. */
-    enum err err = in.failed ? ERR_MALFORMED : OK;
+    struct bytes cursor = reader_bytes(&in, size);
+    struct dotset vector;
+    dotset_init(&vector);
+    enum err err = in.failed || !transfer_cursor_is_valid(transfers->env, partition, cursor)
+                       ? ERR_MALFORMED
+                       : dotset_decode(&vector, &in, RECORD_INTERVALS_MAX);
     if (err == OK) {
-        err = dotset_decode(&transfer->progress.vector, &in, RECORD_INTERVALS_MAX);
-    }
-    if (err == OK) {
+        receiver_recover(transfer->receiver, sender, cursor, &vector);
         err = dotset_decode(&transfer->goal, &in, RECORD_INTERVALS_MAX);
     }
+    dotset_release(&vector);
     if (err != OK || !reader_done(&in)) {
         transfer_free(transfers, transfer);
         return ERR_MALFORMED;
@@ -335,16 +269,9 @@ static const uint16_t *transfer_sources(const struct transfers *transfers,
     return set->members;
 }
 
-bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition)
-{
-    const struct partition_health *health = &transfers->health->partitions[partition];
-
-    return !health->corrupt && health->loss == LOSS_NONE && health->since_ns == 0;
-}
-
-/* The catch-up of a vnode. In TRANSFER_TRUNCATED the
- * vnode has lost nothing that it acknowledged, and keeps counting toward quorums
- * (model/catch_up_model.py). In the other states it counts toward none.
+/* The catch-up of a vnode. In TRANSFER_TRUNCATED the vnode has lost nothing that it acknowledged,
+ * and keeps counting toward quorums (model/catch_up_model.py). In the other states it counts toward
+ * none.
  *
  *   state           entered when                              ends when
  *   TRANSFER_TRUNCATED  no live replica's log has a missed write  the missing dots have arrived
@@ -369,12 +296,12 @@ static void catchup_begin_push(struct transfers *transfers, uint16_t partition)
     struct transfer *transfer = transfer_new(transfers, partition, TRANSFER_CORRUPT);
     transfer->progress.sending_writes = true;
     transfer->was_suspect = interrupted == TRANSFER_SUSPECT;
-    transfer->requested_ns = transfer->all_live_ns = transfers->env->now.ns;
+    transfer->push_began_ns = transfer->all_live_ns = transfers->env->now.ns;
     dotset_copy(&transfer->goal, &p->vector);
-    dotset_copy(&transfer->progress.vector, &missing);
+    dotset_copy(&transfer->interrupted_goal, &missing);
     dotset_release(&missing);
     vnode_mark_changed(p);
-    transfers_step_by(transfers, 0);
+    transfer_schedule_by(&transfers->schedule, 0);
 }
 
 /* Return a vnode to its state before the push phase: ready, or fetching missed writes. */
@@ -386,7 +313,7 @@ static void stop_push(struct transfers *transfers, uint16_t partition)
 
     ASSERT(transfers->by_partition[partition]->progress.reason == TRANSFER_CORRUPT);
     dotset_init(&missing);
-    dotset_copy(&missing, &transfers->by_partition[partition]->progress.vector);
+    dotset_copy(&missing, &transfers->by_partition[partition]->interrupted_goal);
     transfer_free(transfers, transfers->by_partition[partition]);
     vnode_mark_changed(p);
     transfers->env->stats.scrub_rebuilds_cancelled++;
@@ -460,15 +387,9 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
     }
     if (vnode_is_catching_up(transfers->vnodes, index) &&
         transfers->env->replicas[index].self >= 0) {
-        transfer_chunk_release(transfer);
-        transfer_request_release(transfer);
-        transfer->retry = false;
-        transfer->slot_end = 0;
+        receiver_restart(transfer->receiver);
         transfer->merged_count = 0;
-        transfer->sender = QUORUM_MEMBER_NONE;
         transfer->refused = transfer->rebuilding = transfer->waiting = 0;
-        transfer->progress.vector.count = 0;
-        buf_clear(&transfer->progress.cursor);
         transfer_save(transfers, transfer);
         return;
     }
@@ -497,14 +418,8 @@ void catchup_begin(struct transfers *transfers, uint16_t index, enum transfer_re
  *
  * The dot set and dot log go first, in one batch that also voids the partition's entries in older
  * log segments. So no restart brings back dots whose keys are gone. The counter of this node's own
- * dots stays forever, because the node may become a replica again. The keys are then scanned and
- * deleted a few at a time; a range delete would slow down every read. Until the cleanup ends, the
- * vnode accepts no writes, even if it has become a replica again. */
-
-enum {
-    DROP_BYTES_MAX = 1024 * 1024,
-    FAILED_MS = 2000, /* The pause after a failed scan. The scrub reacts in half this time. */
-};
+ * dots stays forever, because the node may become a replica again. deleter.h then deletes the keys.
+ * Until the cleanup ends, the vnode accepts no writes, even if it has become a replica again. */
 
 /* Begin to delete a partition. The replicas must hold all writes that were applied here, or have
  * stopped waiting for them. */
@@ -516,103 +431,9 @@ static void cleanup_begin(struct transfers *transfers, uint16_t index)
     transfer_begin(transfers, index, TRANSFER_DROPPING);
 }
 
-/* Delete one key. Return false if a read of the key is in flight, which would put it back into the
- * cache. */
-static bool drop_key(struct transfers *transfers, const struct quorum_scanned *entry)
+static void cleanup_on_done(void *context, uint16_t partition)
 {
-    struct env *env = transfers->env;
-    struct object before, empty;
-    uint64_t sequence;
-
-    if (store_is_loading(transfers->store, entry->key)) {
-        return false;
-    }
-    object_init(&empty);
-    env->stats.cleanup_keys_deleted++;
-    if (store_may_bypass_cache(transfers->store, entry->key) &&
-        object_decode(entry->value, entry->key, &env->step, &before) == OK) {
-        store_save_uncached(transfers->store, entry->key, &empty, &before);
-        return true;
-    }
-    bool held = store_peek(transfers->store, entry->key, &before, &sequence);
-    if (!held && object_decode(entry->value, entry->key, &env->step, &before) == OK) {
-        store_cache_scanned(transfers->store, entry->key, entry->value);
-        /* Get the record as the key counts see it. */
-        held = store_peek(transfers->store, entry->key, &before, &sequence);
-        ASSERT(held);
-    }
-    if (held) {
-        store_save(transfers->store, entry->key, &empty, &before);
-        return true;
-    }
-    summary_on_lost(transfers->summary, entry->key);
-    quarantine_on_saved(transfers->quarantine, entry->key);
-    group_commit_put(transfers->commit, QUORUM_FAMILY_DATA, entry->key, NULL);
-    return true;
-}
-
-static void cleanup_on_scan(void *context, uint64_t id, enum err err,
-                            const struct quorum_scanned *entries, size_t count, bool more)
-{
-    struct transfers *transfers = context;
-    struct transfer *transfer = transfer_find(transfers, id);
-
-    if (transfer == NULL || !transfer->scanning) {
-        return;
-    }
-    uint16_t partition = transfer->partition;
-    uint64_t bytes = 0;
-
-    err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
-    transfer->scanning = false;
-    transfers_step_by(transfers, 0);
-    for (size_t i = 0; i < count && err == OK; i++) {
-        transfer->retry = !drop_key(transfers, &entries[i]) || transfer->retry;
-        bytes += entries[i].value.size;
-    }
-    throttle_end(&transfers->deletes, count + bytes / 1024);
-    buf_clear(&transfer->progress.cursor);
-    if (err == OK && more && count > 0) {
-        buf_put_bytes(&transfer->progress.cursor, entries[count - 1].key);
-    } else if (err == OK && !transfer->retry) {
-        store_drop_range_tombstones(transfers->store, partition);
-        store_invalidate_cache(transfers->store, partition, UINT32_MAX);
-        summary_on_emptied(transfers->summary, partition);
-        catchup_end(transfers, partition);
-    } else {
-        transfer->retry = false; /* Start another pass. */
-        if (err != OK) {
-            /* No other reader may ever notice the corrupt file. */
-            vnodes_notify_scan_failed(transfers->vnodes, err);
-            transfer->requested_ns = transfers->env->now.ns;
-        }
-    }
-}
-
-/* Return true unless a scan is in flight or has just failed. */
-static bool cleanup_is_due(const struct transfers *transfers, const struct transfer *transfer)
-{
-    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
-
-    ASSERT(transfer->progress.reason == TRANSFER_DROPPING);
-    return !transfer->scanning &&
-           (transfer->requested_ns == 0 || waited_ns >= FAILED_MS * NS_PER_MS);
-}
-
-/* Scan the next keys and then delete them. No batch may be open. The cleanup ends in the callback
- * of its last scan. */
-static void cleanup_scan(struct transfers *transfers, struct transfer *transfer)
-{
-    uint32_t first, end;
-
-    ASSERT(transfer->scanning);
-    ASSERT(!transfers->commit->batch_open);
-    partition_slots(transfers->env, transfer->partition, &first, &end);
-    struct scan_range range =
-        transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
-    transfer_limit_range(transfers, &range, UINT32_MAX, DROP_BYTES_MAX);
-    range_scan(transfers->env, (struct scan_waiter){cleanup_on_scan, transfers, transfer->scan.id},
-               range);
+    catchup_end(context, partition);
 }
 
 /* Handoff: moving a partition to its new replicas while it serves requests
@@ -976,7 +797,7 @@ static void rebuild_push_step(struct transfers *transfers, struct transfer *tran
     if (reach == REACH_LIVE) {
         transfer->all_live_ns = now_ns;
         if (push_to_replicas(transfers, transfer) || MUTANT(rebuild_without_flush) ||
-            now_ns - transfer->requested_ns >= PUSH_TIMEOUT_MS * NS_PER_MS) {
+            now_ns - transfer->push_began_ns >= PUSH_TIMEOUT_MS * NS_PER_MS) {
             rebuild_discard(transfers, transfer->partition);
         }
     } else if (reach == REACH_DOWN ||
@@ -1103,38 +924,15 @@ void data_loss_accept(struct transfers *transfers)
     }
 }
 
-/* Receiving a partition.
- *
- *   compare digests -> advance the cursor past the equal slots -> copy the differing ones -> repeat
- *
- *   copy: request the keys after the cursor -> receive a chunk, and request the next one
- *         -> scan the local keys of its range -> merge the keys of both -> advance the cursor
- *
- * Each chunk is merged under its own dot set (model/partition_model.py). Every key of the range is
- * merged, including local keys that the sender does not list. At the end the vnode gains the
- * intersection of all chunks' dot sets. Until then those dots count as known only for keys up to
- * the cursor (vnode_transfer_covers). The cursor is written with the last batch of a chunk, once
- * the earlier batches are durable. A crash of either side therefore repeats only the chunks that
- * were in flight. */
+/* Choosing the replicas from which a transfer copies. */
 
 enum {
-    COPIES_MAX = 16,            /* The partitions whose keys are copied concurrently. */
-    CLEANUPS_MAX = 2,           /* More scans would occupy the threads that read for clients. */
-    COMPARISONS_MAX = 32,       /* The requests for digests that may be in flight. */
-    STEP_MS = 50,               /* The polling interval while any transfer exists. */
-    REQUEST_TIMEOUT_MS = 10000, /* Long, because a throttled sender responds late. */
-    UNREADABLE_MS = 1000,       /* The delay of a retry after a local read error. */
-    REFUSED_MS = 2000,          /* How long a source that has refused is skipped. */
-    OWN_KEYS_FACTOR = 4, /* The local scan reads up to this many times the keys of a chunk. */
-    OWN_BYTES_MAX = 4 * 1024 * 1024,
+    REFUSED_MS = 2000, /* How long a source that has refused is skipped. */
+    /* A sender is awaited for this long before it is replaced, which can mean a whole new copy. */
+    SENDER_DOWN_MS = 5000,
+    /* After `ringfort recover`, the other replicas have this long to start. */
+    RECOVERY_WAIT_MS = 10000,
 };
-
-/* A sender is replaced after it has been unavailable for this long. */
-enum { SENDER_DOWN_MS = 5000 };
-/* After `ringfort recover`, the other replicas have this long to start. */
-enum { RECOVERY_WAIT_MS = 10000 };
-
-/* Choosing the replicas from which a transfer copies. */
 
 /* Return how many sources a transfer must merge. After data loss, that is enough to intersect every
  * past read and write quorum. 0 means that there is no other replica. */
@@ -1363,35 +1161,36 @@ static uint64_t source_score(const struct transfers *transfers, const struct tra
     return is_preferred ? 2 * MIN(missing, UINT64_MAX / 4) + 1 : missing;
 }
 
-/* Forget the current sender. A transfer that needs whole copies restarts at the first key, because
- * parts of two copies do not make a whole one. */
-static void transfer_drop_sender(struct transfer *transfer)
+/* Replace the sender, possibly by QUORUM_MEMBER_NONE. */
+static void transfer_set_sender(struct transfer *transfer, uint16_t sender)
 {
-    ASSERT(transfer->merge.chunk == NULL);
-    transfer_request_release(transfer);
-    transfer->sender = QUORUM_MEMBER_NONE;
+    receiver_set_sender(transfer->receiver, sender);
     transfer->sender_down_ns = 0;
-    transfer->slot_end = 0;
-    transfer->needs_other_source = false;
-    if (!transfer_fetches_missed_writes(transfer->progress.reason)) {
-        buf_clear(&transfer->progress.cursor);
-        transfer->progress.vector.count = 0;
+}
+
+/* Pass over the current sender for a while. */
+static void transfer_skip_sender(const struct transfers *transfers, struct transfer *transfer)
+{
+    unsigned count;
+    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        transfer->refused |= (uint32_t)(sources[i] == receiver_sender(transfer->receiver)) << i;
     }
 }
 
-/* Set transfer->sender. The current sender is kept if possible, and is awaited for a few seconds if
- * it is unavailable. Return false if no source can be asked now. */
+/* Give the receiver a sender. The current sender is kept if possible, and is awaited for a few
+ * seconds if it is unavailable. Return false if no source can be asked now. */
 static bool transfer_choose_sender(struct transfers *transfers, struct transfer *transfer)
 {
     unsigned count;
     const uint16_t *replicas = transfer_sources(transfers, transfer, &count);
     uint64_t best = 0;
-    uint16_t chosen = QUORUM_MEMBER_NONE;
+    uint16_t sender = receiver_sender(transfer->receiver), chosen = QUORUM_MEMBER_NONE;
 
-    ASSERT(transfer->merge.chunk == NULL);
     for (unsigned i = 0; i < count; i++) {
         uint64_t score = source_score(transfers, transfer, i, replicas[i]);
-        if (replicas[i] == transfer->sender && score > 0) {
+        if (replicas[i] == sender && score > 0) {
             transfer->sender_down_ns = 0;
             return true;
         }
@@ -1400,71 +1199,148 @@ static bool transfer_choose_sender(struct transfers *transfers, struct transfer 
             chosen = replicas[i];
         }
     }
-    if (transfer->sender != QUORUM_MEMBER_NONE && transfer->sender_down_ns == 0) {
+    if (sender != QUORUM_MEMBER_NONE && transfer->sender_down_ns == 0) {
         transfer->sender_down_ns = transfers->env->now.ns;
     }
     bool keep_waiting =
-        transfer->sender != QUORUM_MEMBER_NONE &&
+        sender != QUORUM_MEMBER_NONE &&
         transfers->env->now.ns - transfer->sender_down_ns < SENDER_DOWN_MS * NS_PER_MS;
     if (keep_waiting || chosen == QUORUM_MEMBER_NONE) {
         return false;
     }
-    transfer_drop_sender(transfer);
-    transfer->sender = chosen;
+    transfer_set_sender(transfer, chosen);
     return true;
 }
 
-/* Merging a received chunk with the local keys of the same range.
- *
- * One scan yields the local records of the whole range, so no key is read on its own. The results
- * go to the open batch in key order, without cache entries or dot log entries. Only a key that
- * clients are using takes the path of ordinary writes: a key that is cached, is being read, or was
- * written after the scan began. */
+/* The hooks of the receiver. Their context is the transfer. */
 
-/* While the node has clients, a chunk is merged over several event loop iterations. */
-enum { CHUNK_STEPS = 8, STEP_KEYS_MAX = 128 };
-
-static void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer);
-
-/* Drop the current chunk because local records are unreadable, and request it again in a second. */
-static void transfer_retry_later(struct transfers *transfers, struct transfer *transfer)
+static struct sender_role sender_role(void *context)
 {
-    ASSERT(transfer->merge.chunk != NULL);
-    transfer_chunk_release(transfer);
-    transfer_request_release(transfer);
-    pending_remove(transfers->env, &transfer->request.pending);
-    transfer->retry = true;
-    transfer->requested_ns =
-        transfers->env->now.ns - (REQUEST_TIMEOUT_MS - UNREADABLE_MS) * NS_PER_MS;
-    transfer->request.awaited = true; /* The request timeout triggers the retry. */
+    const struct transfer *transfer = context;
+    enum transfer_reason reason = transfer->progress.reason;
+    bool is_last = transfer->merged_count + 1U >= transfer_sources_needed(transfer->all, transfer);
+
+    return (struct sender_role){
+        .is_last = is_last,
+        .resolves_orphans = (reason == TRANSFER_DATA_LOSS || reason == TRANSFER_CORRUPT) &&
+                            is_last && !transfer_restores_dots(transfer),
+        .may_have_lost_data = transfer->merges_all,
+    };
 }
 
-/* Note that the local scan no longer describes `key`. */
-static void mark_changed(struct chunk_merge *merge, struct bytes key)
+/* Return false while the transfer is paused, writes are stopped, or the disk is too full for it. */
+static bool may_request(void *context)
 {
-    uint32_t low = 0, high = merge->entries_count;
+    const struct transfer *transfer = context;
+    const struct transfers *transfers = transfer->all;
+    enum transfer_reason reason = transfer->progress.reason;
+    bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
 
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = bytes_compare(merge->entries[middle].key, key);
-        if (order == 0) {
-            merge->entries[middle].changed = !MUTANT(transfer_overwrites_live_write);
-            return;
+    /* A join may not use the disk reserve, because the old replicas still hold the data. */
+    return !(moves && transfers->paused) && transfers->env->write_stall != WRITE_STALL_STOPPED &&
+           disk_space_here(transfers->env, reason != TRANSFER_JOINING);
+}
+
+static void on_compared(void *context, uint64_t cost)
+{
+    struct transfer *transfer = context;
+
+    estimate_on_comparison(transfer->all, transfer, cost);
+}
+
+static void on_merged(void *context, uint64_t cost)
+{
+    const struct transfer *transfer = context;
+
+    estimate_on_progress(transfer->all, cost);
+}
+
+static void on_advanced(void *context)
+{
+    const struct transfer *transfer = context;
+
+    transfer_save(transfer->all, transfer);
+}
+
+static void on_copied(void *context, uint16_t sender)
+{
+    struct transfer *transfer = context;
+
+    transfer_add_merged(transfer, sender);
+    if (transfer->progress.reason == TRANSFER_DRAINING) {
+        handoff_on_drained(transfer->all, transfer->partition, sender);
+    }
+    transfer_save(transfer->all, transfer);
+}
+
+static void on_postponed(void *context)
+{
+    struct transfer *transfer = context;
+
+    transfer_skip_sender(transfer->all, transfer);
+    transfer_set_sender(transfer, QUORUM_MEMBER_NONE);
+}
+
+static void on_refused(void *context, enum refuse_reason reason)
+{
+    struct transfer *transfer = context;
+    struct transfers *transfers = transfer->all;
+    uint16_t from = receiver_sender(transfer->receiver);
+
+    transfer_skip_sender(transfers, transfer);
+    int replica = replica_index(transfers->env, transfer->partition, from);
+    if (reason == REFUSE_CATCHING_UP && replica >= 0) {
+        transfer->rebuilding |= 1U << replica;
+    }
+    if (reason != REFUSE_BUSY) {
+        /* Otherwise two rebuilding nodes could wait for each other forever. */
+        transfer_set_sender(transfer, QUORUM_MEMBER_NONE);
+        if (transfer->is_accepted) {
+            transfer_add_merged(transfer, from);
         }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
+    }
+    if (reason == REFUSE_CATCHING_UP && transfer->is_unsynced && !transfer->merges_all &&
+        transfer_sources_are_live(transfers, transfer)) {
+        transfer->merges_all = true; /* The source has lost data too: see data_loss_begin. */
+        transfer->refused = 0;
+        transfer_save(transfers, transfer);
     }
 }
 
-/* Return the key that is merged next. */
-static struct bytes current_key(const struct chunk_merge *merge)
+static void on_unreadable(void *context)
 {
-    ASSERT(merge->at < merge->entries_count + merge->written_count);
-    return merge->at < merge->entries_count ? merge->entries[merge->at].key
-                                            : merge->written[merge->at - merge->entries_count];
+    const struct transfer *transfer = context;
+
+    rebuild_restart(transfer->all, transfer->partition);
 }
 
-/* Note that a record changes. If the current chunk covers the key, it is merged again. */
+static const struct receiver_hooks RECEIVER_HOOKS = {
+    .sender_role = sender_role,
+    .may_request = may_request,
+    .on_compared = on_compared,
+    .on_merged = on_merged,
+    .on_advanced = on_advanced,
+    .on_copied = on_copied,
+    .on_postponed = on_postponed,
+    .on_refused = on_refused,
+    .on_unreadable = on_unreadable,
+};
+
+/* The steps of all transfers. */
+
+enum {
+    COPIES_MAX = 16,      /* The partitions whose keys are copied concurrently. */
+    CLEANUPS_MAX = 2,     /* More scans would occupy the threads that read for clients. */
+    COMPARISONS_MAX = 32, /* The requests for digests that may be in flight. */
+};
+
+/* The transfers that are waiting for a peer or the disk, or are merging. */
+struct in_flight {
+    unsigned copies, comparisons, cleanups;
+};
+
+static void on_timer(void *context, struct timer *timer);
+
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
@@ -1473,580 +1349,16 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 
     (void)before;
     (void)after;
-    if (transfer == NULL || transfer->merge.chunk == NULL) {
-        return;
-    }
-    struct chunk_merge *merge = &transfer->merge;
-    if ((merge->applying && bytes_equal(key, current_key(merge))) ||
-        bytes_compare(key, buf_bytes(&transfer->progress.cursor)) <= 0 ||
-        (merge->until.size > 0 && bytes_compare(key, merge->until) > 0)) {
-        return;
-    }
-    mark_changed(merge, key);
-    if (merge->written_count == merge->written_capacity) {
-        merge->written_capacity = MAX(64U, merge->written_capacity * 2);
-        merge->written = mem_resize(merge->written, merge->written_capacity * sizeof(key));
-    }
-    merge->written[merge->written_count++] = arena_copy_bytes(&merge->arena, key);
-}
-
-/* Return the chunk's entry for a key, or an empty entry if the chunk does not list the key. */
-static struct message_key find_in_chunk(const struct message_chunk *chunk, struct bytes key)
-{
-    uint32_t low = 0, high = chunk->keys_count;
-
-    while (low < high) {
-        uint32_t middle = low + (high - low) / 2;
-        int order = bytes_compare(chunk->keys[middle].key, key);
-        if (order == 0) {
-            return chunk->keys[middle];
-        }
-        low = order < 0 ? middle + 1 : low;
-        high = order < 0 ? high : middle;
-    }
-    return (struct message_key){.key = key};
-}
-
-/* Record that the open batch holds a merged key or a cursor. */
-static void record_save(const struct transfers *transfers, struct transfer *transfer)
-{
-    ASSERT(transfer->saved <= transfers->commit->sequence);
-    if (transfer->saved != transfers->commit->sequence) {
-        transfer->saved_before = transfer->saved;
-        transfer->saved = transfers->commit->sequence;
-        group_commit_require_sync(transfers->commit); /* A later cursor vouches for this batch. */
+    if (transfer != NULL) {
+        receiver_on_change(transfer->receiver, key);
     }
 }
-
-/* Return true if an earlier batch with merged keys is not durable. The transfer then waits, so that
- * it cannot run ahead of the disk. */
-static bool transfer_has_unsynced_keys(const struct transfers *transfers,
-                                       const struct transfer *transfer)
-{
-    bool open = transfer->saved == transfers->commit->sequence;
-
-    return transfers->commit->durable < (open ? transfer->saved_before : transfer->saved);
-}
-
-/* Log a lost record: the last source lists the key but cannot read it, and this node has nothing
- * either. */
-static void log_if_lost(struct transfers *transfers, const struct transfer *transfer,
-                        struct bytes key, const struct object *object)
-{
-    const struct message_chunk *chunk = transfer->merge.chunk;
-
-    if (!object_is_empty(object) || chunk->vector->vector.count > 0 ||
-        find_in_chunk(chunk, key).versions_count > 0) {
-        return;
-    }
-    for (uint32_t i = 0; i < chunk->keys_count; i++) {
-        if (bytes_equal(chunk->keys[i].key, key)) {
-            env_log(transfers->env, LOG_ERROR,
-                    "a record in slot %u is lost: no replica can read it", key_slot(key));
-            return;
-        }
-    }
-}
-
-/* Keep local versions when the only old replica lacks them. That replica may have discarded an
- * unreadable record whose dots are still in its dot set. A deleted version would have left a
- * tombstone, because none is collected before this node has it. So a version that this node has
- * applied stays, unless something in the chunk replaces it. */
-static void keep_own_versions(struct transfers *transfers, const struct transfer *transfer,
-                              struct message_key *theirs, const struct object *own)
-{
-    const struct dotset *vector = &transfers->vnodes->partitions[transfer->partition].vector;
-    uint32_t count = theirs->versions_count;
-
-    if (transfer->progress.reason != TRANSFER_JOINING ||
-        transfers->env->replica_sets[transfer->partition].old.count != 1 ||
-        MUTANT(handoff_drops_abandoned)) {
-        return;
-    }
-    struct version *held =
-        ARENA_ARRAY(&transfers->env->step, struct version, count + own->versions_count);
-    for (uint32_t i = 0; i < count; i++) {
-        held[i] = theirs->versions[i];
-    }
-    for (uint32_t i = 0; i < own->versions_count; i++) {
-        const struct version *version = &own->versions[i];
-        if (version->kind != VERSION_TOMBSTONE && version->kind != VERSION_RANGE_TOMBSTONE &&
-            dotset_has(vector, version->dot) &&
-            version_may_be_lost(version, theirs, false /* may_lack */, NULL)) {
-            held[count++] = *version;
-        }
-    }
-    theirs->versions = held;
-    theirs->versions_count = count;
-}
-
-static void on_range_tombstone_loaded(void *context, const struct load_waiter *waiter,
-                                      struct bytes key, enum err err)
-{
-    struct transfers *transfers = context;
-
-    (void)waiter;
-    (void)key;
-    transfers_step_by(transfers, err == OK ? 0 : UINT64_MAX);
-}
-
-/* Store a range tombstone as read repair would. Return true once it is durable or obsolete here. */
-static bool store_range_tombstone(struct transfers *transfers, uint16_t partition,
-                                  const struct range_tombstone *range)
-{
-    struct env *env = transfers->env;
-    const struct vnode *vnode = &transfers->vnodes->partitions[partition];
-    uint32_t slot = slot_partition_first(partition, env->options.partitions_count);
-    struct bytes key = key_encode_range_tombstone(&env->step, range->database, (uint16_t)slot);
-    const struct load_waiter waiter = {.on_load = on_range_tombstone_loaded, .context = transfers};
-    const struct range_tombstone *held = range_tombstone_find(vnode, range->dot);
-    struct object before;
-    uint64_t sequence;
-
-    if (held != NULL) {
-        return held->sequence <= transfers->commit->durable;
-    }
-    /* The merge deals with an unreadable record. */
-    if (dotset_has(&vnode->vector, range->dot) || quarantine_has(transfers->quarantine, key)) {
-        return true;
-    }
-    if (store_is_loading(transfers->store, key) ||
-        store_load(transfers->store, key, waiter, &before, &sequence) == LOAD_WAITING) {
-        return false;
-    }
-    const struct version version = range_tombstone_version(range, &env->step);
-    struct object object = object_clone(&before, &env->step);
-    if (!vnode_repair(vnode, &object, &version, 1, NULL, 0, &env->step)) {
-        return sequence <= transfers->commit->durable; /* A later flush has replaced it. */
-    }
-    hlc_observe(env, version.timestamp);
-    store_save(transfers->store, key, &object, &before);
-    return false;
-}
-
-/* Store the range tombstones of a sender's `response` that the vnode lacks. Return true once they
- * are durable; until then, the caller must not merge the response and must call again.
- *
- * Rule 2 of model/catch_up_model.py. No key may be dropped on disk without
- * the range tombstone that has deleted it. A new or rebuilt
- * vnode needs them too, because it may serve before it learns of a flush that began meanwhile. */
-static bool transfer_store_range_tombstones(struct transfers *transfers,
-                                            const struct transfer *transfer,
-                                            const struct message_chunk *response)
-{
-    struct reader in = reader_of(response->range_tombstones);
-    struct range_tombstone range;
-    bool are_stored = true;
-
-    if (MUTANT(chunk_omits_range_tombstones)) {
-        return true;
-    }
-    while (reader_left(&in) > 0 && range_tombstone_get(&in, &range)) {
-        if (range.timestamp <= timestamp_limit(transfers->env->now.wall_ms)) {
-            are_stored =
-                store_range_tombstone(transfers, transfer->partition, &range) && are_stored;
-        }
-        dotset_release(&range.gone);
-    }
-    return are_stored;
-}
-
-/* Return false if the vnode has kept its data, and so needs no other GC watermark. */
-static bool takes_watermark(const struct transfer *transfer)
-{
-    return !transfer_fetches_missed_writes(transfer->progress.reason) &&
-           transfer->progress.reason != TRANSFER_DRAINING;
-}
-
-/* Rule 3 of model/txn_model.py: a vnode holds every tombstone that it covers, or a higher version,
- * or has a higher watermark. A new vnode can learn that a tombstone is obsolete from a replica that
- * has collected it, and then get its watermark from a replica that has not. Such a tombstone, which
- * may be an expired value or a range tombstone, is stored although it is covered. */
-static void restore_tombstones(struct transfers *transfers, const struct transfer *transfer,
-                               const struct message_key *theirs, struct object *object)
-{
-    struct rank known = rank_max(rank_highest(object->versions, object->versions_count),
-                                 gc_watermark_of(transfers->vnodes, transfer->partition));
-
-    for (uint32_t i = 0; i < theirs->versions_count; i++) {
-        struct version version = theirs->versions[i];
-        bool ends = version.kind == VERSION_TOMBSTONE ||
-                    (version.kind == VERSION_VALUE && version.expiry_ms != 0);
-        bool plain = (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
-        bool range = version.kind == VERSION_RANGE_TOMBSTONE;
-        if (!(range || (ends && plain)) || rank_compare(rank_of(&version), known) <= 0) {
-            continue;
-        }
-        struct dotset only;
-        dotset_init(&only);
-        (void)dotset_add(&only, version.dot);
-        object_prune_residual(object, &only);
-        dotset_release(&only);
-        if (!range) {
-            version_make_tombstone(&version);
-            version.payload_absent = false;
-        }
-        (void)object_insert(object, &(struct dotset){0}, &version, &transfers->env->step);
-    }
-}
-
-/* Merge `theirs`, the chunk's state of the current key, into `before`, the local record. Store the
- * result, in the cache too if `before` came from there, and advance to the next key. */
-static void merge_key(struct transfers *transfers, struct transfer *transfer,
-                      struct message_key theirs, const struct object *before, bool cached)
-{
-    struct env *env = transfers->env;
-    struct bytes key = theirs.key;
-    struct object object = object_clone(before, &env->step);
-
-    ASSERT(!transfer->merge.applying);
-    for (uint32_t i = 0; i < theirs.versions_count; i++) {
-        hlc_observe(env, theirs.versions[i].timestamp);
-    }
-    keep_own_versions(transfers, transfer, &theirs, before);
-    lost_record_on_versions(transfers->health, transfer->partition, before, theirs.versions,
-                            theirs.versions_count);
-    vnode_join_key(&transfers->vnodes->partitions[transfer->partition], &object,
-                   &transfer->merge.chunk->vector->vector, theirs.versions, theirs.versions_count,
-                   theirs.residual, theirs.residual_count, &env->step);
-    if (takes_watermark(transfer) && !key_is_decision(key)) {
-        restore_tombstones(transfers, transfer, &theirs, &object);
-    }
-    env->stats.sync_keys++;
-    bool last = transfer->merged_count + 1U >= transfer_sources_needed(transfers, transfer);
-    bool resolved = (transfer->progress.reason == TRANSFER_DATA_LOSS ||
-                     transfer->progress.reason == TRANSFER_CORRUPT) &&
-                    last && !transfer_restores_dots(transfer) &&
-                    vnode_resolve_orphans(transfers->vnodes, transfer->partition,
-                                          &transfer->merge.chunk->vector->vector, key, &object);
-    orphan_set_note(transfers->orphans, key, &object, &transfer->merge.chunk->vector->vector);
-    if (last) {
-        log_if_lost(transfers, transfer, key, &object);
-    }
-    if (resolved || !object_same(&object, before) ||
-        transfer->progress.reason == TRANSFER_CORRUPT) {
-        transfer->merge.applying = true; /* This write must not queue the key again. */
-        (cached ? store_save : store_save_uncached)(transfers->store, key, &object, before);
-        transfer->merge.applying = false;
-        record_save(transfers, transfer);
-    }
-    transfer->merge.at++;
-}
-
-/* Replace an unreadable record, on the only replica, with what the leaving members hold of it.
- * Writes that only this node had are lost. If no leaving member has the key, the record stays
- * quarantined. Return false if other leaving members must be read first. */
-static bool restore_quarantined(struct transfers *transfers, struct transfer *transfer,
-                                struct bytes key)
-{
-    const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
-    struct object none, object;
-
-    ASSERT(transfer->progress.reason == TRANSFER_DRAINING);
-    ASSERT(!transfer->merge.applying);
-    if (!quarantine_gather(transfers->quarantine, transfer->sender, &theirs,
-                           &transfer->merge.chunk->vector->vector, &object)) {
-        return false;
-    }
-    if (object_is_empty(&object)) {
-        env_log(transfers->env, LOG_ERROR,
-                "cannot read a record in slot %u, and this node is its only replica",
-                key_slot(key));
-        return true;
-    }
-    store_discard(transfers->store, key);
-    object_init(&none);
-    object_prune_residual(&object, &transfers->vnodes->partitions[transfer->partition].vector);
-    transfer->merge.applying = true;
-    store_save(transfers->store, key, &object, &none);
-    transfer->merge.applying = false;
-    record_save(transfers, transfer);
-    return true;
-}
-
-/* Switch to another leaving member, because a key of this sender cannot be merged before that one
- * is read. */
-static void postpone_sender(struct transfers *transfers, struct transfer *transfer)
-{
-    unsigned count;
-    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
-
-    ASSERT(transfer->needs_other_source);
-    for (unsigned i = 0; i < count; i++) {
-        transfer->refused |= (uint32_t)(sources[i] == transfer->sender) << i;
-    }
-    transfer_drop_sender(transfer);
-}
-
-/* Finish with a sender whose whole copy has been merged. */
-static void sender_done(struct transfers *transfers, struct transfer *transfer)
-{
-    struct vnode *partition = &transfers->vnodes->partitions[transfer->partition];
-
-    ASSERT(transfer->merge.chunk == NULL);
-    vnode_join_vector(partition, &transfer->progress.vector);
-    vnode_checkpoint(transfers->vnodes, transfer->partition);
-    transfer_add_merged(transfer, transfer->sender);
-    if (transfer->progress.reason == TRANSFER_DRAINING) {
-        handoff_on_drained(transfers, transfer->partition, transfer->sender);
-    }
-    transfer->sender = QUORUM_MEMBER_NONE;
-    transfer->retry = false;
-    transfer->slot_end = 0;
-    transfer->cost_left = 0;
-    buf_clear(&transfer->progress.cursor);
-    transfer->progress.vector.count = 0;
-    transfer_save(transfers, transfer);
-}
-
-/* Advance the cursor to `until`, or past the last key if that is empty. The keys in between are
- * merged with the state that `chunk` describes. Both arguments may be freed by the call. */
-static void advance(struct transfers *transfers, struct transfer *transfer,
-                    const struct message_chunk *chunk, struct bytes until)
-{
-    const struct dotset *vector = &chunk->vector->vector;
-
-    ASSERT(!transfer_has_unsynced_keys(transfers, transfer));
-    /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
-     * too. */
-    if (takes_watermark(transfer) && !MUTANT(txn_watermark_not_sent) &&
-        chunk->watermark.origin.counter != 0) {
-        gc_watermark_raise(transfers->vnodes, transfer->partition, chunk->watermark);
-    }
-    if (transfer->progress.cursor.size == 0) {
-        dotset_copy(&transfer->progress.vector, vector);
-    } else {
-        dotset_intersect(&transfer->progress.vector, vector);
-    }
-    buf_clear(&transfer->progress.cursor);
-    buf_put_bytes(&transfer->progress.cursor, until);
-    transfer_chunk_release(transfer);
-    transfers_step_by(transfers, 0);
-    if (until.size == 0 && transfer->needs_other_source) {
-        postpone_sender(transfers, transfer);
-    } else if (until.size == 0) {
-        sender_done(transfers, transfer);
-    } else if (!transfer->needs_other_source) { /* Otherwise a restart reads this range again. */
-        transfer_save(transfers, transfer);
-        record_save(transfers, transfer);
-    }
-}
-
-/* Compare the sender's digests with the local ones, advance the cursor past the slots that are
- * equal, and note which slots to copy next. transfer_has_unsynced_keys must be false. */
-static void transfer_skip_equal(struct transfers *transfers, struct transfer *transfer,
-                                const struct message_chunk *response)
-{
-    struct slot_difference difference = digest_compare(transfers, transfer, response->digests);
-    uint32_t next =
-        transfer_next_slot(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor));
-
-    ASSERT(transfer->merge.chunk == NULL);
-    ASSERT(difference.first >= next);
-    estimate_on_comparison(transfers, transfer, difference.cost);
-    transfer->slot_end = difference.end;
-    transfer->cost_left = difference.cost;
-    transfers_step_by(transfers, 0);
-    if (difference.first == difference.end) {
-        advance(transfers, transfer, response, (struct bytes){NULL, 0});
-    } else if (difference.first > next) {
-        advance(transfers, transfer, response,
-                transfer_slot_cursor(transfers, difference.first - 1));
-    }
-}
-
-static void chunk_applied(struct transfers *transfers, struct transfer *transfer)
-{
-    const struct chunk_merge *merge = &transfer->merge;
-    uint64_t cost = 0;
-
-    ASSERT(merge->at == merge->entries_count + merge->written_count);
-    for (uint32_t i = 0; i < merge->entries_count; i++) {
-        const struct message_key *theirs = merge->entries[i].theirs;
-        for (uint32_t j = 0; theirs != NULL && j < theirs->versions_count; j++) {
-            cost += version_cost(&theirs->versions[j]);
-        }
-    }
-    transfer->cost_left -= MIN(cost, transfer->cost_left);
-    estimate_on_progress(transfers, cost);
-    advance(transfers, transfer, merge->chunk, merge->until);
-}
-
-static bool omits_values(const struct message_key *key)
-{
-    for (uint32_t i = 0; i < key->versions_count; i++) {
-        if (key->versions[i].payload_absent) {
-            return true;
-        }
-    }
-    return false;
-}
-
-static void transfer_on_loaded(void *context, const struct load_waiter *waiter, struct bytes key,
-                               enum err err)
-{
-    struct transfers *transfers = context;
-    struct transfer *transfer = transfer_find(transfers, waiter->id);
-
-    if (transfer == NULL || transfer->merge.chunk == NULL) {
-        return;
-    }
-    const struct message_key theirs = find_in_chunk(transfer->merge.chunk, key);
-    ASSERT(bytes_equal(current_key(&transfer->merge), key));
-    if (err != OK && quarantine_has(transfers->quarantine, key) &&
-        placement_has_other_copy(transfers->env, transfer->partition)) {
-        if (vnode_is_untrusted(transfers->vnodes, transfer->partition)) {
-            rebuild_restart(transfers, transfer->partition);
-        } else {
-            transfer_retry_later(transfers, transfer); /* The vnode must be rebuilt first. */
-        }
-        return;
-    } else if (err != OK && quarantine_has(transfers->quarantine, key) &&
-               transfer->progress.reason == TRANSFER_DRAINING && !omits_values(&theirs)) {
-        transfer->needs_other_source =
-            !restore_quarantined(transfers, transfer, key) || transfer->needs_other_source;
-        transfer->merge.at++;
-    } else if (err != OK) {
-        /* Skipping the key would add dots to the dot set whose writes were not merged. By the next
-         * attempt the record is readable, or the scrub has quarantined it. */
-        transfer_retry_later(transfers, transfer);
-        return;
-    }
-    transfer_apply_continue(transfers, transfer);
-}
-
-/* Merge the current entry with the record that the scan has found, if that is still its state and
- * no client uses the key. Otherwise return false, after caching the record if it is valid. */
-static bool merge_scanned(struct transfers *transfers, struct transfer *transfer)
-{
-    const struct merge_entry *entry = &transfer->merge.entries[transfer->merge.at];
-    struct object object = {0};
-    uint64_t sequence;
-
-    if (entry->changed ||
-        (entry->record.size > 0 &&
-         object_decode(entry->record, entry->key, &transfers->env->step, &object) != OK)) {
-        return false;
-    }
-    if (store_may_bypass_cache(transfers->store, entry->key)) {
-        merge_key(transfers, transfer,
-                  entry->theirs != NULL ? *entry->theirs : (struct message_key){.key = entry->key},
-                  &object, false /* cached */);
-        return true;
-    }
-    if (!store_peek(transfers->store, entry->key, &object, &sequence) &&
-        !store_is_loading(transfers->store, entry->key)) {
-        store_cache_scanned(transfers->store, entry->key, entry->record);
-    }
-    return false;
-}
-
-/* Merge the current key through the cache. Return false if it must be read from the disk first. */
-static bool merge_cached(struct transfers *transfers, struct transfer *transfer)
-{
-    struct bytes key = current_key(&transfer->merge);
-    struct load_waiter waiter = {
-        .on_load = transfer_on_loaded, .context = transfers, .id = transfer->scan.id};
-    struct object object;
-    uint64_t sequence;
-
-    if (transfer->merge.until.size > 0 && bytes_compare(key, transfer->merge.until) > 0) {
-        transfer->merge.at++; /* The key was written before the local scan shortened the range. */
-        return true;
-    }
-    if (store_load(transfers->store, key, waiter, &object, &sequence) == LOAD_WAITING) {
-        return false;
-    }
-    merge_key(transfers, transfer, find_in_chunk(transfer->merge.chunk, key), &object,
-              true /* cached */);
-    return true;
-}
-
-/* Continue a merge that has yielded or waited for a disk read.
- *
- * The merge pauses for disk reads, and yields regularly so that clients are served. Keys that were
- * written meanwhile are merged without yielding, or clients could add them faster than they are
- * merged. The cursor advances in the step that finds no key left. */
-static void transfer_apply_continue(struct transfers *transfers, struct transfer *transfer)
-{
-    struct chunk_merge *merge = &transfer->merge;
-    uint32_t keys = transfers->env->config->transfer_chunk_keys;
-    uint32_t step_keys = MIN(keys / CHUNK_STEPS + 1, (uint32_t)STEP_KEYS_MAX);
-    uint32_t end = merge->at + (throttle_rate(transfers->env) == 0 ? keys : step_keys);
-
-    ASSERT(merge->chunk != NULL);
-    merge->yielded = false;
-    for (;;) {
-        bool scanned = merge->at < merge->entries_count;
-        if (scanned ? merge->at >= end : transfer_has_unsynced_keys(transfers, transfer)) {
-            merge->yielded = true;
-            transfers_step_by(transfers, scanned ? 0 : UINT64_MAX);
-            transfers->waits_for_sync = transfers->waits_for_sync || !scanned;
-            return;
-        }
-        if (merge->at == merge->entries_count + merge->written_count) {
-            break;
-        }
-        if (!(scanned && merge_scanned(transfers, transfer)) &&
-            !merge_cached(transfers, transfer)) {
-            return;
-        }
-    }
-    chunk_applied(transfers, transfer);
-}
-
-/* Start to merge the transfer's chunk with `own`, the sorted local records of its range. `own` is
- * borrowed. A key that is written meanwhile is merged again at the end. */
-static void transfer_apply(struct transfers *transfers, struct transfer *transfer,
-                           const struct quorum_scanned *own, size_t count)
-{
-    struct chunk_merge *merge = &transfer->merge;
-    const struct message_chunk *chunk = merge->chunk;
-    uint32_t i = 0;
-    size_t j = 0;
-
-    ASSERT(!transfer->scanning);
-    ASSERT(merge->entries_count == 0);
-    merge->entries = ARENA_ARRAY(&merge->arena, struct merge_entry, chunk->keys_count + count);
-    while (i < chunk->keys_count || j < count) {
-        int order = i == chunk->keys_count ? 1
-                    : j == count           ? -1
-                                           : bytes_compare(chunk->keys[i].key, own[j].key);
-        struct merge_entry entry = {
-            .key = order <= 0 ? chunk->keys[i].key : arena_copy_bytes(&merge->arena, own[j].key),
-            .theirs = order <= 0 ? &chunk->keys[i] : NULL,
-        };
-        if (merge->until.size > 0 && bytes_compare(entry.key, merge->until) > 0) {
-            break;
-        }
-        if (order >= 0) {
-            entry.record = arena_copy_bytes(&merge->arena, own[j].value);
-        }
-        merge->entries[merge->entries_count++] = entry;
-        i += order <= 0;
-        j += order >= 0;
-    }
-    for (uint32_t k = 0; k < merge->written_count; k++) {
-        mark_changed(merge, merge->written[k]);
-    }
-    transfer_apply_continue(transfers, transfer);
-}
-
-/* Requesting chunks, and scheduling the transfers. */
-
-/* The transfers that are waiting for a peer or the disk, or are merging. */
-struct in_flight {
-    unsigned copies, comparisons, cleanups;
-};
-
-static const struct pending_kind CHUNK_REQUEST;
-
-static void on_timer(void *context, struct timer *timer);
 
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
                     struct store_epochs *epochs)
 {
     *transfers = (struct transfers){
+        .layer = layer,
         .env = layer->env,
         .commit = &layer->commit,
         .vnodes = &layer->vnodes,
@@ -2065,6 +1377,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
     map_init(&transfers->sender.checks);
     transfers->timer =
         (struct timer){.fire = on_timer, .context = transfers, .rank = TIMER_RANK_TRANSFERS};
+    transfer_schedule_init(&transfers->schedule, transfers->env, &transfers->timer);
     vnodes_observe(transfers->vnodes,
                    (struct vnode_observer){.context = transfers, .on_change = on_change});
 }
@@ -2079,227 +1392,6 @@ void transfers_release(struct transfers *transfers)
     ASSERT(transfers->catching_up_count + transfers->moving_count == 0);
     transfer_send_release(transfers);
     mem_free(transfers->by_partition);
-}
-
-/* -- Requests. */
-
-/* Return true if the last comparison has found differing keys after `cursor`. */
-static bool wants_keys(const struct transfers *transfers, const struct transfer *transfer,
-                       struct bytes cursor)
-{
-    return transfer_next_slot(transfers, transfer->partition, cursor) < transfer->slot_end;
-}
-
-/* Ask the sender for the keys after `after`, or for digests if none are known to differ. */
-static void send_request(struct transfers *transfers, struct transfer *transfer, struct bytes after)
-{
-    struct env *env = transfers->env;
-    uint16_t partition = transfer->partition;
-    struct chunk_request *request = &transfer->request;
-    const struct message_vector vector = {partition,
-                                          transfers->vnodes->partitions[partition].vector};
-
-    ASSERT(transfer->sender != QUORUM_MEMBER_NONE);
-    ASSERT(!request->awaited);
-    ASSERT(request->response == NULL);
-    pending_remove(env, &request->pending);
-    pending_add(env, &request->pending, &CHUNK_REQUEST, transfers, UINT64_MAX);
-    buf_clear(&request->after);
-    buf_put_bytes(&request->after, after);
-    request->awaited = true;
-    request->for_digests = !wants_keys(transfers, transfer, after);
-    transfer->requested_ns = env->now.ns;
-    struct message message = {
-        .type = MESSAGE_CHUNK_REQUEST,
-        .partition = partition,
-        .request = request->pending.id,
-        .chunk_request.after = after,
-        .chunk_request.recovering = transfer->merges_all,
-        .chunk_request.store_epoch = transfers->epochs->noted[env->options.self],
-        .chunk_request.rebuilding = vnode_is_untrusted(transfers->vnodes, partition),
-    };
-    if (!request->for_digests) {
-        throttle_begin(env, &transfers->receives);
-        message.chunk_request.units_max = throttle_step_units(env, UINT32_MAX);
-        env->stats.transfer_batches_retried += transfer->retry;
-        transfer->retry = true;
-        message.chunk_request.slot_end = transfer->slot_end;
-        /* The only replica wants all values, in case it cannot read its own. */
-        message.chunk_request.vector = placement_has_other_copy(env, partition) ? &vector : NULL;
-    }
-    send_message(env, transfer->sender, &message);
-}
-
-/* Return true if the throttle permits more work now. Otherwise set the timer. */
-static bool may_work(struct transfers *transfers, struct throttle_stream *stream)
-{
-    uint64_t retry_ns;
-
-    if (throttle_permits(transfers->env, stream, &retry_ns)) {
-        return true;
-    }
-    transfers_step_by(transfers, retry_ns);
-    return false;
-}
-
-/* Return false while the transfer is paused, writes are stopped, or the disk is too full for it. */
-static bool may_request(const struct transfers *transfers, const struct transfer *transfer)
-{
-    enum transfer_reason reason = transfer->progress.reason;
-    bool moves = reason == TRANSFER_JOINING || reason == TRANSFER_DRAINING;
-
-    /* A join may not use the disk reserve, because the old replicas still hold the data. */
-    return !(moves && transfers->paused) && transfers->env->write_stall != WRITE_STALL_STOPPED &&
-           disk_space_here(transfers->env, reason != TRANSFER_JOINING);
-}
-
-/* Request the following chunk, so that the sender reads it while this one is merged. */
-static void prefetch(struct transfers *transfers, struct transfer *transfer)
-{
-    struct chunk_merge *merge = &transfer->merge;
-
-    ASSERT(merge->chunk != NULL);
-    if (!merge->prefetched && !merge->chunk->complete &&
-        wants_keys(transfers, transfer, merge->chunk->last) &&
-        bytes_equal(merge->until, merge->chunk->last) && may_request(transfers, transfer) &&
-        member_is_live(transfers->env, transfer->sender) &&
-        may_work(transfers, &transfers->receives)) {
-        merge->prefetched = true;
-        send_request(transfers, transfer, merge->chunk->last);
-    }
-}
-
-/* -- Local scans. */
-
-static void transfer_on_scan(void *context, uint64_t id, enum err err,
-                             const struct quorum_scanned *entries, size_t count, bool more)
-{
-    struct transfers *transfers = context;
-    struct transfer *transfer = transfer_find(transfers, id);
-
-    if (transfer == NULL || transfer->merge.chunk == NULL || !transfer->scanning) {
-        return;
-    }
-    err = range_scan_omit_malformed(transfers->env, err, &entries, &count, more);
-    if (err != OK) {
-        env_log(transfers->env, LOG_ERROR,
-                "transfer of partition %u cannot read the local records, and will retry: %s",
-                transfer->partition, err_text(err));
-        vnodes_notify_suspect(transfers->vnodes, transfer->partition);
-        transfer_retry_later(transfers, transfer);
-        return;
-    }
-    transfer->scanning = false;
-    if (more && count > 0) {
-        transfer->merge.until = arena_copy_bytes(&transfer->merge.arena, entries[count - 1].key);
-    }
-    transfer_apply(transfers, transfer, entries, count);
-}
-
-/* Scan the local keys of the chunk's range. on_change notes the keys that change. */
-static void scan_own(struct transfers *transfers, struct transfer *transfer)
-{
-    struct env *env = transfers->env;
-    const struct message_chunk *chunk = transfer->merge.chunk;
-    uint32_t first, end;
-
-    ASSERT(chunk != NULL);
-    ASSERT(!transfers->commit->batch_open);
-    partition_slots(env, transfer->partition, &first, &end);
-    struct scan_range range =
-        transfer_range(transfers, transfer->partition, buf_bytes(&transfer->progress.cursor), end);
-    if (!chunk->complete) {
-        range.to = transfer_range(transfers, transfer->partition, chunk->last, end).from;
-    }
-    range.entries_max = OWN_KEYS_FACTOR * env->config->transfer_chunk_keys;
-    range.bytes_max = OWN_BYTES_MAX;
-    range_scan(env, (struct scan_waiter){transfer_on_scan, transfers, transfer->scan.id}, range);
-}
-
-/* Start a deferred scan, unless a batch is open: the scan must see all writes so far. */
-static void start_scan(struct transfers *transfers, struct transfer *transfer)
-{
-    ASSERT(transfer->scan_deferred);
-    if (transfers->commit->batch_open) {
-        transfers->waits_for_batch = true;
-        return;
-    }
-    transfer->scan_deferred = false;
-    if (transfer->progress.reason == TRANSFER_DROPPING) {
-        cleanup_scan(transfers, transfer);
-    } else {
-        scan_own(transfers, transfer);
-    }
-}
-
-static void schedule_scan(struct transfers *transfers, struct transfer *transfer)
-{
-    ASSERT(!transfer->scanning);
-    pending_remove(transfers->env, &transfer->scan); /* The scan gets a new id. */
-    pending_add(transfers->env, &transfer->scan, &LOCAL_SCAN, transfers, UINT64_MAX);
-    transfer->scanning = transfer->scan_deferred = true;
-    start_scan(transfers, transfer);
-}
-
-/* -- Steps. */
-
-/* Return true if the chunk omits only the payloads of values whose dots the vnode has applied. */
-static bool holds_omitted_values(const struct vnode *vnode, const struct message_chunk *chunk)
-{
-    for (uint32_t i = 0; i < chunk->keys_count; i++) {
-        for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
-            const struct version *version = &chunk->keys[i].versions[j];
-            if (version->payload_absent &&
-                (version->kind != VERSION_VALUE || !dotset_has(&vnode->vector, version->dot))) {
-                return false;
-            }
-        }
-    }
-    return true;
-}
-
-/* Begin to merge the chunk that has arrived. */
-static void begin_merge(struct transfers *transfers, struct transfer *transfer)
-{
-    const struct message_chunk *chunk = transfer->request.response;
-
-    ASSERT(transfer->merge.chunk == NULL);
-    transfer->merge = (struct chunk_merge){
-        .chunk = chunk,
-        .arena = transfer->request.arena,
-        .until = chunk->complete ? (struct bytes){NULL, 0} : chunk->last,
-    };
-    transfer->request.response = NULL;
-    transfer->retry = false;
-    /* The dot set only grows during a transfer, so the result holds for the whole merge. */
-    if (!holds_omitted_values(&transfers->vnodes->partitions[transfer->partition], chunk)) {
-        transfer_retry_later(transfers, transfer);
-        return;
-    }
-    prefetch(transfers, transfer);
-    schedule_scan(transfers, transfer);
-}
-
-/* Act on the response that has arrived, now that no chunk is being merged. */
-static void take_response(struct transfers *transfers, struct transfer *transfer)
-{
-    struct chunk_request *request = &transfer->request;
-
-    ASSERT(request->response != NULL);
-    if (!bytes_equal(buf_bytes(&request->after), buf_bytes(&transfer->progress.cursor))) {
-        transfer_request_release(transfer); /* Only a part of the previous chunk was merged. */
-        transfer->retry = false;
-        transfers_step_by(transfers, 0);
-    } else if (!transfer_store_range_tombstones(transfers, transfer, request->response)) {
-        transfers->waits_for_sync = true;
-    } else if (!request->for_digests) {
-        begin_merge(transfers, transfer);
-    } else if (transfer_has_unsynced_keys(transfers, transfer)) {
-        transfers->waits_for_sync = true;
-    } else {
-        transfer_skip_equal(transfers, transfer, request->response);
-        transfer_request_release(transfer);
-    }
 }
 
 /* Return true if the transfer has obtained all that it needs. */
@@ -2326,9 +1418,8 @@ static void finish(struct transfers *transfers, struct transfer *transfer)
 {
     uint16_t partition = transfer->partition;
 
-    ASSERT(transfer->merge.chunk == NULL);
-    if (transfer_has_unsynced_keys(transfers, transfer)) {
-        transfers->waits_for_sync = true;
+    if (receiver_has_unsynced_keys(transfer->receiver)) {
+        transfer_schedule_after_sync(&transfers->schedule);
         return;
     }
     if (transfer_restores_dots(transfer)) {
@@ -2348,22 +1439,21 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
 {
     bool may_copy = in_flight->copies < COPIES_MAX;
 
-    ASSERT(!transfer->request.awaited);
-    if (!may_copy && wants_keys(transfers, transfer, buf_bytes(&transfer->progress.cursor))) {
+    ASSERT(receiver_activity(transfer->receiver) == RECEIVER_IDLE);
+    if (!may_copy && receiver_wants_keys(transfer->receiver)) {
         return; /* This is the state of most partitions, so it is checked first. */
     }
     if (has_enough(transfers, transfer)) {
         finish(transfers, transfer);
         return;
     }
-    if (!may_request(transfers, transfer) || !transfer_choose_sender(transfers, transfer)) {
+    if (!may_request(transfer) || !transfer_choose_sender(transfers, transfer)) {
         return;
     }
-    struct bytes cursor = buf_bytes(&transfer->progress.cursor);
-    bool copies = wants_keys(transfers, transfer, cursor);
-    if (copies ? may_work(transfers, &transfers->receives)
+    bool copies = receiver_wants_keys(transfer->receiver);
+    if (copies ? transfer_schedule_permits(&transfers->schedule, &transfers->receives)
                : in_flight->comparisons < COMPARISONS_MAX) {
-        send_request(transfers, transfer, cursor);
+        receiver_request(transfer->receiver);
         in_flight->copies += copies;
         in_flight->comparisons += !copies;
     } else if (copies) {
@@ -2375,7 +1465,7 @@ static void end_or_request(struct transfers *transfers, struct transfer *transfe
 static void transfer_step(struct transfers *transfers, struct transfer *transfer,
                           struct in_flight *in_flight)
 {
-    uint64_t waited_ns = transfers->env->now.ns - transfer->requested_ns;
+    uint64_t waited_ns = transfers->env->now.ns - receiver_requested_ns(transfer->receiver);
 
     ASSERT(transfers->by_partition[transfer->partition] == transfer);
     if (waited_ns > REFUSED_MS * NS_PER_MS) {
@@ -2383,25 +1473,14 @@ static void transfer_step(struct transfers *transfers, struct transfer *transfer
     }
     if (transfers->commit->durable < transfers->vnodes->handoffs[transfer->partition].log_floor) {
         /* A power failure could still restore the discarded dot set. */
-        transfers->waits_for_sync = true;
+        transfer_schedule_after_sync(&transfers->schedule);
     } else if (transfer->progress.reason == TRANSFER_DROPPING) {
-        if (in_flight->cleanups < CLEANUPS_MAX && cleanup_is_due(transfers, transfer) &&
-            may_work(transfers, &transfers->deletes)) {
-            throttle_begin(transfers->env, &transfers->deletes);
-            schedule_scan(transfers, transfer);
+        if (in_flight->cleanups < CLEANUPS_MAX && deleter_step(transfer->deleter)) {
             in_flight->cleanups++;
         }
     } else if (transfer->progress.sending_writes) {
         rebuild_push_step(transfers, transfer);
-    } else if (transfer->merge.chunk != NULL) {
-        prefetch(transfers, transfer);
-        if (transfer->merge.yielded) {
-            transfer_apply_continue(transfers, transfer);
-        }
-    } else if (transfer->request.response != NULL) {
-        take_response(transfers, transfer);
-    } else if (!transfer->request.awaited || waited_ns >= REQUEST_TIMEOUT_MS * NS_PER_MS) {
-        transfer->request.awaited = false;
+    } else if (receiver_step(transfer->receiver)) {
         end_or_request(transfers, transfer, in_flight);
     }
 }
@@ -2417,18 +1496,15 @@ static void step_all(struct transfers *transfers)
         if (transfer == NULL) {
             continue;
         }
-        if (transfer->scan_deferred) {
-            start_scan(transfers, transfer);
-        }
         if (transfer->progress.reason == TRANSFER_DROPPING) {
-            in_flight.cleanups += transfer->scanning;
+            deleter_resume_scan(transfer->deleter);
+            in_flight.cleanups += deleter_is_scanning(transfer->deleter);
             continue;
         }
-        bool requested = transfer->request.awaited || transfer->request.response != NULL;
-        bool compares = requested && transfer->request.for_digests;
-        in_flight.comparisons += compares;
-        in_flight.copies +=
-            !compares && (requested || transfer->scanning || transfer->merge.chunk != NULL);
+        receiver_resume_scan(transfer->receiver);
+        enum receiver_activity activity = receiver_activity(transfer->receiver);
+        in_flight.comparisons += activity == RECEIVER_COMPARING;
+        in_flight.copies += activity == RECEIVER_COPYING;
     }
     for (uint32_t p = 0; p < partitions; p++) {
         if (transfers->by_partition[p] != NULL) {
@@ -2443,7 +1519,7 @@ static uint64_t work_at_ns(const struct transfers *transfers)
 
     if (transfers->catching_up_count + transfers->moving_count > 0 ||
         estimate_is_active(transfers)) {
-        at_ns = MIN(at_ns, transfers->at_ns);
+        at_ns = MIN(at_ns, transfers->schedule.at_ns);
     }
     return at_ns;
 }
@@ -2451,13 +1527,10 @@ static uint64_t work_at_ns(const struct transfers *transfers)
 /* Serve chunk requests, and advance a few transfers. */
 static void run_due(struct transfers *transfers)
 {
-    struct env *env = transfers->env;
-
     transfer_send_step(transfers);
-    if (transfers->at_ns > env->now.ns) {
+    if (!transfer_schedule_begin_step(&transfers->schedule)) {
         return;
     }
-    transfers->at_ns = env->now.ns + STEP_MS * NS_PER_MS;
     if (transfers->catching_up_count + transfers->moving_count > 0) {
         step_all(transfers);
     }
@@ -2476,149 +1549,33 @@ void transfer_on_member(struct transfers *transfers, uint16_t member, bool live,
 {
     transfer_send_on_member(transfers, member, live, fresh);
     if (live) {
-        transfers_step_by(transfers, 0);
+        transfer_schedule_by(&transfers->schedule, 0);
         return;
     }
     for (uint32_t p = 0; p < transfers->env->options.partitions_count; p++) {
         struct transfer *transfer = transfers->by_partition[p];
-        if (transfer != NULL && transfer->sender == member) {
-            transfer->request.awaited = false;
+        if (transfer != NULL) {
+            receiver_on_member_lost(transfer->receiver, member);
         }
     }
 }
-
-/* The source is skipped for a while. */
-static void on_refuse(struct transfers *transfers, struct transfer *transfer,
-                      const struct message *refuse)
-{
-    uint16_t from = transfer->sender;
-    unsigned count;
-
-    transfer->request.awaited = false;
-    if (transfer->merge.chunk != NULL) {
-        return; /* The request is repeated when the previous chunk has been merged. */
-    }
-    const uint16_t *sources = transfer_sources(transfers, transfer, &count);
-    for (unsigned i = 0; i < count; i++) {
-        transfer->refused |= (uint32_t)(sources[i] == from) << i;
-    }
-    int replica = replica_index(transfers->env, transfer->partition, from);
-    if (refuse->refusal.reason == REFUSE_CATCHING_UP && replica >= 0) {
-        transfer->rebuilding |= 1U << replica;
-    }
-    if (refuse->refusal.reason != REFUSE_BUSY) {
-        /* Otherwise two rebuilding nodes could wait for each other forever. */
-        transfer_drop_sender(transfer);
-        if (transfer->is_accepted) {
-            transfer_add_merged(transfer, from);
-        }
-    }
-    if (refuse->refusal.reason == REFUSE_CATCHING_UP && transfer->is_unsynced &&
-        !transfer->merges_all && transfer_sources_are_live(transfers, transfer)) {
-        transfer->merges_all = true; /* The source has lost data too: see data_loss_begin. */
-        transfer->refused = 0;
-        transfer_save(transfers, transfer);
-    }
-}
-
-/* -- Receiving a chunk. */
-
-/* Return true if a chunk's keys are sorted, and it covers a range of the partition that begins
- * where the request does. */
-static bool chunk_is_valid(const struct transfers *transfers, const struct transfer *transfer,
-                           const struct message_chunk *chunk)
-{
-    struct bytes after = buf_bytes(&transfer->request.after), before = after;
-
-    for (uint32_t i = 0; i < chunk->keys_count; i++) {
-        if (bytes_compare(chunk->keys[i].key, before) <= 0 ||
-            partition_of_key(transfers->env, chunk->keys[i].key) != transfer->partition) {
-            return false;
-        }
-        before = chunk->keys[i].key;
-    }
-    return chunk->complete ||
-           (bytes_compare(chunk->last, after) > 0 && bytes_compare(chunk->last, before) >= 0 &&
-            transfer_cursor_is_valid(transfers, transfer->partition, chunk->last));
-}
-
-/* Return the work of merging a chunk. */
-static uint64_t chunk_cost(const struct message_chunk *chunk)
-{
-    uint64_t cost = 0;
-
-    for (uint32_t i = 0; i < chunk->keys_count; i++) {
-        for (uint32_t j = 0; j < chunk->keys[i].versions_count; j++) {
-            cost += version_cost(&chunk->keys[i].versions[j]);
-        }
-    }
-    return cost;
-}
-
-/* Copy a chunk, and merge it when its turn comes. An invalid chunk is ignored. */
-static void on_chunk(struct transfers *transfers, struct transfer *transfer,
-                     const struct message *chunk)
-{
-    struct env *env = transfers->env;
-
-    if (chunk->partition != transfer->partition ||
-        (!transfer->request.for_digests && !chunk_is_valid(transfers, transfer, &chunk->chunk))) {
-        return;
-    }
-    struct chunk_request *request = &transfer->request;
-    uint64_t bytes = message_keys_bytes(chunk);
-    request->awaited = false;
-    arena_init(&request->arena, 16 * 1024);
-    request->response = &message_copy(chunk, &request->arena)->chunk;
-    env->stats.transfer_bytes_received += bytes;
-    env->stats.transfer_bytes_by_reason[transfer->progress.reason] += bytes;
-    if (!request->for_digests) {
-        env->stats.transfer_batches_received++;
-        throttle_end(&transfers->receives, chunk_cost(&chunk->chunk) / VERSION_COST);
-        transfers_step_by(transfers, 0); /* The chunk may have been smaller than its charge. */
-    }
-    if (transfer->merge.chunk == NULL) {
-        take_response(transfers, transfer);
-    }
-}
-
-static void on_response(struct pending_request *pending, uint16_t from,
-                        const struct message *message)
-{
-    struct transfer *transfer = CONTAINER_OF(pending, struct transfer, request.pending);
-
-    if (transfer->request.awaited && transfer->sender == from) {
-        (message->type == MESSAGE_CHUNK ? on_chunk : on_refuse)(pending->context, transfer,
-                                                                message);
-    }
-}
-
-static const struct pending_kind CHUNK_REQUEST = {
-    .responses = PENDING_RESPONSE(MESSAGE_CHUNK) | PENDING_RESPONSE(MESSAGE_REFUSE),
-    .is_background = true,
-    .on_response = on_response,
-};
 
 void transfer_on_batch_closed(struct transfers *transfers)
 {
     ASSERT(!transfers->commit->batch_open);
     transfer_send_on_batch_closed(transfers);
-    if (transfers->waits_for_batch) {
-        transfers->waits_for_batch = false;
-        transfers_step_by(transfers, 0);
-    }
+    transfer_schedule_on_batch_closed(&transfers->schedule);
 }
 
 void transfers_set_paused(struct transfers *transfers, bool paused)
 {
     if (transfers->paused && !paused) {
-        transfers_step_by(transfers, 0); /* Resume immediately. */
+        transfer_schedule_by(&transfers->schedule, 0); /* Resume immediately. */
     }
     transfers->paused = paused;
 }
 
 void transfers_on_durable(struct transfers *transfers)
 {
-    transfers_step_by(transfers, transfers->waits_for_sync ? 0 : UINT64_MAX);
-    transfers->waits_for_sync = false;
+    transfer_schedule_on_durable(&transfers->schedule);
 }

@@ -2,34 +2,35 @@
  *
  * A transfer copies a whole partition from another replica: to catch up when anti-entropy cannot,
  * to rebuild after data loss or corruption, or for a handoff. model/partition_model.py is the
- * specification. This module owns every struct transfer, and struct transfers except for `sender`
- * (send.h) and `report` (estimate.h). The sender shares the timer. */
+ * specification. This module knows the reasons: it chooses the sources, decides when a transfer has
+ * enough, and keeps the durable record. receiver.h copies the keys, and deleter.h deletes them.
+ *
+ * The module owns every struct transfer, and struct transfers except for `sender` (send.h) and
+ * `report` (estimate.h). The sender shares the timer. */
 #pragma once
 
-#include "base/arena.h"
 #include "base/base.h"
 #include "base/bytes.h"
 #include "base/err.h"
-#include "quorum/env/pending.h"
-#include "quorum/env/range_scan.h"
 #include "quorum/env/throttle.h"
 #include "quorum/record/dotset.h"
 #include "quorum/record/replicas.h"
 #include "quorum/record/transfer_reason.h"
 #include "quorum/transfer/estimate.h"
+#include "quorum/transfer/schedule.h"
 #include "quorum/transfer/send.h"
 #include "quorum/vnode/vnode.h"
 
 struct group_commit;
 struct rounds;
+struct deleter;
 struct env;
 struct fence;
 struct health;
-struct message_chunk;
-struct message_key;
 struct orphan_set;
 struct quarantine;
 struct readiness;
+struct receiver;
 struct replica_sets;
 struct store;
 struct store_epochs;
@@ -37,45 +38,16 @@ struct summary;
 struct vnode_layer;
 struct vnodes;
 
-/* One key of the range that is being merged. */
-struct merge_entry {
-    struct bytes key;
-    const struct message_key *theirs; /* NULL: the chunk does not list the key. */
-    struct bytes record;              /* What the local scan has found; empty: nothing. */
-    bool changed;                     /* The key was written since, so `record` is stale. */
-};
-
-/* The chunk that is being merged. All zero: there is none. */
-struct chunk_merge {
-    const struct message_chunk *chunk;
-    struct arena arena;          /* Holds the chunk, `entries` and the bytes of `written`. */
-    struct bytes until;          /* The last key to merge; empty: the end of the partition. */
-    struct merge_entry *entries; /* The keys of the chunk and of the local scan, in order. */
-    struct bytes *written;       /* The keys that were written meanwhile. They are merged last. */
-    uint32_t entries_count, written_count, written_capacity;
-    uint32_t at;     /* The next key to merge, counted through `entries` and then `written`. */
-    bool applying;   /* The write in progress is the transfer's own. */
-    bool yielded;    /* Keys remain, and the next step continues with them. */
-    bool prefetched; /* The following chunk has been requested. */
-};
-
-/* The latest request to the sender, until its response is taken up. */
-struct chunk_request {
-    struct pending_request pending;
-    struct buf after; /* The response applies when the cursor is here. */
-    bool for_digests;
-    bool awaited;                         /* No new request may be sent before the timeout. */
-    const struct message_chunk *response; /* NULL: it has not arrived. */
-    struct arena arena;                   /* Holds `response`. */
-};
-
 /* The transfer into one vnode. transfer_save writes the durable fields. */
 struct transfer {
+    struct transfers *all;
+    struct receiver *receiver; /* Owned. It stays idle during a cleanup and a push phase. */
+    struct deleter *deleter;   /* Owned; NULL unless the reason is TRANSFER_DROPPING. */
+
     uint16_t partition;
     struct transfer_progress progress;    /* Published to the vnode. */
     uint16_t merged[QUORUM_REPLICAS_MAX]; /* The members whose whole copy has been merged. */
     uint8_t merged_count;
-    uint16_t sender; /* The current source, or QUORUM_MEMBER_NONE. */
     /* For missed writes: the dots to obtain. During the push phase of a rebuild: the dots that the
      * other replicas must obtain. After that phase: the dots to restore when the rebuild ends.
      * After a loss of unsynced commits: the earlier dot set, which `merges_all` restores. */
@@ -84,36 +56,25 @@ struct transfer {
     bool is_unsynced; /* TRANSFER_DATA_LOSS: only unsynced commits can be missing. */
     bool merges_all;  /* Every other replica is a source, even one that has lost data. */
 
-    /* The remaining fields are not durable. These four serve the push phase of a rebuild. */
+    /* The remaining fields are not durable. These six serve the push phase of a rebuild. */
+    uint64_t push_began_ns;
     uint64_t pushed_digests[QUORUM_REPLICAS_MAX]; /* Each replica's dot set at the last push. */
     uint64_t push_at_ns;                          /* When the next push is due. */
     uint64_t all_live_ns;                         /* When all other replicas were last live. */
     bool was_suspect;                             /* The phase has interrupted TRANSFER_SUSPECT. */
+    struct dotset interrupted_goal; /* That of the catch-up which the phase has interrupted. */
 
-    struct chunk_request request;
-    bool retry; /* The next request repeats an earlier one. For a cleanup: another pass is due. */
-    uint64_t requested_ns;   /* When the latest request was sent, or the current wait began. */
     uint64_t absent_at_ns;   /* If is_accepted: from then on, a source that is down is left out. */
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
     uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */
     uint32_t waiting;        /* Bit i: this vnode has refused replica i for the same reason. */
-
-    /* The result of the last comparison with the sender (digest.h). */
-    uint32_t slot_end;   /* The keys before this slot must be copied; 0: there was no comparison. */
-    uint64_t cost_left;  /* Of the differing slots. */
-    uint64_t first_cost; /* `cost_left` after the first comparison. estimate.c sets it. */
-
-    struct chunk_merge merge;
-    struct pending_request scan; /* The latest local scan, and the loads that follow it. */
-    bool scanning;               /* The local keys have not been read yet. */
-    bool scan_deferred;          /* That scan starts when the open batch closes. */
-    bool needs_other_source;     /* TRANSFER_DRAINING: another leaving member must be read first. */
-    uint64_t saved, saved_before; /* The last two batches that hold merged keys or a cursor. */
+    uint64_t first_cost; /* What the first comparison has found to differ. estimate.c sets it. */
 };
 
 /* All partition transfers of this node, in both directions. */
 struct transfers {
+    struct vnode_layer *layer;
     struct env *env;
     struct group_commit *commit;
     struct vnodes *vnodes;
@@ -131,16 +92,14 @@ struct transfers {
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
     uint32_t catching_up_count;     /* The vnodes that catch up or are rebuilt. */
     uint32_t moving_count;          /* The vnodes that join, drain or are deleted. */
-    uint64_t at_ns;                 /* When the transfers take their next step. */
-    bool waits_for_sync;            /* They also take it as soon as another batch is durable. */
-    bool waits_for_batch;           /* And as soon as the open batch closes. */
     bool paused;                    /* No transfer for a change of replicas begins a new chunk. */
+    struct transfer_schedule schedule;
     struct transfer_report report;
 
     struct transfer_sender sender;
 
     struct throttle_stream receives, deletes;
-    struct timer timer; /* For the sender and `at_ns`. */
+    struct timer timer; /* For the sender and `schedule`. */
 };
 
 /* Initialize the module. All arguments must outlive it. */
@@ -164,25 +123,6 @@ MUST_CHECK enum err transfer_recover(struct transfers *transfers, uint16_t parti
 /* Discard a vnode's dot set, dot log and unreadable records, in one batch. The counter of this
  * node's own dots is kept, so that no dot is issued twice. */
 void transfer_discard_vnode(struct transfers *transfers, uint16_t index);
-/* Return a cursor after all keys of `slot` and before those of the next one, in the step's
- * arena. */
-struct bytes transfer_slot_cursor(struct transfers *transfers, uint32_t slot);
-/* Return the first slot of a partition that can have keys after `cursor`. */
-uint32_t transfer_next_slot(const struct transfers *transfers, uint16_t partition,
-                            struct bytes cursor);
-/* Return true if `cursor`, which may come from a peer, is empty or lies in the partition. */
-bool transfer_cursor_is_valid(const struct transfers *transfers, uint16_t partition,
-                              struct bytes cursor);
-/* Return the keys of a partition after `cursor` and before slot `slot_end`, without limits. The
- * bounds are in the step's arena. */
-struct scan_range transfer_range(struct transfers *transfers, uint16_t partition,
-                                 struct bytes cursor, uint32_t slot_end);
-/* Limit a scan to one chunk, to one step of the throttle, to `units_max` keys or kilobytes, and to
- * `bytes_max` bytes. */
-void transfer_limit_range(const struct transfers *transfers, struct scan_range *range,
-                          uint32_t units_max, uint32_t bytes_max);
-/* Return false if the local copy of a partition is known or suspected to lack records. */
-bool transfer_copy_is_intact(const struct transfers *transfers, uint16_t partition);
 
 /* Catch-up of a vnode that has missed writes. */
 

@@ -71,6 +71,13 @@ void health_on_unreadable(struct health *health, struct bytes key)
     health_mark_corrupt(health, partition, "a record is unreadable");
 }
 
+bool health_is_intact(const struct health *health, uint16_t partition)
+{
+    const struct partition_health *state = &health->partitions[partition];
+
+    return !state->corrupt && state->loss == LOSS_NONE && state->since_ns == 0;
+}
+
 void health_recheck(struct health *health)
 {
     if (health->corrupt_count > 0) {

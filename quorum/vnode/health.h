@@ -74,6 +74,8 @@ void health_mark_corrupt(struct health *health, uint16_t partition, const char *
 void health_on_rebuild(struct health *health, uint16_t partition);
 /* Wake the scrub if a partition waits for a comparison or a rebuild. */
 void health_recheck(struct health *health);
+/* Return false if the local copy of a partition is known or suspected to lack records. */
+bool health_is_intact(const struct health *health, uint16_t partition);
 /* Record that the scrub has read all records of the partition and their checksums match. */
 void health_on_intact(struct health *health, uint16_t partition);
 /* Quarantine a record that a scan could not decode, and mark its partition for rebuild. */

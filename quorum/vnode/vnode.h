@@ -17,14 +17,17 @@ enum { VNODE_REPLICAS_MAX = 14 }; /* The old and the new replicas of a joint epo
 /* A dot set that keeps changing is reported to another region once in this many rounds. */
 enum { VNODE_REMOTE_REPORT_ROUNDS = 5 };
 
+/* How much of a sender's copy a partition transfer has merged. */
+struct transfer_position {
+    struct buf cursor;    /* Keys up to this one are merged; empty: none yet. */
+    struct dotset vector; /* The intersection of the dot sets of all chunks so far. */
+};
+
 /* The part of a partition transfer that reads and writes must take into account. */
 struct transfer_progress {
     enum transfer_reason reason;
     bool sending_writes; /* A rebuild is still sending our writes to the other replicas. */
-    struct buf cursor;   /* Keys up to this one are merged; empty: none yet. */
-    /* The intersection of the dot sets of all chunks so far. While `sending_writes` is set: the
-     * dots that a catch-up before the rebuild still lacked. */
-    struct dotset vector;
+    const struct transfer_position *position;
 };
 
 /* A decoded range tombstone: range_tombstone.h. */

@@ -462,8 +462,8 @@ bool vnode_is_untrusted(const struct vnodes *vnodes, uint16_t partition)
 
 static bool has_merged(const struct transfer_progress *transfer, struct bytes key)
 {
-    return transfer != NULL && transfer->cursor.size > 0 &&
-           bytes_compare(key, buf_bytes(&transfer->cursor)) <= 0;
+    return transfer != NULL && transfer->position->cursor.size > 0 &&
+           bytes_compare(key, buf_bytes(&transfer->position->cursor)) <= 0;
 }
 
 bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, struct bytes key,
@@ -471,7 +471,7 @@ bool vnode_transfer_covers(const struct vnodes *vnodes, uint16_t partition, stru
 {
     const struct transfer_progress *transfer = vnodes->partitions[partition].transfer;
 
-    return has_merged(transfer, key) && dotset_has(&transfer->vector, dot) &&
+    return has_merged(transfer, key) && dotset_has(&transfer->position->vector, dot) &&
            !MUTANT(transfer_applies_late_write);
 }
 
@@ -489,7 +489,7 @@ const struct dotset *vnode_covered_dots(const struct vnodes *vnodes, struct byte
     if (dots != scratch) {
         dotset_copy(scratch, dots);
     }
-    dotset_join(scratch, &transfer->vector);
+    dotset_join(scratch, &transfer->position->vector);
     return scratch;
 }
 

@@ -3,6 +3,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/membership.h"
 #include "quorum/modules.h"
+#include "quorum/transfer/receiver.h"
 #include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
@@ -30,8 +31,9 @@ static void print_transfer(FILE *out, const struct transfer *transfer)
     (void)fprintf(out, "; %s%s", NAMES[transfer->progress.reason],
                   transfer->progress.sending_writes ? " (sending its writes)" : "");
     print_members(out, "copied from", transfer->merged, transfer->merged_count);
-    if (transfer->sender != QUORUM_MEMBER_NONE) {
-        print_members(out, "asks", &transfer->sender, 1);
+    uint16_t sender = receiver_sender(transfer->receiver);
+    if (sender != QUORUM_MEMBER_NONE) {
+        print_members(out, "asks", &sender, 1);
     }
     (void)fprintf(out, "; refused by %x", transfer->refused);
 }

@@ -230,7 +230,8 @@ TEST(an_unreadable_record_is_refused_and_not_reported_as_absent)
 
 TEST(a_vnode_that_is_catching_up_applies_writes_and_counts_toward_no_quorum)
 {
-    const struct transfer_progress progress = {.reason = TRANSFER_SUSPECT};
+    static const struct transfer_position start;
+    const struct transfer_progress progress = {.reason = TRANSFER_SUSPECT, .position = &start};
 
     begin();
     vnode_set_transfer(replica.vnodes, fixture.partition, &progress);
