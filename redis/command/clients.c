@@ -18,6 +18,7 @@
 #include "redis/command/data/pubsub.h"
 #include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
+#include "redis/command/incoming.h"
 #include "redis/command/table.h"
 #include "redis/command/trace_output.h"
 #include "redis/command/transact.h"
@@ -88,7 +89,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
 
     clients->options = options;
     clients->io = *io;
-    clients->hooks = (struct session_hooks){.execute = dispatch_execute,
+    clients->hooks = (struct session_hooks){.execute = incoming_execute,
                                             .resume = dispatch_resume,
                                             .on_done = dispatch_on_done,
                                             .on_blocked_close = blocked_on_close,

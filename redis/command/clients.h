@@ -8,13 +8,14 @@
  *
  *     clients_on_bytes          command/clients.c     finds the session
  *     pipeline_on_bytes         session/pipeline.c    parses the request
- *     dispatch_execute          command/dispatch.c    looks up and checks it, creates the call
- *     run_set                   command/string.c builds the struct op
+ *     incoming_execute          command/incoming.c    has it checked, and queued or run
+ *     dispatch_run              command/dispatch.c    creates the call
+ *     run_set                   command/string.c      builds the struct op
  *     operation_start           session/operation.c   passes the op to clients_io.query
  *       ... the coordinator writes to W replicas ...
  *     on_result                 command/clients.c     is the waiter of the query
  *     operation_on_result       session/operation.c   finds the call
- *     on_set                    command/string.c writes +OK
+ *     on_set                    command/string.c      writes +OK
  *     call_finish               session/call.c        puts the reply in request order
  *     output_flush              session/output.c      passes the reply to clients_io.send
  *

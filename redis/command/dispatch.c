@@ -15,7 +15,6 @@
 #include "redis/command/data/access_time.h"
 #include "redis/command/nested.h"
 #include "redis/command/path.h"
-#include "redis/command/result.h"
 #include "redis/command/transact.h"
 #include "redis/command/unsupported.h"
 #include "redis/info/audit.h"
@@ -25,13 +24,10 @@
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/key_order.h"
-#include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
 #include "redis/session/multi_queue.h"
-#include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
-#include "redis/types/connection.h"
 #include "ring/slot.h"
 
 #include <string.h>
@@ -270,17 +266,14 @@ static bool unwrap_with(struct invocation *in)
     return true;
 }
 
-/* Check a request without running it, and fill in the rest of `in`. RF.WITH and its options are
- * removed from in->argv. Return false, with an error in in->reply, if the request is rejected. */
-static bool check_request(struct invocation *in)
+bool dispatch_check(struct invocation *in)
 {
     return check_command(in) && (!has_trait(in, COMMAND_WITH) || unwrap_with(in)) && check_keys(in);
 }
 
 /* ---- Waiting ---- */
 
-/* Return what a checked request must wait for, and register the session there. */
-static enum session_block wait_reason(struct invocation *in)
+enum session_block dispatch_wait_reason(struct invocation *in)
 {
     struct session *session = in->session;
     bool has_password = has_trait(in, COMMAND_PASSWORD) ||
@@ -355,8 +348,8 @@ static enum session_block defer(struct invocation *in, const struct bytes *argv,
 
 /* ---- Running ---- */
 
-static struct invocation invocation_of(struct session *session, const struct bytes *argv,
-                                       uint32_t argc)
+struct invocation dispatch_invocation(struct session *session, const struct bytes *argv,
+                                      uint32_t argc)
 {
     struct clients *clients = session->clients;
     struct buf *early_reply = &clients->dispatcher->early_reply;
@@ -388,8 +381,7 @@ static void reply_early(struct invocation *in, struct call *call)
     call_finish(call);
 }
 
-/* Answer a new request with the reply that is already in in->reply. */
-static enum session_block reply_now(struct invocation *in)
+enum session_block dispatch_reply(struct invocation *in)
 {
     reply_early(in, call_new(in->session, NULL));
     return BLOCK_NONE;
@@ -409,8 +401,7 @@ static bool resolve_consistency(struct invocation *in)
     return true;
 }
 
-/* Count the command of in->call as started, and show it to MONITOR and SLOWLOG. */
-static void announce(struct invocation *in)
+void dispatch_announce(struct invocation *in)
 {
     if (sessions_monitors_count(in->clients) > 0 && !has_trait(in, COMMAND_MONITOR_AFTER)) {
         monitor_feed(in);
@@ -440,7 +431,7 @@ static void run_handler(struct invocation *in)
     struct call *call = in->call;
     bool is_monitored = sessions_monitors_count(in->clients) > 0;
 
-    announce(in);
+    dispatch_announce(in);
     if (in->clients->options->trace_one_in != 0 || in->has_options || in->session->multi != NULL) {
         call_trace_attach(call, call_trace_begin(in, call->timing.queued_us));
     }
@@ -475,28 +466,10 @@ static void start_call(struct invocation *in)
     run_handler(in);
 }
 
-/* A web page can make a browser send HTTP to this port, with commands in the body. As in Redis, the
- * connection is closed at the first sign of HTTP. */
-static bool close_if_http(struct session *session, struct bytes name)
-{
-    if (!bytes_equal_nocase(name, "post") && !bytes_equal_nocase(name, "host:")) {
-        return false;
-    }
-    if (login_is_authenticated(session)) { /* Unauthenticated clients must not fill the log. */
-        clients_log(session->clients, LOG_WARNING,
-                    "a client sent POST or Host:, which may be a cross-protocol attack from a web "
-                    "page; its connection is closed");
-    }
-    lifecycle_close_after_replies(session);
-    return true;
-}
-
-/* Run or defer a request, or return why it must wait. `argv` includes any RF.WITH. */
-static enum session_block execute_checked(struct invocation *in, const struct bytes *argv,
-                                          uint32_t argc)
+enum session_block dispatch_run(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     path_choose(in);
-    enum session_block block = wait_reason(in);
+    enum session_block block = dispatch_wait_reason(in);
     if (block != BLOCK_NONE) {
         return block;
     }
@@ -507,468 +480,7 @@ static enum session_block execute_checked(struct invocation *in, const struct by
     return BLOCK_NONE;
 }
 
-/* Like dispatch_execute, for a queued command that EXEC runs outside its transaction. */
-static enum session_block execute_queued(struct session *session, const struct bytes *argv,
-                                         uint32_t argc)
-{
-    struct invocation in = invocation_of(session, argv, argc);
-
-    return check_request(&in) ? execute_checked(&in, argv, argc) : reply_now(&in);
-}
-
-/* ---- MULTI, EXEC, DISCARD and UNWATCH ----
- *
- * EXEC checks the queued commands again, and runs those that access data or publish as one
- * transaction (transact.h). It then goes through the queue once more to collect the replies. The
- * other commands, such as SELECT, INFO and CLIENT, run on this node at that point, so they have no
- * effect unless the transaction has committed. The session stays blocked on its EXEC request until
- * the last reply is there.
- *
- * A queue with one data command and no watched keys needs no transaction to be atomic. This makes
- * it the only form that works in a database with consistency = quorum, and frees a lone KEYS or
- * FLUSHDB from the limits of transactions. */
-
-#define ABORTED "EXECABORT Transaction discarded because of"
-
-enum {
-    SLICE_NS = 10 * NS_PER_MS, /* EXEC yields to the event loop after this time. */
-    AUDITED_MAX = 1024, /* The audited commands of a transaction, which are logged at once. */
-};
-
-static bool is_in_program(const struct command *command)
-{
-    return (command->traits & (COMMAND_READ | COMMAND_WRITE | COMMAND_PUBLISH)) != 0;
-}
-
-enum run run_multi(struct invocation *in)
-{
-    if (in->session->multi != NULL) {
-        reply_error(&in->reply, "ERR MULTI calls can not be nested");
-        return RUN_REPLIED;
-    }
-    multi_queue_begin(in->session);
-    reply_ok(&in->reply);
-    return RUN_REPLIED;
-}
-
-enum run run_exec(struct invocation *in)
-{
-    reply_error(&in->reply, "ERR EXEC without MULTI");
-    return RUN_REPLIED;
-}
-
-enum run run_discard(struct invocation *in)
-{
-    if (in->session->multi == NULL) {
-        reply_error(&in->reply, "ERR DISCARD without MULTI");
-        return RUN_REPLIED;
-    }
-    multi_queue_end(in->session);
-    reply_ok(&in->reply);
-    return RUN_REPLIED;
-}
-
-enum run run_unwatch(struct invocation *in)
-{
-    multi_queue_unwatch(in->session);
-    reply_ok(&in->reply);
-    return RUN_REPLIED;
-}
-
-/* ---- The queue ---- */
-
-/* A position in the queue. */
-struct cursor {
-    size_t offset;
-    uint8_t database;     /* The database after the SELECTs up to the current command. */
-    uint8_t resp;         /* The protocol after the HELLOs up to the current command. */
-    struct invocation in; /* The current command. */
-};
-
-static struct cursor cursor_of(const struct invocation *exec)
-{
-    return (struct cursor){
-        .database = exec->session->database,
-        .resp = exec->session->resp,
-        .in = {.clients = exec->clients, .session = exec->session, .reply = exec->reply},
-    };
-}
-
-static bool cursor_next(struct cursor *cursor)
-{
-    struct invocation *in = &cursor->in;
-    const struct multi_queue *multi = in->session->multi;
-
-    if (cursor->offset == multi->commands.size) {
-        return false;
-    }
-    in->argv = multi_queue_read(multi, &cursor->offset, &in->clients->arena, &in->argc);
-    in->command = command_find_called(&in->clients->index, in->argv, in->argc);
-    if (in->command->in_multi == IN_MULTI_SELECT) {
-        (void)connection_parse_database(
-            NULL, in->argv[1], in->session->listener_mode == LISTENER_CLUSTER, &cursor->database);
-    }
-    int64_t resp;
-    if (in->command->in_multi == IN_MULTI_HELLO && bytes_to_i64(invocation_arg(in, 1), &resp) &&
-        (resp == 2 || resp == 3)) {
-        cursor->resp = (uint8_t)resp;
-    }
-    return true;
-}
-
-static void queue(struct invocation *in)
-{
-    struct multi_queue *multi = in->session->multi;
-    bool is_large = in->session->input.request_size >= REFBUF_SHARED_MIN;
-
-    if (in->command->in_multi == IN_MULTI_WATCH) {
-        reply_error(&in->reply, "ERR WATCH inside MULTI is not allowed");
-    } else if (in->has_options || in->command->in_multi == IN_MULTI_REFUSED ||
-               command_has_word(in->command->flags, BYTES_LITERAL("no_multi"))) {
-        multi->failed = true;
-        reply_error(&in->reply, "ERR Command not allowed inside a transaction");
-    } else if (!multi->failed && !session_may_buffer(in->session)) {
-        multi_queue_fail(multi);
-        reply_error(&in->reply, ERROR_NO_MEMORY);
-    } else if (!multi->failed &&
-               !multi_queue_add(multi, in->argv, in->argc,
-                                is_large ? pipeline_share_request(in->session, in->argv[0])
-                                         : NULL)) {
-        multi->failed = true;
-        reply_error(&in->reply, "ERR the transaction is larger than max-request-bytes");
-    } else {
-        in->command = NULL; /* The command must not count as rejected. */
-        reply_simple(&in->reply, "QUEUED");
-    }
-}
-
-/* ---- EXEC: checks ---- */
-
-/* Discard the transaction because of the error in in->reply. Cluster-mode clients recognize a
- * redirection only as the whole reply, so such errors stay as they are. */
-static enum session_block abort_exec(struct invocation *in)
-{
-    struct buf *out = in->reply.buf;
-    struct bytes error =
-        arena_copy_bytes(&in->clients->arena, (struct bytes){out->data + 1, out->size - 1});
-    const uint8_t *space = memchr(error.data, ' ', error.size);
-    struct bytes prefix = {error.data, space == NULL ? 0 : (size_t)(space - error.data)};
-
-    if (!command_has_word("MOVED CLUSTERDOWN CROSSSLOT EXECABORT", prefix)) {
-        size_t skipped = bytes_equal(prefix, BYTES_LITERAL("ERR")) ? prefix.size + 1 : 0;
-        buf_clear(out);
-        buf_put_bytes(out, BYTES_LITERAL("-" ABORTED ": "));
-        buf_put(out, error.data + skipped, error.size - skipped);
-    }
-    if (in->command != NULL && sessions_monitors_count(in->clients) > 0) {
-        monitor_feed(in);
-    }
-    multi_queue_end(in->session);
-    return reply_now(in);
-}
-
-/* What EXEC has learned about its queue. */
-struct survey {
-    uint32_t data_count;          /* The commands that access data. */
-    struct invocation waiter;     /* The command that decides whether EXEC must wait. */
-    const struct command *misfit; /* A data command that cannot be part of a transaction. */
-    uint8_t misfit_database;
-};
-
-/* Return false with an error in exec->reply if the queue has keys of several slots in cluster mode.
- * As in Redis, this error precedes all others. */
-static bool check_slots(struct invocation *exec)
-{
-    struct cursor cursor = cursor_of(exec);
-    int first = -1;
-
-    while (exec->session->listener_mode == LISTENER_CLUSTER && cursor_next(&cursor)) {
-        const struct invocation *in = &cursor.in;
-        struct command_keys keys = command_keys(in->command, in->argv, in->argc);
-        if (keys.count == 0) {
-            continue;
-        }
-        int slot = (int)slot_of(in->argv[command_key_index(&keys, 0)]);
-        if (first >= 0 && slot != first) {
-            reply_error(&exec->reply, "CROSSSLOT Keys in request don't hash to the same slot");
-            return false;
-        }
-        first = slot;
-    }
-    return true;
-}
-
-/* Check the queued commands again, because permissions and the node's state may have changed.
- * Return false with an error in exec->reply. */
-static bool survey_queue(const struct invocation *exec, struct survey *survey)
-{
-    struct cursor cursor = cursor_of(exec);
-    uint32_t audited_count = 0;
-
-    *survey = (struct survey){.waiter = *exec};
-    while (cursor_next(&cursor)) {
-        struct invocation *in = &cursor.in;
-        if (!is_in_program(in->command)) {
-            continue;
-        }
-        if (!check_request(in)) {
-            return false;
-        }
-        if (audit_covers(in->clients, in->command) && ++audited_count > AUDITED_MAX) {
-            reply_error_printf(&in->reply,
-                               "ERR a transaction takes at most %d commands such as '%s'",
-                               AUDITED_MAX, in->command->name);
-            return false;
-        }
-        if (cursor.resp != exec->session->resp) { /* A program has one protocol. */
-            reply_error_printf(&in->reply,
-                               "ERR '%s' cannot follow a HELLO that changes the protocol",
-                               in->command->name);
-            return false;
-        }
-        if (!command_accesses_data(in->command)) {
-            continue;
-        }
-        if (survey->data_count++ == 0 || (in->command->traits & COMMAND_WRITE) != 0) {
-            survey->waiter = *in;
-        }
-        if (!command_fits_transaction(in->command) ||
-            (!options_has_transactions(in->clients->options, cursor.database) &&
-             command_keys(in->command, in->argv, in->argc).count > 0)) {
-            survey->misfit = in->command;
-            survey->misfit_database = cursor.database;
-        }
-    }
-    survey->waiter.exclusive = true;
-    return true;
-}
-
-/* Decide whether EXEC needs a transaction. Return false with an error in in->reply if it needs one
- * that is not possible. */
-static bool plan(struct invocation *in, const struct survey *survey, bool *is_atomic)
-{
-    bool is_required = survey->data_count > 1 || in->session->watches.keys.size > 0 ||
-                       in->consistency.token.size > 0;
-
-    *is_atomic = is_required || (survey->data_count == 1 && survey->misfit == NULL &&
-                                 survey->waiter.command->path != PATH_HANDLER);
-    if (!*is_atomic) {
-        return true;
-    }
-    /* The checks of data commands cover the state of the node, but there may be none. */
-    if (survey->data_count == 0 && !hold_may_serve(in->session, NULL, clients_view(in->clients))) {
-        reply_error(&in->reply, "LOADING Ringfort is starting or stopping");
-        return false;
-    }
-    if (survey->misfit != NULL && !command_fits_transaction(survey->misfit)) {
-        reply_error_printf(&in->reply,
-                           "ERR '%s' cannot be part of a transaction; send it by itself",
-                           survey->misfit->name);
-    } else if (survey->misfit != NULL) {
-        data_reply_no_transactions(&in->reply, "ERR", "exec", survey->misfit_database);
-    }
-    return survey->misfit == NULL && transact_check_options(in);
-}
-
-/* ---- EXEC: the replies ---- */
-
-/* Reply to a command that has run in the transaction. */
-static void replay(struct invocation *in)
-{
-    struct multi_queue *multi = in->session->multi;
-    struct program_result result;
-
-    bool has_result = program_next_result(&multi->results, &result);
-    ASSERT(has_result); /* The number of results has been checked. */
-    in->call = call_new(in->session, in->command);
-    in->call->output = refbuf_retain(multi->output);
-    in->call->timing = multi->timing;
-    announce(in);
-    result_reply(in->call, &result);
-}
-
-/* Collect the remaining replies one at a time. Return why the session must wait, if it must. */
-static enum session_block collect_replies(const struct invocation *exec)
-{
-    struct session *session = exec->session;
-    struct clients *clients = exec->clients;
-    struct multi_queue *multi = session->multi;
-    struct cursor cursor = cursor_of(exec);
-    uint64_t yield_ns = clients->clock_ns + SLICE_NS;
-
-    cursor.offset = multi->next;
-    while (session->calls.count == 0 && !multi->aborted && cursor_next(&cursor)) {
-        session->input.request_size = cursor.offset - multi->next; /* For admission. */
-        enum session_block block = BLOCK_NONE;
-        if (multi->is_atomic && is_in_program(cursor.in.command)) {
-            replay(&cursor.in);
-        } else {
-            block = execute_queued(session, cursor.in.argv, cursor.in.argc);
-        }
-        if (block != BLOCK_NONE || session->closed) {
-            return block;
-        }
-        multi->next = cursor.offset;
-        if (multi->replies.size > clients->options->client_output_max_bytes) {
-            clients->stats.evicted++;
-            lifecycle_close(session);
-            return BLOCK_NONE;
-        }
-        if (clients->clock_ns > yield_ns && !session->closing) {
-            return BLOCK_FULL;
-        }
-    }
-    return session->calls.count > 0 ? BLOCK_IDLE : BLOCK_NONE;
-}
-
-/* Continue the session's EXEC, whose request `in` has been parsed again. */
-static enum session_block continue_exec(struct invocation *in)
-{
-    struct session *session = in->session;
-    struct multi_queue *multi = session->multi;
-    enum session_block block = session->closed ? BLOCK_NONE : collect_replies(in);
-
-    if (block != BLOCK_NONE || session->closed) {
-        return block;
-    }
-    multi->running = false;
-    session->last_command = in->command = multi->exec;
-    in->call = call_new(session, in->command);
-    in->call->timing = multi->timing;
-    in->call->failed = multi->failed;
-    call_trace_attach(in->call, multi->trace);
-    multi->trace = (struct call_trace){.is_root = false};
-    announce(in);
-    struct reply reply = call_reply(in->call);
-    if (!multi->aborted) {
-        reply_array(&reply, multi->count);
-    }
-    call_reply_spliced(in->call, buf_bytes(&multi->replies), &multi->shared_replies);
-    multi_queue_end(session);
-    call_finish(in->call);
-    return BLOCK_NONE;
-}
-
-/* ---- EXEC: the transaction ---- */
-
-static void on_committed(struct call *call, const struct bytes *results)
-{
-    audit_end_queued(call, results);
-    if (call->session != NULL) {
-        struct multi_queue *multi = call->session->multi;
-        multi->aborted = results == NULL;
-        multi->failed = call->failed;
-        multi->timing.stopwatch = call->timing.stopwatch;
-        if (results != NULL) {
-            multi_queue_set_results(multi, *results, call->output);
-        }
-    }
-    call->command = NULL; /* EXEC is counted when it replies. */
-    call_finish(call);
-}
-
-static void commit(struct invocation *in, const struct consistency_options *consistency)
-{
-    struct cursor cursor = cursor_of(in);
-
-    in->call = call_new(in->session, in->command);
-    in->call->consistency = *consistency;
-    call_trace_attach(in->call, call_trace_begin(in, 0 /* queued_us */));
-    struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
-    for (uint32_t index = 0; cursor_next(&cursor);) {
-        if (is_in_program(cursor.in.command)) {
-            audit_begin_queued(in->call, &cursor.in, cursor.database, index++);
-            transact_add(transact, &cursor.in, cursor.database);
-        }
-    }
-    transact_start(transact, on_committed);
-}
-
-static enum session_block begin_exec(struct invocation *in)
-{
-    struct session *session = in->session;
-    struct multi_queue *multi = session->multi;
-    struct consistency_options consistency;
-    struct survey survey;
-
-    if (session->calls.count > 0) { /* An earlier WATCH may still be in flight. */
-        return BLOCK_IDLE;
-    }
-    if (!check_slots(in)) {
-        return abort_exec(in);
-    }
-    /* A client that has pipelined a WATCH which failed must not get an unguarded write. */
-    if (multi->failed || session->watches.is_refused) {
-        reply_error(&in->reply, ABORTED " previous errors.");
-        return abort_exec(in);
-    }
-    bool is_valid = survey_queue(in, &survey) && plan(in, &survey, &multi->is_atomic) &&
-                    consistency_resolve(session, &in->consistency, &consistency, &in->reply);
-    session->last_command = in->command;
-    if (!is_valid) {
-        return abort_exec(in);
-    }
-    session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
-    enum session_block block = multi->is_atomic ? wait_reason(&survey.waiter) : BLOCK_NONE;
-    if (block != BLOCK_NONE) {
-        return block;
-    }
-    multi->trace =
-        call_trace_begin(in, call_timing_start(session, session->input.arrived_ns).queued_us);
-    multi->running = true;
-    multi->exec = in->command;
-    multi->timing = call_timing_start(session, session->input.arrived_ns);
-    if (multi->is_atomic) {
-        commit(in, &consistency);
-    }
-    return continue_exec(in);
-}
-
 /* ---- The hooks of redis/session/ ---- */
-
-/* Answer a request that has failed its checks. This also fails the transaction that it is part of.
- */
-static enum session_block reject(struct invocation *in, enum command_in_multi rule)
-{
-    if (rule == IN_MULTI_EXEC) {
-        return abort_exec(in);
-    }
-    if (in->session->multi != NULL) {
-        in->session->multi->failed = true;
-    } else if (rule == IN_MULTI_WATCH && in->argc > 1) {
-        multi_queue_refuse_watch(in->session);
-    }
-    return reply_now(in);
-}
-
-enum session_block dispatch_execute(struct session *session, const struct bytes *argv,
-                                    uint32_t argc)
-{
-    struct invocation in = invocation_of(session, argv, argc);
-
-    if (session->calls.exclusive) {
-        return BLOCK_IDLE;
-    }
-    if (multi_queue_is_running(session->multi)) {
-        return continue_exec(&in);
-    }
-    if (close_if_http(session, argv[0])) {
-        return BLOCK_NONE;
-    }
-    bool accepted = check_request(&in);
-    enum command_in_multi rule = in.command == NULL ? IN_MULTI_QUEUED : in.command->in_multi;
-    if (!accepted) {
-        return reject(&in, rule);
-    }
-    if (session->multi == NULL || rule == IN_MULTI_RUNS) {
-        return execute_checked(&in, argv, argc);
-    }
-    if (rule == IN_MULTI_EXEC) {
-        return begin_exec(&in);
-    }
-    queue(&in);
-    return reply_now(&in);
-}
 
 void dispatch_resume(struct call *call)
 {
@@ -978,7 +490,7 @@ void dispatch_resume(struct call *call)
     struct bytes packed = arena_copy_bytes(&clients->arena, buf_bytes(&call->args));
     uint32_t argc;
     const struct bytes *argv = command_args_unpack(&clients->arena, packed, &argc);
-    struct invocation in = invocation_of(call->session, argv, argc);
+    struct invocation in = dispatch_invocation(call->session, argv, argc);
 
     in.call = call;
     /* Without this check, each command on the key would wait for a full timeout in turn. */
@@ -991,7 +503,7 @@ void dispatch_resume(struct call *call)
     call->timed_out = false;
     call->started_ns = clients->now.ns;
     call->timing = call_timing_start(call->session, call->arrived_ns);
-    if (check_request(&in)) {
+    if (dispatch_check(&in)) {
         run_handler(&in);
     } else {
         reply_early(&in, call);

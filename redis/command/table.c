@@ -34,7 +34,7 @@
 #include "redis/command/data/flush.h"
 #include "redis/command/data/key_scan.h"
 #include "redis/command/data/pubsub.h"
-#include "redis/command/dispatch.h"
+#include "redis/command/multi.h"
 #include "redis/command/nested.h"
 #include "redis/command/quorum_database/counter.h"
 #include "redis/command/quorum_database/expire.h"

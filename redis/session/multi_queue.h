@@ -1,6 +1,6 @@
 /* redis/session/multi_queue.h - the commands queued since MULTI, and their replies.
  *
- * redis/command/dispatch.c decides what may be queued, and runs EXEC. Pure. */
+ * redis/command/multi.c decides what may be queued, and runs EXEC. Pure. */
 #pragma once
 
 #include "base/arena.h"

@@ -1,0 +1,68 @@
+#include "redis/command/incoming.h"
+
+#include "redis/command/dispatch.h"
+#include "redis/command/multi.h"
+#include "redis/session/invocation.h"
+#include "redis/session/lifecycle.h"
+#include "redis/session/login.h"
+#include "redis/session/multi_queue.h"
+
+/* A web page can make a browser send HTTP to this port, with commands in the body. As in Redis, the
+ * connection is closed at the first sign of HTTP. */
+static bool close_if_http(struct session *session, struct bytes name)
+{
+    if (!bytes_equal_nocase(name, "post") && !bytes_equal_nocase(name, "host:")) {
+        return false;
+    }
+    if (login_is_authenticated(session)) { /* Unauthenticated clients must not fill the log. */
+        clients_log(session->clients, LOG_WARNING,
+                    "a client sent POST or Host:, which may be a cross-protocol attack from a web "
+                    "page; its connection is closed");
+    }
+    lifecycle_close_after_replies(session);
+    return true;
+}
+
+/* Answer a request that has failed its checks. This also fails the transaction that it is part of.
+ */
+static enum session_block reject(struct invocation *in, enum command_in_multi rule)
+{
+    if (rule == IN_MULTI_EXEC) {
+        return multi_abort(in);
+    }
+    if (in->session->multi != NULL) {
+        in->session->multi->failed = true;
+    } else if (rule == IN_MULTI_WATCH && in->argc > 1) {
+        multi_queue_refuse_watch(in->session);
+    }
+    return dispatch_reply(in);
+}
+
+enum session_block incoming_execute(struct session *session, const struct bytes *argv,
+                                    uint32_t argc)
+{
+    struct invocation in = dispatch_invocation(session, argv, argc);
+
+    if (session->calls.exclusive) {
+        return BLOCK_IDLE;
+    }
+    if (multi_queue_is_running(session->multi)) {
+        return multi_continue_exec(&in);
+    }
+    if (close_if_http(session, argv[0])) {
+        return BLOCK_NONE;
+    }
+    bool accepted = dispatch_check(&in);
+    enum command_in_multi rule = in.command == NULL ? IN_MULTI_QUEUED : in.command->in_multi;
+    if (!accepted) {
+        return reject(&in, rule);
+    }
+    if (session->multi == NULL || rule == IN_MULTI_RUNS) {
+        return dispatch_run(&in, argv, argc);
+    }
+    if (rule == IN_MULTI_EXEC) {
+        return multi_begin_exec(&in);
+    }
+    multi_add(&in);
+    return dispatch_reply(&in);
+}
