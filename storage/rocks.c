@@ -17,7 +17,7 @@ enum {
     BLOCK_CACHE_TIER = 1,      /* rocksdb::ReadTier::kBlockCacheTier. */
     BATCH_KEEP_SIZE = 4 << 20, /* A larger batch is recreated to free its memory. */
     SCAN_ENTRIES_FIRST = 32,
-    FILL_PERIOD = 32, /* See read_from_disk. */
+    FILL_PERIOD = 32, /* One disk read in so many fills the block cache, to restore indexes. */
 };
 
 struct rocks_counters {

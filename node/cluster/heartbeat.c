@@ -2,6 +2,8 @@
 
 #include "quorum/membership.h"
 
+/* A busy connection needs no PING to prove liveness, but the state that PINGs carry must not age.
+ */
 enum { PING_INTERVAL_MAX_MS = 1000 };
 
 /* -- Sending. */

@@ -1,5 +1,6 @@
 #include "node/cluster/last_backup.h"
 
+/* The time comes from another machine, whose clock may be slightly ahead without being wrong. */
 enum { AHEAD_MAX_MS = 60 * 1000 };
 
 static bool is_in_future(const struct last_backup *backup, uint64_t wall_ms)

@@ -5,7 +5,17 @@
 
 #include <string.h>
 
-enum { WAIT_MS = 1500, PROBED_WAIT_MS = 8000, NEW_CLUSTER_MS = 60000 };
+enum {
+    /* Three default gossip periods, in which a cluster that knows this node is likely to probe it.
+       Every first start of a reachable single node takes this much longer. */
+    WAIT_MS = 1500,
+    /* A probe shows that such a cluster exists. This covers several dials at the longest backoff of
+       a peer link. */
+    PROBED_WAIT_MS = 8000,
+    /* A cluster this young was probably created by mistake, so its node stops. An older one is
+       probably in use, and an unknown member must not be able to stop it. */
+    NEW_CLUSTER_MS = 60000,
+};
 
 /* Return whether this is a single node with no trace of an earlier cluster. A previous process that
  * stopped before it had created a cluster does not count. */

@@ -6,7 +6,9 @@
 
 #include <stdio.h>
 
-enum { RECORD_FORMAT = 1, RECORD_SIZE = 37, RECORD_ADMITTED_AT = 29, STORE_MS = 2000 };
+enum { RECORD_FORMAT = 1, RECORD_SIZE = 37, RECORD_ADMITTED_AT = 29 };
+/* Every PING can change a commit number, and storing each would keep an idle disk busy. */
+enum { STORE_MS = 2000 };
 
 /* -- Storage: 'm' | member index -> format | epoch | boot | run id | commit | admitted. An older
  * version wrote no `admitted`. */

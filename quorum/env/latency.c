@@ -4,7 +4,12 @@
 #include "base/base.h"
 #include "base/time_units.h"
 
-enum { MEAN_OF = 4, BUSY_MS = 50 };
+enum {
+    MEAN_OF =
+        4, /* A sample has this share of the mean, so a few slow responses change the choice. */
+    BUSY_MS =
+        50, /* A refusal arrives fast. It counts as this slow, or it would attract requests. */
+};
 
 static void latency_note(struct latency *latency, uint64_t took_ns, uint64_t now_ns)
 {

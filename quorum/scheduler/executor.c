@@ -270,7 +270,8 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
     }
     job->local |= !job->from_router; /* A router cannot commit, so its jobs stay where they are. */
     if (job->local && job->hops > 0) {
-        return OUTCOME_BUSY; /* See may_stay. */
+        /* The job needs its client's node, so it is declined and its sender takes it back. */
+        return OUTCOME_BUSY;
     }
     if (job->hops > 0) {
         txn_view_set_remote(executor->view);
@@ -476,7 +477,8 @@ static bool execute(struct txn_executor *executor)
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
     if (executor->resuming && job->hops > 0 &&
         job->output.size > txn_route_size_max(executor->env, job)) {
-        job->local = true; /* See may_stay. */
+        /* The output is too large to send back, so the job is declined and its sender runs it. */
+        job->local = true;
         evict_job(executor);
         return true;
     }

@@ -39,7 +39,7 @@ enum {
     RECORD_ACCEPTED = 0x80, /* Flags in the byte of the reason. */
     RECORD_UNSYNCED = 0x40,
     RECORD_MERGES_ALL = 0x20,
-    RECORD_INTERVALS_MAX = 65536,
+    RECORD_INTERVALS_MAX = 65536, /* Limits the memory that a corrupt record can claim. */
 };
 
 static struct bytes record_name(struct arena *arena, uint16_t partition)

@@ -27,11 +27,11 @@ enum {
     CALLS_MAX = 1024,                /* In flight for one transaction. */
     /* The transactions with more keys share this many calls, so that they do not fill the links. */
     LARGE_CALLS_MAX = 2048,
-    WINDOW_SIZE_MIN = 128 * 1024, /* See window_size. */
+    WINDOW_SIZE_MIN = 128 * 1024, /* Bulk transactions advance however little the queues allow. */
     WINDOW_QUEUE_DIVISOR = 64,
     WINDOW_YIELD_DIVISOR = 8,
     SMALL_ITEM_DIVISOR = 32,
-    EARLY_SIZE = 16 * 1024,     /* See order_items. */
+    EARLY_SIZE = 16 * 1024,     /* A larger item is mostly a page, which is sent before its head. */
     ITEMS_PER_RUN = 1024,       /* Calls that end at once must not hold up the event loop. */
     RESOLVE_TIMEOUT_MS = 2000,  /* Of each call after the decision, and at least of a bulk call. */
     PREDECESSOR_KEYS_MAX = 256, /* A follower searches them linearly. */

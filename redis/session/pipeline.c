@@ -18,9 +18,10 @@
 enum {
     RETAINED_BYTES = 4096, /* Memory that an empty input buffer keeps. */
     ARENA_RESET_BYTES = 64 * 1024,
-    SLICE_NS = 10 * NS_PER_MS,  /* A pipeline yields to the event loop after this time. */
-    GIVE_UP_NS = NS_PER_SECOND, /* See pipeline_on_end. */
-    WITH_WORDS_MAX = 20,        /* RF.WITH, its options and the name of the command. */
+    SLICE_NS = 10 * NS_PER_MS, /* A pipeline yields to the event loop after this time. */
+    /* A client that closes its socket after this much silence no longer wants its replies. */
+    GIVE_UP_NS = NS_PER_SECOND,
+    WITH_WORDS_MAX = 20, /* RF.WITH, its options and the name of the command. */
     ADMISSIONS_PER_EVENT = 256,
     UPLOAD_WAIT_TIMES = 2, /* Of txn-max-time-ms: a request is received, and then it runs. */
 };

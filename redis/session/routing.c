@@ -14,7 +14,7 @@
 enum {
     CHECK_MS = 100,
     STABLE_MS = 5 * 1000,    /* A member that has returned gets its slots back after this time. */
-    SEQUENCE_MS = 60 * 1000, /* See sequence_of. */
+    SEQUENCE_MS = 60 * 1000, /* A move that recurs after this time is not a duplicate. */
 };
 
 /* The longest wait for an unpipelined request to redirect, if the map may name a dead node. */
