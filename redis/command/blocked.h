@@ -8,13 +8,18 @@
  * Each attempt is an ordinary transaction (redis/types/blocking.h), and wait_queue.h decides when
  * one starts. A waiting call is exclusive and has no operation in flight. Whatever ends a wait
  * during an attempt takes effect only if that attempt finds nothing. If the client has disconnected
- * during an attempt that took elements, they are put back.
- *
- * Commands with many keys take turns at their first attempts, so that an attempt in flight ends
- * soon. One whose wait ends before its turn makes no attempt. Pure. */
+ * during an attempt that took elements, they are put back. Pure. */
 #pragma once
 
 #include "redis/session/env.h"
+
+/* The limits of one command that can block. */
+enum {
+    /* Every attempt reads all keys, and a timeout must wait for the attempt in flight. */
+    BLOCKED_KEYS_MAX = 4096,
+    /* Of all names together. Their subscriptions are sent at once, and must fit a peer's queue. */
+    BLOCKED_KEYS_SIZE_MAX = 1024 * 1024,
+};
 
 /* Return a new clients->blocked, and create clients->wait_queues. */
 struct blocked *blocked_new(struct clients *clients);
@@ -22,7 +27,8 @@ struct blocked *blocked_new(struct clients *clients);
 void blocked_free(struct clients *clients);
 
 /* Run a checked request with PATH_BLOCKING, outside MULTI. The errors are those of
- * run_transaction, -BUSY if the node waits for too many keys, and -UNBLOCKED. */
+ * run_transaction, -ERR if the command exceeds the limits above, -BUSY if the node waits for too
+ * many keys, and -UNBLOCKED. */
 enum run run_blocking(struct invocation *in);
 /* End the session's wait as if it had timed out, or with -UNBLOCKED, for CLIENT UNBLOCK. Return
  * false if the session is not blocked. No reply may be half written. */

@@ -5,7 +5,7 @@ import os
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, encode, main, run_claims, wait_until
+from cluster import Cluster, arguments, check, check_equal, encode, main, read_text, run_claims, wait_until
 
 KEYS = [f"queue:{number}".encode() for number in range(12)]  # Each node is no replica of some.
 
@@ -68,6 +68,22 @@ def a_token_returns_the_element_again(cluster):
     check_equal(other.call("LRANGE", "once", 0, -1), [b"b"], "the rest")
 
 
+def the_largest_command_is_woken_and_fills_no_peer_queue(cluster):
+    """It has the most keys, or the longest keys, that are allowed."""
+    pusher = cluster[1].connect(60)
+    logged = [len(read_text(node.log)) for node in cluster]
+    for count, size in ((4096, 256), (32, 32768)):
+        keys = [b"%d" % number + b"k" * (size - len(str(number))) for number in range(count)]
+        reply = pusher.call("BLPOP", *keys[1:], keys[0] + b"k", 0)
+        check_equal(reply, f"ERR 'blpop' has {count} keys of 1048577 bytes in total; a blocking command can wait for at "
+                    "most 4096 keys of 1048576 bytes in total", "the reply to one more byte")
+        waiter = block(cluster[0], "BLPOP", *keys, 0)
+        pusher.call("EVAL", "redis.call('rpush', KEYS[1], 'b') redis.call('rpush', KEYS[2], 'a')", 2, keys[-1], keys[-2])
+        check_equal(waiter.read(), [keys[-2], b"a"], "the first key that has an element")
+    for node, start in zip(cluster, logged):
+        check("its queue is full" not in read_text(node.log)[start:], f"a peer queue of {node.name} was full")
+
+
 def waiting_survives_the_death_of_other_nodes(cluster):
     waiters = [block(cluster[0], "BRPOP", key, 0) for key in KEYS]
     for node in (cluster[1], cluster[2]):  # Some keys have no quorum now.
@@ -90,13 +106,16 @@ def a_shutdown_ends_the_wait(cluster):
 
 
 def body():
-    with Cluster(arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}) as cluster:
+    # The peer queues are those of a node with 256 MB of memory.
+    options = {"txn-max-time-ms": 60000, "request-timeout-ms": 10000, "peer-queue-max-bytes": "8mb"}
+    with Cluster(arguments().ringfort, nodes=4, options=options) as cluster:
         cluster.wait_all_live()
         run_claims([
             waiters_of_one_node_are_served_in_order,
             each_element_goes_to_one_client,
             streams_and_sorted_sets_wake_waiters_on_all_nodes,
             a_token_returns_the_element_again,
+            the_largest_command_is_woken_and_fills_no_peer_queue,
             waiting_survives_the_death_of_other_nodes,
             a_shutdown_ends_the_wait,
         ], cluster)

@@ -95,7 +95,6 @@ struct fake {
     uint64_t batch;                 /* txn_result.batch of the following results. */
     struct buf token, token_output; /* The last idempotency token, and its output. */
     unsigned subscriptions;
-    uint32_t keys_used;  /* By the last transaction. */
     bool is_provisional; /* Of the last transaction's output. */
     uint8_t needed, got;
     struct version siblings[8];
@@ -458,7 +457,6 @@ static inline enum outcome fake_execute(struct fake *fake, struct bytes program,
         end = clients_txn_execute(fake->clients, fake->now, program, txn.view, output);
     } while (end == TXN_EXECUTION_YIELD);
     enum outcome outcome = fake_txn_outcome(fake, txn.view);
-    fake->keys_used = txn_view_count(txn.view);
     fake->is_provisional = txn_view_is_provisional(txn.view);
     for (uint32_t i = 0; i < txn_view_count(txn.view); i++) {
         const struct txn_view_entry *entry = txn_view_entry(txn.view, i);

@@ -1,6 +1,7 @@
 /* tests/unit/redis/command/test_blocked.c - lists and blocked clients, on a fake node.
  *
  * Client 1 pushes and inspects. The clients from 2 on block. */
+#include "redis/command/blocked.h"
 #include "tests/lib/fakes/clients_fake.h"
 
 #define POPPED(element) "*2\r\n$1\r\nk\r\n$1\r\n" element "\r\n"
@@ -55,14 +56,18 @@ static struct fake *during_attempt(const char *command, const char *write)
     return fake;
 }
 
-/* Return a command with `count` keys and a `suffix` for each. The key k is the last but one. */
+/* Return a command with `count` keys and a `suffix` for each. The key k is the last but one. A #
+ * at the end of `head` stands for the count. */
 static const char *with_keys(struct fake *fake, const char *head, unsigned count,
                              const char *suffix, const char *tail)
 {
     struct buf line;
 
     buf_init(&line, SIZE_MAX);
-    buf_printf(&line, "%s", head);
+    buf_printf(&line, "%.*s", (int)strcspn(head, "#"), head);
+    if (strchr(head, '#') != NULL) {
+        buf_printf(&line, "%u", count);
+    }
     for (unsigned i = 0; i < count; i++) {
         buf_printf(&line, " %s", i == count - 2 ? "k" : arena_printf(&fake->kept, "k%u", i));
     }
@@ -72,6 +77,14 @@ static const char *with_keys(struct fake *fake, const char *head, unsigned count
     const char *text = arena_printf(&fake->kept, "%.*s %s", (int)line.size, line.data, tail);
     buf_release(&line);
     return text;
+}
+
+static void expect_too_many(struct fake *fake, const char *line)
+{
+    unsigned transactions = fake->transactions;
+
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, line), "can wait for at most 4096 keys"));
+    ck_assert_uint_eq(fake->transactions, transactions);
 }
 
 TEST(list_commands_count_indexes_from_both_ends)
@@ -412,56 +425,49 @@ TEST(an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one)
     fake_free(fake);
 }
 
-TEST(a_waiter_with_many_keys_reads_only_those_that_have_changed)
+TEST(the_largest_command_waits_for_all_its_keys_and_a_larger_one_is_refused)
 {
     static const char *const CASES[][5] = {
         {"BLPOP", "", "0", "RPUSH k a", POPPED("a")},
-        {"BLMPOP 0 1000", "", "LEFT COUNT 2", "RPUSH k a b c",
-         "*2\r\n$1\r\nk\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
+        {"BRPOP", "", "0", "RPUSH k a", POPPED("a")},
+        {"BLMPOP 0 #", "", "LEFT", "RPUSH k a", "*2\r\n$1\r\nk\r\n*1\r\n$1\r\na\r\n"},
         {"BZPOPMIN", "", "0", "ZADD k 1 a", "*3\r\n$1\r\nk\r\n$1\r\na\r\n$1\r\n1\r\n"},
-        {"XREAD BLOCK 0 STREAMS", " $", "", "XADD k 1-1 a b",
+        {"BZPOPMAX", "", "0", "ZADD k 1 a", "*3\r\n$1\r\nk\r\n$1\r\na\r\n$1\r\n1\r\n"},
+        {"BZMPOP 0 #", "", "MIN", "ZADD k 1 a",
+         "*2\r\n$1\r\nk\r\n*1\r\n*2\r\n$1\r\na\r\n$1\r\n1\r\n"},
+        {"XREAD COUNT 1 BLOCK 0 STREAMS", " $", "", "XADD k 1-1 a b",
          "*1\r\n*2\r\n$1\r\nk\r\n*1\r\n*2\r\n$3\r\n1-1\r\n*2\r\n$1\r\na\r\n$1\r\nb\r\n"},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
         struct fake *fake = fake_ready(LISTENER_STANDALONE);
-        block(fake, 2, with_keys(fake, CASES[i][0], 1000, CASES[i][1], CASES[i][2]));
-        report_change(fake, "k7");
-        ck_assert_uint_eq(fake->keys_used, 1);
-        ck_assert_str_eq(fake_read(fake, 2), "");
-        write_elsewhere(fake, CASES[i][3]);
-        report_change(fake, "k");
-        ck_assert_str_eq(fake_read(fake, 2), CASES[i][4]);
+        const char *const *words = CASES[i];
+        expect_too_many(fake, with_keys(fake, words[0], BLOCKED_KEYS_MAX + 1, words[1], words[2]));
+        block(fake, 2, with_keys(fake, words[0], BLOCKED_KEYS_MAX, words[1], words[2]));
+        ck_assert_uint_eq(fake->subscriptions, BLOCKED_KEYS_MAX);
+        write_elsewhere(fake, words[3]);
+        report_change(fake, "k7"); /* An attempt reads all keys, whichever has changed. */
+        ck_assert_str_eq(fake_read(fake, 2), words[4]);
         ck_assert_uint_eq(fake->subscriptions, 0);
         fake_free(fake);
     }
 }
 
-TEST(many_keys_are_subscribed_to_and_tried_in_parts)
+TEST(only_a_command_that_can_block_has_a_limit_on_its_keys)
 {
+    enum { KEYS = BLOCKED_KEYS_MAX + 1 };
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
 
-    block(fake, 2, with_keys(fake, "BLPOP", 1000, "", "5"));
-    ck_assert_uint_eq(fake->subscriptions, 256);
-    fake->later = true;
-    fake->transactions = 0;
-    for (unsigned i = 0; i < 256; i++) { /* Each new subscription reports a change. */
-        report_change(fake, arena_printf(&fake->kept, "k%u", i));
-    }
-    fake_answer(fake, 0);
-    ck_assert_uint_eq(fake->subscriptions, 256);
-    fake_answer(fake, 0);
-    ck_assert_uint_eq(fake->transactions, 2);
-    ck_assert_uint_eq(fake->keys_used, 255);
-    ck_assert_uint_eq(fake->subscriptions, 512);
-    pass_ms(fake, 200); /* Silent replicas do not stop the other subscriptions. */
-    ck_assert_uint_eq(fake->subscriptions, 768);
-    block(fake, 3, "BLPOP k 0"); /* Another client does not wait for the remaining parts. */
-    fake_answer_all(fake);
-    ck_assert_uint_eq(fake->subscriptions, 769);
-    pass_ms(fake, 5000);
-    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
-    ck_assert_uint_eq(fake->subscriptions, 1);
+    expect_too_many(fake, with_keys(fake, "XREADGROUP GROUP g c BLOCK 1 STREAMS", KEYS, " >", ""));
+    const char *line = with_keys(fake, "XREADGROUP GROUP BLOCK BLOCK STREAMS", KEYS, " >", "");
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, line), "-NOGROUP"));
+    expect(fake, with_keys(fake, "XREAD STREAMS", KEYS, " 0", ""), "*-1\r\n");
+    expect(fake, "RPUSH k a b", ":2\r\n");
+    expect_too_many(fake, with_keys(fake, "BLPOP", KEYS, "", "0"));
+    expect(fake, with_keys(fake, "MULTI\r\nBLPOP", KEYS, "", "0\r\nEXEC"),
+           "+OK\r\n+QUEUED\r\n*1\r\n" POPPED("a"));
+    line = with_keys(fake, "EVAL \"return redis.call('blpop', unpack(ARGV))\" 0", KEYS, "", "0");
+    expect(fake, line, POPPED("b"));
     fake_free(fake);
 }
 
@@ -475,110 +481,7 @@ TEST(an_unblock_of_a_waiting_client_answers_both_clients)
     fake_free(fake);
 }
 
-/* Send a BLPOP with as many keys as a node reads at once, and a timeout of 1 ms. */
-static void block_on_most_keys(struct fake *fake, uint64_t client)
-{
-    enum { KEYS = 32 * 1024 };
-    struct buf request;
-
-    buf_init(&request, SIZE_MAX);
-    buf_printf(&request, "*%u\r\n$5\r\nBLPOP\r\n", KEYS + 2);
-    for (unsigned i = 0; i < KEYS; i++) {
-        buf_printf(&request, "$4\r\n%04x\r\n", i);
-    }
-    fake_open(fake, client, LISTENER_STANDALONE);
-    fake_send(fake, client,
-              arena_printf(&fake->kept, "%.*s$5\r\n0.001\r\n", (int)request.size, request.data));
-    buf_release(&request);
-}
-
-/* Return a fake in which the first attempt of client 2 leaves no room for another one. */
-static struct fake *during_large_attempt(void)
-{
-    struct fake *fake = fake_ready(LISTENER_STANDALONE);
-
-    fake->later = true;
-    block_on_most_keys(fake, 2);
-    ck_assert_uint_eq(fake->pending_count, 1);
-    return fake;
-}
-
-TEST(a_command_with_many_keys_times_out_while_it_waits_for_its_turn)
-{
-    static const char *const CASES[][3] = {
-        {"BLPOP", "", "2"},
-        {"BZMPOP 2 300", "", "MIN"},
-        {"XREAD COUNT 1 BLOCK 2000 STREAMS", " $", ""},
-        {"XREADGROUP BLOCK 2000 GROUP BLOCK 0 STREAMS", " >", ""},
-    };
-    struct fake *fake = during_large_attempt();
-
-    for (size_t i = 0; i < ARRAY_COUNT(CASES); i++) {
-        block(fake, 3 + i, with_keys(fake, CASES[i][0], 300, CASES[i][1], CASES[i][2]));
-        pass_ms(fake, 1999);
-        ck_assert_str_eq(fake_read(fake, 3 + i), "");
-        pass_ms(fake, 1);
-        ck_assert_str_eq(fake_read(fake, 3 + i), "*-1\r\n");
-    }
-    ck_assert_uint_eq(fake->pending_count, 1);
-    fake_answer_all(fake);
-    ck_assert_str_eq(fake_read(fake, 2), "*-1\r\n");
-    ck_assert_uint_eq(fake->subscriptions, 0);
-    fake_free(fake);
-}
-
-TEST(a_command_with_many_keys_gets_its_turn_despite_a_short_timeout)
-{
-    struct fake *fake = during_large_attempt();
-
-    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0.001"));
-    pass_ms(fake, 100);
-    expect_of(fake, 1, "CLIENT PAUSE 200 WRITE", "+OK\r\n");
-    fake_answer_all(fake);
-    fake->later = false;
-    write_elsewhere(fake, "RPUSH k a");
-    pass_ms(fake, 100);
-    ck_assert_str_eq(fake_read(fake, 3), "");
-    pass_ms(fake, 100);
-    ck_assert_str_eq(fake_read(fake, 3), POPPED("a"));
-    fake_free(fake);
-}
-
-TEST(only_commands_with_other_keys_and_no_token_wait_for_their_turn)
-{
-    struct fake *fake = during_large_attempt();
-
-    block_on_most_keys(fake, 3);
-    block(fake, 4, with_keys(fake, "RF.WITH TOKEN t BLPOP", 300, "", "1"));
-    block(fake, 5, with_keys(fake, "XREAD STREAMS", 300, " 0", ""));
-    block(fake, 6, with_keys(fake, "BLPOP", 300, "", "0"));
-    block(fake, 7, with_keys(fake, "BLPOP", 300, "", "0")); /* It still waits at the end. */
-    ck_assert_uint_eq(fake->pending_count, 4);
-    expect_of(fake, 1, "CLIENT UNBLOCK 6", ":1\r\n");
-    ck_assert_str_eq(fake_read(fake, 6), "*-1\r\n");
-    fake_free(fake);
-}
-
-TEST(a_shutdown_leaves_no_command_waiting_for_its_turn)
-{
-    struct fake *fake = during_large_attempt();
-
-    block(fake, 3, with_keys(fake, "BLPOP", 300, "", "0"));
-    block(fake, 4, with_keys(fake, "SET x 1\r\nBLPOP", 300, "", "0")); /* It starts later. */
-    fake->view.serving = false;
-    clients_drain(fake->clients, fake->now, true /* was_serving */);
-    fake_answer_all(fake);
-    ck_assert_ptr_nonnull(strstr(fake_read(fake, 3), "-UNBLOCKED"));
-    ck_assert_ptr_nonnull(strstr(fake_read(fake, 4), "-UNBLOCKED"));
-    ck_assert(clients_are_idle(fake->clients));
-    fake_free(fake);
-}
-
-UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
-          a_command_with_many_keys_times_out_while_it_waits_for_its_turn,
-          a_command_with_many_keys_gets_its_turn_despite_a_short_timeout,
-          only_commands_with_other_keys_and_no_token_wait_for_their_turn,
-          list_commands_count_indexes_from_both_ends,
+UNIT_MAIN(list_commands_count_indexes_from_both_ends,
           a_change_costs_one_failed_attempt_however_many_clients_wait,
           a_burst_is_served_in_order_and_in_growing_rounds,
           a_change_during_an_attempt_causes_another_attempt,
@@ -596,6 +499,6 @@ UNIT_MAIN(a_shutdown_leaves_no_command_waiting_for_its_turn,
           no_attempt_starts_during_a_pause, a_command_inside_multi_does_not_block,
           an_unblock_reaches_a_client_in_its_first_attempt,
           an_unblock_reaches_a_command_that_waits_for_its_turn_and_no_later_one,
-          a_waiter_with_many_keys_reads_only_those_that_have_changed,
-          many_keys_are_subscribed_to_and_tried_in_parts,
+          the_largest_command_waits_for_all_its_keys_and_a_larger_one_is_refused,
+          only_a_command_that_can_block_has_a_limit_on_its_keys,
           an_unblock_of_a_waiting_client_answers_both_clients)
