@@ -4,6 +4,8 @@
 #include <string.h>
 
 #include "config/address.h"
+#include "gossip/timing.h"
+#include "tests/lib/harnesses/gossip_world.h"
 #include "tests/lib/unit.h"
 
 static struct options options;
@@ -293,13 +295,35 @@ TEST(every_key_has_its_default)
     released();
 }
 
-/* The gossip tests and simulator must use the same defaults as a server. */
-TEST(the_gossip_defaults_match_the_gossip_module)
+/* The gossip tests and the simulator count in periods of GOSSIP_PROBE_MS. */
+TEST(the_gossip_tests_use_the_period_of_a_server)
 {
     given();
-    ck_assert_uint_eq(options.gossip.probe_ms, 500);
-    ck_assert_str_eq(set("gossip-suspicion-max-mult", "9"), "");
-    ck_assert_uint_eq(options.gossip.suspicion_max, 9);
+    ck_assert_uint_eq(timing_period_ms(&options.gossip, 0 /* health */), GOSSIP_PROBE_MS);
+    released();
+}
+
+TEST(each_gossip_option_sets_its_own_parameter_of_the_gossip_module)
+{
+    static const char *const VALUES[][2] = {
+        {"gossip-probe-ms", "700"},          {"gossip-timeout-min-ms", "60"},
+        {"gossip-indirect-probes", "2"},     {"gossip-health-max", "11"},
+        {"gossip-retransmit-mult", "12"},    {"gossip-suspicion-mult", "13"},
+        {"gossip-suspicion-max-mult", "14"},
+    };
+    const struct gossip_timing expected = {.probe_ms = 700,
+                                           .timeout_min_ms = 60,
+                                           .indirect = 2,
+                                           .health_max = 11,
+                                           .retransmits = 12,
+                                           .suspicion_min = 13,
+                                           .suspicion_max = 14};
+
+    given();
+    for (size_t i = 0; i < ARRAY_COUNT(VALUES); i++) {
+        ck_assert_str_eq(set(VALUES[i][0], VALUES[i][1]), "");
+    }
+    ck_assert_mem_eq(&options.gossip, &expected, sizeof(expected));
     released();
 }
 
@@ -695,7 +719,8 @@ TEST(many_connections_share_the_memory_of_clients)
 
 UNIT_MAIN(every_number_takes_its_limits_and_nothing_beyond,
           every_size_takes_its_limits_and_nothing_beyond, sizes_take_units_in_any_case,
-          every_key_has_its_default, the_gossip_defaults_match_the_gossip_module,
+          every_key_has_its_default, the_gossip_tests_use_the_period_of_a_server,
+          each_gossip_option_sets_its_own_parameter_of_the_gossip_module,
           percentiles_are_shown_in_their_shortest_form, every_shown_value_can_be_set_again,
           a_refusal_names_the_value_and_what_is_allowed, a_password_is_never_shown,
           a_refused_value_is_shown_short_and_printable, members_are_limited_to_256,

@@ -562,22 +562,22 @@ TEST(events_in_flight_at_shutdown_are_freed)
 TEST(the_primary_of_a_slot_publishes_its_expiry_events)
 {
     struct fake *fake = new_fake();
-    struct arena arena;
-    unsigned published_count = 0;
 
-    arena_init(&arena, 4096);
     fake_ask(fake, 2, "CONFIG SET notify-keyspace-events Ex");
-    for (unsigned i = 0; i < 300; i++) {
-        char key[16];
-        snprintf(key, sizeof(key), "key:%u", i);
-        fake->published = 0;
-        clients_on_expired(fake->clients, fake->now, key_encode(&arena, 0, bytes_of(key)));
-        ck_assert_uint_le(fake->published, 1);
-        published_count += fake->published;
+    for (unsigned down = 1; down <= FAKE_MEMBERS; down++) { /* At last, no member is down. */
+        for (unsigned i = 1; i < FAKE_MEMBERS; i++) {
+            fake->members[i].live = fake->members[i].connected = i != down;
+        }
+        for (unsigned i = 0; i < 100; i++) {
+            struct bytes name = bytes_of(arena_printf(&fake->kept, "key:%u", i));
+            const uint16_t *replicas =
+                place_replicas(&fake->place, slot_partition(slot_of(name), 64 /* partitions */));
+            unsigned primary = replicas[0] != down ? replicas[0] : replicas[1];
+            fake->published = 0;
+            clients_on_expired(fake->clients, fake->now, key_encode(&fake->kept, 0, name));
+            ck_assert_uint_eq(fake->published, primary == fake->view.self);
+        }
     }
-    ck_assert_uint_gt(published_count, 50); /* About a third, with three members. */
-    ck_assert_uint_lt(published_count, 150);
-    arena_release(&arena);
     fake_free(fake);
 }
 
