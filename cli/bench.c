@@ -7,12 +7,15 @@
 #include "config/address.h"
 #include "node/io/process.h"
 
+#include <errno.h>
 #include <hiredis/hiredis.h>
 #include <sys/resource.h>
 #include <unistd.h>
 
 /* Preloading and cleanup keep this much in flight on each connection. */
 enum { PASS_PIPELINE_MAX = 32, PASS_BYTES = 256 << 10 };
+/* A write of the log can delay requests, so it must be rare. */
+enum { LOG_BUFFER_SIZE = 1 << 20 };
 
 struct bench {
     struct bench_options options;
@@ -21,6 +24,7 @@ struct bench {
     struct redis_client **connections; /* NULL where closed. */
     struct workload workload;
     struct results *results;
+    FILE *log; /* Of --latency-log, or NULL. */
 };
 
 static volatile sig_atomic_t interrupted;
@@ -186,7 +190,8 @@ static bool measure(struct bench *bench)
     run_plan(bench, (struct generator_plan){.requests_max = options->requests,
                                             .duration_ns = (uint64_t)(options->duration_s * 1e9),
                                             .rate = options->rate,
-                                            .pipeline = (unsigned)options->pipeline});
+                                            .pipeline = (unsigned)options->pipeline,
+                                            .log = bench->log});
     if (options->json) {
         print_json(bench);
     } else {
@@ -216,6 +221,28 @@ static bool run(struct bench *bench)
     return (!options->cleanup || run_pass(bench, WORKLOAD_DELETE, 0)) && is_ok;
 }
 
+/* Like `run`, with the file of --latency-log open if there is one. */
+static bool run_with_log(struct bench *bench, struct arena *arena)
+{
+    const char *path = bench->options.latency_log;
+
+    if (path == NULL) {
+        return run(bench);
+    }
+    bench->log = fopen(path, "we");
+    if (bench->log == NULL) {
+        fprintf(stderr, "ringfort bench: cannot create %s: %s\n", path, strerror(errno));
+        return false;
+    }
+    setvbuf(bench->log, arena_alloc(arena, LOG_BUFFER_SIZE), _IOFBF, LOG_BUFFER_SIZE);
+    bool is_ok = run(bench), is_written = ferror(bench->log) == 0;
+    if (fclose(bench->log) != 0 || !is_written) {
+        fprintf(stderr, "ringfort bench: cannot write %s, so the log is incomplete\n", path);
+        return false;
+    }
+    return is_ok;
+}
+
 int bench_main(int count, char **arguments)
 {
     struct bench bench = {0};
@@ -231,7 +258,7 @@ int bench_main(int count, char **arguments)
         bench.results = arena_alloc_zero(&arena, sizeof(*bench.results));
         workload_init(&bench.workload, &bench.options.workload,
                       process_now_ms() << 22 | (uint64_t)getpid());
-        status = run(&bench) ? 0 : 1;
+        status = run_with_log(&bench, &arena) ? 0 : 1;
         for (unsigned i = 0; i < bench.options.connections; i++) {
             redis_client_free(bench.connections[i]);
         }

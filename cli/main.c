@@ -136,7 +136,9 @@ static const struct subcommand SUBCOMMANDS[] = {
      "latency counts from the time when a request was due.\n"
      "The run ends after --duration SECONDS (10), after --requests N, or on Ctrl-C. A connection "
      "is closed if a reply takes longer than --timeout SECONDS (10). --json prints the results as "
-     "JSON, and --quiet hides the progress. The exit status is 1 if any request failed."},
+     "JSON, and --quiet hides the progress. --latency-log FILE writes the time, latency and "
+     "outcome "
+     "of each request as CSV. The exit status is 1 if any request failed."},
     {"join", join_main, "join HOST:PORT[,HOST:PORT...] [--plan] [-c FILE] [--KEY VALUE ...]",
      "Run a node that joins a running cluster.",
      "Runs one node, like `ringfort server --join HOST:PORT`. HOST:PORT is the client address of "

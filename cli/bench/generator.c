@@ -36,17 +36,45 @@ struct generator {
     unsigned cursor; /* The connection that an open loop tries next. */
     int epoll, timer;
     uint64_t start_ns, now_ns, timer_ns, check_ns, report_ns, success_ns;
+    uint64_t start_unix_ns; /* start_ns by the wall clock. */
     uint64_t requests_max, issued, in_flight;
     struct buf encoded;       /* The request that is being queued. */
     struct histogram *recent; /* The latencies since the last progress report. */
 };
 
-static uint64_t clock_ns(void)
+static uint64_t read_clock_ns(clockid_t clock)
 {
     struct timespec now;
 
-    clock_gettime(CLOCK_MONOTONIC, &now);
+    clock_gettime(clock, &now);
     return (uint64_t)now.tv_sec * NS_PER_SECOND + (uint64_t)now.tv_nsec;
+}
+
+static uint64_t clock_ns(void)
+{
+    return read_clock_ns(CLOCK_MONOTONIC);
+}
+
+/* Log a request that ends now. Its outcome is the first word of `message`. */
+static void log_request(const struct generator *generator, const struct request *request,
+                        const char *message)
+{
+    static const char WORD[] = "ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz";
+
+    if (generator->plan->log == NULL) {
+        return;
+    }
+    const char *operation = generator->workload->options.command != NULL ? "command"
+                            : request->operation == WORKLOAD_READ        ? "get"
+                                                                         : "set";
+    uint64_t due_ns = generator->start_unix_ns + request->due_ns - generator->start_ns;
+    uint64_t latency_ns = generator->now_ns - request->due_ns;
+    fprintf(generator->plan->log, "%llu.%06u,%llu.%03u,%s,%.*s\n",
+            (unsigned long long)(due_ns / NS_PER_SECOND),
+            (unsigned)(due_ns % NS_PER_SECOND / NS_PER_US),
+            (unsigned long long)(latency_ns / NS_PER_MS),
+            (unsigned)(latency_ns % NS_PER_MS / NS_PER_US), operation, (int)strspn(message, WORD),
+            message);
 }
 
 static void record_failure(struct generator *generator, const char *message, uint64_t count)
@@ -66,6 +94,13 @@ static void drop(struct generator *generator, struct connection *connection, con
 
     snprintf(message, sizeof(message), "%s: %s", kind, reason);
     record_failure(generator, message, MAX(connection->in_flight, 1));
+    for (unsigned i = 0; i < connection->in_flight; i++) {
+        const struct request *request =
+            &connection->requests[(connection->oldest + i) % generator->plan->pipeline];
+        if (!request->has_failed) {
+            log_request(generator, request, kind);
+        }
+    }
     generator->in_flight -= connection->in_flight;
     generator->open_count--;
     connection->in_flight = 0;
@@ -209,6 +244,7 @@ static void on_reply(struct generator *generator, struct connection *connection,
     if (error != NULL && !repeat) {
         request->has_failed = true;
         record_failure(generator, error, 1);
+        log_request(generator, request, error);
     }
     if (--request->replies_left > 0) {
         return;
@@ -224,6 +260,7 @@ static void on_reply(struct generator *generator, struct connection *connection,
             request->operation == WORKLOAD_READ && reply->type == REDIS_REPLY_NIL;
         results_add(generator->results, request->operation, generator->now_ns - request->due_ns);
         histogram_add(generator->recent, generator->now_ns - request->due_ns);
+        log_request(generator, request, "ok");
     }
 }
 
@@ -306,6 +343,12 @@ static void apply_limits(struct generator *generator)
     if (is_over && plan->rate > 0) {
         record_failure(generator, "unsent: the server or this client cannot sustain --rate",
                        generator->requests_max - generator->issued);
+        for (; plan->log != NULL && generator->issued < generator->requests_max;
+             generator->issued++) {
+            struct request request = {.due_ns = next_due_ns(generator),
+                                      .operation = workload_next_operation(generator->workload)};
+            log_request(generator, &request, "unsent");
+        }
     }
     if (is_over || *plan->interrupted) {
         generator->requests_max = generator->issued;
@@ -372,6 +415,10 @@ static bool watch_all(struct generator *generator)
 /* Run until every request has ended. Return false and set errno if a system call fails. */
 static bool run_loop(struct generator *generator)
 {
+    if (generator->plan->log != NULL) {
+        fputs("due_s,latency_ms,operation,outcome\n", generator->plan->log);
+    }
+    generator->start_unix_ns = read_clock_ns(CLOCK_REALTIME);
     generator->start_ns = generator->now_ns = clock_ns();
     generator->check_ns = generator->report_ns = generator->success_ns = generator->start_ns;
     for (unsigned i = 0; i < generator->count; i++) {

@@ -33,6 +33,8 @@ struct generator_plan {
     bool is_sequential;
     enum workload_operation operation;
     uint64_t first_key;
+    /* If not NULL, receives a line of CSV for each request. The caller checks it for errors. */
+    FILE *log;
     const volatile sig_atomic_t *interrupted;                  /* Nonzero ends the run early. */
     void (*report)(const struct generator_progress *progress); /* Called every second, or NULL. */
 };

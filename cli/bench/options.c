@@ -89,6 +89,7 @@ bool bench_options_parse(struct bench_options *options, struct target *target, i
         {"--preload", .is_set = &options->preload},
         {"--preload-from", .integer = &options->preload_from, .max = 1e12},
         {"--cleanup", .is_set = &options->cleanup},
+        {"--latency-log", .text = &options->latency_log},
         {"--json", .is_set = &options->json},
         {"--quiet", .is_set = &options->quiet},
         {0},

@@ -12,6 +12,7 @@ struct bench_options {
     const char *nodes;   /* A list of HOST:PORT, or NULL. */
     const char *command; /* The text of workload.command, or NULL. */
     const char *distribution;
+    const char *latency_log; /* A path, or NULL. */
     uint64_t connections, pipeline;
     uint64_t rate;         /* Requests per second, or 0 for a closed loop. */
     uint64_t requests;     /* BENCH_UNSET if the duration ends the run. */

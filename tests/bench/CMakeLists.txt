@@ -11,15 +11,13 @@ if(TARGET ringfort)
   set_tests_properties(bench_smoke bench_large_smoke PROPERTIES TIMEOUT 240)
   busy(20 bench_smoke bench_large_smoke)
 
-  add_executable(paced paced.c)
-  target_link_libraries(paced rf_base)
   # The library is preloaded into nodes with and without sanitizers, so it is built without any.
   add_library(stall MODULE stall.c)
   set_target_properties(stall PROPERTIES PREFIX "")
   target_compile_options(stall PRIVATE -fno-sanitize=all)
   target_link_options(stall PRIVATE -fno-sanitize=all)
   add_test(NAME gray_nodes
-    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gray.py $<TARGET_FILE:ringfort> $<TARGET_FILE:paced>
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/gray.py $<TARGET_FILE:ringfort>
             $<TARGET_FILE:stall> --fault stop --fault deaf --check --rate 200 --keys 1000 --connections 10
             --before 2 --during 5 --after 1)
   set_tests_properties(gray_nodes PROPERTIES TIMEOUT 240)

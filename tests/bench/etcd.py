@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
 """Compares the cost of a durable, replicated write on three Ringfort nodes and three etcd members.
 
-    etcd RINGFORT PACED [--load s|m|l]
+    etcd RINGFORT [--load s|m|l]
 
 Both systems are linearizable and acknowledge a write once two of three nodes have it on disk. etcd
 runs `etcdctl check perf` (1 KiB values at a fixed rate for a minute). Ringfort receives SETs of the
@@ -16,22 +16,19 @@ import argparse
 import json
 import os
 import shutil
-import struct
-import subprocess
 import sys
 import tempfile
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
-from cluster import (END_WITH_PARENT, Cluster, check, cpu_seconds, main, reserve_ports, run,  # noqa: E402
-                     spawn, stop, wait_until)
+from cluster import Cluster, check, cpu_seconds, main, reserve_ports, run, spawn, stop, wait_until  # noqa: E402
+from open_loop import OpenLoop, Workload  # noqa: E402
 
 # (writes per second, clients) of `etcdctl check perf`.
 LOADS = {"s": (150, 50), "m": (1000, 200), "l": (8000, 500)}
 SECONDS = 60
 VALUE_SIZE = 1024
-SAMPLE = struct.Struct("=QIHBB")  # struct sample of paced.c
 KEYS = 1000000
 
 
@@ -91,25 +88,21 @@ class Etcd:
 def measure_ringfort(given, rate, clients):
     """Return (writes, CPU seconds, latency summary)."""
     with Cluster(given.ringfort, options={"n": 3, "r": 2, "w": 2, "sync": "always"}) as cluster:
-        pids, path = [node.pid for node in cluster], os.path.join(cluster.root, "samples")
+        pids = [node.pid for node in cluster]
+        workload = Workload(given.ringfort, [node.port for node in cluster], clients // 3, KEYS, reads=0, value_size=VALUE_SIZE)
         before = cpu_seconds(pids)
-        with open(path, "wb") as file:
-            subprocess.run([*END_WITH_PARENT, given.paced, str(SECONDS), str(rate), str(clients // 3), str(KEYS), "0",
-                            str(VALUE_SIZE), *[str(node.port) for node in cluster]], stdout=file, check=True,
-                           timeout=SECONDS + 60)
+        with OpenLoop(workload, SECONDS, rate) as load:
+            samples = load.samples()
         used = cpu_seconds(pids) - before
-        with open(path, "rb") as file:
-            samples = list(SAMPLE.iter_unpack(file.read()))
-    done = sorted(latency for _, latency, _, _, ended in samples if ended == 0)
+    done = sorted(sample.latency_ms for sample in samples if sample.succeeded)
     check(done, "some writes are acknowledged")
-    return len(done), used, (f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e6:.4f} s, "
-                             f"p50 {done[len(done) // 2] / 1e3:.1f} ms, p99 {done[len(done) * 99 // 100] / 1e3:.1f} ms")
+    return len(done), used, (f"{len(samples) - len(done)} of {len(samples)} failed, slowest {done[-1] / 1e3:.4f} s, "
+                             f"p50 {done[len(done) // 2]:.1f} ms, p99 {done[len(done) * 99 // 100]:.1f} ms")
 
 
 def body():
     parser = argparse.ArgumentParser(description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
     parser.add_argument("ringfort", type=os.path.abspath)
-    parser.add_argument("paced", type=os.path.abspath)
     parser.add_argument("--load", choices=LOADS, default="m")
     given = parser.parse_args()
     for program in ("etcd", "etcdctl"):

@@ -1,10 +1,10 @@
 #!/usr/bin/python3 -B
 """Measures how a gray failure or a join of one node affects the clients of the other nodes.
 
-    tests/bench/gray.py RINGFORT PACED STALL [--fault NAME]...
+    tests/bench/gray.py RINGFORT STALL [--fault NAME]...
 
 Clients send GET and SET to four of five nodes at a fixed rate, and measure latency from each
-request's scheduled time (paced.c). One fault is applied to the fifth node:
+request's scheduled time (open_loop.py). One fault is applied to the fifth node:
 
     none   no fault, which shows the machine's noise
     stop   the node is paused with SIGSTOP
@@ -32,7 +32,6 @@ import argparse
 import json
 import os
 import statistics
-import struct
 import subprocess
 import sys
 import time
@@ -42,17 +41,15 @@ sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
 from cluster import (END_WITH_PARENT, Cluster, DemoNode, check, check_equal, count, main, run,  # noqa: E402
                      wait_until)
+from open_loop import OpenLoop, Workload  # noqa: E402
 from shares import Shares  # noqa: E402
 
 FAULTS = ["none", "stop", "slow", "deaf", "mute", "disk", "join"]
-SAMPLE = struct.Struct("=QIHBB")  # struct sample of paced.c
-ENDED_OK = 0
 WINDOW_S = 0.25
 START_S = 1  # Warm-up time of the load generator.
 DELAY_MS = 25  # Each way.
 DIRECT = "127.0.0.9"  # This address reaches the faulty node without the proxy.
 PARTITIONS = 64
-FILL, FILL_S = 500, 60  # Keys per batch; time limit for loading all keys.
 ADAPTED_S = 2   # After this time the faulty node should no longer affect the others.
 CHECK_MS = 200  # With --check, latencies below this always pass.
 
@@ -172,11 +169,8 @@ def join(cluster, options):
 class Samples:
     """Requests by scheduled time in seconds, with their latency in ms."""
 
-    def __init__(self, path):
-        with open(path, "rb") as file:
-            self.all = [(due / 1e9, latency / 1e3, ended == ENDED_OK)
-                        for due, latency, _, _, ended in SAMPLE.iter_unpack(file.read())]
-        check(self.all, "some requests were made")
+    def __init__(self, samples):
+        self.all = samples
 
     def between(self, begin, end):
         return [sample for sample in self.all if begin <= sample[0] < end]
@@ -205,35 +199,6 @@ def recovery_s(windows, limit):
         if p99 > limit and (i < 2 or any(before > limit for before in windows[max(0, i - 3):i])):
             last = i + 1
     return last * WINDOW_S
-
-
-def paced(given, cluster, shares, seconds, rate, path):
-    ports = [str(node.port) for node in cluster.nodes[:4]]
-    with open(path, "wb") as file:
-        process = subprocess.Popen([*END_WITH_PARENT, given.paced, str(seconds), str(rate), str(given.connections),
-                                    str(given.keys), str(given.reads), "100", *ports], stdout=file)
-    shares.put(process.pid, limit=False)
-    return process
-
-
-def fill(given, cluster):
-    with cluster[0].connect(60) as connection:
-        left, until = range(given.keys), time.monotonic() + FILL_S
-        while left:
-            check(time.monotonic() < until, f"{given.keys} keys are written within {FILL_S} s")
-            some, left = left[:FILL], left[FILL:]
-            replies = connection.pipeline([("SET", f"key:{n:010d}", "v" * 100) for n in some])
-            again = [n for n, reply in zip(some, replies) if reply != "OK"]  # The machine is busy.
-            left = again + list(left) if again else left
-
-
-def capacity(given, cluster, shares):
-    """Return the requests per second under overload."""
-    path = os.path.join(cluster.root, "capacity")
-    check_equal(paced(given, cluster, shares, 2, 100000, path).wait(60), 0, "exit status of paced")
-    samples = Samples(path).all
-    begin = min(due for due, _, _ in samples)
-    return sum(ok and due + latency / 1e3 < begin + 2 for due, latency, ok in samples) / 2
 
 
 def accused(cluster):
@@ -278,30 +243,32 @@ def measure(given, fault):
             shares.put(node.pid)
         faulty = FaultyNode(cluster, fault, given.stall)
         faulty.prepare()
-        fill(given, cluster)
-        rate = given.rate or int(capacity(given, cluster, shares) * given.load / 100)
-        path = os.path.join(cluster.root, "samples")
-        load = paced(given, cluster, shares, given.before + START_S + given.during + given.after, rate, path)
-        time.sleep(given.before + START_S)
-        asked_before = asked(cluster)
-        begin = time.monotonic()
-        if joins:
-            join(cluster, options)
-            shares.put(cluster[4].pid)
-            wait_until(lambda: settled(cluster), "the new node has its partitions",
-                       max(given.during, 60))
-        else:
-            faulty.begin()
-            time.sleep(given.during)
-        end = time.monotonic()
-        wrong = accused(cluster)
-        more = {name: number - asked_before[name] for name, number in asked(cluster).items()}
-        if not joins:
-            faulty.end()
-        check_equal(load.wait(120), 0, "exit status of paced")
+        workload = Workload(given.ringfort, [node.port for node in cluster.nodes[:4]], given.connections, given.keys,
+                            given.reads, value_size=100)
+        workload.preload()
+        rate = given.rate or int(workload.capacity(2, lambda pid: shares.put(pid, limit=False)) * given.load / 100)
+        with OpenLoop(workload, given.before + START_S + given.during + given.after, rate) as load:
+            for process in load.processes:
+                shares.put(process.pid, limit=False)
+            time.sleep(given.before + START_S)
+            asked_before = asked(cluster)
+            begin = time.monotonic()
+            if joins:
+                join(cluster, options)
+                shares.put(cluster[4].pid)
+                wait_until(lambda: settled(cluster), "the new node has its partitions", max(given.during, 60))
+            else:
+                faulty.begin()
+                time.sleep(given.during)
+            end = time.monotonic()
+            wrong = accused(cluster)
+            more = {name: number - asked_before[name] for name, number in asked(cluster).items()}
+            if not joins:
+                faulty.end()
+            samples = Samples(load.samples())
         faulty.close()
         print(f"{fault}: {rate} requests/s, {given.reads} % GET; during the fault: {more}")
-        return report(given, fault, Samples(path), begin, end, wrong)
+        return report(given, fault, samples, begin, end, wrong)
 
 
 def report(given, fault, samples, begin, end, wrong):
@@ -345,7 +312,7 @@ def judge(fault, found):
 
 def body():
     parser = argparse.ArgumentParser()
-    for name in ("ringfort", "paced", "stall"):
+    for name in ("ringfort", "stall"):
         parser.add_argument(name, type=os.path.abspath)
     parser.add_argument("--fault", action="append", choices=FAULTS)
     parser.add_argument("--rate", type=int, help="requests per second (default: --load percent of capacity)")

@@ -1,7 +1,7 @@
 #!/usr/bin/python3 -B
 """Measures partition transfers: a join, a rebuild, a join under load, and data in a single slot.
 
-    tests/bench/join.py RINGFORT PACED [--keys N] [--only SCENARIO ...] [--json FILE]
+    tests/bench/join.py RINGFORT [--keys N] [--only SCENARIO ...] [--json FILE]
 
 Three nodes hold the keys, with 100-byte values. Their cache has a tenth of the size of the data. The
 scenarios are:
@@ -23,15 +23,13 @@ import argparse
 import json
 import os
 import shutil
-import signal
-import struct
-import subprocess
 import sys
 import time
 
 HERE = os.path.dirname(os.path.abspath(__file__))
 sys.path[:0] = [os.path.join(HERE, "..", "e2e", name) for name in ("lib", "cluster")]
 
+import open_loop  # noqa: E402
 from cluster import Cluster, check_equal, cpu_seconds, main, wait_until  # noqa: E402
 from topology import join, status  # noqa: E402
 
@@ -39,17 +37,15 @@ VALUE_SIZE = 100
 VERSION_SIZE = 40 + 9  # What transfer_bytes_received counts per key besides its name and value.
 BATCH = 2000
 CONNECTIONS = 16       # Per node.
-OVERLOAD_RATE = 200000
 POLL_S = 0.2
 LIMIT_S = 900
 STEADY_S = 10          # The load runs for this long before the join, and after it.
 IDLE_TARGET = 150000   # Keys per second.
 P99_TARGET = 3
-SAMPLE = struct.Struct("=QIHBB")  # struct sample in paced.c.
 
 
 def key(tag, number):
-    return f"{tag}key:{number:010d}"
+    return tag + open_loop.key(number)
 
 
 def fill(cluster, keys, tag=""):
@@ -164,49 +160,26 @@ def absence(cluster, given):
     return {**result, "bytes_ratio": None}
 
 
-def start_load(cluster, given, seconds, rate):
-    """Start the load generator, which reads and writes equally often."""
-    words = (seconds, rate, CONNECTIONS, given.keys, 50, VALUE_SIZE, *(node.port for node in cluster))
-    with open(os.path.join(cluster.root, "samples"), "wb") as output:
-        return subprocess.Popen([given.paced, *map(str, words)], stdout=output)
-
-
-def samples_of(cluster, load):
-    """Wait for the load generator, and return its samples."""
-    check_equal(load.wait(LIMIT_S), 0, "exit status of the load generator")
-    with open(os.path.join(cluster.root, "samples"), "rb") as file:
-        return list(SAMPLE.iter_unpack(file.read()))
-
-
-def capacity(cluster, given):
-    """Return the requests per second that the cluster completes when many more are offered."""
-    ends = [due / 1e9 + latency / 1e6 for due, latency, _, _, ended in
-            samples_of(cluster, start_load(cluster, given, 1, OVERLOAD_RATE)) if ended == 0]
-    return len(ends) / (max(ends) - min(ends))
-
-
 def p99_ms(samples, first_s, last_s):
-    latencies = sorted(latency for due, latency, *_ in samples if first_s <= due / 1e9 < last_s)
-    return latencies[len(latencies) * 99 // 100] / 1000
+    latencies = sorted(sample.latency_ms for sample in samples if first_s <= sample.due_s < last_s)
+    return latencies[len(latencies) * 99 // 100]
 
 
 def join_under_load(cluster, given):
-    rate = given.rate or int(capacity(cluster, given) / 2)
-    load = start_load(cluster, given, LIMIT_S, rate)
-    try:
+    workload = open_loop.Workload(given.ringfort, [node.port for node in cluster], CONNECTIONS, given.keys, reads=50,
+                                  value_size=VALUE_SIZE)
+    rate = given.rate or int(workload.capacity(4) / 2)
+    with open_loop.OpenLoop(workload, LIMIT_S, rate) as load:
         time.sleep(STEADY_S + 1)
         began = time.monotonic()
         result = add_node(cluster, given.keys)
         ended = time.monotonic()
         time.sleep(STEADY_S)
-        load.send_signal(signal.SIGINT)
-        samples = samples_of(cluster, load)
-    finally:
-        load.kill()
-        load.wait()
+        load.interrupt()
+        samples = load.samples()
     # The clients' share of the CPU time cannot be told apart from the transfer's.
     return {**result, "cpu_us_per_key": None, "requests_per_second": rate,
-            "failed_requests": sum(sample[4] != 0 for sample in samples),
+            "failed_requests": sum(not sample.succeeded for sample in samples),
             "p99_before_ms": p99_ms(samples, began - STEADY_S, began),
             "p99_during_ms": p99_ms(samples, began, began + result["seconds_with_cleanup"]),
             "p99_after_ms": p99_ms(samples, ended, ended + STEADY_S)}
@@ -254,7 +227,6 @@ def run_scenarios(given, names, tag):
 def body():
     parser = argparse.ArgumentParser(description=__doc__.splitlines()[0])
     parser.add_argument("ringfort", type=os.path.abspath)
-    parser.add_argument("paced", type=os.path.abspath)
     parser.add_argument("--keys", type=int, default=2000000)
     parser.add_argument("--rate", type=int, help="requests per second under load (default: half of the capacity)")
     parser.add_argument("--only", nargs="+", choices=SCENARIOS, default=list(SCENARIOS))

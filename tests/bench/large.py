@@ -4,7 +4,7 @@
 Three nodes run with N=3, R=2, W=2 and fsync. First, one client alone writes and reads values of each
 size. --baseline repeats that with another build.
 
-paced.c then sends small GETs at a fixed rate and measures latency from each request's scheduled time.
+`ringfort bench` then sends small GETs at a fixed rate and measures latency from each request's scheduled time.
 Quiet phases alternate with busy phases, in which one connection per node writes and reads a large
 value. A busy phase is measured in intervals as long as a quiet phase.
 
@@ -23,8 +23,6 @@ import os
 import re
 import socket
 import statistics
-import struct
-import subprocess
 import sys
 import tempfile
 import threading
@@ -34,13 +32,12 @@ HERE = os.path.dirname(os.path.abspath(__file__))
 ROOT = os.path.normpath(os.path.join(HERE, "..", ".."))
 sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
-from cluster import (END_WITH_PARENT, Cluster, Connection, check, cpu_seconds, encode, main,  # noqa: E402
-                     start_redis, stop)
+from cluster import Cluster, Connection, check, cpu_seconds, encode, main, start_redis, stop  # noqa: E402
+from open_loop import OpenLoop, Workload  # noqa: E402
 
 KEYS = 10000
-SMALL = b"x" * 1024
+SMALL_SIZE = 1024
 SMALL_CONNECTIONS = 10  # Connections per node.
-SAMPLE = struct.Struct("=QIHBB")  # struct sample of paced.c
 LARGE_NICE = 10
 SEND_BUFFER = 64 * 1024  # Maximum bytes per system call.
 P99_MAX_MS = 20  # Limit for small GETs during large transfers.
@@ -51,20 +48,15 @@ SIZES = [(100 * 1024, 50), (MIB, 20), (8 * MIB, 5), (64 * MIB, 1)]  # Bytes, and
 # --- small values ---------------------------------------------------------------------------------
 
 
-def load(port):
-    with Connection(port) as connection:
-        for begin in range(0, KEYS, 500):
-            replies = connection.pipeline([("SET", f"key:{i:010d}", SMALL) for i in range(begin, begin + 500)])
-            check(set(replies) == {"OK"}, f"replies to SET: {set(replies)}")
+def small_reads(given, ports):
+    return Workload(given.ringfort, ports, SMALL_CONNECTIONS, KEYS, reads=100, value_size=SMALL_SIZE)
 
 
 def measure_small(given, ports, seconds):
     """Return latencies in milliseconds, and how many requests failed."""
-    command = [given.paced, str(seconds), str(given.rate), str(SMALL_CONNECTIONS), str(KEYS), "100", "1024",
-               *map(str, ports)]
-    output = subprocess.run(END_WITH_PARENT + command, stdout=subprocess.PIPE, timeout=seconds + 60, check=True).stdout
-    samples = list(SAMPLE.iter_unpack(output))
-    return [latency / 1000 for _, latency, _, _, _ in samples], sum(ended != 0 for *_, ended in samples)
+    with OpenLoop(small_reads(given, ports), seconds, given.rate) as load:
+        samples = load.samples()
+    return [sample.latency_ms for sample in samples], sum(not sample.succeeded for sample in samples)
 
 
 # --- large values ---------------------------------------------------------------------------------
@@ -268,9 +260,7 @@ def parse_arguments():
     parser.add_argument("--ringfort", type=os.path.abspath, default=os.path.join(ROOT, "build", "release", "ringfort"),
                         help="the binary (build/release/ringfort)")
     parser.add_argument("--baseline", type=os.path.abspath, help="another binary, to compare the times of each size")
-    given = parser.parse_args()
-    given.paced = os.path.join(os.path.dirname(given.ringfort), "tests", "bench", "paced")
-    return given
+    return parser.parse_args()
 
 
 class Measured:
@@ -300,7 +290,7 @@ class Measured:
 def measure(given):
     measured = Measured()
     with redis() if given.redis else ringfort(given.ringfort) as (pids, ports), large_clients(given, ports) as clients:
-        load(ports[0])
+        small_reads(given, ports).preload()
         measured.idle_mb = max(memory_mb(pid, "VmRSS") for pid in pids)
         measured.add_quiet(given, ports)
         for number in range(given.rounds):

@@ -1,12 +1,14 @@
 #!/usr/bin/python3 -B
 """Checks `ringfort bench` against redis-server, whose statistics show what was really sent."""
 
+import csv
 import json
 import os
 import re
 import subprocess
 import sys
 import tempfile
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 
@@ -69,6 +71,28 @@ def the_run_ends_when_all_connections_are_lost(binary, port, redis):
     check_equal(list(results_of(process, 1)["errors"]), ["disconnected"], "kinds of errors")
 
 
+def the_log_has_a_line_for_each_request(binary, port, redis):
+    def logged(status, *flags, **more):
+        with tempfile.NamedTemporaryFile("r") as log:
+            results = results_of(start(binary, port, "--latency-log", log.name, *flags, **more), status)
+            return results, list(csv.DictReader(log))
+
+    began = time.time()
+    results, rows = logged(0, "--rate", 1000, "--requests", 50, "--preload", "--cleanup")
+    due = sorted(float(row["due_s"]) for row in rows)
+    check_equal([round((at - due[0]) * 1000) for at in due], list(range(50)), "the schedule in ms")
+    check(began <= due[0] <= time.time(), f"{due[0]} is Unix time")
+    check(abs(max(float(row["latency_ms"]) for row in rows) - results["latency_ms"]["all"]["max"]) < 0.002, "the maximum")
+    redis.call("ACL", "SETUSER", "getter", "on", ">secret", "~*", "+get")
+    _, rows = logged(1, "--user", "getter", "--requests", 100, env={**os.environ, "RINGFORT_PASSWORD": "secret"})
+    check_equal({(row["operation"], row["outcome"]) for row in rows}, {("get", "ok"), ("set", "NOPERM")}, "outcomes")
+    _, rows = logged(1, "--requests", 4, "--timeout", 2, "--command", "BLPOP __key__ 0")
+    check_equal([row["outcome"] for row in rows], ["timeout"] * 4, "requests without a reply")
+    _, rows = logged(1, "--rate", 10000, "--duration", 0.1, "--timeout", 2, "--command", "BLPOP __key__ 0.1")
+    check_equal((len(rows), "unsent" in {row["outcome"] for row in rows}), (1000, True), "requests at too high a rate")
+    results_of(start(binary, port, "--requests", 1, "--latency-log", "/dev/full", stderr=subprocess.DEVNULL), 1)
+
+
 def bad_usage_is_explained(binary, *_):
     for flags, message in ((["--prefix", ""], "must not be empty"), (["--reads", "101"], "from 0 to 100"),
                            (["--rates", "1"], "did you mean --rate?"), (["--nodes", "a"], "HOST:PORT")):
@@ -83,7 +107,8 @@ def body():
             with Connection(port, 60) as redis:
                 run_claims([the_report_counts_what_the_server_received,
                             an_open_loop_charges_a_stall_to_every_request_that_was_due, errors_are_counted_by_kind,
-                            the_run_ends_when_all_connections_are_lost, bad_usage_is_explained],
+                            the_run_ends_when_all_connections_are_lost, the_log_has_a_line_for_each_request,
+                            bad_usage_is_explained],
                            arguments().ringfort, port, redis)
         finally:
             stop(server)
