@@ -7,13 +7,12 @@ import json
 import os
 import subprocess
 import sys
-import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, wait_until
+from cluster import Cluster, arguments, check, check_equal, exit_of, main, read_text, run, run_claims
+from load import under_load
 
 PARTITIONS = 64
-KEYS = 400
 
 
 def ringfort(cluster, *args):
@@ -35,46 +34,6 @@ def copies(cluster):
     return {len(partition["replicas"]) for partition in ring(cluster)["partitions"]}
 
 
-class Writer(threading.Thread):
-    """Writes increasing numbers and records the acknowledged ones for the duration of a `with`
-    block."""
-
-    def __init__(self, cluster):
-        super().__init__(daemon=True)
-        self.cluster, self.ends, self.known = cluster, threading.Event(), {}
-
-    def run(self):
-        number = 0
-        while not self.ends.is_set():
-            try:
-                with self.cluster[number % len(self.cluster.nodes)].connect(5) as connection:
-                    for _ in range(20):
-                        number += 1
-                        key = f"k{number % KEYS}"
-                        before = self.known.get(key, set())
-                        # Either value is possible until the reply.
-                        self.known[key] = before | {str(number)}
-                        if connection.call("SET", key, str(number)) == "OK":
-                            self.known[key] = {str(number)}
-            except OSError:
-                continue
-
-    def __enter__(self):
-        self.start()
-        wait_until(lambda: len(self.known) == KEYS, "all keys are written")
-        return self
-
-    def __exit__(self, kind, *_):
-        self.ends.set()
-        self.join()
-        for node in self.cluster.nodes if kind is None else []:
-            with node.connect() as connection:
-                for key, allowed in self.known.items():
-                    found = connection.call("GET", key)
-                    check(found is not None and found.decode() in allowed,
-                          f"{key} at {node.name} is {found}, not one of {allowed}")
-
-
 def a_plan_reports_violated_constraints(cluster):
     output = ringfort(cluster, "set-n", "--plan", "5")
     check(f"copies:{4 * PARTITIONS} partition copies" in output and "1.00 to 1.00 of their fair share now, 1.00 to 1.00" in output
@@ -85,7 +44,7 @@ def a_plan_reports_violated_constraints(cluster):
 
 
 def a_heavier_node_gets_more_partitions(cluster):
-    with Writer(cluster):
+    with under_load(cluster):
         output = ringfort(cluster, "rebalance", "n1=3")
     check("the cluster is balanced" in output, f"output of rebalance: {output}")
     check_equal(shares(cluster)["n1"], PARTITIONS, "partitions of n1: all, with n = 3 of 4 and weight 3")
@@ -95,7 +54,7 @@ def a_heavier_node_gets_more_partitions(cluster):
 
 def changing_n_keeps_every_acknowledged_write(cluster):
     for n in (1, 4, 3):
-        with Writer(cluster):
+        with under_load(cluster):
             output = ringfort(cluster, "set-n", str(n), *["--force"] * (n == 1))
             check("the replication factor has been changed" in output, f"output of set-n: {output}")
         check_equal(copies(cluster), {n}, f"replicas of partitions with n = {n}")
@@ -127,7 +86,7 @@ def concurrent_change_requests_are_all_applied(cluster):
     """Concurrent changes of N and of weights, on the same and different nodes, all finish with
     correct output."""
     for others in (0, 1):
-        with Writer(cluster):
+        with under_load(cluster):
             asked = [ask(cluster, 0, "set-n", "2"), ask(cluster, others, "set-n", "4"),
                      ask(cluster, 0, "rebalance", "n1=2"), ask(cluster, others, "rebalance", "n2=2")]
             output = [process.communicate(timeout=60)[0] for process in asked]

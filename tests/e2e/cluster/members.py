@@ -9,13 +9,13 @@
 * The consistency of each database survives restarts and joins with other options.
 """
 
+import contextlib
 import logging
 import os
 import re
 import shutil
 import sys
 import tempfile
-import threading
 
 from redis.cluster import ClusterNode, RedisCluster
 from redis.exceptions import RedisClusterException, RedisError
@@ -23,6 +23,7 @@ from redis.exceptions import RedisClusterException, RedisError
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import (Cluster, Connection, Failed, Node, arguments, check, check_equal, count, exit_of, main, read_text,
                      reserve_ports, run, run_claims, stop, tail, wait_until)
+from load import Load, StrictClient, audit
 
 logging.getLogger("redis").addHandler(logging.NullHandler())  # Silence the retry messages.
 
@@ -263,69 +264,43 @@ def wait_members(nodes):
     wait_until(settled, lambda: f"{len(nodes)} members:\n" + "\n".join(tail(node.log, 8) for node in nodes))
 
 
-class Smart(threading.Thread):
-    """A cluster-mode client that follows the slot map and writes increasing numbers."""
+class ClusterClient(StrictClient):
+    """Uses the cluster-mode client of redis-py, which follows the slot map, and reads each write back."""
 
     def __init__(self, seeds, number):
-        super().__init__(daemon=True)
+        super().__init__(seeds[0], number)
         self.client = RedisCluster(startup_nodes=[ClusterNode("127.0.0.1", seed.cluster_port) for seed in seeds])
-        self.number = number
-        self.last, self.errors = {}, []
-        self.ends = threading.Event()
+        self.messages = []
 
-    def run(self):
-        turn = 0
-        while not self.ends.is_set():
-            turn += 1
-            key = f"smart:{self.number}:{turn % KEYS}"
-            try:
-                self.client.set(key, turn)
-                self.last[key] = turn
-                found = int(self.client.get(key))
-                if found != turn:
-                    self.errors.append(f"{key} is {found}, not {turn}")
-            except (RedisError, RedisClusterException, OSError) as problem:
-                self.last.pop(key, None)  # It may have been applied.
-                self.errors.append(f"{type(problem).__name__}: {problem}")
+    def connect(self):
+        return contextlib.nullcontext(self)
+
+    def call(self, *command):
+        try:
+            reply = self.client.execute_command(*command)
+        except (RedisError, RedisClusterException, OSError) as problem:
+            self.messages.append(f"{type(problem).__name__}: {problem}")
+            raise OSError from problem  # A write may have been applied.
+        return "OK" if reply is True else reply
+
+    def step(self, connection):
+        self.read(connection, self.write(connection))
 
 
-class Clients:
-    """Runs two cluster-mode clients during a `with` block, then checks all their acknowledged
-    writes."""
-
-    def __init__(self, seeds):
-        self.clients = [Smart(seeds, number) for number in range(2)]
-
-    def __enter__(self):
-        for client in self.clients:
-            client.start()
-        self.go_on()
-        return self
-
-    def done(self):
-        return [max(client.last.values(), default=0) for client in self.clients]
-
-    def errors(self):
-        return [client.errors for client in self.clients]
-
-    def go_on(self):
-        """Wait until each client has made progress."""
-        before = self.done()
-        wait_until(lambda: all(now > then + 2 * KEYS for now, then in zip(self.done(), before)),
-                   lambda: f"the clients continue; their errors: {self.errors()}")
-
-    def __exit__(self, *_):
-        for client in self.clients:
-            client.ends.set()
-        for client in self.clients:
-            client.join()
-
-    def audit(self, node):
-        with Connection(node.port) as connection:
-            for client in self.clients:
-                for key, value in client.last.items():
-                    check_equal(connection.call("GET", key), str(value).encode(), f"the last of {key}")
-        count("members_smart_writes", sum(self.done()))
+@contextlib.contextmanager
+def cluster_clients(nodes, errors_max):
+    """Run two clients before, during and after a `with` block, and audit their keys."""
+    load = Load([nodes], ClusterClient)
+    try:
+        load.wait_for_writes(2 * KEYS)
+        yield
+        load.wait_for_writes(2 * KEYS)
+    finally:
+        load.stop()
+    errors = [client.messages for client in load.clients]
+    check(all(len(messages) <= errors_max for messages in errors), f"more than {errors_max} errors of a client: {errors}")
+    audit(nodes, load, retries=False)
+    count("members_smart_writes", sum(client.writes for client in load.clients))
 
 
 def cluster_clients_see_no_errors_during_membership_changes(binary):
@@ -335,7 +310,7 @@ def cluster_clients_see_no_errors_during_membership_changes(binary):
     nodes = [Alone(binary, root, base, 1)]
     try:
         wait_members(nodes)
-        with Clients(nodes) as clients:
+        with cluster_clients(nodes, errors_max=0):
             for number in range(2, 5):
                 nodes.append(Alone(binary, root, base, number, nodes[0]))
                 wait_members(nodes)
@@ -343,15 +318,8 @@ def cluster_clients_see_no_errors_during_membership_changes(binary):
             run([binary, "leave", "-p", str(nodes[0].port), first.name])
             wait_members(nodes)
             check_equal(first.process.wait(20), 0, "exit status of the node that left")
-            clients.go_on()
-        check_equal(clients.errors(), [[], []], "errors while nodes joined and left")
-        clients.audit(nodes[0])
-        with Clients(nodes) as clients:
+        with cluster_clients(nodes, errors_max=1):  # Each has one request in flight.
             nodes.pop().process.kill()
-            clients.go_on()
-        check(all(len(errors) <= 1 for errors in clients.errors()),
-              f"each had one request in flight when a node died, and these errors: {clients.errors()}")
-        clients.audit(nodes[0])
     except Failed:
         for node in nodes:
             print(f"--- {node.name}\n{tail(node.log)}", flush=True)

@@ -5,21 +5,20 @@ the changes.
 After each step, every key must hold its last acknowledged value or the value of an uncertain write.
 """
 
+import contextlib
 import json
 import os
 import shutil
 import subprocess
 import sys
-import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, DemoNode, Error, arguments, check, check_equal, count, exit_of, main, read_text, run,
+from cluster import (Cluster, DemoNode, arguments, check, check_equal, count, exit_of, main, read_text, run,
                      run_claims, spawn, wait_until)
+from load import audit, under_load
 
 PARTITIONS = 64
 CHANGE_S = 120
-WRITERS = 2
-KEYS = 100  # Keys per writer.
 
 
 def status(node):
@@ -31,81 +30,13 @@ def status(node):
         return None
 
 
-class Writer(threading.Thread):
-    """Writes increasing numbers to its keys through any node until stopped."""
-
-    def __init__(self, cluster, number):
-        super().__init__(daemon=True)
-        self.nodes = cluster.nodes
-        self.number = number
-        self.certain, self.possible, self.errors = {}, {}, {}
-        self.done = 0
-        self.ends = threading.Event()
-
-    def run(self):
-        turn = 0
-        while not self.ends.is_set():
-            node = self.nodes[turn % len(self.nodes)]
-            turn += 1
-            try:
-                with node.connect(5) as connection:
-                    for _ in range(50):
-                        self.write(connection)
-            except OSError:
-                continue  # The node is down or has left.
-
-    def write(self, connection):
-        if self.ends.is_set():
-            return
-        self.done += 1
-        key, value = f"w{self.number}:{self.done % KEYS}", str(self.done)
-        self.possible.setdefault(key, set()).add(value)  # Uncertain until the reply.
-        reply = connection.call("SET", key, value)
-        if reply == "OK":
-            self.certain[key] = value
-            self.possible[key] = set()
-        else:
-            word = reply.word()
-            self.errors[word] = self.errors.get(word, 0) + 1
-            if word != "UNCERTAIN":  # It was certainly not applied.
-                self.possible[key].discard(value)
-
-    def audit(self, node):
-        with node.connect() as connection:
-            for key in sorted(self.certain):
-                found = connection.call("GET", key)
-                check(not isinstance(found, Error), f"GET {key} at {node.name}: {found}")
-                allowed = {self.certain[key]} | self.possible[key]
-                check(found is not None and found.decode() in allowed,
-                      f"{key} at {node.name} is {found}, acknowledged was {self.certain[key]}")
-
-
-class Load:
-    """Runs writers during a `with` block, then audits their keys."""
-
-    def __init__(self, cluster, doing):
-        self.cluster, self.doing = cluster, doing
-        self.writers = [Writer(cluster, number) for number in range(WRITERS)]
-
-    def __enter__(self):
-        for writer in self.writers:
-            writer.start()
-        wait_until(lambda: all(len(writer.certain) == KEYS for writer in self.writers), "all keys are written")
-        return self
-
-    def __exit__(self, kind, *_):
-        for writer in self.writers:
-            writer.ends.set()
-        for writer in self.writers:
-            writer.join()
-        if kind is None:
-            for writer in self.writers:
-                for node in self.cluster.nodes:
-                    writer.audit(node)
-            writes = sum(writer.done for writer in self.writers)
-            errors = [writer.errors for writer in self.writers if writer.errors]
-            print(f"    {self.doing}: {writes} writes, errors {errors or 'none'}", flush=True)
-            count("topology_writes", writes)
+@contextlib.contextmanager
+def reported_load(cluster, doing):
+    with under_load(cluster) as load:
+        yield load
+    writes, errors = sum(client.writes for client in load.clients), sum(client.errors() for client in load.clients)
+    print(f"    {doing}: {writes} writes, {errors} errors", flush=True)
+    count("topology_writes", writes)
 
 
 def owned(node):
@@ -165,7 +96,7 @@ def a_joining_node_without_enough_disk_space_leaves_again(cluster):
 
 
 def a_fourth_node_joins_under_load_and_takes_its_share(cluster):
-    with Load(cluster, "join"):
+    with reported_load(cluster, "join"):
         node = join(cluster, 4, more=["--disk-reserve", "1000gb"])
         wait_until(lambda: f"blocked:handoff is waiting for n4, which has no disk space for {PARTITIONS * 3 // 4} "
                    "incoming partitions: free about" in run([cluster.binary, "status", "-p", str(cluster[0].port)]),
@@ -216,7 +147,7 @@ def a_plan_lists_transfers_and_changes_nothing(cluster):
 
 def a_node_leaves_gracefully_under_load_and_exits(cluster):
     leaver = cluster.nodes.pop(1)
-    with Load(cluster, "leave"):
+    with reported_load(cluster, "leave"):
         output = run([cluster.binary, "leave", "-p", str(cluster[0].port), leaver.name], CHANGE_S)
         check(f"{leaver.name} has left the cluster" in output, f"output of leave: {output}")
         wait_settled(cluster, names_of(cluster))
@@ -239,7 +170,7 @@ def start_with_exchanged_addresses(cluster):
 
 def all_data_survives_kill_9_of_every_node(cluster):
     """Also covers a restart with all addresses changed, and one with the addresses restored."""
-    with Load(cluster, "before kill -9") as load:
+    with reported_load(cluster, "before kill -9") as load:
         pass
     for node in cluster.nodes:
         node.kill()
@@ -256,15 +187,14 @@ def all_data_survives_kill_9_of_every_node(cluster):
     for node in cluster.nodes:
         node.wait_serving()
     wait_settled(cluster, names_of(cluster))
-    for writer in load.writers:
-        writer.audit(cluster[0])
+    audit(cluster, load, retries=False)
 
 
 def a_replacement_completes_although_its_coordinator_is_killed(cluster):
     """n5 replaces n3. n1 coordinates the change and is n5's seed, but is killed before anything is
     agreed, so n5 must use another member."""
     replaced, other = cluster.nodes.pop(1), cluster[1]
-    with Load(cluster, "replace"):
+    with reported_load(cluster, "replace"):
         for node in (replaced, other):
             node.pause()
         new = join(cluster, 5, replaced.name, waits=False)
@@ -283,7 +213,7 @@ def a_replacement_completes_although_its_coordinator_is_killed(cluster):
 def a_joined_node_rebuilds_after_disk_loss(cluster):
     node = cluster[1]
     check_equal(node.name, "n4", "the node that joined first")
-    with Load(cluster, "a lost disk"):
+    with reported_load(cluster, "a lost disk"):
         node.kill()
         shutil.rmtree(node.directory)
         os.makedirs(node.directory)
@@ -298,7 +228,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
     dead = cluster.nodes.pop(1)
     refused, message = exit_of([cluster.binary, "remove", "-p", str(cluster[0].port), dead.name])
     check(refused == 1 and "it is alive" in message, f"a live node is not removed: {message}")
-    with Load(cluster, "remove"):
+    with reported_load(cluster, "remove"):
         dead.kill()
         wait_until(lambda: cluster[0].live_count() == 2, "its exit is detected")
         cluster.nodes.append(join(cluster, 6))
@@ -314,7 +244,7 @@ def a_dead_node_is_removed_and_the_others_take_over(cluster):
 def a_dead_node_is_replaced_by_one_command(cluster):
     """The dead node cannot hand off its data, and no separate `remove` is needed."""
     dead = cluster.nodes.pop(1)
-    with Load(cluster, "replace the dead"):
+    with reported_load(cluster, "replace the dead"):
         dead.kill()
         cluster.nodes.append(join(cluster, 7, dead.name, first=dead))
         wait_settled(cluster, names_of(cluster))
@@ -323,7 +253,7 @@ def a_dead_node_is_replaced_by_one_command(cluster):
 def a_join_a_leave_and_a_change_of_n_run_together(cluster):
     """Each subcommand exits when its own change is complete."""
     leaver = cluster.nodes.pop(1)
-    with Load(cluster, "join, leave and set-n"):
+    with reported_load(cluster, "join, leave and set-n"):
         asked = [subprocess.Popen([cluster.binary, verb, "-p", str(cluster[index].port), *what], stdout=subprocess.PIPE,
                                   stderr=subprocess.STDOUT, text=True)
                  for verb, index, what in (("leave", 0, ["--force", leaver.name]), ("set-n", 1, ["2"]))]
@@ -339,7 +269,7 @@ def an_initial_member_without_its_disk_comes_back_by_join(cluster):
     """None of the node's initial-members is still in the cluster."""
     wiped = cluster.nodes.pop(0)
     check_equal(wiped.name, "n1", "the last initial member")
-    with Load(cluster, "an initial member's disk"):
+    with reported_load(cluster, "an initial member's disk"):
         wiped.kill()
         shutil.rmtree(wiped.directory)
         cluster.nodes.append(join(cluster, 1))

@@ -13,165 +13,44 @@ Then `ringfort repair` must find and repair what is left of the damage.
 """
 
 import argparse
+import math
 import os
 import random
 import shutil
 import sys
-import threading
 import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 import data_loss
-from cluster import Cluster, Connection, Error, Failed, check, count, fields, main, read_text, run, tail, wait_until
+from cluster import Cluster, Failed, check, count, fields, main, read_text, run, tail, wait_until
+from load import CLOCK_S, NEVER, PADDING, Client, CounterTruth, KeyTruth, Load, audit
 
 KEYS = 60          # Per client.
 PACE_S = 0.03      # Pause between a client's commands. This test is not about load.
-CLOCK_S = 1.0      # Tolerance for expiry times.
-EVER = 1e18
 ROUND_S = 150      # Time limit for repairing one round's damage.
 COPIES_MAX = 3
 OPTIONS = {"log-max-bytes": 0, "transfer-chunk-keys": 10, "transfer-bytes-per-second": "256kb",
            "cache-bytes": "1mb", "large-value-bytes": "4kb"}
-LARGE = " and so on" * 10000  # Suffix that makes some values large.
 
 
-def name_of(reply):
-    """Return the value without the LARGE suffix."""
-    name, space, rest = (reply or b"").decode().partition(" ")
-    check(space + rest in ("", LARGE), f"what is behind {name} is not what was written")
-    return name or None
-
-
-class Truth:
-    """The values that a key may hold, each with its earliest and latest expiry time."""
-
-    def __init__(self):
-        self.acknowledged = (None, EVER, EVER)
-        self.unknown = {}
-
-    def check(self, value, asked, what):
-        may = [self.acknowledged, *((value_, *ends) for value_, ends in self.unknown.items())]
-        now = time.monotonic()
-        if value is None:
-            good = any(held is None or now >= first - CLOCK_S for held, first, _ in may)
-        else:
-            good = any(held == value and asked <= last + CLOCK_S for held, _, last in may)
-        check(good, f"{what} is {value}; it may be {may}")
-
-
-class Client(threading.Thread):
-    """One connection to one node, and keys that only it writes."""
+class MixedClient(Client):
+    """Sets, deletes, expires, increments and reads its keys."""
 
     def __init__(self, node, number, seed):
-        super().__init__(daemon=True)
-        self.node, self.number, self.random = node, number, random.Random(f"{seed}:{number}")
-        self.truths, self.counts = {}, {}
-        self.sequence = 0
-        self.is_stopping, self.failure = False, None
-
-    def run(self):
-        try:
-            while not self.is_stopping:
-                try:
-                    with Connection(self.node.port, 5) as connection:
-                        while not self.is_stopping:
-                            self.step(connection)
-                            time.sleep(PACE_S)
-                except OSError:
-                    time.sleep(PACE_S)
-        except Failed as failure:
-            self.failure = failure
+        super().__init__(node, number)
+        self.random.seed(f"{seed}:{number}")
 
     def step(self, connection):
         key = f"{self.number}:{self.random.randrange(KEYS)}:"
         kind = self.random.choice(["get", "get", "set", "set", "expire", "delete", "count"])
         if kind == "get":
-            asked = time.monotonic()
-            self.look(key, connection.call("GET", key), asked)
+            self.read(connection, key)
         elif kind == "count":
-            self.count(connection, f"count:{self.number}:{self.random.randrange(4)}")
+            self.increment(connection, f"count:{self.number}:{self.random.randrange(4)}")
         else:
-            self.write(connection, key, kind)
-
-    def look(self, key, reply, asked):
-        if not isinstance(reply, Error):
-            self.truths.get(key, Truth()).check(name_of(reply), asked, f"GET {key} through {self.node.name}")
-
-    def write(self, connection, key, kind):
-        self.sequence += 1
-        truth, value = self.truths.setdefault(key, Truth()), f"{self.number}-{self.sequence}"
-        command, life = ["SET", key, value + LARGE * (self.random.random() < 0.1)], EVER
-        if kind == "delete":
-            command, value = ["DEL", key], None
-        elif kind == "expire":
-            life = self.random.choice([0.3, 1.5, 4])
-            command += ["PX", int(life * 1000)]
-        before = dict(truth.unknown)
-        truth.unknown[value] = (time.monotonic() + life, EVER)
-        reply = connection.call(*command)  # If the connection breaks, the outcome stays uncertain.
-        if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
-            return
-        first, truth.unknown = truth.unknown[value][0], before
-        if not isinstance(reply, Error):
-            truth.acknowledged = (value, first, time.monotonic() + life)
-
-    def count(self, connection, key):
-        counted = self.counts.setdefault(key, [0, 0])  # [acknowledged, uncertain]
-        counted[1] += 1
-        reply = connection.call("INCR", key)
-        if isinstance(reply, Error) and reply.word() == "UNCERTAIN":
-            return
-        counted[1] -= 1
-        if not isinstance(reply, Error):
-            counted[0] += 1
-            check(counted[0] <= reply <= sum(counted), f"INCR {key} answers {reply}, not {counted}")
-
-
-class Clients:
-    """One client per node."""
-
-    def __init__(self, cluster, seed):
-        self.all = [Client(node, number, seed) for number, node in enumerate(cluster)]
-        for client in self.all:
-            client.start()
-
-    def check(self):
-        for client in self.all:
-            if client.failure is not None:
-                raise client.failure
-
-    def pause(self):
-        for client in self.all:
-            client.is_stopping = True
-        for client in self.all:
-            client.join(15)
-        self.check()
-
-    def resume(self):
-        """Start new threads with the state of the old ones, because a thread cannot be restarted.
-        """
-        for number, client in enumerate(self.all):
-            follower = Client(client.node, client.number, client.sequence)
-            follower.truths, follower.counts, follower.sequence = client.truths, client.counts, client.sequence
-            self.all[number] = follower
-            follower.start()
-
-    def audit(self, cluster):
-        """Read every written key through every node. Return the number of replies."""
-        answers = 0
-        for node in cluster:
-            with node.connect(30) as connection:
-                for client in self.all:
-                    for key, truth in client.truths.items():
-                        asked, reply = time.monotonic(), connection.call("GET", key)
-                        check(not isinstance(reply, Error), f"GET {key} through {node.name}: {reply}")
-                        truth.check(name_of(reply), asked, f"{key} through {node.name}")
-                    for key, counted in client.counts.items():
-                        reply = int(connection.call("GET", key) or 0)
-                        check(counted[0] <= reply <= sum(counted),
-                              f"{key} through {node.name} is {reply}, not {counted}")
-                    answers += len(client.truths) + len(client.counts)
-        return answers
+            life_s = {"set": math.inf, "expire": self.random.choice([0.3, 1.5, 4]), "delete": 0}[kind]
+            self.set(connection, key, life_s, is_large=self.random.random() < 0.1)
+        time.sleep(PACE_S)
 
 
 def is_healed(cluster):
@@ -296,33 +175,41 @@ def refuses(clients, cluster, lie, truth):
     with cluster[0].connect(30) as connection:
         connection.call(*lie)
         try:
-            clients.audit(cluster)
+            audit(cluster, clients, retries=False)
         except Failed as noticed:
-            print(f"ok detected: {noticed}", flush=True)
+            print(f"ok detected: {str(noticed)[:200]}", flush=True)
         else:
             raise Failed(f"{lie}: the audit has not noticed it")
         connection.call(*truth)
-    clients.audit(cluster)
+    audit(cluster, clients, retries=False)
 
 
 def negative_test(cluster, clients):
     """Check that the audit can fail."""
-    client = clients.all[0]
+    truths = clients.clients[0].truths
 
-    def sure():  # Find a value without a TTL and a counter of the first client.
-        values = [(key, truth.acknowledged[0]) for key, truth in list(client.truths.items())
-                  if truth.acknowledged[0] is not None and truth.acknowledged[1] > 1e17 and not truth.unknown]
-        return len(values) >= 5 and client.counts and values[0]
-    wait_until(sure, "there is something to lose")
-    clients.pause()
-    wait_until(sure, "it is still there")
-    key, value = sure()
-    number, counted = next(iter(client.counts.items()))
-    for lie, truth in ((("DEL", key), ("SET", key, value)), (("SET", key, "0-0"), ("SET", key, value)),
-                       (("INCRBY", number, counted[1] + 1), ("DECRBY", number, counted[1] + 1)),
-                       (("DECRBY", number, counted[1] + 1), ("INCRBY", number, counted[1] + 1))):
+    def find(kind, is_wanted):
+        return [(key, truth) for key, truth in list(truths.items()) if isinstance(truth, kind) and is_wanted(truth)]
+
+    def certain(is_wanted):
+        """Return the keys without uncertain writes whose value has a wanted expiry time."""
+        return find(KeyTruth, lambda truth: truth.acknowledged is not None and not truth.unknown and
+                    is_wanted(truth.expiry.get(truth.acknowledged, NEVER)[1]))
+
+    def kinds():
+        return (certain(lambda at: at == math.inf), certain(lambda at: at == -math.inf),
+                certain(lambda at: -math.inf < at < time.monotonic() - CLOCK_S), find(CounterTruth, bool))
+    wait_until(lambda: all(len(found) >= 3 for found in kinds()), "there are lasting, deleted and expired values, and counters")
+    clients.stop()
+    (key, lasting), (deleted, _), (expired, past), (number, counted) = (found[0] for found in kinds())
+    value, step = lasting.acknowledged, counted.unknown + 1
+    lies = [(("DEL", key), ("SET", key, value)), (("SET", key, "0-0"), ("SET", key, value)),
+            (("SET", key, value + PADDING[:-1]), ("SET", key, value + PADDING)),
+            (("SET", deleted, value), ("DEL", deleted)), (("SET", expired, past.acknowledged), ("DEL", expired)),
+            (("INCRBY", number, step), ("DECRBY", number, step)), (("DECRBY", number, step), ("INCRBY", number, step))]
+    for lie, truth in lies:
         refuses(clients, cluster, lie, truth)
-    count("damage_lies_noticed", 4)
+    count("damage_lies_noticed", len(lies))
 
 
 def body():
@@ -338,23 +225,23 @@ def body():
     partitions = random.Random(given.seed).choice([2, 4, 16])
     print(f"--seed {given.seed}", flush=True)
     with Cluster(given.ringfort, given.nodes, options={**OPTIONS, "partitions": partitions}) as cluster:
-        clients = Clients(cluster, given.seed)
+        clients = Load(cluster, lambda node, number: MixedClient(node, number, given.seed), threads=1)
         if given.negative:
             negative_test(cluster, clients)
             return
         trouble = Faults(cluster, clients, given)
         while rounds == 0 or time.monotonic() < end:
             victim = trouble.round()
-            clients.pause()  # The audit needs stable values.
+            clients.stop()  # The audit needs stable values.
             wait_until(lambda: is_healed(cluster), "all is healed and the same", ROUND_S)
-            answers = clients.audit(cluster)
+            answers, _ = audit(cluster, clients, retries=False)
             # Damage that no read has met would otherwise coincide with that of the next round.
             run([cluster.binary, "repair", "-p", str(victim.port)], ROUND_S)
             wait_until(lambda: is_healed(cluster), "all is the same after a scrub", ROUND_S)
             rounds += 1
             print(f"ok round {rounds}: {answers} answers audited", flush=True)
-            clients.resume()
-        clients.pause()
+            clients.start()
+        clients.stop()
     count("damage_rounds", rounds)
 
 

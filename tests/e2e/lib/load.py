@@ -1,22 +1,35 @@
 """Client threads that write unique values and track what each key may hold.
 
-Each thread uses one node and its own keys, so its replies determine the state of a key. A key must
-hold the last acknowledged value or the value of an uncertain write (-UNCERTAIN, or a disconnect
-before the reply). A refused value must never appear, and neither may a value that an acknowledged
-write replaced.
+Each thread has its own keys, so its replies determine the state of a key. A key must hold the last
+acknowledged value or the value of an uncertain write (-UNCERTAIN, or a disconnect before the
+reply). A refused value must never appear, and neither may a value that an acknowledged write
+replaced.
 """
 
+import contextlib
+import itertools
+import math
 import random
 import threading
 import time
 
-from cluster import Connection, Error, Failed, check, served
+from cluster import Connection, Error, Failed, check, served, wait_until
 
 THREADS_PER_NODE = 2
 HOT_KEYS = 40         # Keys per thread that are overwritten repeatedly.
 FRESH_PART = 0.5      # Fraction of writes that go to a new key.
 ANSWER_S = 5
 BURST = 10            # Operations between two pauses.
+AUDIT_KEYS = 100      # Reads in one pipeline.
+CLOCK_S = 1.0         # Tolerance for expiry times.
+PADDING = " and so on" * 10000  # The suffix of a large value. A KeyTruth leaves it out.
+NEVER = (math.inf, math.inf)
+
+numbers = itertools.count()  # Of the clients, so that no two loads share a key or a value.
+
+
+def value_of(reply):
+    return None if reply is None else reply.decode().removesuffix(PADDING)
 
 
 class KeyTruth:
@@ -27,10 +40,15 @@ class KeyTruth:
         self.unknown = set()
         self.refused = set()
         self.superseded = set()
+        # The earliest and latest expiry time of a value. A deletion is a value that expired long ago.
+        self.expiry = {}
 
-    def problem(self, value):
-        """Return a message if the key must not hold `value`, or None."""
-        if value == self.acknowledged or value in self.unknown:
+    def problem(self, value, asked=0):
+        """Return a message if a read that began at the time `asked` must not find `value`, or None."""
+        possible = {held: self.expiry.get(held, NEVER) for held in (self.acknowledged, *self.unknown)}
+        if value in possible:
+            return None if asked <= possible[value][1] + CLOCK_S else "an expired value"
+        if value is None and any(time.monotonic() >= earliest - CLOCK_S for earliest, _ in possible.values()):
             return None
         if value in self.refused:
             return "a refused value"
@@ -39,13 +57,24 @@ class KeyTruth:
         return f"neither the acknowledged {self.acknowledged} nor an unknown value"
 
 
-class Client(threading.Thread):
-    """Generates load on one connection. The main thread reads its counters."""
+class CounterTruth:
+    """The numbers of increments of a key, according to its only writer."""
+
+    def __init__(self):
+        self.acknowledged = self.unknown = 0
+
+    def problem(self, value, _asked=0):
+        if 0 <= int(value or 0) - self.acknowledged <= self.unknown:
+            return None
+        return f"{self.acknowledged} increments were acknowledged, and {self.unknown} are uncertain"
+
+
+class Client:
+    """Generates load on one connection to one node. The main thread reads its counters."""
 
     rest_s = 0  # Pause after each burst.
 
     def __init__(self, node, number):
-        super().__init__(daemon=True)
         self.node = node
         self.number = number
         self.random = random.Random(number)
@@ -53,7 +82,7 @@ class Client(threading.Thread):
         self.sequence = 0
         self.writes = self.reads = self.refused = self.unknown = self.failed_reads = 0
         self.is_stopping = False
-        self.failure = None
+        self.failure = self.thread = None
 
     def errors(self):
         return self.refused + self.unknown + self.failed_reads
@@ -61,18 +90,21 @@ class Client(threading.Thread):
     def operations(self):
         return self.writes + self.reads + self.errors()
 
+    def connect(self):
+        return Connection(self.node.port, ANSWER_S)
+
     def run(self):
         try:
             while not self.is_stopping:
                 try:
-                    with Connection(self.node.port, ANSWER_S) as connection:
+                    with self.connect() as connection:
                         while not self.is_stopping:
                             self.step(connection)
                             if self.rest_s and self.operations() % BURST == 0:
                                 time.sleep(self.rest_s)
                 except OSError:  # The node is down. Reconnect after a pause.
                     time.sleep(0.01)
-        except Failed as failure:
+        except Exception as failure:  # Load.check raises it in the main thread.
             self.failure = failure
 
     def step(self, connection):
@@ -82,20 +114,45 @@ class Client(threading.Thread):
             self.read(connection, self.random.choice(list(self.truths)))
 
     def write(self, connection):
-        self.sequence += 1
+        """Set a new or a hot key, and return it."""
         if self.random.random() < FRESH_PART:
-            key = f"fresh:{self.number}:{self.sequence}"
+            key = f"fresh:{self.number}:{self.sequence + 1}"
         else:
             key = f"hot:{self.number}:{self.random.randrange(HOT_KEYS)}"
+        self.set(connection, key)
+        return key
+
+    def set(self, connection, key, life_s=math.inf, is_large=False):
+        """Write a new value that expires after `life_s`. If that is 0, delete the key."""
+        self.sequence += 1
         value = f"{self.number}-{self.sequence}"
+        command = ["SET", key, value + PADDING * is_large]
         truth = self.truths.setdefault(key, KeyTruth())
         truth.unknown.add(value)  # Uncertain until a reply arrives.
+        if life_s == 0:
+            command, truth.expiry[value] = ["DEL", key], (-math.inf, -math.inf)
+        elif life_s < math.inf:
+            command += ["PX", int(life_s * 1000)]
+            truth.expiry[value] = (time.monotonic() + life_s, math.inf)
         try:
-            reply = connection.call("SET", key, value)
+            reply = connection.call(*command)
         except OSError:
             self.unknown += 1
             raise
-        self.note(truth, value, reply)
+        if 0 < life_s < math.inf and reply == "OK":
+            truth.expiry[value] = (truth.expiry[value][0], time.monotonic() + life_s)
+        self.note(truth, value, "OK" if life_s == 0 and reply in (0, 1) else reply)
+
+    def increment(self, connection, key):
+        truth = self.truths.setdefault(key, CounterTruth())
+        truth.unknown += 1
+        reply = connection.call("INCR", key)
+        if isinstance(reply, Error):
+            truth.unknown -= reply.word() != "UNCERTAIN"
+            return
+        truth.unknown -= 1
+        truth.acknowledged += 1
+        check(truth.problem(reply) is None, f"INCR {key} answers {reply}: {truth.problem(reply)}")
 
     def note(self, truth, value, reply):
         """Record the reply to a SET."""
@@ -115,6 +172,7 @@ class Client(threading.Thread):
             raise Failed(f"SET answers {reply!r}")
 
     def read(self, connection, key):
+        asked = time.monotonic()
         try:
             reply = connection.call("GET", key)
         except OSError:
@@ -123,22 +181,67 @@ class Client(threading.Thread):
         if isinstance(reply, Error):
             self.failed_reads += 1
             return
-        value = None if reply is None else reply.decode()
-        problem = self.truths[key].problem(value)
+        value = value_of(reply)
+        problem = self.truths.get(key, KeyTruth()).problem(value, asked)
         if problem is not None:
             raise Failed(f"GET {key} through {self.node.name} is {value}: {problem}")
         self.reads += 1
 
 
+class StrictClient(Client):
+    """Also expects that no uncertain write takes effect after a later write was acknowledged.
+
+    That is more than guarantee 16 promises when a node returns that alone has stored a write."""
+
+    def note(self, truth, value, reply):
+        super().note(truth, value, reply)
+        if reply == "OK":
+            truth.superseded |= truth.unknown
+            truth.unknown.clear()
+
+
+class RoamingClient(StrictClient):
+    """Moves from node to node. The list `nodes` may change meanwhile."""
+
+    def __init__(self, nodes, number):
+        super().__init__(nodes[0], number)
+        self.nodes = nodes
+
+    def connect(self):
+        self.node = self.random.choice(list(self.nodes))
+        return super().connect()
+
+    def step(self, connection):
+        super().step(connection)
+        if self.operations() % 50 == 0:
+            raise ConnectionAbortedError("it is the turn of another node")
+
+
 class Load:
     """All client threads. They run at full speed unless `rest_s` leaves CPU for other tests."""
 
-    def __init__(self, cluster, kind=Client, rest_s=0):
-        self.clients = [kind(node, index * THREADS_PER_NODE + i)
-                        for index, node in enumerate(cluster) for i in range(THREADS_PER_NODE)]
+    def __init__(self, cluster, kind=Client, rest_s=0, threads=THREADS_PER_NODE):
+        """Start `threads` clients for each element of `cluster`, which is the first argument of `kind`."""
+        self.clients = [kind(node, next(numbers)) for node in cluster for _ in range(threads)]
         for client in self.clients:
             client.rest_s = rest_s
-            client.start()
+        self.start()
+
+    def start(self):
+        """Start the clients. After `stop`, they continue with what they know."""
+        for client in self.clients:
+            client.is_stopping = False
+            client.thread = threading.Thread(target=client.run, daemon=True)
+            client.thread.start()
+
+    def wait_for_writes(self, count):
+        """Wait until `count` more writes of each client have been acknowledged."""
+        goals = [client.writes + count for client in self.clients]
+
+        def is_reached():
+            self.check()
+            return all(client.writes >= goal for client, goal in zip(self.clients, goals))
+        wait_until(is_reached, lambda: f"the clients write; their errors: {[client.errors() for client in self.clients]}")
 
     def of_others(self, victim):
         return [client for client in self.clients if client.node is not victim]
@@ -152,28 +255,43 @@ class Load:
         for client in self.clients:
             client.is_stopping = True
         for client in self.clients:
-            client.join(2 * ANSWER_S)
-            check(not client.is_alive(), "a client thread ends")
+            client.thread.join(3 * ANSWER_S)
+            check(not client.thread.is_alive(), "a client thread ends")
         self.check()
 
 
-def audit(cluster, load):
-    """Read every key through every node and check it against its KeyTruth.
+def audit(cluster, load, retries=True):
+    """Read every key through every node and check it against its truth. Without `retries`, an
+    error reply fails the audit.
 
     Return the number of replies, and the number that showed an uncertain write."""
     truths = {key: truth for client in load.clients for key, truth in client.truths.items()}
     keys = list(truths)
     late = 0
     for node in cluster:
-        connection = node.connect(30)
-        for i in range(0, len(keys), 1000):
-            part = keys[i:i + 1000]
-            replies = connection.pipeline([("GET", key) for key in part])
-            for key, reply in zip(part, replies):
-                if isinstance(reply, Error):  # A busy machine can stall a replica for longer than the timeout.
-                    reply = served(connection, "GET", key)
-                value = None if reply is None else reply.decode()
-                problem = truths[key].problem(value)
-                check(problem is None, f"{key} through {node.name} is {value}: {problem}")
-                late += value != truths[key].acknowledged
+        with Connection(node.port, 30) as connection:
+            for i in range(0, len(keys), AUDIT_KEYS):
+                part, asked = keys[i:i + AUDIT_KEYS], time.monotonic()
+                replies = connection.pipeline([("GET", key) for key in part])
+                for key, reply in zip(part, replies):
+                    if isinstance(reply, Error):  # A busy machine can stall a replica for longer than the timeout.
+                        check(retries, f"GET {key} through {node.name}: {reply}")
+                        reply = served(connection, "GET", key)
+                    value = value_of(reply)
+                    problem = truths[key].problem(value, asked)
+                    check(problem is None, f"{key} through {node.name} is {value}: {problem}")
+                    late += value != truths[key].acknowledged
     return len(keys) * len(list(cluster)), late
+
+
+@contextlib.contextmanager
+def under_load(cluster):
+    """Run two RoamingClients during a `with` block. Then audit their keys through the nodes that
+    the cluster has by then."""
+    load = Load([cluster.nodes], RoamingClient)
+    try:
+        load.wait_for_writes(200)
+        yield load
+    finally:
+        load.stop()
+    audit(cluster, load, retries=False)
