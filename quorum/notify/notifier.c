@@ -3,12 +3,15 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
 #include "quorum/record/rank.h"
 #include "quorum/vnode/vnodes.h"
+
+enum { RETRY_MIN_NS = 200 * NS_PER_MS, RETRY_MAX_NS = 1600 * NS_PER_MS };
 
 /* One member's subscription to one key. */
 struct entry {
@@ -18,11 +21,17 @@ struct entry {
     struct bytes key;
     uint64_t hash, id;
     uint64_t changes;
-    uint64_t sent; /* The value of `changes` in the last NOTIFY. */
+    uint64_t sent;     /* The value of `changes` in the last NOTIFY. */
+    uint32_t retry_ns; /* See notifier_retry_ns. */
     uint16_t member;
     bool is_acknowledged;
     struct rank rank; /* Of the last change if it was a transaction's write; otherwise zero. */
 };
+
+uint32_t notifier_retry_ns(uint32_t last_ns)
+{
+    return last_ns == 0 ? RETRY_MIN_NS : MIN(2 * last_ns, (uint32_t)RETRY_MAX_NS);
+}
 
 void notifier_send(struct env *env, uint16_t member, struct message *message)
 {
@@ -46,7 +55,8 @@ static void on_timer(void *context, struct timer *timer)
         return; /* notifier_on_member_live continues. */
     }
     if (!MUTANT(notify_once)) { /* Repeat until it is acknowledged. */
-        timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
+        entry->retry_ns = notifier_retry_ns(entry->retry_ns);
+        timer_set(env->timers, timer, env->now.ns + entry->retry_ns);
     }
     entry->sent = entry->changes;
     notifier_send(env, entry->member,
@@ -62,6 +72,7 @@ static void on_timer(void *context, struct timer *timer)
 static void notify_soon(struct notifier *notifier, struct entry *entry)
 {
     entry->is_acknowledged = false;
+    entry->retry_ns = 0;
     timer_set(notifier->env->timers, &entry->timer, notifier->env->now.ns);
 }
 

@@ -11,7 +11,6 @@
 
 #include "base/list.h"
 #include "base/map.h"
-#include "base/time_units.h"
 #include "quorum/notify/feeds.h"
 #include "quorum/record/message.h"
 #include "ring/configuration.h"
@@ -20,7 +19,6 @@ struct env;
 struct vnodes;
 
 enum {
-    NOTIFY_RETRY_NS = 200 * NS_PER_MS, /* The interval at which a lost message is repeated. */
     /* The most that one member may subscribe to, counting each key with NOTIFY_KEY_OVERHEAD. */
     NOTIFY_MEMBER_BYTES_MAX = 64 * 1024 * 1024,
     NOTIFY_KEY_OVERHEAD = 256,
@@ -45,5 +43,8 @@ void notifier_on_message(struct notifier *notifier, uint16_t from, const struct 
 void notifier_on_member_live(struct notifier *notifier, uint16_t member);
 /* Drop the subscriptions of a member whose connection has closed. */
 void notifier_on_member_down(struct notifier *notifier, uint16_t member);
+/* Return the time to wait for an answer before a message is repeated. `last_ns` is the previous
+ * such time, or 0. It grows, so that repetitions do not overload a member that is merely behind. */
+uint32_t notifier_retry_ns(uint32_t last_ns);
 /* Send a message about a subscription. If `member` is this node, handle it before returning. */
 void notifier_send(struct env *env, uint16_t member, struct message *message);

@@ -27,6 +27,7 @@ struct subscription {
     struct timer report;       /* Set while a report waits. */
     struct bytes key;
     uint64_t hash;
+    uint32_t retry_ns; /* See notifier_retry_ns. */
     uint16_t partition;
     unsigned targets_count;
     struct target targets[QUORUM_REPLICAS_MAX];
@@ -102,6 +103,7 @@ static void on_timer(void *context, struct timer *timer)
     struct subscription *subscription = CONTAINER_OF(timer, struct subscription, timer);
 
     update_targets(env, subscription);
+    subscription->retry_ns = notifier_retry_ns(subscription->retry_ns);
     for (unsigned i = 0; i < subscription->targets_count; i++) {
         const struct target *target = &subscription->targets[i];
         if (target->seen != 0 || !member_is_live(env, target->member)) {
@@ -109,7 +111,7 @@ static void on_timer(void *context, struct timer *timer)
         }
         send_subscribe(env, subscription->key, target);
         if (!MUTANT(notify_subscribe_once)) { /* Repeat until the replica answers. */
-            timer_set(env->timers, timer, env->now.ns + NOTIFY_RETRY_NS);
+            timer_set(env->timers, timer, env->now.ns + subscription->retry_ns);
         }
     }
 }
@@ -126,6 +128,7 @@ static void report(void *context, struct timer *timer)
 
 static void subscribe_soon(struct subscriber *subscriber, struct subscription *subscription)
 {
+    subscription->retry_ns = 0;
     timer_set(subscriber->env->timers, &subscription->timer, subscriber->env->now.ns);
 }
 

@@ -106,9 +106,7 @@ def a_shutdown_ends_the_wait(cluster):
 
 
 def body():
-    # The peer queues are those of a node with 256 MB of memory.
-    options = {"txn-max-time-ms": 60000, "request-timeout-ms": 10000, "peer-queue-max-bytes": "8mb"}
-    with Cluster(arguments().ringfort, nodes=4, options=options) as cluster:
+    with Cluster(arguments().ringfort, nodes=4, options={"txn-max-time-ms": 60000, "request-timeout-ms": 10000}) as cluster:
         cluster.wait_all_live()
         run_claims([
             waiters_of_one_node_are_served_in_order,

@@ -225,6 +225,30 @@ TEST(a_silent_replica_delays_the_first_report_only_briefly)
     txn_cluster_free(world.cluster);
 }
 
+/* The repetitions for thousands of keys would otherwise keep a busy member from catching up. */
+TEST(unanswered_messages_are_repeated_less_and_less_often)
+{
+    for (unsigned i = 0; i < 2; i++) {
+        struct world world = world_new();
+        if (i == 1) {
+            (void)subscribe(&world);
+        }
+        txn_cluster_filter(world.cluster, i == 0 ? drop_subscribe : drop_notify);
+        messages_count = 0;
+        ck_assert_uint_eq(i == 0 ? subscribe(&world) : push(&world), 0);
+        ck_assert_uint_eq(reports(&world, 4000), 0);
+        ck_assert_uint_eq(messages_count, 3 * 5); /* Per replica, at 0, 0.2, 0.6, 1.4 and 3 s. */
+        (void)reports(&world, 10000);
+        txn_cluster_filter(world.cluster, NULL);
+        ck_assert_uint_gt(reports(&world, 1700), 0); /* The interval has a limit. */
+        txn_cluster_filter(world.cluster, drop_notify);
+        ck_assert_uint_eq(push(&world), 0);
+        txn_cluster_filter(world.cluster, NULL);
+        ck_assert_uint_gt(reports(&world, 250), 0); /* The next change starts with a short one. */
+        txn_cluster_free(world.cluster);
+    }
+}
+
 static void set_reach_of_replicas(struct world *world, enum reach reach)
 {
     for (unsigned i = 0; i < 3; i++) {
@@ -302,7 +326,8 @@ TEST(a_lost_unsubscription_is_repeated_at_the_next_change)
     txn_cluster_free(world.cluster);
 }
 
-UNIT_MAIN(a_silent_replica_delays_the_first_report_only_briefly,
+UNIT_MAIN(unanswered_messages_are_repeated_less_and_less_often,
+          a_silent_replica_delays_the_first_report_only_briefly,
           each_scenario_succeeds_and_kills_its_mutant,
           a_commit_is_reported_once_and_an_idle_subscription_sends_nothing,
           a_drained_queue_gets_only_the_subscriptions_that_waited_for_it,
