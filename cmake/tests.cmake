@@ -217,4 +217,5 @@ add_test(NAME qualify COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/tests/quali
 add_test(NAME tidy COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy.py ${CMAKE_BINARY_DIR})
 set_tests_properties(tidy PROPERTIES REQUIRED_FILES $<TARGET_FILE:ringfort>)
 add_test(NAME tidy_negative COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/tidy_test.py)
+add_test(NAME incomplete_type COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/tests/unit/redis/types/incomplete_type.py ${CMAKE_BINARY_DIR})
 add_test(NAME format COMMAND ${CMAKE_SOURCE_DIR}/cmake/format.sh)

@@ -7,6 +7,7 @@
 #include "redis/rdb/object.h"
 #include "redis/script/catalog.h"
 #include "redis/types/generic/export.h"
+#include "redis/types/generic/type_table.h"
 #include "ring/slot.h"
 
 #include <errno.h>
@@ -65,7 +66,7 @@ static void begin_key(struct dump *dump, struct rdb_writer *file, const struct k
         rdb_writer_set_dialect(file, dialect_of(dump));
         dump->result->keys_with_field_ttls++;
     } else {
-        rdb_object_put_type(&dump->text, value->type);
+        buf_put_u8(&dump->text, (uint8_t)data_type_of(value->type)->rdb_type);
     }
     rdb_writer_begin_key(file, key->database, key->user, value->expiry_ms, dump->text.data[0]);
     buf_clear(&dump->text);

@@ -3,7 +3,7 @@
 
 #include "base/hash.h"
 #include "cli/bulk/loader.h"
-#include "redis/types/string_value.h"
+#include "redis/types/generic/type_table.h"
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
@@ -14,8 +14,6 @@ enum {
     PART_SIZE_MAX = 512 << 10,
     PART_ITEMS_MAX = 4096,
     PART_COMMANDS_MAX = 1024,
-    RANGE_SIZE_MAX = 64 << 10, /* Of one SETRANGE. */
-    RANGE_GAP_MAX = 256,       /* More zeros than this are skipped with a new SETRANGE. */
 };
 
 struct arguments {
@@ -37,9 +35,10 @@ struct upload {
     struct arena arena; /* The arguments of the current run. */
     struct buf run;     /* An array of struct item. */
     size_t part_items_max;
-    const struct arguments *prefix; /* For the next items of this run, or NULL. */
-    struct buf group, consumer;     /* The names that were decoded last. */
-    int64_t seen_ms, active_ms;     /* Of that consumer. */
+    struct arena prefix_arena;
+    struct arguments prefix;            /* The last one that was set, in `prefix_arena`. */
+    const struct arguments *run_prefix; /* Its copy in this run, or NULL. */
+    bool has_members;                   /* The items may be sorted by their hashes. */
     bool has_failed;
     void (*on_progress)(void *context, size_t offset);
     void *context;
@@ -139,11 +138,10 @@ static int item_compare(const void *a, const void *b)
 
 static void send_run(struct upload *upload)
 {
-    enum value_type type = upload->record->type;
     struct item *items = (void *)upload->run.data;
     size_t count = upload->run.size / sizeof(*items);
 
-    if (type != VALUE_STRING && type != VALUE_LIST && type != VALUE_STREAM && count > 0) {
+    if (upload->has_members && count > 0) {
         qsort(items, count, sizeof(*items), item_compare);
     }
     for (size_t at = 0; at < count && !upload->has_failed;) {
@@ -151,288 +149,94 @@ static void send_run(struct upload *upload)
     }
     buf_clear(&upload->run);
     arena_reset(&upload->arena);
-    upload->prefix = NULL;
+    upload->run_prefix = NULL;
+}
+
+static struct arguments copy_arguments(struct arena *arena, const struct bytes *argv, size_t argc)
+{
+    struct bytes *copies = ARENA_ARRAY(arena, struct bytes, argc);
+
+    for (size_t i = 0; i < argc; i++) {
+        copies[i] = arena_copy_bytes(arena, argv[i]);
+    }
+    return (struct arguments){copies, argc};
 }
 
 /* Copy arguments into the run. */
 static struct arguments keep(struct upload *upload, const struct bytes *argv, size_t argc)
 {
-    struct bytes *copies = ARENA_ARRAY(&upload->arena, struct bytes, argc);
     const char *reason = loader_check_arguments(upload->loader, argv, argc);
 
     if (reason != NULL) {
         fail(upload, reason);
     }
-    for (size_t i = 0; i < argc; i++) {
-        copies[i] = arena_copy_bytes(&upload->arena, argv[i]);
+    return copy_arguments(&upload->arena, argv, argc);
+}
+
+/* ---- The receiver of struct rebuild ---- */
+
+static void set_prefix(void *context, const struct bytes *argv, size_t argc)
+{
+    struct upload *upload = context;
+
+    arena_reset(&upload->prefix_arena);
+    upload->prefix = copy_arguments(&upload->prefix_arena, argv, argc);
+    upload->run_prefix = NULL;
+}
+
+static void add_item(void *context, const struct rebuild_item *added)
+{
+    struct upload *upload = context;
+
+    if (added->has_prefix && upload->run_prefix == NULL) {
+        const struct arguments prefix = keep(upload, upload->prefix.argv, upload->prefix.argc);
+        upload->run_prefix = arena_copy(&upload->arena, &prefix, sizeof(prefix));
     }
-    return (struct arguments){copies, argc};
-}
-
-static void set_prefix(struct upload *upload, const struct bytes *argv, size_t argc)
-{
-    const struct arguments prefix = keep(upload, argv, argc);
-
-    upload->prefix = arena_copy(&upload->arena, &prefix, sizeof(prefix));
-}
-
-static void add_item(struct upload *upload, struct item item)
-{
+    const struct item item = {.hash = added->member != NULL ? hash_xxh3(*added->member) : 0,
+                              .prefix = added->has_prefix ? upload->run_prefix : NULL,
+                              .own = keep(upload, added->argv, added->argc)};
+    upload->has_members = added->member != NULL;
     buf_put(&upload->run, &item, sizeof(item));
     if (upload->run.size + upload->arena.used >= RUN_SIZE_MAX) {
         send_run(upload);
     }
 }
 
-static void add_command(struct upload *upload, const struct bytes *argv, size_t argc)
+static void report_offset(void *context, size_t offset)
 {
-    add_item(upload, (struct item){.own = keep(upload, argv, argc)});
-}
+    struct upload *upload = context;
 
-static void report_offset(struct upload *upload, size_t offset)
-{
     if (offset >= upload->reported_offset + RDB_FILE_PROGRESS_BYTES) {
         upload->reported_offset = offset;
         upload->on_progress(upload->context, offset);
     }
 }
 
-static void report_progress(struct upload *upload)
-{
-    report_offset(upload, (size_t)(upload->input.reader.at - upload->record->body.data));
-}
-
-/* ---- Lists, hashes, sets and sorted sets ---- */
-
-static struct bytes number_text(struct upload *upload, int64_t number)
-{
-    return bytes_of(arena_printf(&upload->arena, "%" PRId64, number));
-}
-
-static void add_field_with_ttl(struct upload *upload, const struct rdb_element *field)
-{
-    const struct bytes argv[] = {BYTES_LITERAL("HSETEX"),
-                                 upload->record->key,
-                                 BYTES_LITERAL("PXAT"),
-                                 number_text(upload, field->expiry_ms),
-                                 BYTES_LITERAL("FIELDS"),
-                                 BYTES_LITERAL("1"),
-                                 field->name,
-                                 field->value};
-
-    add_item(upload,
-             (struct item){hash_xxh3(field->name), NULL, keep(upload, argv, ARRAY_COUNT(argv))});
-}
-
-static bool on_element(void *context, const struct rdb_element *element)
-{
-    static const char *const COMMANDS[VALUE_TYPES_COUNT] = {
-        [VALUE_LIST] = "RPUSH", [VALUE_SET] = "SADD", [VALUE_ZSET] = "ZADD", [VALUE_HASH] = "HSET"};
-    struct upload *upload = context;
-    enum value_type type = upload->record->type;
-    struct bytes argv[] = {element->name, element->value};
-
-    report_progress(upload);
-    if (element->expiry_ms != 0) {
-        add_field_with_ttl(upload, element);
-        return true;
-    }
-    if (upload->prefix == NULL) {
-        set_prefix(upload, (struct bytes[]){bytes_of(COMMANDS[type]), upload->record->key}, 2);
-    }
-    if (type == VALUE_ZSET) {
-        argv[0] = bytes_of(arena_printf(&upload->arena, "%.17g", element->score));
-        argv[1] = element->name;
-    }
-    add_item(upload,
-             (struct item){hash_xxh3(element->name), upload->prefix,
-                           keep(upload, argv, type == VALUE_HASH || type == VALUE_ZSET ? 2 : 1)});
-    return true;
-}
-
-/* ---- Streams ---- */
-
-static struct bytes id_text(struct upload *upload, struct rdb_stream_id id)
-{
-    return bytes_of(arena_printf(&upload->arena, "%" PRIu64 "-%" PRIu64, id.ms, id.sequence));
-}
-
-static void on_entry(void *context, const struct rdb_stream_entry *entry)
-{
-    struct upload *upload = context;
-    size_t argc = 3 + 2 * entry->fields_count;
-    struct bytes *argv = ARENA_ARRAY(&upload->arena, struct bytes, argc);
-
-    argv[0] = BYTES_LITERAL("XADD");
-    argv[1] = upload->record->key;
-    argv[2] = id_text(upload, entry->id);
-    memcpy(argv + 3, entry->strings, (argc - 3) * sizeof(*argv));
-    add_command(upload, argv, argc);
-    report_progress(upload);
-}
-
-/* XSETID refuses a deleted ID above the last ID, but a later one with ENTRIESADDED can lower
- * the last ID. */
-static void on_summary(void *context, const struct rdb_stream_summary *summary)
-{
-    const struct bytes highest = BYTES_LITERAL("18446744073709551615-18446744073709551615");
-    const struct bytes xgroup = BYTES_LITERAL("XGROUP"), xsetid = BYTES_LITERAL("XSETID");
-    struct upload *upload = context;
-    const struct bytes key = upload->record->key, zero = BYTES_LITERAL("0");
-
-    if (summary->length == 0) { /* A temporary group creates the empty stream. */
-        add_command(upload,
-                    (struct bytes[]){xgroup, BYTES_LITERAL("CREATE"), key, zero, zero,
-                                     BYTES_LITERAL("MKSTREAM")},
-                    6);
-        add_command(upload, (struct bytes[]){xgroup, BYTES_LITERAL("DESTROY"), key, zero}, 4);
-    }
-    add_command(upload,
-                (struct bytes[]){xsetid, key, highest, BYTES_LITERAL("MAXDELETEDID"),
-                                 id_text(upload, summary->deleted_id)},
-                5);
-    add_command(upload,
-                (struct bytes[]){xsetid, key, id_text(upload, summary->last_id),
-                                 BYTES_LITERAL("ENTRIESADDED"),
-                                 number_text(upload, (int64_t)summary->entries_added)},
-                5);
-}
-
-static bool on_group(void *context, const struct rdb_stream_group *group)
-{
-    struct upload *upload = context;
-    const struct bytes argv[] = {BYTES_LITERAL("XGROUP"),
-                                 BYTES_LITERAL("CREATE"),
-                                 upload->record->key,
-                                 group->name,
-                                 id_text(upload, group->last_id),
-                                 BYTES_LITERAL("ENTRIESREAD"),
-                                 number_text(upload, group->entries_read)};
-
-    buf_clear(&upload->group);
-    buf_put_bytes(&upload->group, group->name);
-    add_command(upload, argv, ARRAY_COUNT(argv));
-    report_progress(upload);
-    return true;
-}
-
-/* Add an item that has these arguments of RF.XRESTORE for the current consumer. */
-static void add_to_consumer(struct upload *upload, const struct bytes *argv, size_t argc)
-{
-    if (upload->prefix == NULL) {
-        const struct bytes prefix[] = {BYTES_LITERAL("RF.XRESTORE"),
-                                       upload->record->key,
-                                       buf_bytes(&upload->group),
-                                       buf_bytes(&upload->consumer),
-                                       number_text(upload, upload->seen_ms),
-                                       number_text(upload, upload->active_ms)};
-        set_prefix(upload, prefix, ARRAY_COUNT(prefix));
-    }
-    add_item(upload, (struct item){.prefix = upload->prefix, .own = keep(upload, argv, argc)});
-    report_progress(upload);
-}
-
-static bool on_consumer(void *context, const struct rdb_stream_consumer *consumer)
-{
-    struct upload *upload = context;
-
-    buf_clear(&upload->consumer);
-    buf_put_bytes(&upload->consumer, consumer->name);
-    upload->seen_ms = consumer->seen_ms;
-    upload->active_ms = consumer->active_ms;
-    upload->prefix = NULL;
-    add_to_consumer(upload, NULL, 0);
-    return true;
-}
-
-static void on_pending(void *context, const struct rdb_stream_pending *pending)
-{
-    struct upload *upload = context;
-    const struct bytes argv[] = {id_text(upload, pending->id),
-                                 number_text(upload, pending->delivered_ms),
-                                 number_text(upload, (int64_t)pending->deliveries)};
-
-    add_to_consumer(upload, argv, ARRAY_COUNT(argv));
-}
-
-/* ---- Strings ---- */
-
-static void add_range(struct upload *upload, uint64_t offset, struct bytes bytes)
-{
-    const struct bytes argv[] = {BYTES_LITERAL("SETRANGE"), upload->record->key,
-                                 number_text(upload, (int64_t)offset), bytes};
-
-    add_command(upload, argv, ARRAY_COUNT(argv));
-}
-
-/* Write the bytes of a string from `offset` on, except for long runs of zeros. */
-static void on_string_part(void *context, uint64_t offset, struct bytes part)
-{
-    struct upload *upload = context;
-    const struct rdb_record *record = upload->record;
-    size_t size_max = MIN((size_t)RANGE_SIZE_MAX, loader_value_size_max(upload->loader));
-
-    for (size_t at = 0; at < part.size && !upload->has_failed;) {
-        /* Aligned ranges do not cut each other's pages. */
-        size_t size = MIN(part.size - at, size_max - (size_t)((offset + at) % size_max));
-        struct bytes run =
-            rdb_first_nonzero_run((struct bytes){part.data + at, size}, RANGE_GAP_MAX);
-        at = (size_t)(run.data - part.data);
-        if (run.size > 0) {
-            add_range(upload, offset + at, run);
-        }
-        at += run.size;
-        report_offset(upload, (size_t)((offset + at) * record->body.size / record->decoded_size));
-    }
-}
-
-/* Create the string as zeros. Only a bit field can end beyond STRING_SIZE_MAX. */
-static void add_size(struct upload *upload, uint64_t size)
-{
-    if (size <= STRING_SIZE_MAX || size > STRING_END_MAX) {
-        add_range(upload, size - 1, (struct bytes){(const uint8_t *)"", 1});
-        return;
-    }
-    const struct bytes argv[] = {
-        BYTES_LITERAL("BITFIELD"),
-        upload->record->key,
-        BYTES_LITERAL("SET"),
-        bytes_of(arena_printf(&upload->arena, "i%u", (unsigned)(size - STRING_SIZE_MAX) * 8)),
-        number_text(upload, (int64_t)STRING_SIZE_MAX * 8 - 1),
-        BYTES_LITERAL("0")};
-    add_command(upload, argv, ARRAY_COUNT(argv));
-}
-
-static enum rdb_result load_string(struct upload *upload)
-{
-    const struct rdb_record *record = upload->record;
-
-    /* The string gets its size first, because max-value-bytes limits how much a write may add. */
-    add_size(upload, record->decoded_size);
-    if (record->is_encoded) {
-        rdb_read_parts(&upload->input, (struct rdb_part_sink){on_string_part, upload});
-    } else {
-        on_string_part(upload, 0, record->body);
-    }
-    return rdb_status(&upload->input);
-}
-
 /* ---- The whole key ---- */
+
+static void send_command(struct upload *upload, const struct bytes *argv, size_t argc)
+{
+    add_item(upload, &(struct rebuild_item){.argv = argv, .argc = argc});
+    send_run(upload);
+}
 
 static void load_contents(struct upload *upload)
 {
-    static const struct rdb_sink SINK = {on_element,
-                                         {on_entry, on_summary, on_group, on_consumer, on_pending}};
+    struct rebuild rebuild = {.record = upload->record,
+                              .input = &upload->input,
+                              .arena = &upload->arena,
+                              .value_size_max = loader_value_size_max(upload->loader),
+                              .set_prefix = set_prefix,
+                              .add = add_item,
+                              .on_progress = report_offset,
+                              .context = upload};
     struct arena arena;
 
     arena_init(&arena, 4096);
     upload->input = (struct rdb_input){.reader = reader_of(upload->record->body),
                                        .arena = &arena,
                                        .size_max = RDB_FILE_STRING_MAX};
-    if (!upload->has_failed && (upload->record->type == VALUE_STRING
-                                    ? load_string(upload)
-                                    : rdb_object_read(&upload->input, upload->record->type_byte,
-                                                      &SINK, upload)) != RDB_OK) {
+    if (!upload->has_failed && data_type_of(upload->record->type)->rebuild(&rebuild) != RDB_OK) {
         fail(upload, "the file has changed since it was read");
     }
     send_run(upload);
@@ -453,23 +257,20 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
     ASSERT(record->type != VALUE_STRING || record->decoded_size > 0);
     arena_init(&upload.arena, 16384);
     buf_init(&upload.run, SIZE_MAX);
-    buf_init(&upload.group, SIZE_MAX);
-    buf_init(&upload.consumer, SIZE_MAX);
-    add_command(&upload, delete, ARRAY_COUNT(delete));
-    send_run(&upload);
+    arena_init(&upload.prefix_arena, 4096);
+    send_command(&upload, delete, ARRAY_COUNT(delete));
     load_contents(&upload);
     if (record->expiry_ms != 0) {
+        char digits[RDB_INTEGER_TEXT_SIZE];
         const struct bytes argv[] = {BYTES_LITERAL("PEXPIREAT"), record->key,
-                                     number_text(&upload, record->expiry_ms)};
-        add_command(&upload, argv, ARRAY_COUNT(argv));
-        send_run(&upload);
+                                     rdb_format_integer(record->expiry_ms, digits)};
+        send_command(&upload, argv, ARRAY_COUNT(argv));
     }
     if (upload.has_failed) {
         freeReplyObject(
             loader_call(loader, (unsigned)record->database, delete, ARRAY_COUNT(delete)));
     }
-    buf_release(&upload.consumer);
-    buf_release(&upload.group);
+    arena_release(&upload.prefix_arena);
     buf_release(&upload.run);
     arena_release(&upload.arena);
 }

@@ -6,7 +6,7 @@
  * What a transaction costs depends on the pages that it touches and on the cluster's limits. A part
  * that is refused is therefore halved, down to one element, group, consumer or pending entry.
  *
- * A string is written with SETRANGE, without its runs of zeros, so a sparse bitmap stays sparse.
+ * The row of the data type supplies the commands (redis/types/rebuild.h).
  *
  * Hashes, sets and sorted sets are stored in hash order (redis/types/member.h). Their elements are
  * therefore sorted in runs of 32 MB, so that one transaction changes few pages. */

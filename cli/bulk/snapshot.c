@@ -10,6 +10,7 @@
 #include "quorum/record/object.h"
 #include "redis/rdb/payload.h"
 #include "redis/types/generic/convergent.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/tree/tree.h"
 
 #include <errno.h>
@@ -270,7 +271,7 @@ static void load_convergent(struct snapshot *snapshot, const struct rdb_record *
         CONVERGENT_ELEMENT_OVERHEAD + (record->type == VALUE_ZSET ? ELEMENTS_SCORE_SIZE : 0U);
     uint64_t size = record->decoded_size + record->elements_count * overhead;
 
-    if (record->type == VALUE_LIST || record->type == VALUE_STREAM) {
+    if (data_type_of(record->type)->convergent == NULL) {
         loader_report_key(snapshot->loader, record->database, record->key,
                           "lists and streams need a database with consistency = linearizable");
     } else if (size > CONVERGENT_RESTORE_MAX) {

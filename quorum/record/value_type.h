@@ -4,7 +4,7 @@
 #include <stdbool.h>
 
 /* The numbers are on disk and on the wire. The payload of every type but VALUE_STRING is the head
- * of a collection (quorum/record/page.h). */
+ * of a collection (quorum/record/page.h). Each type has a row (redis/types/data_type.h). */
 enum value_type {
     VALUE_STRING = 0,
     VALUE_LIST = 1,
@@ -16,11 +16,10 @@ enum value_type {
     VALUE_TYPES_COUNT,
 };
 
+_Static_assert(VALUE_TYPES_COUNT <= 32, "a scan has one bit of a uint32_t for each type");
+
 /* Return true for the two types that clients see as a string. */
 static inline bool value_type_is_string(enum value_type type)
 {
     return type == VALUE_STRING || type == VALUE_PAGED_STRING;
 }
-
-/* Return the name that TYPE gives a type, such as "zset". */
-const char *value_type_name(enum value_type type);

@@ -6,34 +6,6 @@
 #include <math.h>
 #include <stdlib.h>
 
-enum type_byte {
-    TYPE_STRING = 0,
-    TYPE_LIST = 1,
-    TYPE_SET = 2,
-    TYPE_ZSET_TEXT = 3,
-    TYPE_HASH = 4,
-    TYPE_ZSET_BINARY = 5,
-    TYPE_HASH_ZIPMAP = 9,
-    TYPE_LIST_ZIPLIST = 10,
-    TYPE_SET_INTSET = 11,
-    TYPE_ZSET_ZIPLIST = 12,
-    TYPE_HASH_ZIPLIST = 13,
-    TYPE_QUICKLIST_1 = 14,
-    TYPE_STREAM_1 = 15,
-    TYPE_HASH_LISTPACK = 16,
-    TYPE_ZSET_LISTPACK = 17,
-    TYPE_QUICKLIST_2 = 18,
-    TYPE_STREAM_2 = 19,
-    TYPE_SET_LISTPACK = 20,
-    TYPE_STREAM_3 = 21,
-    TYPE_VALKEY_HASH_TTLS = 22,
-    /* The following types are those of Redis. */
-    TYPE_HASH_TTLS = 24,
-    TYPE_HASH_LISTPACK_TTLS = 25,
-    TYPE_STREAM_4 = 26,
-    TYPE_STREAM_5 = 27,
-};
-
 enum layout {
     LAYOUT_UNKNOWN,
     LAYOUT_STRING,
@@ -45,9 +17,10 @@ enum layout {
 };
 
 enum {
-    NODE_PLAIN = 1, /* A node of TYPE_QUICKLIST_2 is one element, or a listpack. */
+    NODE_PLAIN = 1, /* A node of RDB_TYPE_QUICKLIST_2 is one element, or a listpack. */
     NODE_PACKED = 2,
-    SCORE_NAN = 253, /* A score of TYPE_ZSET_TEXT begins with one of these, or with its length. */
+    SCORE_NAN =
+        253, /* A score of RDB_TYPE_ZSET_TEXT begins with one of these, or with its length. */
     SCORE_INFINITY = 254,
     SCORE_MINUS_INFINITY = 255,
 };
@@ -61,32 +34,9 @@ static const struct encoding {
     enum rdb_packing packing;
     unsigned stream_format;
 } ENCODINGS[] = {
-    [TYPE_STRING] = {.type = VALUE_STRING, .layout = LAYOUT_STRING},
-    [TYPE_LIST] = {.type = VALUE_LIST, .layout = LAYOUT_PLAIN},
-    [TYPE_SET] = {.type = VALUE_SET, .layout = LAYOUT_PLAIN},
-    [TYPE_ZSET_TEXT] = {.type = VALUE_ZSET, .layout = LAYOUT_PLAIN},
-    [TYPE_HASH] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
-    [TYPE_ZSET_BINARY] = {.type = VALUE_ZSET, .layout = LAYOUT_PLAIN},
-    [TYPE_HASH_ZIPMAP] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_ZIPMAP},
-    [TYPE_LIST_ZIPLIST] = {VALUE_LIST, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
-    [TYPE_SET_INTSET] = {VALUE_SET, LAYOUT_PACKED, .packing = RDB_INTSET},
-    [TYPE_ZSET_ZIPLIST] = {VALUE_ZSET, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
-    [TYPE_HASH_ZIPLIST] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_ZIPLIST},
-    [TYPE_QUICKLIST_1] = {VALUE_LIST, LAYOUT_QUICKLIST, .packing = RDB_ZIPLIST},
-    [TYPE_STREAM_1] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 1},
-    [TYPE_HASH_LISTPACK] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_LISTPACK},
-    [TYPE_ZSET_LISTPACK] = {VALUE_ZSET, LAYOUT_PACKED, .packing = RDB_LISTPACK},
-    [TYPE_QUICKLIST_2] = {VALUE_LIST, LAYOUT_QUICKLIST, .packing = RDB_LISTPACK},
-    [TYPE_STREAM_2] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 2},
-    [TYPE_SET_LISTPACK] = {VALUE_SET, LAYOUT_PACKED, .packing = RDB_LISTPACK},
-    [TYPE_STREAM_3] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 3},
-    [TYPE_VALKEY_HASH_TTLS] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
-    [TYPE_HASH_TTLS] = {.type = VALUE_HASH, .layout = LAYOUT_PLAIN},
-    [TYPE_HASH_LISTPACK_TTLS] = {VALUE_HASH, LAYOUT_PACKED, .packing = RDB_LISTPACK},
-    [TYPE_STREAM_4] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 4},
-    [TYPE_STREAM_5] = {VALUE_STREAM, LAYOUT_STREAM, .stream_format = 5},
-    [RDB_TYPE_TEMPLATE_LISTPACK] = {.type = VALUE_HASH, .layout = LAYOUT_TEMPLATE},
-    [RDB_TYPE_TEMPLATE_STRINGS] = {.type = VALUE_HASH, .layout = LAYOUT_TEMPLATE},
+#define ENCODING(name, byte, value_type, ...) [name] = {.type = value_type, .layout = __VA_ARGS__},
+    RDB_ENCODINGS(ENCODING)
+#undef ENCODING
 };
 
 struct decoder {
@@ -113,8 +63,8 @@ bool rdb_object_type(uint8_t type_byte, enum value_type *type)
 
 bool rdb_object_has_field_ttls(uint8_t type_byte)
 {
-    return type_byte == TYPE_VALKEY_HASH_TTLS || type_byte == TYPE_HASH_TTLS ||
-           type_byte == TYPE_HASH_LISTPACK_TTLS;
+    return type_byte == RDB_TYPE_VALKEY_HASH_TTLS || type_byte == RDB_TYPE_HASH_TTLS ||
+           type_byte == RDB_TYPE_HASH_LISTPACK_TTLS;
 }
 
 static void emit(struct decoder *decoder, const struct rdb_element *element)
@@ -143,7 +93,7 @@ static double read_score(struct decoder *decoder)
 {
     struct reader *in = &decoder->input->reader;
 
-    if (decoder->type_byte == TYPE_ZSET_BINARY) {
+    if (decoder->type_byte == RDB_TYPE_ZSET_BINARY) {
         uint64_t bits = rdb_read_le(in, sizeof(bits));
         double score;
         memcpy(&score, &bits, sizeof(score));
@@ -156,7 +106,7 @@ static double read_score(struct decoder *decoder)
                                            : parse_score(reader_bytes(in, first));
 }
 
-/* Read the expiry time before a field of TYPE_HASH_TTLS. Return -1 if it is out of range. */
+/* Read the expiry time before a field of RDB_TYPE_HASH_TTLS. Return -1 if it is out of range. */
 static int64_t read_relative_time(struct decoder *decoder)
 {
     uint64_t after = rdb_read_length(decoder->input);
@@ -170,7 +120,7 @@ static int64_t read_relative_time(struct decoder *decoder)
 static void read_element(struct decoder *decoder)
 {
     struct rdb_element element = {
-        .expiry_ms = decoder->type_byte == TYPE_HASH_TTLS ? read_relative_time(decoder) : 0};
+        .expiry_ms = decoder->type_byte == RDB_TYPE_HASH_TTLS ? read_relative_time(decoder) : 0};
 
     element.name = rdb_read_string(decoder->input, &decoder->name);
     if (decoder->encoding->type == VALUE_HASH) {
@@ -178,7 +128,7 @@ static void read_element(struct decoder *decoder)
     } else if (decoder->encoding->type == VALUE_ZSET) {
         element.score = read_score(decoder);
     }
-    if (decoder->type_byte == TYPE_VALKEY_HASH_TTLS) {
+    if (decoder->type_byte == RDB_TYPE_VALKEY_HASH_TTLS) {
         int64_t time = rdb_read_signed(&decoder->input->reader, TIME_SIZE);
         element.expiry_ms = time == -1 ? 0 : time == 0 ? 1 : time;
     }
@@ -202,7 +152,7 @@ static void read_packed(struct decoder *decoder)
             rdb_packed_take(&packed, &value);
             element.score = value.is_integer ? (double)value.integer : parse_score(value.string);
         }
-        if (decoder->type_byte == TYPE_HASH_LISTPACK_TTLS) {
+        if (decoder->type_byte == RDB_TYPE_HASH_LISTPACK_TTLS) {
             element.expiry_ms = rdb_packed_take_integer(&packed);
         }
         (void)rdb_require(input, !packed.reader.failed);
@@ -214,7 +164,7 @@ static void read_packed(struct decoder *decoder)
 static void read_quicklist_node(struct decoder *decoder)
 {
     uint64_t kind =
-        decoder->type_byte == TYPE_QUICKLIST_2 ? rdb_read_length(decoder->input) : NODE_PACKED;
+        decoder->type_byte == RDB_TYPE_QUICKLIST_2 ? rdb_read_length(decoder->input) : NODE_PACKED;
 
     if (kind == NODE_PLAIN) {
         read_element(decoder);
@@ -305,7 +255,7 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
         return rdb_status(input);
     }
     decoder.encoding = &ENCODINGS[type_byte];
-    if (type_byte == TYPE_HASH_TTLS || type_byte == TYPE_HASH_LISTPACK_TTLS) {
+    if (type_byte == RDB_TYPE_HASH_TTLS || type_byte == RDB_TYPE_HASH_LISTPACK_TTLS) {
         decoder.first_ms = rdb_read_signed(&input->reader, TIME_SIZE);
     }
     switch (decoder.encoding->layout) {
@@ -334,22 +284,6 @@ enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
 
 /* ---- Encoding ---- */
 
-void rdb_object_put_type(struct buf *out, enum value_type type)
-{
-    static const uint8_t WRITTEN[VALUE_TYPES_COUNT] = {
-        [VALUE_STRING] = TYPE_STRING,
-        [VALUE_LIST] = TYPE_LIST,
-        [VALUE_SET] = TYPE_SET,
-        [VALUE_ZSET] = TYPE_ZSET_BINARY,
-        [VALUE_HASH] = TYPE_HASH,
-        [VALUE_STREAM] = TYPE_STREAM_2,
-        [VALUE_PAGED_STRING] = TYPE_STRING,
-    };
-
-    ASSERT(type < VALUE_TYPES_COUNT);
-    buf_put_u8(out, WRITTEN[type]);
-}
-
 void rdb_object_put_element(struct buf *out, enum value_type type,
                             const struct rdb_element *element)
 {
@@ -373,9 +307,9 @@ unsigned rdb_dialect_version(enum rdb_dialect dialect)
 
 uint8_t rdb_hash_type_byte(enum rdb_dialect dialect)
 {
-    static const uint8_t TYPES[] = {[RDB_COMMON] = TYPE_HASH,
-                                    [RDB_REDIS] = TYPE_HASH_TTLS,
-                                    [RDB_VALKEY] = TYPE_VALKEY_HASH_TTLS};
+    static const uint8_t TYPES[] = {[RDB_COMMON] = RDB_TYPE_HASH,
+                                    [RDB_REDIS] = RDB_TYPE_HASH_TTLS,
+                                    [RDB_VALKEY] = RDB_TYPE_VALKEY_HASH_TTLS};
 
     return TYPES[dialect];
 }

@@ -23,11 +23,10 @@
 #pragma once
 
 #include "quorum/record/value_type.h"
+#include "redis/rdb/encodings.h"
 #include "redis/rdb/stream.h"
 
-/* The type bytes of a hash with a template, by the form of its values, and the forms of its names.
- */
-enum { RDB_TYPE_TEMPLATE_LISTPACK = 29, RDB_TYPE_TEMPLATE_STRINGS = 31 };
+/* The forms of the names of a hash with a template. */
 enum { RDB_NAMES_LISTPACK, RDB_NAMES_STRINGS };
 
 /* A string, or an element of a list, set, sorted set or hash. */
@@ -68,11 +67,8 @@ bool rdb_object_has_field_ttls(uint8_t type_byte);
 MUST_CHECK enum rdb_result rdb_object_read(struct rdb_input *input, uint8_t type_byte,
                                            const struct rdb_sink *sink, void *context);
 
-/* Append the type byte of the encoding that this module writes. The body of a string is one
- * element, and stream.h has that of a stream. Any other body is rdb_put_length of the number of
- * elements, followed by the elements. */
-void rdb_object_put_type(struct buf *out, enum value_type type);
-/* Append an element of an object that is no stream. */
+/* Append an element of a string, list, set, hash or RDB_TYPE_ZSET_BINARY. The body of a string is
+ * one element. That of the others is rdb_put_length of their number, followed by the elements. */
 void rdb_object_put_element(struct buf *out, enum value_type type,
                             const struct rdb_element *element);
 

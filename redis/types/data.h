@@ -31,6 +31,7 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
     "database, use EXPIRE on the whole key; nothing was applied"
 
 struct data_context;
+struct data_type;
 
 /* The node on which a program runs. All pointers are borrowed. */
 struct data_host {
@@ -39,6 +40,9 @@ struct data_host {
     const struct acl *acl;
     struct scripts *scripts; /* The state of redis/script/. */
     struct runners *runners; /* The fibers on which programs run. */
+    /* data_type_of (generic/type_table.h), for the code below the data types. A program needs it.
+     */
+    const struct data_type *(*type_of)(enum value_type type);
     /* Return the number of this node's subscribers of a channel. */
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
     /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */

@@ -14,6 +14,7 @@
 #include "quorum/record/key.h"
 #include "redis/command/table.h"
 #include "redis/types/blocking.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
@@ -86,7 +87,7 @@ static void world_init(struct world *world)
 {
     static struct options options;
     static struct command_index index;
-    static struct data_host host = {.options = &options, .index = &index};
+    static struct data_host host = {.options = &options, .index = &index, .type_of = data_type_of};
 
     if (host.runners == NULL) {
         options_init(&options);

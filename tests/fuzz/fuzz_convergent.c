@@ -13,6 +13,7 @@
 #include "quorum/record/timestamp.h"
 #include "redis/command/table.h"
 #include "redis/types/generic/convergent.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
 #include "tests/fuzz/fuzz.h"
@@ -71,7 +72,7 @@ static struct edit run_command(uint8_t type, struct bytes elements, uint64_t dic
 {
     static struct options options;
     static struct command_index index;
-    static struct data_host host = {.options = &options, .index = &index};
+    static struct data_host host = {.options = &options, .index = &index, .type_of = data_type_of};
     struct buf program = arena_buf(arena, 256), encoded;
     struct program_output output;
     struct program_result result;

@@ -15,6 +15,7 @@
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/file.h"
 #include "redis/rdb/payload.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/generic/value_digest.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
@@ -119,7 +120,7 @@ static void fuzz_object(const uint8_t *data, size_t size)
     }
     prng_init(&prng, 1);
     struct world world = {
-        .host = {.options = &options, .index = &index, .runners = runners},
+        .host = {.options = &options, .index = &index, .type_of = data_type_of, .runners = runners},
         .view = txn_view_new(
             &(struct txn_view_options){.now_ms = 0 /* No field expires. */, .prng = &prng}),
     };

@@ -15,6 +15,7 @@
 #include "redis/types/generic/object.h"
 #include "redis/types/generic/value_digest.h"
 #include "redis/types/program.h"
+#include "redis/types/string/string_type.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -579,7 +580,7 @@ static size_t string_payload_size(struct bytes value)
     struct buf payload;
 
     buf_init(&payload, value.size + RDB_OVERHEAD_MAX);
-    rdb_object_put_type(&payload, VALUE_STRING);
+    buf_put_u8(&payload, RDB_TYPE_STRING);
     rdb_put_string(&payload, value);
     rdb_payload_seal(&payload, 0);
     size_t size = payload.size;
@@ -603,7 +604,7 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     } else if (!result->found) {
         fail_object(call, "ERR no such key");
     } else if (result->type == VALUE_STRING) {
-        reply_object(call, bytes_of(object_string_encoding(result->value)),
+        reply_object(call, bytes_of(string_type_encoding(result->value)),
                      object_string_references(result->value), string_payload_size(result->value));
     } else if (value_is_elements(result->type, result->value)) {
         reply_convergent_object(call, result, user);

@@ -6,6 +6,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/expire.h"
+#include "redis/types/generic/type_table.h"
 
 #include <string.h>
 
@@ -184,8 +185,9 @@ static void reply_version(struct reply *reply, const struct version *version, in
                            : version->kind == VERSION_INTENT      ? "intent"
                            : version->kind == VERSION_COUNTER     ? "counter"
                            : version->kind == VERSION_COUNTER_TTL ? "span"
-                           : version->kind == VERSION_CONVERGENT  ? "convergent"
-                                                                  : value_type_name(version->type));
+                           : version->kind == VERSION_CONVERGENT
+                               ? "convergent"
+                               : data_type_of(version->type)->name);
     reply_bulk_text(reply, "causal");
     reply_bool(reply, (version->flags & VERSION_CAUSAL) != 0);
     reply_bulk_text(reply, "bytes");

@@ -8,6 +8,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/session/routing.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/member.h"
 #include "ring/slot.h"
 
@@ -538,7 +539,7 @@ static unsigned types_other_than(struct bytes name)
     unsigned types = 0;
 
     for (unsigned type = 0; type < VALUE_TYPES_COUNT; type++) {
-        types |= (unsigned)!bytes_match_option(name, value_type_name(type)) << type;
+        types |= (unsigned)!bytes_match_option(name, data_type_of(type)->name) << type;
     }
     return types;
 }

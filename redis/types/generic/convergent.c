@@ -2,13 +2,10 @@
 #include "redis/types/generic/convergent.h"
 
 #include "quorum/record/object.h"
-#include "redis/types/hash/hash.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
-#include "redis/types/set/set.h"
-#include "redis/types/zset/zset.h"
 
 #include <inttypes.h>
-#include <math.h>
 
 enum {
     NAMED_ARGS_MAX = 64,        /* With more arguments, it is cheaper to load all elements. */
@@ -33,6 +30,11 @@ static uint64_t size_of(struct elements_item item)
     return item.name.size + item.value.size + CONVERGENT_ELEMENT_OVERHEAD;
 }
 
+static const struct convergent_type *convergent_of(const struct collection *collection)
+{
+    return data_type_of(collection_key(collection)->value.type)->convergent;
+}
+
 /* ---- Before the command ---- */
 
 static bool is_argument(const struct data_call *call, struct bytes name)
@@ -43,19 +45,6 @@ static bool is_argument(const struct data_call *call, struct bytes name)
         }
     }
     return false;
-}
-
-static void load_element(struct data_call *call, struct collection *collection,
-                         struct elements_item item)
-{
-    if (collection_key(collection)->value.type != VALUE_ZSET) {
-        (void)member_put(call, collection, item.name, item.value);
-    } else if (isnan(elements_score(item.value))) {
-        collection_fail_corrupt(collection);
-    } else {
-        (void)zset_put(call, collection,
-                       (struct zset_entry){item.name, elements_score(item.value)});
-    }
 }
 
 /* A command that uses only the members that it names gets those, and one more so that the key
@@ -81,7 +70,7 @@ static void load_elements(struct data_call *call, struct merged_run *run, struct
             collection_fail_corrupt(collection);
         }
         has_other = has_other || is_other;
-        load_element(call, collection, item);
+        convergent_of(collection)->put(call, collection, item);
         run->loaded[run->loaded_count++] = item.name;
         run->loaded_size += size_of(item);
     }
@@ -114,43 +103,20 @@ static void load(struct data_call *call, struct merged_run *run, struct bytes na
 
 /* ---- After the command ---- */
 
-/* Return true if the collection has member `item->name`, and then set `item->value`. */
-static bool get_element(struct data_call *call, struct collection *collection,
-                        struct elements_item *item)
-{
-    double score;
-
-    if (collection_key(collection)->value.type != VALUE_ZSET) {
-        return member_get(call, collection, item->name, &item->value);
-    }
-    if (!zset_get(call, collection, item->name, &score)) {
-        return false;
-    }
-    uint8_t *stored = arena_alloc(data_arena(call), ELEMENTS_SCORE_SIZE);
-    elements_set_score(stored, score);
-    item->value = (struct bytes){stored, ELEMENTS_SCORE_SIZE};
-    return true;
-}
-
 /* Return the names of all members, in the order in which clients see them, and set `*size`. */
 static struct data_written list_members(struct data_call *call, struct collection *collection,
                                         uint64_t *size)
 {
-    enum value_type type = collection_key(collection)->value.type;
-    uint64_t count = type == VALUE_ZSET ? zset_count(collection) : collection_count(collection);
-    struct data_written all = {.names = data_alloc_array(call, count, sizeof(struct bytes))};
-    struct member_iterator members = {.large = collection_iterate(collection, 0, count, false)};
+    const struct convergent_type *type = convergent_of(collection);
+    struct data_written all = {
+        .names = data_alloc_array(call, type->count(collection), sizeof(struct bytes))};
+    struct member_iterator members = type->iterate(call, collection);
 
-    if (type != VALUE_ZSET) {
-        members =
-            member_iterate(call, collection, type == VALUE_HASH ? &HASH_MEMBERS : &SET_MEMBERS);
-    }
     *size = 0;
     for (struct element member; member_next(&members, &member);) {
         all.names[all.count++] = member.key;
-        *size += size_of((struct elements_item){
-            member.key,
-            type == VALUE_ZSET ? member.value : member_value(collection, member.value)});
+        *size += member.key.size + type->value_size(collection, member.value) +
+                 CONVERGENT_ELEMENT_OVERHEAD;
     }
     return all;
 }
@@ -200,7 +166,7 @@ static struct collection *open_result(struct data_call *call, const struct merge
     const struct data_key key = data_get(call, name, DATA_ENDED);
     enum value_type type = key.found ? key.value.type : run->input->type;
 
-    if (key.found && type != VALUE_HASH && type != VALUE_SET && type != VALUE_ZSET) {
+    if (key.found && data_type_of(type)->convergent == NULL) {
         data_abort(call->context,
                    BYTES_LITERAL("ERR lists and streams do not converge, so a quorum database has "
                                  "none; use a linearizable database; nothing was applied"));
@@ -237,13 +203,13 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
     edit->expiry_ms = collection_key(collection)->value.expiry_ms;
     for (size_t i = 0; i < checked_count; i++) {
         struct elements_item item = {.name = run->loaded[i]};
-        if (!get_element(call, collection, &item)) {
+        if (!convergent_of(collection)->get(call, collection, &item)) {
             add_change(run, EDIT_REMOVE, item);
         }
     }
     for (size_t i = 0; i < written.count; i++) {
         struct elements_item item = {.name = written.names[i]};
-        if (get_element(call, collection, &item)) {
+        if (convergent_of(collection)->get(call, collection, &item)) {
             add_change(run, written.increments ? EDIT_INCREMENT : EDIT_PUT, item);
         }
     }
@@ -283,6 +249,7 @@ void convergent_execute(const struct data_host *host, const struct edit_input *i
     const struct data_host own = {.options = host->options,
                                   .index = host->index,
                                   .runners = host->runners,
+                                  .type_of = data_type_of,
                                   .run_merged = run_merged,
                                   .context = &run};
     size_t output_max = edit == NULL ? READ_OUTPUT_MAX : VALUE_RECORD_MAX;

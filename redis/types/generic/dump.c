@@ -3,8 +3,7 @@
 
 #include "redis/rdb/crc64.h"
 #include "redis/rdb/payload.h"
-#include "redis/types/generic/serialize.h"
-#include "redis/types/string_value.h"
+#include "redis/types/generic/type_table.h"
 
 #include <setjmp.h>
 
@@ -40,24 +39,16 @@ void apply_dump(struct data_call *call)
     const struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
     struct buf *out = call->reply->buf;
     size_t start = out->size;
-    enum rdb_dialect dialect = RDB_COMMON;
 
     if (!key.found) {
         reply_null(call->reply);
         return;
     }
-    if (key.value.type == VALUE_STRING) {
-        rdb_object_put_type(out, VALUE_STRING);
-        rdb_put_string(out, key.value.bytes);
-    } else if (key.value.type == VALUE_PAGED_STRING) {
-        const struct string_value string = string_value_of(call, &key);
-        data_expect_output(call, string.size);
-        rdb_object_put_type(out, VALUE_STRING);
-        rdb_put_length(out, string.size);
-        string_value_read(&string, 0, string.size, out);
-    } else {
-        dialect = serialize_collection(call, collection_open_found(call, &key), out);
-    }
+    const struct data_type *type = data_type_of(key.value.type);
+    bool has_ttls = page_head_ttls(key.value.type, key.value.bytes).count > 0;
+    enum rdb_dialect dialect = has_ttls ? RDB_VALKEY : RDB_COMMON;
+    buf_put_u8(out, has_ttls ? rdb_hash_type_byte(dialect) : (uint8_t)type->rdb_type);
+    (void)type->serialize(call, &key, &(struct serial_part){out, SIZE_MAX, .dialect = dialect});
     const struct bytes contents = {out->data + start, out->size - start};
     rdb_payload_seal_for(out, start, dialect, checksum_in_steps(call, contents));
     reply_wrap_bulk(call->reply, start);
@@ -181,23 +172,18 @@ static bool parse_restore(struct data_call *call, bool is_busy, struct restore *
     return check_result(call->reply, open_payload(call, restore));
 }
 
-static bool read_string(const struct data_call *call, struct restore *restore,
-                        struct txn_value *value)
-{
-    struct rdb_text text = {0};
-
-    ASSERT(restore->type == VALUE_STRING);
-    *value = (struct txn_value){.bytes = rdb_read_string(&restore->body, &text),
-                                .expiry_ms = restore->expiry_ms};
-    return check_result(call->reply, rdb_status(&restore->body));
-}
-
 bool dump_parse_plain_restore(struct data_call *call, struct txn_value *value)
 {
     struct restore restore;
 
     ASSERT(dump_restore_is_plain(call->argv, call->argc));
-    return parse_restore(call, false /* is_busy */, &restore) && read_string(call, &restore, value);
+    if (!parse_restore(call, false /* is_busy */, &restore)) {
+        return false;
+    }
+    ASSERT(restore.type == VALUE_STRING);
+    *value = (struct txn_value){.bytes = rdb_read_string(&restore.body, &(struct rdb_text){0}),
+                                .expiry_ms = restore.expiry_ms};
+    return check_result(call->reply, rdb_status(&restore.body));
 }
 
 /* ---- RESTORE ---- */
@@ -205,17 +191,10 @@ bool dump_parse_plain_restore(struct data_call *call, struct txn_value *value)
 /* Write the value of the payload. Return false after replying with an error. */
 static bool write_value(struct data_call *call, struct restore *restore, struct data_key key)
 {
-    if (restore->type == VALUE_STRING) {
-        bool is_valid = read_string(call, restore, &key.value);
-        if (is_valid) {
-            string_value_put(call, &key);
-        }
-        return is_valid;
-    }
-    struct collection *collection = collection_create(call, key.name, restore->type);
-    collection_set_expiry(collection, restore->expiry_ms);
-    return check_result(call->reply,
-                        serialize_restore(call, collection, restore->type_byte, &restore->body));
+    const struct data_type *type = data_type_of(restore->type);
+
+    key.value = (struct txn_value){.type = (uint8_t)restore->type, .expiry_ms = restore->expiry_ms};
+    return check_result(call->reply, type->restore(call, &key, restore->type_byte, &restore->body));
 }
 
 /* A value that has already expired is only checked. It is written, so that it replaces the old
@@ -268,9 +247,11 @@ static bool build(struct data_call *call, uint8_t type_byte, struct rdb_input *b
 {
     enum value_type type;
 
-    return rdb_object_type(type_byte, &type) && type != VALUE_STRING &&
-           serialize_restore(call, collection_create(call, BYTES_LITERAL("head"), type), type_byte,
-                             body) == RDB_OK;
+    if (!rdb_object_type(type_byte, &type) || type == VALUE_STRING) {
+        return false;
+    }
+    const struct data_key key = {.name = BYTES_LITERAL("head"), .value.type = (uint8_t)type};
+    return data_type_of(type)->restore(call, &key, type_byte, body) == RDB_OK;
 }
 
 /* Restore a collection into the view. Return false if that fails, or would have to yield. */

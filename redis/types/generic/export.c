@@ -4,7 +4,7 @@
 #include "quorum/record/page.h"
 #include "quorum/snapshot/reader.h"
 #include "redis/rdb/scalar.h"
-#include "redis/types/generic/serialize.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/string_value.h"
 
 #include <math.h>
@@ -137,13 +137,11 @@ static void begin_part(struct exporter *exporter)
 static bool convert_collection(struct exporter *exporter, const struct data_key *key,
                                struct export_sink sink)
 {
-    struct data_call *call = &exporter->call;
-    uint64_t rank = 0;
+    struct serial_part part = {&exporter->part, PART_SIZE, .dialect = exporter->dialect};
 
     for (bool has_more = true; has_more;) {
         begin_part(exporter);
-        has_more = serialize_part(call, collection_open_found(call, key), exporter->dialect, &rank,
-                                  PART_SIZE, &exporter->part);
+        has_more = data_type_of(key->value.type)->serialize(&exporter->call, key, &part);
         if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
             return false;
         }

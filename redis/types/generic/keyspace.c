@@ -2,6 +2,7 @@
 
 #include "base/mutant.h"
 #include "redis/types/connection.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/member.h"
 
 #define ERROR_SAME_OBJECT "ERR source and destination objects are the same"
@@ -35,7 +36,7 @@ void apply_type(struct data_call *call)
 {
     struct data_key key = data_get(call, call->argv[1], DATA_LOOKUP);
 
-    reply_simple(call->reply, key.found ? value_type_name(key.value.type) : "none");
+    reply_simple(call->reply, key.found ? data_type_of(key.value.type)->name : "none");
 }
 
 /* ---- RENAME, COPY, MOVE ---- */

@@ -2,34 +2,15 @@
 #include "redis/types/generic/object.h"
 
 #include "quorum/record/key.h"
-#include "redis/types/member.h"
-#include "redis/types/zset/zset.h"
+#include "redis/types/generic/type_table.h"
 
 enum {
-    /* Redis's default thresholds. */
-    EMBEDDED_SIZE_MAX = 44,
-    SHARED_INTEGERS = 10000,
-    INTSET_COUNT_MAX = 512,
-    HASH_LISTPACK_COUNT_MAX = 512,
-    SET_LISTPACK_COUNT_MAX = 128,
-    ZSET_LISTPACK_COUNT_MAX = 128,
-    LIST_LISTPACK_SIZE_MAX = 8192,
-    LISTPACK_ITEM_SIZE_MAX = 64,
-
-    RECORD_OVERHEAD = 96, /* Bytes for a record, its version, its cache entry and their index. */
-    ELEMENT_OVERHEAD = 2, /* Bytes for the sizes of an element's key and value. */
+    SHARED_INTEGERS = 10000, /* As in Redis. */
+    RECORD_OVERHEAD = 96,    /* Bytes for a record, its version, its cache entry and their index. */
+    ELEMENT_OVERHEAD = 2,    /* Bytes for the sizes of an element's key and value. */
 };
 
 /* ---- OBJECT ---- */
-
-const char *object_string_encoding(struct bytes value)
-{
-    int64_t number;
-
-    return bytes_to_i64(value, &number)      ? "int"
-           : value.size <= EMBEDDED_SIZE_MAX ? "embstr"
-                                             : "raw";
-}
 
 int64_t object_string_references(struct bytes value)
 {
@@ -37,66 +18,6 @@ int64_t object_string_references(struct bytes value)
     bool shared = bytes_to_i64(value, &number) && number >= 0 && number < SHARED_INTEGERS;
 
     return shared ? INT32_MAX : 1;
-}
-
-static bool member_is_compact(struct collection *collection, enum value_type type, bool as_integer,
-                              struct element member)
-{
-    struct bytes name = member_name(collection, member.key);
-    int64_t number;
-
-    if (as_integer) {
-        return bytes_to_i64(name, &number);
-    }
-    return name.size <= LISTPACK_ITEM_SIZE_MAX &&
-           (type != VALUE_HASH ||
-            member_value(collection, member.value).size <= LISTPACK_ITEM_SIZE_MAX);
-}
-
-/* Return true if Redis would keep a hash, set or sorted set in a listpack, or with `as_integers` in
- * an intset. */
-static bool is_compact(struct data_call *call, const struct data_key *key, uint64_t count_max,
-                       bool as_integers)
-{
-    struct collection *collection = collection_open_found(call, key);
-    enum value_type type = key->value.type;
-    uint64_t count = type == VALUE_ZSET ? zset_count(collection) : collection_count(collection);
-    struct collection_iterator members = collection_iterate(collection, 0, count, false);
-    struct element member;
-    bool compact = count <= count_max && collection_ttls(collection)->count == 0;
-
-    while (compact && collection_next(&members, &member)) {
-        compact = member_is_compact(collection, type, as_integers, member);
-    }
-    return compact;
-}
-
-static bool is_short_list(const struct collection *list)
-{
-    return collection_size(list) + ELEMENT_OVERHEAD * collection_count(list) <=
-           LIST_LISTPACK_SIZE_MAX;
-}
-
-static const char *encoding_of(struct data_call *call, const struct data_key *key)
-{
-    switch (key->value.type) {
-    case VALUE_LIST:
-        return is_short_list(collection_open_found(call, key)) ? "listpack" : "quicklist";
-    case VALUE_SET:
-        return is_compact(call, key, INTSET_COUNT_MAX, true)          ? "intset"
-               : is_compact(call, key, SET_LISTPACK_COUNT_MAX, false) ? "listpack"
-                                                                      : "hashtable";
-    case VALUE_ZSET:
-        return is_compact(call, key, ZSET_LISTPACK_COUNT_MAX, false) ? "listpack" : "skiplist";
-    case VALUE_HASH:
-        return is_compact(call, key, HASH_LISTPACK_COUNT_MAX, false) ? "listpack" : "hashtable";
-    case VALUE_STREAM:
-        return "stream";
-    case VALUE_PAGED_STRING:
-        return "raw";
-    default:
-        return object_string_encoding(key->value.bytes);
-    }
 }
 
 static int64_t idle_s(struct data_call *call, const struct data_key *key)
@@ -116,7 +37,7 @@ void apply_object(struct data_call *call)
     if (!key.found) {
         reply_null(call->reply);
     } else if (call->command->variant == OBJECT_ENCODING) {
-        reply_bulk_text(call->reply, encoding_of(call, &key));
+        reply_bulk_text(call->reply, data_type_of(key.value.type)->encoding(call, &key));
     } else if (call->command->variant == OBJECT_IDLETIME) {
         reply_integer(call->reply, idle_s(call, &key));
     } else if (call->command->variant == OBJECT_REFCOUNT) {

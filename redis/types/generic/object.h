@@ -9,8 +9,6 @@
 /* The variants of apply_object. */
 enum object_subcommand { OBJECT_ENCODING, OBJECT_FREQ, OBJECT_IDLETIME, OBJECT_REFCOUNT };
 
-/* Return the encoding that Redis would use for a string: "int", "embstr" or "raw". */
-const char *object_string_encoding(struct bytes value);
 /* Return the reference count that Redis would report for a string. */
 int64_t object_string_references(struct bytes value);
 

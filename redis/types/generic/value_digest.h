@@ -9,13 +9,8 @@
 #include "base/bytes.h"
 #include "quorum/record/elements.h"
 #include "quorum/record/value_type.h"
+#include "redis/types/digest.h"
 
-enum { DIGEST_SIZE = 20 };
-
-/* Add `bytes` to a digest, so that the order of additions does not matter. */
-void digest_add(uint8_t digest[DIGEST_SIZE], struct bytes bytes);
-/* Add `bytes` to a digest, so that the order matters. */
-void digest_chain(uint8_t digest[DIGEST_SIZE], struct bytes bytes);
 /* Chain a string value. */
 void digest_chain_string(uint8_t digest[DIGEST_SIZE], struct bytes value);
 /* Chain the value in a payload of DUMP. Return false if the payload is invalid. */

@@ -3,6 +3,7 @@
 
 #include "redis/command/table.h"
 #include "redis/script/scripts.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/runner.h"
 
 enum { SCRIPT_HOST_NOW_MS = 1000 };
@@ -48,6 +49,7 @@ static inline void script_host_init(struct script_host *host, const struct scrip
     host->context = (struct data_context){.host = {.options = &host->options,
                                                    .index = &host->index,
                                                    .runners = runners_new(),
+                                                   .type_of = data_type_of,
                                                    .scripts = scripts_new(io, 1)},
                                           .arena = &host->arena,
                                           .now_ms = SCRIPT_HOST_NOW_MS};

@@ -5,6 +5,7 @@
 
 #include "redis/command/table.h"
 #include "redis/types/effects.h"
+#include "redis/types/generic/type_table.h"
 #include "redis/types/program.h"
 #include "redis/types/runner.h"
 #include "tests/lib/unit.h"
@@ -42,6 +43,7 @@ static inline struct world *world_new(void)
     world->host = (struct data_host){.options = &world->options,
                                      .index = &world->index,
                                      .runners = runners_new(),
+                                     .type_of = data_type_of,
                                      .idle_s = never_idle,
                                      .subscribers_count = no_subscribers};
     prng_init(&world->prng, 1);

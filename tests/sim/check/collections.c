@@ -555,7 +555,7 @@ void collections_check(struct sim *sim)
         if (verdict != COLLECTION_SERIALIZABLE && sim->failed == CHECK_NONE) {
             const uint8_t *line_end = memchr(text.data, '\n', text.size);
             sim_fail(sim, verdict == COLLECTION_GAVE_UP ? CHECK_GAVE_UP : CHECK_SERIALIZABLE,
-                     "%s keys %ua and %ub: %.*s", value_type_name(history->type), i, i,
+                     "value type %d, keys %ua and %ub: %.*s", (int)history->type, i, i,
                      (int)(line_end - text.data), (const char *)text.data);
             sim_explain(sim, (const char *)text.data, text.size);
         }

@@ -205,7 +205,7 @@ static enum rdb_result decode(struct bytes dump, struct buf *text, struct bytes 
 
 static void encode(struct bytes value, struct buf *dump)
 {
-    rdb_object_put_type(dump, VALUE_STRING);
+    buf_put_u8(dump, RDB_TYPE_STRING);
     rdb_object_put_element(dump, VALUE_STRING, &(struct rdb_element){.name = value});
     rdb_payload_seal(dump, 0);
 }
