@@ -64,6 +64,37 @@ bool acl_command_in_category(const struct command_table *table, unsigned id, uns
                                                         bytes_of(ACL_CATEGORY_NAMES[category]));
 }
 
+static unsigned add_category(struct bytes names[ACL_CATEGORIES_MAX], unsigned count,
+                             struct bytes name)
+{
+    for (unsigned i = 0; i < count; i++) {
+        if (bytes_equal(names[i], name)) {
+            return count;
+        }
+    }
+    ASSERT(count < ACL_CATEGORIES_MAX);
+    names[count] = name;
+    return count + 1;
+}
+
+unsigned acl_list_categories(const struct command_table *table,
+                             struct bytes names[ACL_CATEGORIES_MAX])
+{
+    unsigned count = ACL_CATEGORIES;
+
+    for (unsigned i = 0; i < ACL_CATEGORIES; i++) {
+        names[i] = bytes_of(ACL_CATEGORY_NAMES[i]);
+    }
+    for (unsigned i = 0; i < table->count; i++) {
+        for (const char *at = table->rows[i].acl; *at != '\0'; at += *at == ' ') {
+            size_t size = strcspn(at, " ");
+            count = add_category(names, count, (struct bytes){(const uint8_t *)at, size});
+            at += size;
+        }
+    }
+    return count;
+}
+
 static bool is_subcommand_of(const char *name, const char *container)
 {
     size_t size = strlen(container);
@@ -370,7 +401,15 @@ static enum acl_error apply_category(struct acl_selector *selector, struct bytes
             return ACL_OK;
         }
     }
-    return ACL_ERROR_UNKNOWN_NAME;
+    const struct command_table *table = selector->table;
+    enum acl_error error = ACL_ERROR_UNKNOWN_NAME;
+    for (unsigned i = 0; i < table->count; i++) {
+        if (command_has_word(table->rows[i].acl, name)) {
+            acl_selector_set_command(selector, acl_command_id(table, &table->rows[i]), allow);
+            error = ACL_OK;
+        }
+    }
+    return error;
 }
 
 enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes rule)

@@ -8,7 +8,7 @@
 
 #include "redis/acl/acl.h"
 
-enum { ACL_COMMAND_IDS_MAX = 896, ACL_CATEGORIES = 21 };
+enum { ACL_COMMAND_IDS_MAX = 896, ACL_CATEGORIES = 21, ACL_CATEGORIES_MAX = 64 };
 
 /* The permissions on a key, as bit flags. */
 enum acl_access { ACL_READ = 1, ACL_WRITE = 2 };
@@ -65,8 +65,13 @@ bool acl_selector_allows_channel(const struct acl_selector *selector, struct byt
 
 /* ---- Command ids ---- */
 
+/* The categories of Redis 7.0. Any other category exists because a row of the table names it. */
 extern const char *const ACL_CATEGORY_NAMES[ACL_CATEGORIES];
 
+/* Set `names` to all categories, with those of Redis first, and return their number. The names are
+ * static or point into the table. */
+unsigned acl_list_categories(const struct command_table *table,
+                             struct bytes names[ACL_CATEGORIES_MAX]);
 /* Return the upper bound of command ids. Some ids below the bound are unused. */
 unsigned acl_command_ids_count(const struct command_table *table);
 /* Return the full name of a command, such as "config|get", or NULL if the id is unused. */

@@ -170,46 +170,36 @@ enum run run_acl_file(struct invocation *in)
 
 /* ---- ACL CAT, ACL DRYRUN, ACL GENPASS ---- */
 
-static bool has_category(const struct command *command, const char *category)
-{
-    size_t size = strlen(category);
-
-    for (const char *at = command->acl; *at != '\0'; at += *at == ' ') {
-        size_t word = strcspn(at, " ");
-        if (word == size && memcmp(at, category, size) == 0) {
-            return true;
-        }
-        at += word;
-    }
-    return false;
-}
-
 /* Return true if ACL CAT lists the command. A container is listed only through its subcommands. */
-static bool is_listed(const struct command *command, const char *category)
+static bool is_listed(const struct command *command, struct bytes category)
 {
-    return (command->traits & COMMAND_CONTAINER) == 0 && has_category(command, category);
+    return (command->traits & COMMAND_CONTAINER) == 0 && command_has_word(command->acl, category);
 }
 
 enum run run_acl_cat(struct invocation *in)
 {
-    const char *category = NULL;
+    struct bytes names[ACL_CATEGORIES_MAX];
+    unsigned names_count = acl_list_categories(in->clients->commands, names);
     size_t count = 0;
 
     if (in->argc > 3) {
         return invocation_subcommand_error(in);
     }
     if (in->argc == 2) {
-        reply_array(&in->reply, ACL_CATEGORIES);
-        for (size_t i = 0; i < ACL_CATEGORIES; i++) {
-            reply_bulk_text(&in->reply, ACL_CATEGORY_NAMES[i]);
+        reply_array(&in->reply, names_count);
+        for (unsigned i = 0; i < names_count; i++) {
+            reply_bulk(&in->reply, names[i]);
         }
         return RUN_REPLIED;
     }
-    for (size_t i = 0; i < ACL_CATEGORIES; i++) {
-        category = bytes_match_option(in->argv[2], ACL_CATEGORY_NAMES[i]) ? ACL_CATEGORY_NAMES[i]
-                                                                          : category;
+    const struct bytes category = acl_until_nul(in->argv[2]);
+    bool is_known = false;
+    for (unsigned i = 0; i < names_count && !is_known; i++) {
+        is_known = names[i].size == category.size &&
+                   strncasecmp((const char *)names[i].data, (const char *)category.data,
+                               category.size) == 0;
     }
-    if (category == NULL) {
+    if (!is_known) {
         struct bytes shown = {in->argv[2].data, MIN(in->argv[2].size, (size_t)NAME_SHOWN_MAX)};
         reply_error_with_argument(&in->reply, "ERR Unknown category '", shown, "'");
         return RUN_REPLIED;

@@ -65,6 +65,27 @@ static enum acl_denial denial(const struct acl *acl, const char *user, const cha
     return acl_check(acl_find(acl, bytes_of(user)), command_of(command), argv, argc, &at);
 }
 
+TEST(a_category_exists_if_a_command_names_it)
+{
+    static const struct command ROWS[] = {
+        {.name = "bf.add", .arity = 1, .acl = "write bloom"},
+        {.name = "bf.exists", .arity = 1, .acl = "bloom read"},
+        {.name = "rf.other", .arity = 1, .acl = "read"},
+    };
+    const struct command_table table = {ROWS, ARRAY_COUNT(ROWS)};
+    struct bytes names[ACL_CATEGORIES_MAX];
+    struct acl *acl = acl_new(&table, "");
+
+    ck_assert_uint_eq(acl_list_categories(&table, names), ACL_CATEGORIES + 1);
+    ck_assert(bytes_equal(names[ACL_CATEGORIES], BYTES_LITERAL("bloom")));
+    ck_assert(set(acl, "x", "+@BLOOM"));
+    ck_assert_ptr_nonnull(strstr(described(acl, "x"), "-@all +bf.add +bf.exists"));
+    ck_assert_ptr_null(strstr(described(acl, "x"), "rf.other"));
+    ck_assert(!set(acl, "x", "+@json"));
+    acl_free(acl);
+}
+END_TEST
+
 TEST(a_request_is_allowed_if_one_selector_allows_it)
 {
     struct acl *acl = acl_new(&COMMAND_TABLE, "");
@@ -221,7 +242,7 @@ TEST(a_file_has_one_line_for_each_user)
     acl_free(acl);
 }
 
-UNIT_MAIN(a_request_is_allowed_if_one_selector_allows_it,
+UNIT_MAIN(a_category_exists_if_a_command_names_it, a_request_is_allowed_if_one_selector_allows_it,
           an_enabled_user_authenticates_with_any_of_its_passwords, an_invalid_rule_changes_nothing,
           a_description_recreates_the_user, a_change_never_drops_the_rule_of_a_later_release,
           a_file_has_one_line_for_each_user)
