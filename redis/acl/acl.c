@@ -591,7 +591,7 @@ static bool stores_too_much_code(const struct acl_user *user, const struct comma
 static bool replaces_shared_code(const struct command *command, const struct bytes *argv,
                                  uint32_t argc)
 {
-    if (strcmp(command->group, "scripting") != 0 || (command->traits & COMMAND_SCRIPT) != 0) {
+    if (strcmp(command->group, "scripting") != 0 || command->traits.transaction.script) {
         return false;
     }
     if (strcmp(command->name, "function|load") == 0) {

@@ -533,7 +533,7 @@ bool acl_selector_writes_keys(const struct acl_selector *selector)
     for (unsigned i = 0; has_key && i < table->count; i++) {
         const struct command *command = &table->rows[i];
         /* Scripts lack the flag. They write only through the commands that the user may call. */
-        if ((command->traits & COMMAND_WRITE) != 0 && command->key_flags != NULL &&
+        if (command->traits.access.writes && command->key_flags != NULL &&
             command_has_word(command->flags, BYTES_LITERAL("write")) &&
             acl_selector_has_command(selector, acl_command_id(table, command))) {
             return true;
@@ -577,7 +577,7 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget)
 {
-    bool always = (command->traits & COMMAND_NO_AUTH) != 0;
+    bool always = command->traits.admission.no_auth;
     uint32_t last;
 
     if (!selector->any_command && !always) {

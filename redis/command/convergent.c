@@ -111,7 +111,7 @@ enum run run_edit(struct invocation *in)
     struct op op = operation_for_request(in, OP_EDIT);
     build_program(&program, call, in->argv, in->argc);
     op.value = buf_bytes(&program);
-    op.removes = (in->command->traits & COMMAND_DENYOOM) == 0;
+    op.removes = !in->command->traits.access.denyoom;
     if (program.size > VALUE_RECORD_MAX) {
         reply_error(&in->reply, "ERR a command on a collection in a quorum database can have at "
                                 "most 8 MB; nothing was applied");

@@ -50,17 +50,12 @@ void dispatch_free(struct clients *clients)
     mem_free(clients->dispatcher);
 }
 
-static bool has_trait(const struct invocation *in, unsigned traits)
-{
-    return (in->command->traits & traits) != 0;
-}
-
 /* ---- Checks: each returns false after writing an error to in->reply ---- */
 
 /* Some tools take any server that knows SENTINEL for a Sentinel. */
 static bool is_hidden(const struct session *session, const struct command *command)
 {
-    return (command->traits & COMMAND_CONTAINER) != 0 && strcmp(command->name, "sentinel") == 0 &&
+    return command->traits.form.container && strcmp(command->name, "sentinel") == 0 &&
            !sentinel_is_offered(session);
 }
 
@@ -76,7 +71,7 @@ static bool look_up(struct invocation *in)
         return false;
     }
     in->command = command;
-    if (has_trait(in, COMMAND_CONTAINER) && in->argc >= 2) {
+    if (in->command->traits.form.container && in->argc >= 2) {
         in->command = command_find_called(index, in->argv, in->argc);
         if (in->command == NULL) {
             unsupported_subcommand(in, command);
@@ -89,7 +84,7 @@ static bool look_up(struct invocation *in)
                            in->command->name);
         return false;
     }
-    return !has_trait(in, COMMAND_EXPENSIVE) || invocation_check_expensive(in);
+    return !in->command->traits.form.expensive || invocation_check_expensive(in);
 }
 
 /* Check the size of each key, and in cluster mode that all keys have the same slot. */
@@ -116,15 +111,17 @@ static bool check_keys(struct invocation *in)
         in->key = key_encode(&in->clients->arena, in->session->database,
                              in->argv[command_key_index(&keys, 0)]);
     }
-    in->exclusive = has_trait(in, COMMAND_EXCLUSIVE | COMMAND_SCRIPT | COMMAND_OTHER_DATABASE) ||
-                    count > 1 || in->consistency.token.size > 0 ||
-                    in->consistency.trace.reply != TRACE_REPLY_NONE;
+    in->exclusive =
+        (in->command->traits.admission.exclusive || in->command->traits.transaction.script ||
+         in->command->traits.transaction.other_database) ||
+        count > 1 || in->consistency.token.size > 0 ||
+        in->consistency.trace.reply != TRACE_REPLY_NONE;
     return true;
 }
 
 static bool check_user(struct invocation *in)
 {
-    if (!has_trait(in, COMMAND_NO_AUTH) && !login_is_authenticated(in->session)) {
+    if (!in->command->traits.admission.no_auth && !login_is_authenticated(in->session)) {
         reply_error(&in->reply, "NOAUTH Authentication required.");
         return false;
     }
@@ -139,8 +136,8 @@ static bool check_session(struct invocation *in)
     if (session->listener_mode == LISTENER_SENTINEL ? !sentinel_admits(in) : !check_user(in)) {
         return false;
     }
-    if (session->resp == 2 && !has_trait(in, COMMAND_SUBSCRIBER) && pubsub_is_subscriber(session) &&
-        !multi_queue_is_running(session->multi)) {
+    if (session->resp == 2 && !in->command->traits.admission.subscriber &&
+        pubsub_is_subscriber(session) && !multi_queue_is_running(session->multi)) {
         if (check_keys(in)) { /* Redis reports CROSSSLOT first. */
             reply_error_printf(&in->reply,
                                "ERR Can't execute '%s': only (P|S)SUBSCRIBE / (P|S)UNSUBSCRIBE / "
@@ -150,7 +147,9 @@ static bool check_session(struct invocation *in)
         return false;
     }
     /* Redis treats a monitor as a replica, which explains the wording. */
-    if (session->mode.monitor && has_trait(in, COMMAND_READ | COMMAND_WRITE | COMMAND_PUBLISH)) {
+    if (session->mode.monitor &&
+        (in->command->traits.access.reads || in->command->traits.access.writes ||
+         in->command->traits.access.publishes)) {
         reply_error(&in->reply, "ERR Replica can't interact with the keyspace");
         return false;
     }
@@ -192,13 +191,14 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
 static bool check_node_without_data(struct invocation *in, const struct cluster_view *view)
 {
     bool has_users = view->users == USERS_CURRENT;
-    bool needs_peers = has_trait(in, COMMAND_NEEDS_PEERS | COMMAND_PASSWORD) ||
-                       (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5) ||
-                       (!view->serving && config_needs_peers(in));
+    bool needs_peers =
+        (in->command->traits.admission.needs_peers || in->command->traits.admission.password) ||
+        (in->command->traits.admission.password_option && in->argc >= 5) ||
+        (!view->serving && config_needs_peers(in));
 
     in->must_hold = (needs_peers || !has_users) && !view->serving &&
                     !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);
-    if (!in->must_hold && !has_users && has_trait(in, COMMAND_NEEDS_PEERS)) {
+    if (!in->must_hold && !has_users && in->command->traits.admission.needs_peers) {
         reply_error_printf(&in->reply, "LOADING Ringfort is %s", view->waiting);
         return false;
     }
@@ -218,7 +218,7 @@ static bool check_node(struct invocation *in)
         return false;
     }
     if (hold_may_serve(in->session, in->call, view)) {
-        return !has_trait(in, COMMAND_DENYOOM) || check_disk_space(in, view);
+        return !in->command->traits.access.denyoom || check_disk_space(in, view);
     }
     in->must_hold = hold_should_wait(in->session, in->call, view);
     if (!in->must_hold) {
@@ -251,7 +251,7 @@ static bool unwrap_with(struct invocation *in)
     if (!check_command(in)) {
         return false;
     }
-    if (!has_trait(in, COMMAND_TUNABLE)) {
+    if (!in->command->traits.form.tunable) {
         reply_error_printf(&in->reply, "ERR RF.WITH does not take the command '%s'",
                            in->command->name);
         return false;
@@ -268,7 +268,8 @@ static bool unwrap_with(struct invocation *in)
 
 bool dispatch_check(struct invocation *in)
 {
-    return check_command(in) && (!has_trait(in, COMMAND_WITH) || unwrap_with(in)) && check_keys(in);
+    return check_command(in) && (!in->command->traits.form.with || unwrap_with(in)) &&
+           check_keys(in);
 }
 
 /* ---- Waiting ---- */
@@ -276,8 +277,8 @@ bool dispatch_check(struct invocation *in)
 enum session_block dispatch_wait_reason(struct invocation *in)
 {
     struct session *session = in->session;
-    bool has_password = has_trait(in, COMMAND_PASSWORD) ||
-                        (has_trait(in, COMMAND_PASSWORD_OPTION) && in->argc >= 5);
+    bool has_password = in->command->traits.admission.password ||
+                        (in->command->traits.admission.password_option && in->argc >= 5);
     size_t published_size = session->published_size;
 
     if (in->must_hold) {
@@ -301,13 +302,13 @@ enum session_block dispatch_wait_reason(struct invocation *in)
     if (has_password && login_must_wait(session)) {
         return BLOCK_LOGIN;
     }
-    if (has_trait(in, COMMAND_PUBLISH) &&
+    if (in->command->traits.access.publishes &&
         !pubsub_may_publish(session, in->argv[1].size + in->argv[2].size)) {
         return BLOCK_PEERS;
     }
     /* A transaction's messages are known only after its commit, and cannot wait then. The session's
      * next transaction waits instead, until the links have room for as many bytes again. */
-    if ((has_trait(in, COMMAND_SCRIPT) || session->multi != NULL) && published_size > 0 &&
+    if ((in->command->traits.transaction.script || session->multi != NULL) && published_size > 0 &&
         !pubsub_may_publish(session, published_size)) {
         return BLOCK_PEERS;
     }
@@ -403,13 +404,13 @@ static bool resolve_consistency(struct invocation *in)
 
 void dispatch_announce(struct invocation *in)
 {
-    if (sessions_monitors_count(in->clients) > 0 && !has_trait(in, COMMAND_MONITOR_AFTER)) {
+    if (sessions_monitors_count(in->clients) > 0 && !in->command->traits.reporting.monitor_after) {
         monitor_feed(in);
     }
     slowlog_capture(in);
     activity_on_request(in);
     in->clients->stats.commands++;
-    in->call->writes = has_trait(in, COMMAND_WRITE);
+    in->call->writes = in->command->traits.access.writes;
 }
 
 static enum run run_command(struct invocation *in)
@@ -442,7 +443,7 @@ static void run_handler(struct invocation *in)
     } else {
         audit_on_started(in->clients, call);
     }
-    if (is_monitored && has_trait(in, COMMAND_MONITOR_AFTER)) {
+    if (is_monitored && in->command->traits.reporting.monitor_after) {
         monitor_feed(in);
     }
 }
@@ -455,7 +456,7 @@ static void start_call(struct invocation *in)
     if (in->keyed) {
         uint64_t position = key_position(in->key);
         key_order_hold(in->call, position);
-        if (has_trait(in, COMMAND_RESETS_IDLE) && !session->mode.no_touch) {
+        if (in->command->traits.reporting.resets_idle && !session->mode.no_touch) {
             access_time_record(in->clients, session->database, position);
         }
     }

@@ -26,7 +26,8 @@ enum {
 
 static bool is_in_program(const struct command *command)
 {
-    return (command->traits & (COMMAND_READ | COMMAND_WRITE | COMMAND_PUBLISH)) != 0;
+    return command->traits.access.reads || command->traits.access.writes ||
+           command->traits.access.publishes;
 }
 
 enum run run_multi(struct invocation *in)
@@ -218,7 +219,7 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
         if (!command_accesses_data(in->command)) {
             continue;
         }
-        if (survey->data_count++ == 0 || (in->command->traits & COMMAND_WRITE) != 0) {
+        if (survey->data_count++ == 0 || in->command->traits.access.writes) {
             survey->waiter = *in;
         }
         if (!command_fits_transaction(in->command) ||

@@ -75,7 +75,7 @@ void nested_run(struct data_call *call)
     audit_attempt(call);
     struct buf *reply = await_reply(call, false /* is_internal */);
 
-    if ((call->command->traits & COMMAND_WRITE) != 0 && reply->data[0] != '-') {
+    if (call->command->traits.access.writes && reply->data[0] != '-') {
         effects_add(context->effects,
                     &(struct side_effect){.kind = EFFECT_FLUSH,
                                           .tag = context->database,
@@ -179,7 +179,7 @@ void apply_dbsize(struct data_call *call)
 static bool check(struct invocation *in)
 {
     if (!command_accesses_data(in->command)) {
-        return (in->command->traits & COMMAND_EXPENSIVE) == 0 || invocation_check_expensive(in);
+        return !in->command->traits.form.expensive || invocation_check_expensive(in);
     }
     if (!clients_view(in->clients)->serving && !hold_is_draining(in->clients)) {
         reply_error(&in->reply, "LOADING Ringfort is starting");

@@ -3,19 +3,14 @@
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
 
-static bool has_trait(const struct invocation *in, unsigned traits)
-{
-    return (in->command->traits & traits) != 0;
-}
-
 /* The order of a stream is the order of submission, and a session that has used weaker consistency
  * may have to read first. A large request runs alone, so that a pipeline holds few of them. */
 static bool may_stream(const struct invocation *in)
 {
     const struct session *session = in->session;
 
-    return !in->has_options && !has_trait(in, COMMAND_EXCLUSIVE) && session->guarantees == NULL &&
-           consistency_is_default(session) &&
+    return !in->has_options && !in->command->traits.admission.exclusive &&
+           session->guarantees == NULL && consistency_is_default(session) &&
            session->input.request_size < in->clients->options->large_value_bytes;
 }
 
@@ -73,10 +68,11 @@ static bool joins_stream(const struct invocation *in)
 {
     const uint32_t *counts = in->session->keys.counts;
     bool would_wait = counts[ORDER_ANY_KEYS] > 0 ||
-                      (has_trait(in, COMMAND_WRITE) && counts[ORDER_ONE_KEY] > 0) ||
+                      (in->command->traits.access.writes && counts[ORDER_ONE_KEY] > 0) ||
                       (in->keyed && key_order_is_streamed(in->session, key_position(in->key)));
 
-    return would_wait && (has_trait(in, COMMAND_MAY_JOIN) || in->path == PATH_COLLECTION_READ) &&
+    return would_wait &&
+           (in->command->traits.transaction.may_join || in->path == PATH_COLLECTION_READ) &&
            in->keyed && !in->exclusive && may_stream(in) && has_transactions(in);
 }
 
@@ -87,7 +83,7 @@ void path_choose(struct invocation *in)
         in->order = ORDER_NONE;
         return;
     }
-    in->order = has_trait(in, COMMAND_WRITE) ? ORDER_PLAIN_WRITE : ORDER_PLAIN_READ;
+    in->order = in->command->traits.access.writes ? ORDER_PLAIN_WRITE : ORDER_PLAIN_READ;
     if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
         if (may_stream(in)) {
             in->order = in->keyed && !in->exclusive ? ORDER_ONE_KEY : ORDER_ANY_KEYS;
@@ -117,10 +113,10 @@ bool path_must_wait(const struct invocation *in)
 
     switch (in->order) {
     case ORDER_NONE:
-        return has_trait(in, COMMAND_PUBLISH) && counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] +
-                                                         counts[ORDER_ONE_KEY] +
-                                                         counts[ORDER_ANY_KEYS] >
-                                                     0;
+        return in->command->traits.access.publishes &&
+               counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] + counts[ORDER_ONE_KEY] +
+                       counts[ORDER_ANY_KEYS] >
+                   0;
     case ORDER_PLAIN_READ:
         return counts[ORDER_ANY_KEYS] > 0;
     case ORDER_PLAIN_WRITE:

@@ -84,28 +84,44 @@
  * Clients route by arity, flags and key positions, so these match Redis 7.2. The summary says
  * what the command does in Ringfort. */
 
-/* Short names for the traits column. */
-enum {
-    READ = COMMAND_READ | COMMAND_TUNABLE,
-    ACCESS = READ | COMMAND_RESETS_IDLE,
-    WRITE = COMMAND_WRITE | COMMAND_TUNABLE,
-    GROW = WRITE | COMMAND_DENYOOM,
-    MAY_JOIN = COMMAND_MAY_JOIN,
-    GET = ACCESS | MAY_JOIN | COMMAND_SEES_VALUE | COMMAND_COALESCE_GET,
-    SET = GROW | MAY_JOIN | COMMAND_SEES_VALUE | COMMAND_COALESCE_SET,
-    INCR = GROW | COMMAND_SEES_VALUE | COMMAND_COALESCE_INCR,
-    INCR_FLOAT = GROW | COMMAND_SEES_VALUE, /* A floating-point sum depends on the order. */
-    BY_NAME = COMMAND_BY_NAME,
-    SINGLE_WINNER = COMMAND_SINGLE_WINNER,
-    FIELD_TTLS = COMMAND_FIELD_TTLS,
-    CONTAINER = COMMAND_CONTAINER,
-    EXCLUSIVE = COMMAND_EXCLUSIVE,
-    EXPENSIVE = COMMAND_EXPENSIVE,
-    NEEDS_PEERS = COMMAND_NEEDS_PEERS,
-    NO_AUTH = COMMAND_NO_AUTH,
-    SCRIPT = COMMAND_SCRIPT,
-    SUBSCRIBER = COMMAND_SUBSCRIBER,
-};
+/* Short names for the traits column (struct command_traits). */
+#define CONTAINER .form.container = true
+#define WITH .form.with = true
+#define TUNABLE .form.tunable = true
+#define EXPENSIVE .form.expensive = true
+#define DENYOOM .access.denyoom = true
+#define PUBLISH .access.publishes = true
+#define BY_NAME .convergent.by_name = true
+#define SINGLE_WINNER .convergent.single_winner = true
+#define FIELD_TTLS .convergent.field_ttls = true
+#define EXCLUSIVE .admission.exclusive = true
+#define NO_AUTH .admission.no_auth = true
+#define SUBSCRIBER .admission.subscriber = true
+#define NO_PAUSE .admission.no_pause = true
+#define NEEDS_PEERS .admission.needs_peers = true
+#define PASSWORD .admission.password = true
+#define PASSWORD_OPTION .admission.password_option = true
+#define SEES_VALUE .coalescing.sees_value = true
+#define LOOKUP .reporting.lookup = true
+#define NO_LOOKUP .reporting.no_lookup = true
+#define RESTORE .reporting.restore = true
+#define MONITOR_AFTER .reporting.monitor_after = true
+#define NO_SLOWLOG .reporting.no_slowlog = true
+#define SCRIPT .transaction.script = true
+#define OTHER_DATABASE .transaction.other_database = true
+#define MAY_JOIN .transaction.may_join = true
+
+#define NONE .form.container = false
+#define UNTUNABLE_READ .access.reads = true
+#define UNTUNABLE_WRITE .access.writes = true
+#define READ UNTUNABLE_READ, TUNABLE
+#define ACCESS READ, .reporting.resets_idle = true
+#define WRITE UNTUNABLE_WRITE, TUNABLE
+#define GROW WRITE, DENYOOM
+#define GET ACCESS, MAY_JOIN, SEES_VALUE, .coalescing.kind = COALESCE_GET
+#define SET GROW, MAY_JOIN, SEES_VALUE, .coalescing.kind = COALESCE_SET
+#define INCR GROW, SEES_VALUE, .coalescing.kind = COALESCE_INCR
+#define INCR_FLOAT GROW, SEES_VALUE /* A floating-point sum depends on the order. */
 
 #pragma GCC diagnostic ignored "-Wmissing-field-initializers" /* The last columns are optional. */
 

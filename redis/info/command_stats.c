@@ -41,13 +41,13 @@ void command_stats_add(struct clients *clients, const struct command *command, u
 
 static enum request_class class_of(const struct command *command)
 {
-    if ((command->traits & COMMAND_SCRIPT) != 0 || command->in_multi == IN_MULTI_EXEC) {
+    if (command->traits.transaction.script || command->in_multi == IN_MULTI_EXEC) {
         return REQUEST_CLASS_TRANSACTION;
     }
-    if ((command->traits & COMMAND_WRITE) != 0) {
+    if (command->traits.access.writes) {
         return REQUEST_CLASS_WRITE;
     }
-    return (command->traits & COMMAND_READ) != 0 ? REQUEST_CLASS_READ : REQUEST_CLASS_OTHER;
+    return command->traits.access.reads ? REQUEST_CLASS_READ : REQUEST_CLASS_OTHER;
 }
 
 void command_stats_add_request(struct clients *clients, const struct command *command,

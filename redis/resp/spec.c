@@ -74,7 +74,7 @@ const struct command *command_find_called(const struct command_index *index,
     if (command == NULL || memchr(argv[0].data, '|', argv[0].size) != NULL) {
         return NULL;
     }
-    if ((command->traits & COMMAND_CONTAINER) == 0 || argc < 2) {
+    if (!command->traits.form.container || argc < 2) {
         return command;
     }
     return argv[1].size == 0 ? NULL : command_find(index, argv[0], argv[1]);
@@ -143,7 +143,7 @@ bool command_has_convergent_type(const struct command *command)
 
 bool command_accesses_data(const struct command *command)
 {
-    return (command->traits & (COMMAND_READ | COMMAND_WRITE)) != 0;
+    return command->traits.access.reads || command->traits.access.writes;
 }
 
 /* ---- Arguments ---- */
@@ -265,7 +265,7 @@ struct command_keys command_keys(const struct command *command, const struct byt
     case KEYS_SORT:
     case KEYS_GEORADIUS:
         add_single_key(&keys, 1);
-        if ((command->traits & COMMAND_WRITE) != 0) {
+        if (command->traits.access.writes) {
             add_single_key(&keys, find_destination(command, argv, argc));
         }
         break;
@@ -312,7 +312,7 @@ const char *command_key_flags(const struct command *command, const struct bytes 
         return key > 0 && command->other_key_flags != NULL ? command->other_key_flags
                                                            : command->key_flags;
     }
-    if ((command->traits & COMMAND_COALESCE_SET) == 0) {
+    if (command->traits.coalescing.kind != COALESCE_SET) {
         return only_gets_fields(argv, argc) ? "RO access" : "RW access update";
     }
     for (uint32_t i = 3; i < argc; i++) {
@@ -337,10 +337,7 @@ enum coalesce_kind command_coalesce_kind(const struct command *command, uint32_t
     if (argc != required_args(command)) {
         return COALESCE_NONE; /* An option, such as GET of SET, may depend on the previous value. */
     }
-    return (command->traits & COMMAND_COALESCE_GET) != 0    ? COALESCE_GET
-           : (command->traits & COMMAND_COALESCE_SET) != 0  ? COALESCE_SET
-           : (command->traits & COMMAND_COALESCE_INCR) != 0 ? COALESCE_INCR
-                                                            : COALESCE_NONE;
+    return command->traits.coalescing.kind;
 }
 
 void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc)

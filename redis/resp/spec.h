@@ -14,55 +14,64 @@
 /* The error for GLOB_OVER_BUDGET, and for a pattern longer than GLOB_NAME_PATTERN_MAX. */
 #define ERROR_PATTERN_COST "ERR matching this pattern would block the node; use a shorter pattern"
 
-enum command_trait {
-    /* Form. */
-    COMMAND_CONTAINER = 1 << 0, /* The second argument names a subcommand, as in CLIENT ID. */
-    COMMAND_WITH = 1 << 1,      /* RF.WITH: consistency options, then another command. */
-    COMMAND_TUNABLE = 1 << 2,   /* May follow RF.WITH. */
-    COMMAND_EXPENSIVE = 1 << 3, /* Each argument costs much work, so their number is limited. */
+/* COALESCE_TXN is for reads of one collection that have waited for their key. They are not merged
+ * here: each becomes a transaction, and the scheduler batches them. */
+enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
 
-    /* Data access. A node that is not serving refuses reads and writes. */
-    COMMAND_READ = 1 << 4,
-    COMMAND_WRITE = 1 << 5,
-    COMMAND_DENYOOM = 1 << 6, /* A write that adds data, and is refused below disk-reserve. */
-    COMMAND_PUBLISH = 1 << 7, /* Publishes argument 2 on the channel in argument 1. */
-
+/* The traits of a command, by purpose. Each is a member and not a bit of a mask, so their number is
+ * not limited, and none can be looked up in the wrong group. */
+struct command_traits {
+    struct {
+        bool container; /* The second argument names a subcommand, as in CLIENT ID. */
+        bool with;      /* RF.WITH: consistency options, then another command. */
+        bool tunable;   /* May follow RF.WITH. */
+        bool expensive; /* Each argument costs much work, so their number is limited. */
+    } form;
+    /* A node that is not serving refuses reads and writes. */
+    struct {
+        bool reads, writes;
+        bool denyoom;   /* A write that adds data, and is refused below disk-reserve. */
+        bool publishes; /* Publishes argument 2 on the channel in argument 1. */
+    } access;
     /* On a convergent collection (redis/types/generic/convergent.h). */
-    COMMAND_BY_NAME = 1 << 8,        /* Uses only the members that its arguments name. */
-    COMMAND_SINGLE_WINNER = 1 << 25, /* Refused: two concurrent calls must not both succeed. */
-    COMMAND_FIELD_TTLS = 1 << 29,    /* Refused: changes the TTLs of hash fields. */
-
-    /* Scheduling. */
-    COMMAND_EXCLUSIVE = 1 << 9,        /* Runs while no other call of the session is in flight. */
-    COMMAND_NO_AUTH = 1 << 10,         /* Allowed before AUTH. */
-    COMMAND_SUBSCRIBER = 1 << 11,      /* Allowed on a RESP2 connection that has subscriptions. */
-    COMMAND_NO_PAUSE = 1 << 12,        /* Runs during CLIENT PAUSE ALL. */
-    COMMAND_NEEDS_PEERS = 1 << 13,     /* Waits while a starting node connects to its peers. */
-    COMMAND_PASSWORD = 1 << 14,        /* Checks a password, so login throttling applies. */
-    COMMAND_PASSWORD_OPTION = 1 << 15, /* Can check a password if it has 5 or more arguments. */
-
-    /* Request coalescing (redis/session/operation.h). */
-    COMMAND_COALESCE_GET = 1 << 16,
-    COMMAND_COALESCE_SET = 1 << 17,
-    COMMAND_COALESCE_INCR = 1 << 18,
-    COMMAND_SEES_VALUE = 1 << 19, /* The operation reveals the size of the key's value. */
-
+    struct {
+        bool by_name;       /* Uses only the members that its arguments name. */
+        bool single_winner; /* Refused: two concurrent calls must not both succeed. */
+        bool field_ttls;    /* Refused: changes the TTLs of hash fields. */
+    } convergent;
+    /* When the command may start. */
+    struct {
+        bool exclusive;       /* Runs while no other call of the session is in flight. */
+        bool no_auth;         /* Allowed before AUTH. */
+        bool subscriber;      /* Allowed on a RESP2 connection that has subscriptions. */
+        bool no_pause;        /* Runs during CLIENT PAUSE ALL. */
+        bool needs_peers;     /* Waits while a starting node connects to its peers. */
+        bool password;        /* Checks a password, so login throttling applies. */
+        bool password_option; /* Can check a password if it has 5 or more arguments. */
+    } admission;
+    /* See redis/session/operation.h. */
+    struct {
+        enum coalesce_kind kind;
+        bool sees_value; /* The operation reveals the size of the key's value. */
+    } coalescing;
     /* Statistics and notifications. */
-    COMMAND_RESETS_IDLE = 1 << 20,   /* Resets OBJECT IDLETIME of its keys. */
-    COMMAND_LOOKUP = 1 << 21,        /* A write that counts as a keyspace hit or miss. */
-    COMMAND_NO_LOOKUP = 1 << 22,     /* A read that counts as neither a hit nor a miss. */
-    COMMAND_RESTORE = 1 << 23,       /* The keyspace event is "restore" instead of "set". */
-    COMMAND_MONITOR_AFTER = 1 << 24, /* MONITOR shows the command after it has run, as in Redis. */
-
-    /* Transactions. */
-    /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
-     * each command that it calls. Such a command also has COMMAND_READ or COMMAND_WRITE. */
-    COMMAND_SCRIPT = 1 << 26,
-    COMMAND_OTHER_DATABASE = 1 << 27, /* MOVE, SWAPDB: uses keys of another database. */
-    COMMAND_NO_SLOWLOG = 1 << 28,     /* Never in SLOWLOG, which shows EXEC's commands instead. */
-    /* A plain read or write that has the same result as a transaction, so it may join the
-     * transactions of a pipeline. */
-    COMMAND_MAY_JOIN = 1 << 30,
+    struct {
+        bool resets_idle;   /* Resets OBJECT IDLETIME of its keys. */
+        bool lookup;        /* A write that counts as a keyspace hit or miss. */
+        bool no_lookup;     /* A read that counts as neither a hit nor a miss. */
+        bool restore;       /* The keyspace event is "restore" instead of "set". */
+        bool monitor_after; /* MONITOR shows the command after it has run, as in Redis. */
+        bool no_slowlog;    /* Never in SLOWLOG, which shows EXEC's commands instead. */
+    } reporting;
+    struct {
+        /* EVAL, FCALL and their kin: may use undeclared keys, and checks the user's permissions for
+         * each command that it calls. Such a command also reads or writes. */
+        bool script;
+        bool other_database; /* MOVE, SWAPDB: uses keys of another database. */
+        /* A plain read or write that has the same result as a transaction, so it may join the
+         * transactions of a pipeline. */
+        bool may_join;
+    } transaction;
 };
 
 /* How a command runs outside MULTI. The table has the path in a linearizable database, and
@@ -105,7 +114,7 @@ enum key_layout {
 };
 
 enum {
-    /* Limits for COMMAND_EXPENSIVE. COMMAND DOCS with a million names would produce gigabytes. */
+    /* Limits for expensive commands. COMMAND DOCS with a million names would produce gigabytes. */
     COMMAND_EXPENSIVE_ARGS_MAX = 1024,
     COMMAND_EXPENSIVE_BYTES_MAX = 64 * 1024,
     COMMAND_INDEX_SIZE = 2048,
@@ -117,17 +126,13 @@ enum run {
     RUN_STARTED, /* A callback finishes the call, and may have done so already. */
 };
 
-/* COALESCE_TXN is for reads of one collection that have waited for their key. They are not merged
- * here: each becomes a transaction, and the scheduler batches them. */
-enum coalesce_kind { COALESCE_NONE, COALESCE_SET, COALESCE_GET, COALESCE_INCR, COALESCE_TXN };
-
 struct data_call;
 struct invocation;
 
 struct command {
-    const char *name;      /* Lower case. A subcommand is named like "client|id". */
-    int arity;             /* Number of arguments including the name; -n means at least n. */
-    unsigned traits;       /* Bits of enum command_trait. */
+    const char *name; /* Lower case. A subcommand is named like "client|id". */
+    int arity;        /* Number of arguments including the name; -n means at least n. */
+    struct command_traits traits;
     const char *flags;     /* Flags for COMMAND INFO but denyoom, separated by spaces. */
     const char *acl;       /* ACL categories without '@', separated by spaces. */
     int first, last, step; /* Key positions; first is 0 without keys, last -1 means the end. */
@@ -213,7 +218,7 @@ uint32_t command_options_index(const struct command *command);
  * flags of SET and BITFIELD depend on their options. The command must have keys. */
 const char *command_key_flags(const struct command *command, const struct bytes *argv,
                               uint32_t argc, uint32_t key);
-/* Return true if a request with COMMAND_DENYOOM can add data to its key number `key`, and does not
+/* Return true if a request with `denyoom` can add data to its key number `key`, and does not
  * only read from it or take from it. */
 bool command_key_may_grow(const struct command *command, const struct bytes *argv, uint32_t argc,
                           uint32_t key);

@@ -86,7 +86,7 @@ static bool execute(lua_State *lua)
     data_execute(&call);
     run->lacks_space |= call.lacks_space;
     run->has_written |=
-        call.command != NULL && (call.command->traits & COMMAND_WRITE) != 0 && !call.lacks_space;
+        call.command != NULL && call.command->traits.access.writes && !call.lacks_space;
     vm_charge(lua, 512);
     lua_settop(lua, 0); /* The arguments may fill the whole stack of a C function. */
     /* Short elements take several times as much memory in Lua as in RESP. */

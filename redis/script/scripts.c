@@ -139,7 +139,7 @@ static struct execution *run_new(const struct data_call *call)
     run->shared.context = call->context;
     run->shared.reply = (struct reply){.buf = &run->output, .resp = call->reply->resp};
     run->shared.call_reply = (struct reply){.buf = &run->call_output, .resp = 2};
-    run->shared.read_only = (call->command->traits & COMMAND_WRITE) == 0;
+    run->shared.read_only = !call->command->traits.access.writes;
     arena_init(&run->shared.arena, 1024);
     buf_init(&run->output, SIZE_MAX / 2);
     buf_init(&run->call_output, SIZE_MAX / 2);

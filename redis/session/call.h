@@ -31,7 +31,7 @@ struct call {
     enum command_path path;        /* See redis/command/path.h. */
     bool is_streamed;              /* The call is a transaction of its session's stream. */
     uint8_t resp, database;        /* Those of the session when the call was created. */
-    bool writes;                   /* The command has COMMAND_WRITE. */
+    bool writes;                   /* The command is a write. */
     bool exclusive;                /* No other call of the session runs at the same time. */
     bool silent;                   /* CLIENT REPLY discards the reply. */
     bool done, failed;             /* The reply is complete; the reply has an error. */

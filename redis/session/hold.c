@@ -81,13 +81,13 @@ bool hold_is_paused(const struct clients *clients, const struct command *command
 {
     const struct hold *hold = clients->hold;
 
-    if (hold->pause_until_ns == 0 || (command->traits & COMMAND_NO_PAUSE) != 0) {
+    if (hold->pause_until_ns == 0 || command->traits.admission.no_pause) {
         return false;
     }
     /* Scripts and PFCOUNT can change their keys without the flag "write". Only the executing node
      * reads a script's own flags, so every script that could write waits. */
     bool may_write = command->key_flags != NULL && strstr(command->key_flags, "RW") != NULL;
-    return hold->pause_all || may_write || (command->traits & COMMAND_PUBLISH) != 0 ||
+    return hold->pause_all || may_write || command->traits.access.publishes ||
            strstr(command->flags, "write") != NULL;
 }
 

@@ -182,7 +182,7 @@ static bool may_concern(const struct call *call, struct bytes key)
         return false;
     }
     return key.size == 0 || call->key.position == 0 || call->key.position == key_position(key) ||
-           (command->traits & (COMMAND_SCRIPT | COMMAND_OTHER_DATABASE)) != 0;
+           (command->traits.transaction.script || command->traits.transaction.other_database);
 }
 
 static struct call *newest_call(const struct session *session, struct bytes key)

@@ -37,8 +37,8 @@ bool invocation_parse_i64(struct invocation *in, struct bytes text, int64_t *out
 /* Parse a timeout in ms. If `text` is negative or no integer, write Redis's error to in->reply and
  * return false. */
 bool invocation_parse_timeout(struct invocation *in, struct bytes text, int64_t *ms);
-/* Return true if the arguments are within the limits of COMMAND_EXPENSIVE. Otherwise write an error
- * to in->reply. */
+/* Return true if the arguments are within the limits of an expensive command. Otherwise write an
+ * error to in->reply. */
 bool invocation_check_expensive(struct invocation *in);
 /* Copy the arguments to in->call->args, for a callback. */
 void invocation_keep_args(struct invocation *in);

@@ -98,7 +98,7 @@ static uint32_t coalesced_max(const struct call *finished, enum coalesce_kind ki
     if (kind != COALESCE_GET) {
         return entries;
     }
-    if (finished->command == NULL || (finished->command->traits & COMMAND_SEES_VALUE) == 0 ||
+    if (finished->command == NULL || !finished->command->traits.coalescing.sees_value ||
         size > clients->options->large_value_bytes) {
         return 0;
     }

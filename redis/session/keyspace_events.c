@@ -109,7 +109,7 @@ static void publish_set(struct call *call, const struct keyspace_event *event, b
 {
     struct clients *clients = call->clients;
 
-    if ((call->command->traits & COMMAND_RESTORE) != 0) { /* Redis deletes the old key first. */
+    if (call->command->traits.reporting.restore) { /* Redis deletes the old key first. */
         publish(clients, NOTIFY_NEW, "new", event->database, key);
         publish(clients, NOTIFY_GENERIC, "restore", event->database, key);
         return;
@@ -129,7 +129,7 @@ static void publish_result(struct call *call, const struct keyspace_event *event
     struct clients *clients = call->clients;
     uint8_t database = event->database;
     bool reads = (event->kind == OP_GET && !call->writes) || event->returns_old ||
-                 (call->command->traits & COMMAND_LOOKUP) != 0;
+                 call->command->traits.reporting.lookup;
 
     /* As in Redis, subcommands such as MEMORY USAGE report no miss. */
     if (reads && !result->found && strchr(call->command->name, '|') == NULL) {

@@ -479,9 +479,9 @@ static bool is_lookup(const struct call *call, const struct op *op)
     const struct command *command = call->command;
 
     if (call->writes) {
-        return (op->kind == OP_SET && op->want_old) || (command->traits & COMMAND_LOOKUP) != 0;
+        return (op->kind == OP_SET && op->want_old) || command->traits.reporting.lookup;
     }
-    return op->kind == OP_GET && command->first != 0 && (command->traits & COMMAND_NO_LOOKUP) == 0;
+    return op->kind == OP_GET && command->first != 0 && !command->traits.reporting.no_lookup;
 }
 
 /* The time in which a call had nothing in flight is no wait for the quorum layer. */

@@ -49,7 +49,7 @@ struct key_state cache_effects_state(const struct side_effect *effect)
 
 bool cache_effects_is_read(const struct command *command)
 {
-    return (command->traits & COMMAND_SCRIPT) == 0 &&
+    return !command->traits.transaction.script &&
            command_has_word(command->flags, BYTES_LITERAL("readonly"));
 }
 

@@ -95,7 +95,8 @@ static bool check_script_call(struct data_call *call)
     if (!check_permissions(call)) {
         return false;
     }
-    if (call->read_only && (call->command->traits & (COMMAND_WRITE | COMMAND_PUBLISH)) != 0) {
+    if (call->read_only &&
+        (call->command->traits.access.writes || call->command->traits.access.publishes)) {
         reply_error(call->reply, "ERR Write commands are not allowed from read-only scripts.");
         return false;
     }
@@ -149,7 +150,7 @@ static bool check_space(struct data_call *call)
 {
     struct data_context *context = call->context;
 
-    if ((call->command->traits & COMMAND_DENYOOM) == 0 || context->is_undo ||
+    if (!call->command->traits.access.denyoom || context->is_undo ||
         has_space(call, call->may_use_reserve ? DISK_SPACE_LOW : DISK_SPACE_OK)) {
         return true;
     }

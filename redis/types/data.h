@@ -138,7 +138,7 @@ struct data_call {
  * `from_script`, so are a command that scripts may not call, an ACL denial and a write with
  * `read_only`; the texts are those of Redis 7.0.
  *
- * A command with COMMAND_DENYOOM needs disks above disk-reserve, or with `may_use_reserve` above
+ * A command with `denyoom` needs disks above disk-reserve, or with `may_use_reserve` above
  * DISK_SPACE_CRITICAL. Otherwise the transaction fails with OUTCOME_DISK_FULL, except that a script
  * without `may_use_reserve` gets an error reply, as it does from Redis. */
 void data_execute(struct data_call *call);

@@ -173,7 +173,7 @@ enum run run_acl_file(struct invocation *in)
 /* Return true if ACL CAT lists the command. A container is listed only through its subcommands. */
 static bool is_listed(const struct command *command, struct bytes category)
 {
-    return (command->traits & COMMAND_CONTAINER) == 0 && command_has_word(command->acl, category);
+    return !command->traits.form.container && command_has_word(command->acl, category);
 }
 
 enum run run_acl_cat(struct invocation *in)
@@ -285,7 +285,7 @@ enum run run_acl_dryrun(struct invocation *in)
     inner.argv += 3;
     inner.argc -= 3;
     if (!check_permissions(&inner, user, inner.argv, inner.argc, &command) ||
-        ((command->traits & COMMAND_WITH) != 0 &&
+        (command->traits.form.with &&
          (!consistency_parse(&inner, &at, false, &consistency) ||
           (at < inner.argc &&
            !check_permissions(&inner, user, inner.argv + at, inner.argc - at, &command))))) {

@@ -200,7 +200,7 @@ static void reply_key_spec(struct reply *reply, const struct command *command)
 static void reply_flags(struct reply *reply, const struct command *command)
 {
     const char *flags = command->flags;
-    bool is_denyoom = (command->traits & COMMAND_DENYOOM) != 0;
+    bool is_denyoom = command->traits.access.denyoom;
 
     reply_set(reply, count_words(flags) + is_denyoom);
     if (is_denyoom) {
@@ -361,7 +361,7 @@ enum run run_command_getkeys(struct invocation *in)
     inner.argc -= 2;
     const struct command *command =
         command_find_called(&in->clients->index, inner.argv, inner.argc);
-    if (command != NULL && (command->traits & COMMAND_WITH) != 0 && !skip_with(&inner, &command)) {
+    if (command != NULL && command->traits.form.with && !skip_with(&inner, &command)) {
         in->reply = inner.reply;
         return RUN_REPLIED;
     }

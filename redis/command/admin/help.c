@@ -122,9 +122,9 @@ static const char *path_note(const struct command *command)
         return " (quorum write)";
     case PATH_TRANSACTION:
     case PATH_BLOCKING:
-        return (command->traits & COMMAND_SINGLE_WINNER) != 0 ? " (transaction; single winner)"
-               : command->run_in_quorum_database == NULL      ? " (transaction)"
-               : !converges                                   ? " (transaction or quorum write)"
+        return command->traits.convergent.single_winner  ? " (transaction; single winner)"
+               : command->run_in_quorum_database == NULL ? " (transaction)"
+               : !converges                              ? " (transaction or quorum write)"
                : command->keys == KEYS_GEORADIUS
                    ? " (transaction, or convergent read without STORE)"
                    : " (transaction or convergent write)";

@@ -85,7 +85,7 @@ void monitor_feed_from(struct invocation *in, uint8_t database, const char *sour
     /* Scripts have the flag skip_monitor for compatibility, but Redis shows them too. */
     if (strstr(in->command->flags, "admin") != NULL ||
         (strstr(in->command->flags, "skip_monitor") != NULL &&
-         (in->command->traits & COMMAND_SCRIPT) == 0)) {
+         !in->command->traits.transaction.script)) {
         return;
     }
     buf_init(&line, LINE_SIZE_MAX);

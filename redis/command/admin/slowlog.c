@@ -65,7 +65,7 @@ void slowlog_capture(struct invocation *in)
     const struct options *options = in->clients->options;
     struct buf *args = &in->call->slowlog_args;
 
-    if (options->slowlog_max_len == 0 || (in->command->traits & COMMAND_NO_SLOWLOG) != 0) {
+    if (options->slowlog_max_len == 0 || in->command->traits.reporting.no_slowlog) {
         return;
     }
     for (uint32_t i = 0; i < MIN(in->argc, (uint32_t)ARGS_MAX); i++) {

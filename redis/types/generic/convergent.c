@@ -53,8 +53,7 @@ static void load_elements(struct data_call *call, struct merged_run *run, struct
 {
     const struct edit_input *input = run->input;
     struct collection *collection = collection_open(call, name, input->type, 0);
-    bool is_partial =
-        (call->command->traits & COMMAND_BY_NAME) != 0 && call->argc <= NAMED_ARGS_MAX;
+    bool is_partial = call->command->traits.convergent.by_name && call->argc <= NAMED_ARGS_MAX;
     bool has_other = false;
     struct reader in = elements_reader(input->value);
 
@@ -87,7 +86,7 @@ static void load(struct data_call *call, struct merged_run *run, struct bytes na
     struct data_context *context = call->context;
     uint32_t events = context->notify_events;
     /* RESTORE only asks whether the key exists. */
-    bool is_replaced = (call->command->traits & COMMAND_RESTORE) != 0;
+    bool is_replaced = call->command->traits.reporting.restore;
 
     context->notify_events = 0;
     if (value_is_elements(input->type, input->value) && !is_replaced) {
@@ -123,7 +122,7 @@ static struct data_written list_members(struct data_call *call, struct collectio
 
 static void check_size(struct data_call *call, const struct merged_run *run, uint64_t size)
 {
-    bool restores = (call->command->traits & COMMAND_RESTORE) != 0;
+    bool restores = call->command->traits.reporting.restore;
     uint64_t size_max = restores ? CONVERGENT_RESTORE_MAX
                                  : call->context->host.options->quorum_collection_max_bytes;
 
@@ -185,7 +184,7 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
     struct edit *edit = run->edit;
     uint64_t size;
 
-    edit->replaces = (call->command->traits & COMMAND_RESTORE) != 0;
+    edit->replaces = call->command->traits.reporting.restore;
     edit->type = collection == NULL ? VALUE_SET : collection_key(collection)->value.type;
     if (collection == NULL) {
         return;
@@ -196,7 +195,7 @@ static void build_edit(struct data_call *call, struct merged_run *run, struct by
         check_stored_size(call, run);
     }
     written = edit->replaces ? all : written;
-    size_t checked_count = (call->command->traits & COMMAND_DENYOOM) == 0 ? run->loaded_count : 0;
+    size_t checked_count = !call->command->traits.access.denyoom ? run->loaded_count : 0;
     edit->changes = run->changes =
         ARENA_ARRAY(run->arena, struct edit_change, checked_count + written.count);
     edit->sets_expiry = edit->replaces;
@@ -231,7 +230,7 @@ static void run_merged(struct data_call *call)
     struct bytes name = call->argv[command->first];
     run->has_run = true;
     load(call, run, name);
-    if (run->edit != NULL && (command->traits & COMMAND_RESTORE) == 0) {
+    if (run->edit != NULL && !command->traits.reporting.restore) {
         written.names = data_alloc_array(call, call->argc, sizeof(*written.names));
         context->written = &written;
     }

@@ -103,7 +103,7 @@ static bool may_use_pattern(struct data_call *call, const char *option)
 static bool parse_options(struct sort *sort)
 {
     struct data_call *call = sort->call;
-    bool may_store = (call->command->traits & COMMAND_WRITE) != 0, ok = true;
+    bool may_store = call->command->traits.access.writes, ok = true;
 
     sort->gets = ARENA_ARRAY(data_arena(call), struct pattern, call->argc / 2);
     for (uint32_t i = 2; ok && i < call->argc; i++) {

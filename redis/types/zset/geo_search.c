@@ -160,7 +160,7 @@ static bool parse_search_option(struct data_call *call, uint32_t *at, struct sea
 /* Parse the option at `*at`, and move `*at` past it. */
 static bool parse_option(struct data_call *call, uint32_t *at, struct search *search)
 {
-    bool writes = (call->command->traits & COMMAND_WRITE) != 0;
+    bool writes = call->command->traits.access.writes;
     uint32_t option = *at;
 
     if (take_option(call, at, "WITHDIST", 0)) {

@@ -22,7 +22,7 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
         ck_assert((command->first == 0) == (command->step == 0));
         ck_assert((command->first == 0 && command->keys == KEYS_FIXED) ==
                   (command->key_flags == NULL));
-        ck_assert((command->keys != KEYS_FIXED || (command->traits & COMMAND_WITH) != 0) ==
+        ck_assert((command->keys != KEYS_FIXED || command->traits.form.with) ==
                   command_has_word(command->flags, BYTES_LITERAL("movablekeys")));
         ck_assert(command->summary[0] != '\0');
         ck_assert(command->since[0] != '\0');
@@ -34,7 +34,7 @@ TEST(each_group_of_the_table_is_sorted_and_complete)
             size_t size = strcspn(command->name, "|");
             const struct command *container = command_find_full(
                 &fake->clients->index, (struct bytes){(const uint8_t *)command->name, size});
-            ck_assert((container->traits & COMMAND_CONTAINER) != 0);
+            ck_assert(container->traits.form.container);
         }
     }
     fake_free(fake);

@@ -9,10 +9,10 @@ TEST(only_reads_of_one_key_and_plain_sets_bypass_transactions)
         const struct command *command = &COMMAND_TABLE.rows[i];
         struct bytes name = bytes_of(command->name);
         enum command_path path = command->path;
-        bool is_parent = (command->traits & (COMMAND_CONTAINER | COMMAND_WITH)) != 0;
+        bool is_parent = command->traits.form.container || command->traits.form.with;
         bool is_transaction = path == PATH_TRANSACTION || path == PATH_BLOCKING;
         bool is_read = path == PATH_READ || path == PATH_COLLECTION_READ;
-        bool writes = (command->traits & COMMAND_WRITE) != 0;
+        bool writes = command->traits.access.writes;
         bool is_exempt = strncmp(command->name, "rf.", 3) == 0 ||
                          command_has_word("scan keys randomkey dbsize flushall flushdb "
                                           "cluster|countkeysinslot cluster|getkeysinslot",
@@ -33,7 +33,7 @@ TEST(only_reads_of_one_key_and_plain_sets_bypass_transactions)
         CHECK(command->is_plain == NULL || path == PATH_WRITE);
         CHECK(command->run_in_quorum_database == NULL ||
               ((path == PATH_TRANSACTION || command->is_plain != NULL) && writes));
-        CHECK((command->traits & COMMAND_MAY_JOIN) == 0 || path == PATH_READ || path == PATH_WRITE);
+        CHECK(!command->traits.transaction.may_join || path == PATH_READ || path == PATH_WRITE);
     }
 }
 END_TEST

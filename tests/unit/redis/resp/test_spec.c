@@ -6,10 +6,10 @@
 #include <string.h>
 
 static const struct command ROWS[] = {
-    {.name = "client", .arity = -2, .traits = COMMAND_CONTAINER},
+    {.name = "client", .arity = -2, .traits.form.container = true},
     {.name = "client|id", .arity = 2},
     {.name = "mset", .arity = -3, .first = 1, .last = -1, .step = 2},
-    {.name = "set", .arity = -3, .traits = COMMAND_COALESCE_SET},
+    {.name = "set", .arity = -3, .traits.coalescing.kind = COALESCE_SET},
 };
 static const struct command_table TABLE = {ROWS, ARRAY_COUNT(ROWS)};
 
@@ -76,8 +76,8 @@ END_TEST
 TEST(the_value_of_an_option_is_not_taken_for_a_keyword)
 {
     const struct command read = {.arity = -7, .keys = KEYS_AFTER_STREAMS};
-    const struct command sort = {.arity = -2, .traits = COMMAND_WRITE, .keys = KEYS_SORT};
-    const struct command geo = {.arity = -5, .traits = COMMAND_WRITE, .keys = KEYS_GEORADIUS};
+    const struct command sort = {.arity = -2, .traits.access.writes = true, .keys = KEYS_SORT};
+    const struct command geo = {.arity = -5, .traits.access.writes = true, .keys = KEYS_GEORADIUS};
 
     expect_keys(read, "xreadgroup group streams streams streams a b 0 0 ", "a b ");
     expect_keys(read, "xreadgroup group g c count 1 a ", "");
