@@ -112,10 +112,9 @@ static bool check_keys(struct invocation *in)
                              in->argv[command_key_index(&keys, 0)]);
     }
     in->exclusive =
-        (in->command->traits.admission.exclusive || in->command->traits.transaction.script ||
-         in->command->traits.transaction.other_database) ||
-        count > 1 || in->consistency.token.size > 0 ||
-        in->consistency.trace.reply != TRACE_REPLY_NONE;
+        in->command->traits.admission.exclusive || in->command->traits.transaction.script ||
+        in->command->traits.transaction.other_database || count > 1 ||
+        in->consistency.token.size > 0 || in->consistency.trace.reply != TRACE_REPLY_NONE;
     return true;
 }
 
@@ -191,10 +190,10 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
 static bool check_node_without_data(struct invocation *in, const struct cluster_view *view)
 {
     bool has_users = view->users == USERS_CURRENT;
-    bool needs_peers =
-        (in->command->traits.admission.needs_peers || in->command->traits.admission.password) ||
-        (in->command->traits.admission.password_option && in->argc >= 5) ||
-        (!view->serving && config_needs_peers(in));
+    bool needs_peers = in->command->traits.admission.needs_peers ||
+                       in->command->traits.admission.password ||
+                       (in->command->traits.admission.password_option && in->argc >= 5) ||
+                       (!view->serving && config_needs_peers(in));
 
     in->must_hold = (needs_peers || !has_users) && !view->serving &&
                     !hold_is_draining(in->clients) && hold_should_wait(in->session, in->call, view);
