@@ -4,7 +4,7 @@
     examples.py RINGFORT PAGE [--negative]
 
 CONTRIBUTING.md describes the format of the blocks. The commands run in one Bash whose output is a terminal, so that
-redis-cli formats its replies as it does for a reader. A private network namespace provides the demo's fixed ports.
+redis-cli formats its replies as it does for a reader.
 
 --negative changes the first expected `OK`, and succeeds only if that example then fails.
 """
@@ -12,12 +12,15 @@ redis-cli formats its replies as it does for a reader. A private network namespa
 import contextlib
 import ctypes
 import dataclasses
+import fcntl
 import os
 import pathlib
 import pty
 import re
 import select
 import signal
+import socket
+import struct
 import subprocess
 import sys
 import tempfile
@@ -27,6 +30,8 @@ DEADLINE_S = 120  # Generous, for a sanitized binary on a busy machine.
 DEV_RUN = "./dev run"
 RETRY_COMMENT = "# after a few seconds"
 PR_SET_CHILD_SUBREAPER = 36  # Orphaned descendants become children of this process.
+SIOCSIFFLAGS, IFF_UP = 0x8914, 1  # Bring a network interface up.
+DEMO_PORTS = range(7001, 7010)
 END_OF_OUTPUT = "-- end of output --"
 LOG_ALARMS = re.compile(r"Sanitizer|runtime error:|assertion|broken invariant", re.IGNORECASE)
 
@@ -139,16 +144,25 @@ def run_page(binary, examples):
                 raise Failed(f"{log.relative_to(directory)}:\n{text}")
 
 
-def enter_network_namespace():
-    if "RINGFORT_DOCS_NAMESPACE" not in os.environ:
+def claim_ports():
+    """Get the demo's fixed ports: in a private network namespace, or else on the machine, one page at a time."""
+    unshare = ["unshare", "--user", "--map-root-user", "--net"]
+    if "RINGFORT_DOCS_NAMESPACE" in os.environ:
+        with socket.socket() as control:
+            fcntl.ioctl(control, SIOCSIFFLAGS, struct.pack("16sH22x", b"lo", IFF_UP))
+        return
+    if subprocess.run([*unshare, "true"], stderr=subprocess.DEVNULL, check=False).returncode == 0:
         os.environ["RINGFORT_DOCS_NAMESPACE"] = "1"
-        os.execvp("unshare", ["unshare", "--user", "--map-root-user", "--net", sys.executable, "-B", *sys.argv])
-    subprocess.run(["ip", "link", "set", "lo", "up"], check=True,
-                   env={"PATH": os.environ["PATH"] + ":/usr/sbin:/sbin"})
+        os.execvp("unshare", [*unshare, sys.executable, "-B", *sys.argv])
+    fcntl.flock(os.open(__file__, os.O_RDONLY), fcntl.LOCK_EX)
+    for port in DEMO_PORTS:
+        with socket.socket() as probe:
+            if probe.connect_ex(("127.0.0.1", port)) == 0:
+                sys.exit(f"port {port} is in use, and this system allows no network namespace: stop `./dev run` first")
 
 
 def main():
-    enter_network_namespace()
+    claim_ports()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(1))  # Unwind, so that the nodes are stopped.
     binary, page = pathlib.Path(sys.argv[1]).resolve(), pathlib.Path(sys.argv[2])
     examples = read_examples(page.read_text())
