@@ -2,11 +2,12 @@
 """Find the tests that `./dev test NAME...` means, and what must be built for them.
 
     select_tests.py BUILD_DIRECTORY [NAME...]
+    select_tests.py BUILD_DIRECTORY --list
 
 A NAME is the name of a test, a transcript (`FOLDER/NAME`, or `NAME`) or a folder of transcripts (`txn/`), a shell pattern
 of such names, or the path of a test's source file. Without a NAME, the short suite is meant. The output has four lines,
 each of which may be empty: the build targets, a regular expression for `ctest -R`, the files of the transcripts, and the section
-of packages.txt that they need. An unknown name gives status 2.
+of packages.txt that they need. An unknown name gives status 2. --list prints the names of all tests instead.
 
 A test needs the targets that its command names, and those in its REQUIRED_FILES property.
 """
@@ -55,13 +56,16 @@ def unknown(name, names):
     """Return the error message for `name`, with the most similar of `names`."""
     word = pathlib.Path(name).stem
     near = [each for each in names if word in each] or difflib.get_close_matches(name, names, n=5)
-    advice = "Similar names: " + ", ".join(near[:10]) if near else "`ctest --test-dir build/dev -N` lists the tests"
+    advice = "Similar names: " + ", ".join(near[:10]) if near else "`./dev test --list` lists the tests"
     return f"dev: no test or transcript is named '{name}'. {advice}."
 
 
 def main():
     build = pathlib.Path(sys.argv[1]).resolve()
     tests = read_tests(build)
+    if sys.argv[2:] == ["--list"]:
+        print(*sorted(tests), sep="\n")
+        return 0
     transcripts = {f"{path.parent.name}/{path.stem}": path for path in sorted(TRANSCRIPTS.glob("*/*.txt"))}
     chosen, files = set(), set()
     for name in sys.argv[2:] or SHORT_SUITE:
