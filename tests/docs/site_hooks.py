@@ -12,7 +12,8 @@ from mkdocs.structure.files import File, Files
 
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 OUTSIDE_DOCS = ("README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "LICENSE", "packaging/README.md",
-                "packaging/grafana/ringfort.json", "packaging/prometheus/alerts.yml")
+                "packaging/grafana/ringfort.json", "packaging/prometheus/alerts.yml",
+                "tests/compat/differential/accepted.txt", "tests/compat/redis_suite/skipped.txt")
 
 
 def on_config(config):
