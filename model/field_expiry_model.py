@@ -1,20 +1,23 @@
 #!/usr/bin/env python3
 """Model of transactions on a hash whose fields expire: no field returns, and no transaction starves.
 
-txn_model.py specifies the commit protocol. Here a key has one committed value and at most one intent, and every step on
-it exchanges times with a majority of its replicas, as in expiry_model.py. A transaction reads the hash `h`, removes the
-TTLs that end next, and writes the result to `h` itself, to another key `x`, or nowhere.
+txn_model.py specifies the commit protocol. Here a key has one committed value and its locks, and every step on it exchanges
+times with a majority of its replicas, as in expiry_model.py. A transaction reads the hash `h` and another key `x`. It removes
+the TTLs in `h` that end next, or creates or deletes `x`, or writes nothing.
   1. An attempt has a time T, and finds the fields that expire after T. The first of these expiry times is `stale`.
-  2. In every attempt, the steps that prepare, confirm or validate `h` fail if a replica has reached `stale`.
+  2. In every attempt, the vote on `h` is no if a replica has reached `stale`. So is the second round of an attempt that writes
+     nothing. The lock on `h` is exclusive even if `h` is only read.
   3. If fields keep expiring, rule 2 fails every attempt whose T is the present. After two such failures, T has a lead
      over the clock, which doubles with each further failure.
-  4. An attempt with a lead that has only read `h` confirms it again, under rule 2, once all its intents are in place.
-  5. It then waits until T, and tells T to the replicas of `h`. It validates its read in that step, without rule 2.
+  4. An attempt with a lead that writes nothing has its second round, if `x` is absent, before it waits.
+  5. An attempt with a lead waits until T. If it writes, it then commits, and the message that ends its locks tells T.
+     Otherwise a last round tells T, and validates its reads without rule 2.
 
 The checker requires an order of the committed transactions that agrees with real time and with the versions read, and
 in which no transaction finds a field that an earlier one has found expired.
 
-Mutants: retry_unchecked (rule 2 only in the first attempt), no_lead, no_recheck, lead_not_awaited, time_not_told.
+Mutants: retry_unchecked (rule 2 only in the first attempt), shared_lock, no_lead, no_recheck, lead_not_awaited,
+time_not_told.
 
 Usage: field_expiry_model.py [RUNS [SEED]], or --mutants to check that every mutant is caught.
 """
@@ -24,7 +27,7 @@ import random
 import seeds
 
 MUTANTS = set()
-CAUGHT_BY = {"retry_unchecked": 6, "no_lead": 83, "no_recheck": 146, "lead_not_awaited": 3, "time_not_told": 8}
+CAUGHT_BY = {"retry_unchecked": 9, "shared_lock": 6, "no_lead": 83, "no_recheck": 1322, "lead_not_awaited": 2, "time_not_told": 5}
 NEVER, NODES, ATTEMPTS_MAX = 10**9, 3, 12
 
 
@@ -34,7 +37,8 @@ class Conflict(Exception):
 
 class Key:
     def __init__(self, value):
-        self.value, self.version, self.intent = value, 0, None
+        self.value, self.version = value, 0
+        self.locks = {}  # Whether each lock is exclusive, by the step at which its transaction began.
 
 
 class Sim:
@@ -54,41 +58,61 @@ class Sim:
             self.offsets[replica] = max(self.offsets[replica], sent)
             self.offsets[node] = max(self.offsets[node], self.offsets[replica])
 
-    def check(self, txn, node, name, read, stale, writes=False):
+    def delay(self):
         for _ in range(self.rnd.choice([1, 1, 1, 1, 1, 25])):
             yield
+
+    def check(self, node, name, read, stale, is_exclusive=False, is_vote=False):
+        """One round on one key. For a vote, any absence is as good as another."""
+        yield from self.delay()
         key = self.keys[name]
         if name == "h":
             self.exchange(node)
-        if (key.intent is not None and key.intent is not txn) or key.version != read[name] or (name == "h" and stale <= self.time(node)):
+        if is_vote and key.value is None and read["is_absent"]:
+            read[name] = key.version
+        if any(is_exclusive or other for other in key.locks.values()) or key.version != read[name]:
             raise Conflict
-        key.intent = txn if writes else key.intent
+        if name == "h" and stale <= self.time(node):
+            raise Conflict
 
-    def attempt(self, txn, node, target, lead, is_retry):
-        time = self.time(node) + lead
-        read = {name: key.version for name, key in self.keys.items()}
-        fields = self.keys["h"].value
-        found = {field for field, expiry in fields.items() if expiry > time}
-        txn["stale"] = stale = min((fields[field] for field in found), default=NEVER)
-        if is_retry and "retry_unchecked" in MUTANTS:
-            stale = NEVER
-        for name in self.rnd.sample(sorted(read), 2):
-            yield from self.check(txn, node, name, read, stale, name == target)
-        if lead and target != "h" and "no_recheck" not in MUTANTS:
-            yield from self.check(txn, node, "h", read, stale)
+    def vote(self, txn, node, target, read, stale):
+        for name in self.rnd.sample("hx", 2):
+            is_exclusive = name == target or bool(target and name == "h" and "shared_lock" not in MUTANTS)
+            yield from self.check(node, name, read, stale, is_exclusive, is_vote=True)
+            if target:
+                self.keys[name].locks[txn["begun"]] = is_exclusive
+
+    def wait_until(self, node, time):
         while self.time(node) < time and "lead_not_awaited" not in MUTANTS:
             if self.rnd.random() < 0.05:
                 self.offsets[node] += time - self.time(node)     # A leap of this clock ends the wait.
             yield
-        for name in read:
-            if name != target or (lead and "time_not_told" not in MUTANTS):
-                yield from self.check(txn, node, name, read, NEVER if lead else stale)
+
+    def attempt(self, txn, node, target, lead, is_retry):
+        time, fields = self.time(node) + lead, self.keys["h"].value
+        read = {"is_absent": self.keys["x"].value is None, **{name: key.version for name, key in self.keys.items()}}
+        found = {field for field, expiry in fields.items() if expiry > time}
+        txn["stale"] = stale = min((fields[field] for field in found), default=NEVER)
+        if is_retry and "retry_unchecked" in MUTANTS:
+            stale = NEVER
+        yield from self.vote(txn, node, target, read, stale)
+        for name in "hx" if not target and read["is_absent"] and not (lead and "no_recheck" in MUTANTS) else "":
+            yield from self.check(node, name, read, stale)
+        yield from self.wait_until(node, time)
+        for name in ("x" if "time_not_told" in MUTANTS else "hx") if lead and not target else "":
+            yield from self.check(node, name, read, NEVER)
         yield
         if target:
             key = self.keys[target]
-            key.value = {field: NEVER if time < expiry < time + 10 else expiry for field, expiry in fields.items()}
-            key.version += 1
+            extended = {field: NEVER if time < expiry < time + 10 else expiry for field, expiry in fields.items()}
+            key.value, key.version = extended if target == "h" else "value" if read["is_absent"] else None, key.version + 1
         txn.update(read=read, target=target, found=found, expired=set(fields) - found)
+
+    def learn(self, node, target):
+        """The locks end after the reply."""
+        if target and "time_not_told" not in MUTANTS:
+            yield from self.delay()
+            self.exchange(node)
 
     def transaction(self, node, target):
         txn, lead, expiries = {"begun": self.step}, 0, 0
@@ -96,14 +120,15 @@ class Sim:
             began = self.t
             try:
                 yield from self.attempt(txn, node, target, lead, attempts > 0)
-                return self.done.append(dict(txn, ended=self.step))
+                self.done.append(dict(txn, ended=self.step))
+                return (yield from self.learn(node, target))
             except Conflict:
                 expiries += txn["stale"] <= self.time(node)
                 if expiries >= 2 and txn["stale"] <= self.time(node) and "no_lead" not in MUTANTS:
                     lead = 2 + 2 * (self.t - began)
             finally:
                 for key in self.keys.values():
-                    key.intent = None if key.intent is txn else key.intent
+                    key.locks.pop(txn["begun"], None)
             if expiries > ATTEMPTS_MAX and self.is_alone:
                 self.failure = "a transaction without rivals has met %d expiries" % expiries
             for _ in range(self.rnd.randrange(10)):
