@@ -3,7 +3,7 @@
 
 The model stands on what txn_model.py provides: a commit is atomic, and succeeds only if all records that it read are
 current. A program executes on one replica's copies, which may be stale. Even a quorum read may return the previous
-version, because it does not wait for intents.
+version, because a commit may follow at once.
 
 A collection is a tree. Its root is in the key's record, the head, and its other nodes are pages. Mutants are in brackets.
   1. Every change writes the head, increments its change counter, and writes each page on the path with that counter
@@ -19,10 +19,10 @@ A collection is a tree. Its root is in the key's record, the head, and its other
      on a busy key (head_not_confirmed). An absent key is validated (head_unvalidated) and deleted, because a replica may
      still hold an expired head (expired_head_kept). The collector waits for a value that a clock jump hides (jump_ignored).
   7. The collector deletes the pages that it has seen before a transaction found their descriptor absent
-     (absence_unvalidated). These deletes are *direct writes*, which have no intents. It looks for
+     (absence_unvalidated). These deletes are *direct writes*, which take no locks. It looks for
      pages and not only for descriptors (only_descriptors), because it may crash at any step.
   8. A transaction may store the pages of an id that it has created (old_pages_direct) by direct writes too. It first
-     prepares the intent of the descriptor, which keeps the collector away (upload_unguarded), and commits only after
+     locks the descriptor, which keeps the collector away (upload_unguarded), and commits only after
      all these writes. If it aborts, the pages are garbage.
 
 Checked: every reply is that of a plain list at the commit, and is never a corruption error; every stored head has all
@@ -66,7 +66,7 @@ class World:
         self.held = [collections.Counter() for _ in REPLICAS]     # by key: an index into its history
         self.expired = {}                     # name -> "jump" while a clock jump hides the key, or "due"
         self.expected = {}                    # name -> a tuple of elements, or a string
-        self.intents = set()                  # the descriptors that have a prepared intent
+        self.locks = set()                    # the descriptors that are locked
         self.serial = itertools.count(1)
 
     def current(self, key):
@@ -127,7 +127,7 @@ class Transaction:
         pages = [key for key in self.writes if key not in NAMES and key[1] != DESCRIPTOR]
         if "upload_unguarded" not in MUTANTS:
             self.guards = {(id, DESCRIPTOR) for id in self.created}
-            self.world.intents |= self.guards
+            self.world.locks |= self.guards
         for key in pages:
             if key[0] in self.created or "old_pages_direct" in MUTANTS:
                 yield
@@ -135,8 +135,8 @@ class Transaction:
 
     def commit(self):
         world = self.world
-        is_aborted = not self.guards <= world.intents or self.validated & world.intents
-        world.intents -= self.guards
+        is_aborted = not self.guards <= world.locks or self.validated & world.locks
+        world.locks -= self.guards
         if is_aborted:
             return False
         stale = [key for key in self.validated if world.shown(key, world.current(key))[1] != self.loaded[key][1]]
@@ -372,7 +372,7 @@ def simulate(world):
         elif draw < 0.035 and tasks:
             tasks.pop(choose.randrange(len(tasks)))               # a crash
         elif draw < 0.045:
-            world.intents.clear()                                 # recovery, which may abort a live transaction
+            world.locks.clear()                                 # recovery, which may abort a live transaction
         elif not tasks or draw < 0.2 and len(tasks) < 4:
             tasks.append(collector(world, choose.choice(REPLICAS)) if choose.random() < 0.3 else client(world))
         else:
@@ -381,7 +381,7 @@ def simulate(world):
                 tasks.remove(task)
                 check_trees(world)
     world.expired.clear()
-    world.intents.clear()
+    world.locks.clear()
     for _ in itertools.chain([None], collector(world, 0)):        # one pass, on a replica that misses nothing
         for key in list(world.history):
             world.held[0][key] = world.current(key)

@@ -21,8 +21,8 @@ lose unsynced writes, anti-entropy and partition transfer. The checks are those 
   - A quorum read never returns data older than an acknowledged write, an acknowledged flush or an earlier read.
   - A flush removes every causal write acknowledged before it, and keeps those that it did not see.
   - A replica that has applied a flush never exposes the flushed data again.
-  - No merge lowers a replica's highest range tombstone. Only its own collection may, because only that raises the
-    GC watermark (rule 2 of txn_model.py).
+  - No merge lowers a replica's highest range tombstone. Only its own collection may, because that waits for the locks
+    of the keys that it covers (rule 10 of txn_model.py).
 
 Mutants: flush_into_clock (C enters the version vector), clear_own_clock (C is only the coordinator's vector),
 clear_dots_only (no implied tombstone), clear_rank_only (no C), clear_hides_only (late versions in C are accepted),

@@ -21,10 +21,11 @@ counter cannot be undone by a TTL that arrives later.
  5. The deletion queries all replicas.
  Check: the counter is not deleted before the expiry time that was last acknowledged.
 
-Failover. Transactions on two partitions run through intents, a decision, resolution and cleanup, as in txn_model.py.
+Failover. Transactions on two partitions are voted on, decided, applied and forgotten, as in txn_model.py.
 At a random moment one region is lost, and the survivors recover.
- 8. Every step of a transaction needs more replicas than any one region has.
- 9. Recovery merges all surviving replicas. It commits an intent if a survivor holds its decision.
+ 8. Every quorum of a transaction has more replicas than any one region has.
+ 9. Recovery asks all surviving replicas. It commits if one of them knows of the commit or has accepted it, or if all have
+    said yes. Each survivor that has said yes then applies the transaction, and the survivors merge their records.
  Check: no transaction is recovered in part, and no acknowledged one is lost.
 
 Usage: see seeds.py.
@@ -208,15 +209,28 @@ def run_expiry(rnd):
 # ---- Failover. Each key is in its own partition, and has one replica on every member.
 
 def transaction(name, send, is_stored, acknowledged):
-    """Yield whenever the transaction waits for replicas."""
-    for facts in ([(key, "intent") for key in "xy"], [("x", "decision")],
-                  [(key, "value") for key in "xy"], [("x", "decision deleted")]):
-        for key, fact in facts:
+    """Yield whenever the transaction waits for replicas. is_stored(fact) tells whether a quorum has it, or all replicas."""
+    def wait_for(fact, keys, needs_all=False):
+        for key in keys:
             send((key, fact, name))
-        while not all(is_stored((key, fact, name)) for key, fact in facts):
+        while not all(is_stored((key, fact, name), needs_all) for key in keys):
             yield
-        if facts == [("x", "decision")]:
-            acknowledged.add(name)
+
+    yield from wait_for("yes", "xy")
+    if not all(is_stored((key, "yes", name), True) for key in "xy"):
+        yield from wait_for("accepted", "x")
+    acknowledged.add(name)
+    yield from wait_for("applied", "xy", needs_all=True)
+
+
+def recover(name, survivors):
+    """Return whether each key has the transaction's value. `survivors` has the facts of each asked replica, by key."""
+    def count(key, *facts):
+        return sum(any((key, fact, name) in stored for fact in facts) for stored in survivors[key])
+
+    is_unanimous = all(count(key, "yes") == len(survivors[key]) for key in "xy")
+    is_committed = is_unanimous or any(count(key, "accepted", "applied") for key in "xy")
+    return [is_committed and count(key, "yes", "applied") > 0 for key in "xy"]
 
 
 def run_failover(rnd):
@@ -225,7 +239,8 @@ def run_failover(rnd):
     stored, mail, acknowledged = {m: set() for m in members}, [], set()
     voters = in_region(members, 0) if "home_region_commits" in MUTANTS else members
     running = [transaction(name, lambda fact: mail.extend((m, fact) for m in members),
-                           lambda fact: sum(fact in stored[m] for m in voters) >= majority(voters), acknowledged)
+                           lambda fact, needs_all: all(fact in stored[m] for m in members) if needs_all
+                           else sum(fact in stored[m] for m in voters) >= majority(voters), acknowledged)
                for name in range(3)]
     for _ in range(rnd.randrange(20 * len(members))):
         for one in running:
@@ -236,14 +251,9 @@ def run_failover(rnd):
             stored[member].add(fact)
     lost = rnd.randrange(len(counts))
     survivors = [m for m in members if m[0] != lost]
-    facts = set()
-    for key in "xy":
-        asked = rnd.sample(survivors, majority(survivors)) if "survivors_read_majority" in MUTANTS else survivors
-        facts |= {fact for m in asked for fact in stored[m] if fact[0] == key}
-    applied = {}
-    for name in range(3):
-        decided = ("x", "decision", name) in facts and ("x", "decision deleted", name) not in facts
-        applied[name] = [(key, "value", name) in facts or decided and (key, "intent", name) in facts for key in "xy"]
+    size = majority(survivors) if "survivors_read_majority" in MUTANTS else len(survivors)
+    asked = {key: [stored[m] for m in rnd.sample(survivors, size)] for key in "xy"}
+    applied = {name: recover(name, asked) for name in range(3)}
     if any(x != y for x, y in applied.values()):
         return "half of a transaction is visible"
     return None if all(applied[name][0] for name in acknowledged) else "an acknowledged transaction is lost"

@@ -1,13 +1,13 @@
 #!/usr/bin/env python3
 """Exhaustive model of a node's copy of a stored script or of the catalog of functions (redis/script/cache.h).
 
-A transaction changes the record: it stores an intent on a quorum, commits, and resolves the intent at any later time.
+A transaction changes the record: it locks it on a quorum and commits, and the replicas apply that at any later time.
 A quorum read is one step at any time between its start and its result. Clocks advance at the same rate.
 
 The rules, with the mutant that removes each:
   1. A call uses the node's copy only during its lease (lease_endless), and otherwise reads a quorum.
   2. A lease counts from the start of the read (lease_from_result).
-  3. A read that meets an intent gives no lease, and the call waits for the change (intent_ignored).
+  3. A read that meets a lock waits for the change (lock_ignored).
   4. A change is acknowledged one lease after its commit (change_not_delayed).
 
 Checked: a call sees every change that was acknowledged before the call began. A node that reaches no quorum of the
@@ -20,19 +20,19 @@ import sys
 
 import states
 
-MUTANTS = ("lease_endless", "lease_from_result", "intent_ignored", "change_not_delayed")
+MUTANTS = ("lease_endless", "lease_from_result", "lock_ignored", "change_not_delayed")
 LEASE, END, CHANGES = 2, 6, 2
 
 # Versions count the changes. copy: (version, end of the lease). call: None or (start, acknowledged then, read).
-State = collections.namedtuple("State", "now prepared committed resolved acknowledged committed_at copy call")
+State = collections.namedtuple("State", "now prepared committed applied acknowledged committed_at copy call")
 
 
 def changes(s, mutant):
-    if s.prepared == s.resolved == s.acknowledged < CHANGES:
+    if s.prepared == s.applied == s.acknowledged < CHANGES:
         yield s._replace(prepared=s.prepared + 1)
     if s.committed < s.prepared:
         yield s._replace(committed=s.prepared, committed_at=s.now)
-    yield s._replace(resolved=s.committed)
+    yield s._replace(applied=s.committed)
     if s.now >= s.committed_at + LEASE or mutant == "change_not_delayed":
         yield s._replace(acknowledged=s.committed)
 
@@ -50,8 +50,8 @@ def calls(s, mutant):
     if read is not None:
         until = (s.now if mutant == "lease_from_result" else start) + LEASE
         yield s._replace(call=None, copy=(read, until)), read < needed
-    elif s.resolved == s.prepared or mutant == "intent_ignored":
-        yield s._replace(call=(start, needed, s.resolved)), False
+    elif s.applied == s.prepared or mutant == "lock_ignored":
+        yield s._replace(call=(start, needed, s.applied)), False
 
 
 def run(mutant=None):
