@@ -56,6 +56,18 @@ enum budget_answer budget_resize(struct budget_claim *claim, uint64_t size)
     return BUDGET_GRANTED;
 }
 
+void budget_force(struct budget_claim *claim, uint64_t size)
+{
+    struct budget *budget = claim->budget;
+
+    ASSERT(size >= claim->size);
+    if (budget != NULL) {
+        budget->claimed += size - claim->size;
+        budget->peak = MAX(budget->peak, budget_used(budget));
+    }
+    claim->size = size;
+}
+
 bool budget_is_large(uint64_t size)
 {
     return size > SMALL_MAX;

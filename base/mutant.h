@@ -73,7 +73,6 @@
     /* Stored scripts and functions. */                                                            \
     X(script_lease_endless, 0, "a node reads a script again when the lease of its copy has ended") \
     X(script_change_not_delayed, 0, "a removal of code waits for the leases of the nodes")         \
-    X(lookup_ignores_intent, 0, "a call waits for a change of its script that is unresolved")      \
     X(functions_not_refreshed, 0, "a node keeps its list of functions current without calls")      \
     /* Scans. */                                                                                   \
     X(scan_ahead_ignores_writes, 5, "a write outdates the keys that a scan has read ahead")        \
@@ -268,8 +267,6 @@
     /* Corruption and silent loss. */                                                              \
     X(checksum_ignored, 6, "every record's checksum is verified when the record is read")          \
     X(scrub_checks_nothing, 6, "the scrub reports corrupt records and checksum mismatches")        \
-    X(journal_omits_intents, 1, "the journal names each key that gets an intent")                  \
-    X(checkpoint_omits_intents, 1, "a checkpoint names the keys that have intents")                \
     X(journal_omits_stored_dots, 1, "the journal keeps the dots that only records name")           \
     X(replayed_page_not_written, 1, "a checkpoint includes what a start has replayed")             \
     X(recovered_keys_dropped, 1, "a start visits the keys that the journal names")                 \
@@ -286,7 +283,7 @@
     X(silent_loss_not_repaired, 6, "a silent loss that a read detects starts a comparison")        \
     X(not_found_unconfirmed, 6, "with R = 1, a second replica confirms that a key is missing")     \
     X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \
-    X(unsynced_copy_read, 1, "only the commit of a durable intent is read before its sync")        \
+    X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
     X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
     X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
@@ -336,38 +333,68 @@
 
 /* Mutants of the commit protocol, after those of model/txn_model.py (tests/unit/quorum/txn). */
 #define MUTANT_TXN_LIST(X)                                                                         \
-    X(txn_set_replaces_intent, 3, "a plain write replaces no intent")                              \
-    X(txn_no_pin, 3, "a tombstone stays while its record has an intent")                           \
+    X(txn_no_locks, 3, "a voter says no to a key that is locked")                                  \
+    X(txn_reads_not_locked, 3, "a key that is only read is locked too")                            \
+    X(txn_any_reads_share, 3, "shared locks must have read the same version")                      \
+    X(txn_ttl_lock_shared, 3, "a value that expires is locked exclusively")                        \
+    X(txn_locks_not_recovered, 3, "a start takes the locks again")                                 \
+    X(txn_stale_read_accepted, 3, "a voter holds exactly what was read")                           \
+    X(txn_low_rank_accepted, 3, "a new version outranks the voter's record")                       \
+    X(txn_fresh_rank, 3, "a version ranks directly above the one that was read")                   \
+    X(txn_watch_ignored, 3, "a voter sees that a key was written and deleted")                     \
+    X(txn_voter_time_for_absence, 3, "an absence is checked at the time of the attempt")           \
+    X(txn_plain_read_not_held, 3, "a voter holds the plain delete that was read")                  \
+    X(txn_plain_expiry_is_absence, 3, "a plain delete on one voter is no absence")                 \
+    X(txn_late_prepare, 3, "a voter says no to an old PREPARE")                                    \
+    X(txn_vote_in_any_epoch, 3, "a voter says no in another epoch")                                \
+    X(txn_rebuilding_votes, 3, "a replica that is being rebuilt says no")                          \
+    X(txn_loss_ignored, 3, "a voter says no if a named voter has lost data")                       \
+    X(txn_min_quorum, 3, "a quorum of voters is max(R, W)")                                        \
+    X(txn_quorum_is_fast, 3, "one round needs the yes of every voter")                             \
+    X(txn_one_no_aborts, 3, "one no does not abort an attempt")                                    \
+    X(txn_accept_below_quorum, 3, "a proposal is chosen by a quorum")                              \
+    X(txn_move_never_ends, 3, "a recovery needs no replica set that has ended")                    \
+    X(txn_yes_unsynced, 3, "a yes is durable before it is sent")                                   \
+    X(txn_promise_unsynced, 3, "a promise is durable before it is sent")                           \
+    X(txn_accept_unsynced, 3, "an accepted proposal is durable before the answer")                 \
+    X(txn_outcome_unsynced, 3, "an outcome is durable before it is confirmed")                     \
+    X(txn_abort_without_round, 3, "an attempt that may commit is aborted by Paxos")                \
+    X(txn_inquiry_leaves_vote_open, 3, "a voter says no after a recovery has asked it")            \
+    X(txn_promise_ignored, 3, "a voter with a higher ballot accepts nothing")                      \
+    X(txn_accepted_ignored, 3, "a recovery adopts the accepted proposal")                          \
+    X(txn_recovery_always_aborts, 3, "a recovery commits what all may have voted for")             \
+    X(txn_recovery_commits_two_round, 3, "a recovery aborts a two-round attempt")                  \
+    X(txn_done_at_quorum, 3, "an attempt is done only when all voters have it")                    \
+    X(txn_done_id_forgotten, 3, "a late PREPARE of a done attempt gets a no")                      \
+    X(txn_coordinator_not_awaited, 3, "an attempt is not done before its coordinator knows")       \
+    X(txn_removed_is_awaited, 3, "nothing waits for a removed voter")                              \
+    X(txn_lost_voter_votes, 3, "a voter that has lost its log abstains")                           \
+    X(txn_successor_stays_silent, 3, "a new replica answers for the former voters")                \
+    X(txn_no_reduced_quorum, 3, "the remaining voters decide without the lost ones")               \
+    X(txn_any_survivors_suffice, 3, "the remaining voters first ask the successors")               \
+    X(txn_source_no_wait, 3, "the source of a move waits for its locks")                           \
+    X(txn_commits_not_handed_over, 3, "a move brings the commits that are not done")               \
+    X(txn_former_replica_issues, 3, "a former replica does not apply an old commit")               \
+    X(txn_outranked_issued, 3, "no dot is issued for a version that is outranked")                 \
+    X(txn_no_recheck, 3, "several absent or plain keys are checked twice")                         \
+    X(txn_no_watch, 3, "the second check sees a change of a watched key")                          \
+    X(txn_no_receipt, 3, "a job that has committed gets its receipt")                              \
+    X(txn_receipts_not_handed_over, 3, "a move brings the receipts")                               \
+    X(txn_job_from_before_start, 3, "a voter refuses a job that is older than its start")          \
+    X(txn_ended_job_accepted, 3, "a voter refuses a job for which nobody waits")                   \
+    X(txn_no_pin, 3, "a tombstone stays while its key is locked")                                  \
+    X(txn_young_tombstone_collected, 3, "a tombstone stays until new versions outrank it")         \
     X(txn_join_drops_tombstone, 3, "anti-entropy drops no tombstone")                              \
-    X(txn_no_watermark, 3, "tombstone GC raises the GC watermark")                                 \
-    X(txn_watermark_not_sent, 3, "a partition transfer brings the GC watermark")                   \
-    X(txn_write_no_wait, 3, "a write waits for the intents below it")                              \
-    X(txn_read_no_wait, 3, "a read waits for the intents that it finds")                           \
-    X(txn_no_write_back, 3, "a transaction writes back what it has only read")                     \
-    X(txn_versions_ignored, 3, "an intent fails if a replica has a newer version")                 \
-    X(txn_rivals_ignored, 3, "an intent fails if a replica has another intent")                    \
-    X(txn_value_below_watermark, 3, "a value below the GC watermark fails an intent")              \
-    X(txn_intent_min_quorum, 3, "an intent needs max(R, W) replicas")                              \
-    X(txn_no_validation, 3, "keys that were only read are validated")                              \
-    X(txn_watch_ignored, 3, "validation sees a key that was written and collected")                \
-    X(txn_promise_ignored, 3, "a replica with a higher ballot does not vote")                      \
-    X(txn_accepted_ignored, 3, "recovery adopts the accepted proposal")                            \
-    X(txn_late_commit, 3, "a coordinator does not propose after a recovery")                       \
-    X(txn_abort_trusted, 3, "the empty set after a proposal means -UNCERTAIN")                     \
-    X(txn_resolve_dominated, 3, "a resolution carries the highest version")                        \
-    X(txn_no_reread, 3, "recovery reads a quorum before it aborts an intent")                      \
+    X(txn_read_no_wait, 3, "a read waits for exclusive locks")                                     \
+    X(txn_scan_no_wait, 3, "a scan waits for the locks of written keys")                           \
+    X(txn_write_no_wait, 3, "a plain write waits for the locks of its key")                        \
+    X(txn_write_passes_shared_lock, 3, "a plain write waits for shared locks too")                 \
+    X(txn_vouches_beside_lock, 3, "a locked key does not count as holding a plain write")          \
     X(txn_set_in_gap, 3, "a replica does not acknowledge a SET that a transaction has skipped")    \
     X(txn_flush_in_gap, 3, "a replica acknowledges no flush below its horizon")                    \
     X(txn_repair_in_gap, 3, "a read does not return a value that a transaction has skipped")       \
-    X(txn_write_back_in_gap, 3, "a transaction does not read a value that another has skipped")    \
-    X(txn_gap_ignores_intent, 3, "an intent above a late write makes the replica refuse it")       \
-    X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")               \
-    X(txn_holder_has_intent, 3, "a record with an intent does not count as holding a plain write") \
-    X(txn_predecessor_ignored, 3, "a transaction fails if its predecessor does")                   \
-    X(txn_failure_forgotten, 3, "a transaction fails if its predecessor has failed before")        \
-    X(txn_outranked_followed, 3, "a follower does not read past an intent that is outranked")      \
-    X(txn_value_of_rival, 3, "a commit takes its value only from the intent that it replaces")     \
-    X(txn_delete_early, 3, "a decision stays until its intents are resolved")
+    X(txn_gap_ignores_lock, 3, "a replica refuses a late write to a locked key")                   \
+    X(txn_gap_ignores_gc, 3, "a replica refuses a late value that it does not hold")
 
 /* Mutants of the page collector, after those of model/collection_model.py
  * (tests/unit/quorum/gc/test_page_gc.c). */
@@ -379,7 +406,7 @@
     X(page_gc_expired_head_kept, 0, "an expired head is deleted with its descriptor")              \
     X(page_gc_no_retry, 0, "a reclaim that has failed or was interrupted is repeated")             \
     X(page_gc_jump_ignored, 0, "a head that a clock jump hides keeps its pages")                   \
-    X(page_upload_unguarded, 0, "new pages are written only after their descriptor's intent")      \
+    X(page_upload_unguarded, 0, "new pages are written only after their descriptor's vote")        \
     X(page_gc_absence_unvalidated, 0, "pages are deleted only if their descriptor is absent")
 
 /* Mutants of convergent collections, after those of model/convergent_model.py. The unit tests

@@ -143,11 +143,7 @@ static void on_scan(struct node *node, const struct event_disk_scan *scan)
 
 static void on_read(struct node *node, const struct event_disk_read *read)
 {
-    if (startup_is_loading(node)) {
-        startup_on_read(node, read);
-    } else {
-        quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
-    }
+    quorum_on_read(node->env.quorum, node->env.now, read->id, read->err, read->value);
 }
 
 /* Act on the durable commits that no barrier holds back, and take the requested snapshots. Either

@@ -153,9 +153,6 @@ static void load_numbered(struct node *node, uint8_t kind, uint16_t number, stru
     } else if (kind == 'm') {
         suspect_corruption(node, peer_record_load(&node->records, number, value),
                            "a record of the last commit");
-    } else if (kind == 'w') {
-        suspect_corruption(node, quorum_recover_watermark(quorum, number, value),
-                           "the GC watermark of a partition");
     } else if (kind == 'q') {
         quorum_recover_due(quorum, number, value);
     } else if (kind == 'e') {
@@ -241,6 +238,11 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         quorum_recover_scrub(quorum, value);
     } else if (is_named(name, "scrub-sum")) {
         quorum_recover_scrub_sum(quorum, value);
+    } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
+        suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
+    } else if (name.size == 9 && name.data[0] == 't') {
+        suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
+                           "the log of votes");
     } else if (is_named(name, "commit")) {
         suspect_corruption(node, durability_load(&node->durability, value),
                            "a record of the last commit");
@@ -420,20 +422,6 @@ static struct bytes key_after(struct arena *arena, const struct event_disk_scan 
     return (struct bytes){key, last.size + 1};
 }
 
-static void read_intents(struct node *node)
-{
-    if (!quorum_read_intents(node->env.quorum)) {
-        identify(node);
-    }
-}
-
-void startup_on_read(struct node *node, const struct event_disk_read *read)
-{
-    ASSERT(node->env.state == NODE_LOADING_HINTS);
-    quorum_recover_intents(node->env.quorum, node->env.now, read->id, read->err, read->value);
-    read_intents(node);
-}
-
 void startup_on_scan(struct node *node, const struct event_disk_scan *page)
 {
     struct node_env *env = &node->env;
@@ -456,8 +444,10 @@ void startup_on_scan(struct node *node, const struct event_disk_scan *page)
         request_page(node, key_after(&env->step, page));
     } else if (node->startup.corrupt != NULL) {
         report_corruption(node, node->startup.corrupt);
+    } else if (env->state == NODE_LOADING_HINTS && quorum_recover_locks(env->quorum) != OK) {
+        report_corruption(node, "the log of votes");
     } else if (env->state == NODE_LOADING_HINTS) {
-        read_intents(node);
+        identify(node);
     } else {
         node_env_move(env, env->state == NODE_LOADING_META ? NODE_LOADING_LOG : NODE_LOADING_HINTS);
         request_page(node, (struct bytes){NULL, 0});

@@ -1,7 +1,7 @@
 /* node/startup.h - takes a node from EVENT_START to the point where it contacts its peers.
  *
  * The node reads the column families meta, log and hint page by page, and passes each record to its
- * module. Of the data, it reads only the records that hold intents or decisions. A store that does
+ * module. It reads none of the data. A store that does
  * not match the options is a fatal error. A store that is inconsistent in itself is corrupt, and
  * the shell replaces it with an empty one. The node then runs the durability check, and makes its
  * id, boot count and actor durable before it issues any dot. */
@@ -20,12 +20,10 @@ struct startup {
 
 /* Handle EVENT_START: create the quorum layer and the client side, and begin to read the store. */
 void startup_begin(struct node *node, const struct event_start *event);
-/* Return whether the store is being read, in which case every scan and read belongs to this
+/* Return whether the store is being read, in which case every scan belongs to this
  * module. */
 bool startup_is_loading(const struct node *node);
 /* Load one page of records, and request the next page or finish loading. */
 void startup_on_scan(struct node *node, const struct event_disk_scan *page);
-/* Load one record with intents, and request the next ones or finish loading. */
-void startup_on_read(struct node *node, const struct event_disk_read *read);
 /* Handle EVENT_DURABLE: begin the bootstrap once the node's identity is durable. */
 void startup_on_durable(struct node *node, uint64_t sequence);

@@ -12,6 +12,7 @@
 #include "quorum/replica/missed_writes.h"
 #include "quorum/scan/scan_replica.h"
 #include "quorum/transfer/send.h"
+#include "quorum/txn/read.h"
 
 static void on_response(struct quorum *quorum, uint16_t from, const struct message *message)
 {

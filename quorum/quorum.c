@@ -9,7 +9,6 @@
 #include "quorum/hints/hint_replay.h"
 #include "quorum/modules.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/txn/commit.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/readiness.h"
@@ -23,7 +22,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     env_init(&quorum->env, config, options, (struct dispatcher){message_dispatch, quorum});
     vnode_layer_init(&quorum->vnode, &quorum->env);
     notifier_init(&quorum->notifier, &quorum->vnode.vnodes);
-    quorum->notifier.feeds.intents = &quorum->vnode.intents;
+    quorum->notifier.feeds.locks = &quorum->vnode.locks;
     subscriber_init(&quorum->subscriber, &quorum->vnode.vnodes);
     feed_consumer_init(&quorum->feed_consumer, &quorum->notifier.feeds);
     fence_init(&quorum->fence, &quorum->vnode);
@@ -33,13 +32,13 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     hint_replay_init(&quorum->hints);
     rounds_init(&quorum->rounds, &quorum->vnode, &quorum->fence);
     coordinator_init(&quorum->coordinator, &quorum->rounds, &quorum->bulk_writes);
-    txn_protocol_init(&quorum->txn, &quorum->rounds);
+    txn_protocol_init(&quorum->txn, &quorum->rounds, &quorum->coordinator);
     txn_scheduler_init(&quorum->scheduler, &quorum->vnode.vnodes, &quorum->coordinator,
                        &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
-    transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs);
+    transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs, &quorum->txn.voter);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
     sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator, &quorum->scheduler);
     flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
@@ -66,7 +65,6 @@ void quorum_free(struct quorum *quorum)
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
     txn_scheduler_release(&quorum->scheduler);
-    txn_commit_release(&quorum->txn);
     txn_protocol_release(&quorum->txn);
     coordinator_release(&quorum->coordinator);
     hint_replay_release(&quorum->hints);
@@ -128,7 +126,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
 {
     env_enter(&quorum->env, now);
     if (!quorum->env.serving) {
-        txn_absences_serve(&quorum->txn.absences);
+        txn_protocol_serve(&quorum->txn);
         checkpoint_serve(&quorum->vnode.checkpoint);
         disk_scan_serve(&quorum->disk_scan);
     }
@@ -254,6 +252,7 @@ uint64_t quorum_close_batch(struct quorum *quorum, struct now now)
     env_set_now(&quorum->env, now);
     /* These records only describe the batch, so they do not make it more urgent. */
     bool defers = group_commit_defer(&quorum->vnode.commit, true);
+    txn_log_on_batch_end(&quorum->txn.voter.entries.log);
     disk_scan_on_batch_end(&quorum->disk_scan);
     checkpoint_on_batch_end(&quorum->vnode.checkpoint);
     (void)group_commit_defer(&quorum->vnode.commit, defers);

@@ -4,7 +4,6 @@
 
 #include "quorum/modules.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
@@ -69,9 +68,16 @@ enum err quorum_recover_handoff(struct quorum *quorum, uint16_t index, struct by
     return handoff_state_recover(&quorum->vnode.vnodes, index, value);
 }
 
-enum err quorum_recover_watermark(struct quorum *quorum, uint16_t partition, struct bytes value)
+enum err quorum_recover_votes(struct quorum *quorum, uint64_t number, struct bytes value)
 {
-    return gc_watermark_recover(&quorum->vnode.vnodes, partition, value);
+    ASSERT(!quorum->env.serving);
+    return txn_voter_recover_segment(&quorum->txn.voter, number, value);
+}
+
+enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    return txn_voter_recover_log_epoch(&quorum->txn.voter, value);
 }
 
 void quorum_recover_due(struct quorum *quorum, uint16_t queue, struct bytes value)
@@ -109,19 +115,15 @@ void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value)
     disk_scan_recover_sum(&quorum->disk_scan, value);
 }
 
-bool quorum_read_intents(struct quorum *quorum)
+enum err quorum_recover_locks(struct quorum *quorum)
 {
     ASSERT(!quorum->env.serving);
-    return checkpoint_read_intents(&quorum->vnode.checkpoint);
+    return txn_voter_end_recovery(&quorum->txn.voter);
 }
 
-void quorum_recover_intents(struct quorum *quorum, struct now now, uint64_t id, enum err err,
-                            struct bytes record)
+uint64_t quorum_count_unresolved(const struct quorum *quorum)
 {
-    ASSERT(!quorum->env.serving);
-    env_enter(&quorum->env, now);
-    checkpoint_on_read(&quorum->vnode.checkpoint, id, err, record);
-    env_leave(&quorum->env);
+    return checkpoint_count_unresolved(&quorum->vnode.checkpoint);
 }
 
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)

@@ -52,12 +52,15 @@ MUST_CHECK enum err quorum_recover_journal(struct quorum *quorum, uint16_t index
 void quorum_recover_scrub(struct quorum *quorum, struct bytes value);
 /* Restore the partial checksum that belongs to that position, which must be restored first. */
 void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value);
-/* After the journal, start to read the next records that hold intents or decisions. Return false if
- * all have been read. Otherwise pass the next result to quorum_recover_intents, and call again. */
-bool quorum_read_intents(struct quorum *quorum);
-/* Handle the result of a read that quorum_read_intents has started. */
-void quorum_recover_intents(struct quorum *quorum, struct now now, uint64_t id, enum err err,
-                            struct bytes record);
+/* Restore a segment of the log of votes (meta key "t" + number u64). Segments come in order. */
+MUST_CHECK enum err quorum_recover_votes(struct quorum *quorum, uint64_t number,
+                                         struct bytes value);
+/* Restore the store epoch in which that log has begun (meta key QUORUM_VOTE_EPOCH_RECORD). */
+MUST_CHECK enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value);
+/* After all meta records, lock the keys of the undecided transactions again. */
+MUST_CHECK enum err quorum_recover_locks(struct quorum *quorum);
+/* After the journal, return the number of keys on which release 1.0 has left open transactions. */
+uint64_t quorum_count_unresolved(const struct quorum *quorum);
 /* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must
  * be durable before the first operation. */
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);
@@ -80,7 +83,3 @@ bool quorum_has_lost_data(const struct quorum *quorum);
 /* Restore a range tombstone (meta key "f" + partition + database). */
 MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
                                                    uint8_t database, struct bytes record);
-/* Restore the GC watermark of a partition, stored under "w". Return ERR_MALFORMED if it is invalid.
- */
-MUST_CHECK enum err quorum_recover_watermark(struct quorum *quorum, uint16_t partition,
-                                             struct bytes value);

@@ -171,6 +171,7 @@ static void set_quorum_members(struct topology *topology)
     quorum_set_members(env->quorum, env->now, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
+        quorum_set_removed(env->quorum, i, member_table_has_left(members, i));
     }
     topology_apply_racks(topology);
 }

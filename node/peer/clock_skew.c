@@ -81,14 +81,38 @@ int64_t clock_skew_now_ms(struct clock_skew *skew, const struct event *event)
     return skew->trusted_ms;
 }
 
+/* Return the wall-clock time that a message tells, or 0. */
+static uint64_t wall_ms_of(const struct message *message)
+{
+    switch (message->type) {
+    case MESSAGE_READ:
+        return message->read.wall_ms;
+    case MESSAGE_READ_RESPONSE:
+        return message->read_response.wall_ms;
+    case MESSAGE_RESULT:
+        return message->result.wall_ms;
+    case MESSAGE_TXN_PREPARE:
+        return message->txn_prepare.wall_ms;
+    case MESSAGE_TXN_VOTE:
+        return message->txn_vote.wall_ms;
+    case MESSAGE_TXN_LEARN:
+        return message->txn_learn.wall_ms;
+    case MESSAGE_TXN_READ:
+        return message->txn_read.wall_ms;
+    case MESSAGE_TXN_RECORD:
+        return message->txn_record.wall_ms;
+    case MESSAGE_TXN_PROMISE:
+        return message->txn_promise.wall_ms;
+    case MESSAGE_TXN_ACCEPT:
+        return message->txn_accept.wall_ms;
+    default:
+        return 0;
+    }
+}
+
 void clock_skew_on_message(struct clock_skew *skew, const struct message *message)
 {
-    uint64_t wall_ms = message->type == MESSAGE_READ            ? message->read.wall_ms
-                       : message->type == MESSAGE_READ_RESPONSE ? message->read_response.wall_ms
-                       : message->type == MESSAGE_TXN_CALL      ? message->txn_call.wall_ms
-                       : message->type == MESSAGE_TXN_REPLY     ? message->txn_reply.wall_ms
-                       : message->type == MESSAGE_RESULT        ? message->result.wall_ms
-                                                                : 0;
+    uint64_t wall_ms = wall_ms_of(message);
 
     if (wall_ms != 0) {
         advance(skew, (int64_t)MIN(wall_ms, (uint64_t)INT64_MAX / 4), 0);

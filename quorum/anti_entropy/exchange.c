@@ -15,6 +15,7 @@
 #include "quorum/anti_entropy/pull.h"
 #include "quorum/coordinator/quorum_database.h"
 #include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
 #include "quorum/env/members.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
@@ -465,6 +466,7 @@ static void round_begin(struct anti_entropy *anti_entropy)
 
     ASSERT(round->step == 0);
     anti_entropy->next_round_ns = env->now.ns + env->config->anti_entropy_interval_ms * NS_PER_MS;
+    (void)hlc_next(env, 0); /* Tombstones age by this clock, also while nobody writes. */
     vnodes_begin_round(anti_entropy->vnodes);
     log_gc_begin_round(&anti_entropy->log_gc, anti_entropy->vnodes);
     *round = (struct anti_entropy_round){

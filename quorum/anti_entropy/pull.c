@@ -609,8 +609,7 @@ static bool is_doubtful(const struct anti_entropy *anti_entropy, int sender,
     uint32_t first = index->first[bucket_of(anti_entropy->env, key->key)];
 
     /* merge_key has the rules for an empty record. */
-    return key->versions_count > 0 && !key_is_decision(key->key) &&
-           !anti_entropy->pulls[response->partition].is_second_opinion &&
+    return key->versions_count > 0 && !anti_entropy->pulls[response->partition].is_second_opinion &&
            (omits_logged_write(partition, response, index, first, key, own) ||
             omits_own_sibling(partition, response, key, own)) &&
            has_other_source(anti_entropy, sender, response, key) &&

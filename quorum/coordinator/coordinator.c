@@ -273,7 +273,7 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
         (request->state != REQUEST_LOADING && request->state != REQUEST_DECIDING)) {
         return; /* The request has ended or moved on during the disk read. */
     }
-    if (request->state == REQUEST_LOADING) {
+    if (request->state == REQUEST_LOADING && !request->has_awaited_locks) {
         request->wall_ms = coordinator->env->now.wall_ms;
     }
     if (!admission_after_load(coordinator, request, err, local)) {
@@ -281,10 +281,10 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     }
     if (request_is_single_phase(request)) {
         decide_single_phase(coordinator, request, local);
-    } else if (request->state == REQUEST_LOADING) {
-        query_start(coordinator, request, local);
-    } else {
+    } else if (request->state == REQUEST_DECIDING) {
         decide_request(coordinator, request, local);
+    } else if (!query_meets_locks(coordinator, request)) {
+        query_start(coordinator, request, local);
     }
 }
 
@@ -536,7 +536,7 @@ void coordinator_init(struct coordinator *coordinator, struct rounds *rounds,
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
-        .intents = &layer->intents,
+        .locks = &layer->locks,
         .bulk_writes = bulk_writes,
         .rounds = rounds,
         .owner = &OWNER,

@@ -24,7 +24,7 @@ struct group_commit;
 struct counter_compaction;
 struct env;
 struct health;
-struct intent_index;
+struct locks;
 struct orphan_set;
 struct store;
 struct summary;
@@ -39,7 +39,7 @@ struct coordinator {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
-    struct intent_index *intents;
+    struct locks *locks;
     struct bulk_writes *bulk_writes;
     struct rounds *rounds;
     const struct round_owner *owner; /* Tells the requests from the other users of rounds. */

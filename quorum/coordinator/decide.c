@@ -10,87 +10,10 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
-
-/* -- Waiting for the intents of transactions.
- *
- * Rule 6 of model/txn_model.py: a read waits until the intents that its first quorum showed are
- * resolved. It then queries again and ignores newer intents, so it never starves. */
-
-static void on_resolved(void *context, const struct intent_waiter *waiter)
-{
-    struct coordinator *coordinator = context;
-    struct request *request = request_find(coordinator, waiter->id);
-
-    if (request == NULL || request->state != REQUEST_AWAITING_INTENTS ||
-        request->intents.waits != waiter->token) {
-        return; /* The request has ended or restarted. */
-    }
-    if (vnode_is_excluded(coordinator->vnodes, request->partition)) {
-        coordinator_restart(coordinator, request); /* The intents may have been lost. */
-        return;
-    }
-    request->intents.resolved = true;
-    coordinator_load(coordinator, request, REQUEST_LOADING);
-}
-
-/* A value that has expired since the last wait may be revived by a newer intent. */
-static bool has_newly_expired(const struct request *request, const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (version_ends_within(&object->versions[i], request->intents.wall_ms, request->wall_ms)) {
-            return true;
-        }
-    }
-    return false;
-}
-
-/* If the request would wait for an intent whose decision has no quorum, fail it and return true. A
- * write must call this before it stores anything. */
-static bool intent_wait_refuses(struct coordinator *coordinator, struct request *request,
-                                const struct query_result *found, bool is_write)
-{
-    if (!intent_index_is_blocked(coordinator->intents, request->op.key, &found->merged.object,
-                                 !is_write /* with_sole */, &request->result.blocking_partition)) {
-        return false;
-    }
-    request_fail(coordinator, request, OUTCOME_BLOCKED, 0, 0);
-    return true;
-}
-
-/* Return false if the request may proceed. Otherwise store the merged responses in the local
- * record, and suspend the request until the intents in it are resolved. */
-static bool intent_wait_suspends(struct coordinator *coordinator, struct request *request,
-                                 const struct query_result *found)
-{
-    const struct merged *merged = &found->merged;
-    struct object object;
-
-    ASSERT(request->state == REQUEST_DECIDING);
-    if (!intent_is_present(&merged->object) || MUTANT(txn_read_no_wait) ||
-        (request->intents.resolved && !has_newly_expired(request, &merged->object))) {
-        return false;
-    }
-    if (intent_wait_refuses(coordinator, request, found, false /* is_write */)) {
-        return true;
-    }
-    if (!round_repair_local(&request->round, found->local.object, merged, &object)) {
-        intent_index_note(coordinator->intents, request->op.key, &object);
-    }
-    const struct intent_waiter waiter = {.on_resolved = on_resolved,
-                                         .context = coordinator,
-                                         .id = request->round.pending.id,
-                                         .token = ++request->intents.waits};
-    request->intents.wall_ms = request->wall_ms;
-    request_move(coordinator, request, REQUEST_AWAITING_INTENTS);
-    if (!intent_index_wait(coordinator->intents, request->op.key, waiter)) {
-        on_resolved(coordinator, &waiter);
-    }
-    return true;
-}
 
 /* -- Read repair: writes the merged versions back to the replicas.
  *
@@ -98,8 +21,7 @@ static bool intent_wait_suspends(struct coordinator *coordinator, struct request
 
 static struct message *repair_message(struct request *request, const struct merged *merged)
 {
-    struct message *message =
-        round_repair_message(&request->round, &merged->object, true /* with_intents */);
+    struct message *message = round_repair_message(&request->round, &merged->object);
     struct message_repair *repair = &message->repair;
 
     repair->obsolete =
@@ -127,7 +49,8 @@ static bool read_repair_start(struct coordinator *coordinator, struct request *r
     if (round_repair_local(&request->round, found->local.object, &found->merged, &updated)) {
         sequence = coordinator->commit->sequence;
     }
-    if (request_is_ordered(request) && settling_refuses(env, request->write.message, &updated)) {
+    if (request_is_ordered(request) &&
+        settling_refuses(coordinator->locks, request->write.message, &updated)) {
         return false;
     }
     replicate_repair_when_durable(coordinator, request, sequence);
@@ -167,8 +90,7 @@ static bool may_decide(struct coordinator *coordinator, struct request *request,
         coordinator_forward_or_refuse(coordinator, request, REFUSE_UNREADABLE);
         return false;
     }
-    return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged) &&
-           !intent_wait_suspends(coordinator, request, found);
+    return !round_replace_untrusted(round, merged) && !round_ask_unreported(round, merged);
 }
 
 /* A full disk prevents the read repair. The read tries other replicas, or another coordinator. */
@@ -239,8 +161,9 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
                           const struct query_result *found)
 {
     bool enough = request_has_w_responders(request) || MUTANT(write_back_needs_only_r);
-    bool agreed = found->merged.same && (request->op.one_round ||
-                                         (enough && !settling_is_contested(&found->merged.object)));
+    bool is_contested = request->round.is_contested ||
+                        locks_contest(coordinator->locks, request->op.key, found->local.object);
+    bool agreed = found->merged.same && (request->op.one_round || (enough && !is_contested));
 
     ASSERT(!request_writes(request));
     get_fill_result(coordinator, request, &found->merged);
@@ -259,7 +182,7 @@ static void complete_read(struct coordinator *coordinator, struct request *reque
 }
 
 /* Fail an operation on strings if `object` shows a collection, and then return true. No write-back
- * is needed: a transaction has written the head, so W replicas hold it or its intent. */
+ * is needed: a transaction has written the head, so W replicas hold it or its lock. */
 static bool refuse_collection(struct coordinator *coordinator, struct request *request,
                               const struct object *object, uint64_t sequence)
 {
@@ -302,8 +225,7 @@ void decide_request(struct coordinator *coordinator, struct request *request,
         complete_read(coordinator, request, &found);
         return;
     case DECISION_WRITE:
-        if (!intent_wait_refuses(coordinator, request, &found, true /* is_write */) &&
-            admission_before_write(coordinator, request)) {
+        if (admission_before_write(coordinator, request)) {
             start_write(coordinator, request, &found);
         }
         return;

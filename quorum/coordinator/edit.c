@@ -46,7 +46,7 @@ static struct new_version begin_write(struct coordinator *coordinator, struct re
 
     for (uint32_t i = 0; i < merged->versions_count; i++) {
         const struct version *version = &merged->versions[i];
-        if (version->kind != VERSION_INTENT && (version->flags & VERSION_IMPLIED) == 0) {
+        if ((version->flags & VERSION_IMPLIED) == 0) {
             dots[write.replaced_count++] = version->dot;
         }
     }

@@ -11,7 +11,7 @@
 #include "quorum/env/members.h"
 #include "quorum/record/page.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/settling.h"
@@ -196,10 +196,6 @@ static bool put_may_replace(const struct request *request, const struct object *
 {
     const struct version *version = round_find_version(&request->round, local, dot);
 
-    if (version != NULL &&
-        version->kind == VERSION_INTENT) { /* Only its resolution removes an intent. */
-        return MUTANT(txn_set_replaces_intent);
-    }
     return version == NULL || (version->flags & VERSION_IMPLIED) == 0;
 }
 
@@ -258,7 +254,7 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
 {
     const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].vector;
     bool empty =
-        !intent_index_pins(coordinator->intents, request->op.key, RANK_TOP) &&
+        !locks_have(coordinator->locks, request->op.key, LOCKS_ALL) &&
         summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
         request_has_w_responders(request);
 
@@ -362,9 +358,7 @@ static enum decision causal_decide_get(struct coordinator *coordinator, struct r
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         bool winner = has_value && dot_equal(version->dot, shown.dot);
-        if (version->kind != VERSION_INTENT) {
-            context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
-        }
+        context[context_count++] = (struct seen_dot){version->dot, version->timestamp};
         if (winner ||
             (version->kind <= VERSION_VALUE && !version_is_gone(version, request->wall_ms))) {
             siblings[live] = winner ? shown : *version; /* Counters are added to the winner. */

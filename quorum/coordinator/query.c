@@ -9,6 +9,7 @@
 #include "quorum/env/hlc.h"
 #include "quorum/replica/lost_record.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -117,6 +118,60 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
     }
 }
 
+/* -- The locks of transactions: rule 19 of model/txn_model.py.
+ *
+ * Every replica that a read asks waits for its own locks, and so does this node. The time of the
+ * read stays that of its arrival: a transaction that locks the key later finds that time passed. */
+
+static enum read_locks locks_of(const struct request *request)
+{
+    if (request_queries_all(request) || request_is_single_phase(request)) {
+        return READ_IGNORES_LOCKS;
+    }
+    return request_reads_key(request) ? READ_AWAITS_LOCKS : READ_CHECKS_LOCKS;
+}
+
+static void on_unlocked(void *context, const struct lock_waiter *waiter)
+{
+    struct coordinator *coordinator = context;
+    struct request *request = request_find(coordinator, waiter->id);
+
+    if (request == NULL || request->state != REQUEST_AWAITING_LOCKS ||
+        request->lock_waits_count != waiter->token) {
+        return; /* The request has ended or restarted. */
+    }
+    if (vnode_is_excluded(coordinator->vnodes, request->partition)) {
+        coordinator_restart(coordinator, request); /* The locks may have been lost. */
+        return;
+    }
+    request->has_awaited_locks = true;
+    coordinator_load(coordinator, request, REQUEST_LOADING);
+}
+
+bool query_meets_locks(struct coordinator *coordinator, struct request *request)
+{
+    if (coordinator->locks->count == 0 || request->has_awaited_locks ||
+        locks_of(request) == READ_IGNORES_LOCKS) {
+        return false;
+    }
+    bool waits = locks_of(request) == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);
+    const struct lock_filter filter =
+        (waits ? lock_filter_of_read : lock_filter_of_write)(request->op.key);
+    if (locks_are_blocked(coordinator->locks, &filter, &request->result.blocking_partition)) {
+        request_fail(coordinator, request, OUTCOME_BLOCKED, 0, 0);
+        return true;
+    }
+    if (!waits || !locks_wait(coordinator->locks, &filter,
+                              (struct lock_waiter){.on_released = on_unlocked,
+                                                   .context = coordinator,
+                                                   .id = request->round.pending.id,
+                                                   .token = ++request->lock_waits_count})) {
+        return false;
+    }
+    request_move(coordinator, request, REQUEST_AWAITING_LOCKS);
+    return true;
+}
+
 /* -- The query. */
 
 void query_start(struct coordinator *coordinator, struct request *request,
@@ -127,6 +182,7 @@ void query_start(struct coordinator *coordinator, struct request *request,
     const struct object *object = local->object;
     struct round_query query = {
         .need = request_is_causal(request) ? tally_of_count(round->r, 1) : round->r,
+        .locks = locks_of(request),
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),
         .want_vector = request->op.kind == OP_RESOLVE_ORPHANS,
@@ -183,7 +239,7 @@ bool query_without_differing(struct coordinator *coordinator, struct request *re
         }
     }
     if (differing == 0 && tally_is_met(need, round->counted)) {
-        return false; /* They agree, yet the record needs a repair: settling_is_contested. */
+        return false; /* They agree, yet the record needs a repair: locks_contest. */
     }
     return round_continue_without(round, differing, need);
 }

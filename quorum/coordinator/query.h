@@ -26,3 +26,7 @@ bool notfound_must_query(struct coordinator *coordinator, struct request *reques
 /* Check the responses to that query for versions that the local disk has lost. */
 void notfound_on_responses(struct coordinator *coordinator, const struct request *request,
                            const struct object *object);
+/* Before query_start, return true if the request has to wait for local locks of its key, or has
+ * failed with OUTCOME_BLOCKED because that would be futile. It loads its record again afterwards.
+ */
+bool query_meets_locks(struct coordinator *coordinator, struct request *request);

@@ -26,7 +26,7 @@ enum { REQUEST_ARENA_SIZE = 1536, REQUESTS_FREE_MAX = 4096 };
  *                  v                                   |        write               v
  *              FORWARDED                               +----------------------> WRITING
  *
- * A read that meets intents goes from DECIDING to AWAITING_INTENTS, and then to LOADING.
+ * A read that meets locks goes from LOADING to AWAITING_LOCKS, and back.
  * Every state can move to DONE. Every state but WRITING can also restart in LOADING, or wait in
  * AWAITING_SUSPECTS. Only a read repair can restart from WRITING, because a write would then be
  * applied twice. */
@@ -40,16 +40,17 @@ enum {
 };
 
 static const unsigned TRANSITIONS[] = {
-    [REQUEST_LOADING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
+    [REQUEST_LOADING] =
+        TO(AWAITING_LOCKS) | TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
     [REQUEST_QUERYING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | RETRY | TO(DONE),
-    [REQUEST_DECIDING] = TO(AWAITING_INTENTS) | TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) |
-                         TO(REPLYING) | TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
+    [REQUEST_DECIDING] = TO(QUERYING) | TO(DECIDING) | TO(FORWARDED) | TO(REPLYING) |
+                         TO(REPAIRING) | TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_REPLYING] = RETRY | TO(DONE),
     [REQUEST_REPAIRING] = TO(WRITING) | RETRY | TO(DONE),
     [REQUEST_WRITING] = TO(LOADING) | TO(DONE),
     [REQUEST_FORWARDED] = RETRY | TO(DONE),
     [REQUEST_AWAITING_SUSPECTS] = RETRY | TO(DONE),
-    [REQUEST_AWAITING_INTENTS] = RETRY | TO(DONE),
+    [REQUEST_AWAITING_LOCKS] = RETRY | TO(DONE),
     [REQUEST_DONE] = 0,
 };
 
@@ -66,7 +67,7 @@ static enum wait_cause wait_cause_of(const struct coordinator *coordinator,
         return WAIT_DISK;
     case REQUEST_WRITING:
         return request->wait_sequence > coordinator->commit->durable ? WAIT_DISK : WAIT_REPLICA;
-    case REQUEST_AWAITING_INTENTS:
+    case REQUEST_AWAITING_LOCKS:
         return WAIT_QUEUE;
     default:
         return WAIT_REPLICA;
@@ -176,7 +177,7 @@ void request_reset(struct coordinator *coordinator, struct request *request)
     request->read_only = false;
     request->outcome = OUTCOME_DONE;
     request->counter.counted = NULL;
-    request->intents.resolved = false;
+    request->has_awaited_locks = false;
     request->result = (struct op_result){0};
 }
 
@@ -388,10 +389,11 @@ void request_give_up(struct coordinator *coordinator, struct request *request, e
         reached = round_ready(round);
         break;
     case REQUEST_FORWARDED:
-    case REQUEST_AWAITING_INTENTS:
+    case REQUEST_AWAITING_LOCKS:
     case REQUEST_DONE:
         break;
     }
+    request->result.blocking_partition = outcome == OUTCOME_BLOCKED ? round->blocking_partition : 0;
     request_fail_quorum(coordinator, request, uncertain ? OUTCOME_UNCERTAIN : outcome, need,
                         reached);
 }

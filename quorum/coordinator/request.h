@@ -30,7 +30,7 @@ enum request_state {
     REQUEST_WRITING,           /* W durable acknowledgements. */
     REQUEST_FORWARDED,         /* The result from the replica that coordinates. */
     REQUEST_AWAITING_SUSPECTS, /* A message from suspect replicas that the quorum needs. */
-    REQUEST_AWAITING_INTENTS,  /* The resolution of the intents that the query has found. */
+    REQUEST_AWAITING_LOCKS,    /* The release of the local locks of the key, before the query. */
     REQUEST_DONE,              /* Nothing: the request is about to be freed. */
 };
 
@@ -51,13 +51,6 @@ struct request_write {
 struct request_counter {
     const struct counter_update *counted; /* The counter that the request writes. */
     bool compacts;                        /* The request is a compaction: an increment by zero. */
-};
-
-/* The state of a read that has met the intents of transactions (decide.c). */
-struct request_intents {
-    uint32_t waits;  /* The number of waits so far. */
-    bool resolved;   /* The last wait has ended, so newer intents are ignored. */
-    int64_t wall_ms; /* The start of the query phase before that wait. */
 };
 
 struct request {
@@ -82,7 +75,8 @@ struct request {
     uint64_t start_by_ns; /* A write that a peer has forwarded must be applied by then. */
     struct request_counter counter;
     struct prepared_edit *prepared; /* See edit.c. Valid during the step of the decision. */
-    struct request_intents intents;
+    uint32_t lock_waits_count;
+    bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
     struct request_write write;
     struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */
 };

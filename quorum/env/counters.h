@@ -130,16 +130,20 @@
         "Batches that reserved their keys after repeated conflicts.") \
     STORED(txn_writes_delayed, COUNTER, TRANSACTIONS, NULL, \
         "Plain writes that waited for a reservation.") \
+    STORED(txn_votes_against, COUNTER, TRANSACTIONS, "ringfort_transaction_votes_against_total", \
+        "Attempts that this node has voted against.") \
+    STORED(txn_second_rounds, COUNTER, TRANSACTIONS, "ringfort_transaction_second_rounds_total", \
+        "Attempts of this node that needed a second round.") \
     STORED(txn_recoveries, COUNTER, TRANSACTIONS, "ringfort_transaction_recoveries_total", \
-        "Intents that this node resolved because their coordinator did not.") \
-    SAMPLED(txn_intents, quorum->txn.recovery.index->intents_count, GAUGE, TRANSACTIONS, \
-        "ringfort_transaction_intents", "Unresolved write intents on this node.") \
-    SAMPLED(txn_blocked_intents, intent_index_count_blocked(quorum->txn.recovery.index), GAUGE, \
-        TRANSACTIONS, "ringfort_transaction_blocked_intents", \
-        "Write intents on this node that block their keys because their decision has no quorum.") \
-    SAMPLED(txn_oldest_intent_ms, intent_index_oldest_ns(quorum->txn.recovery.index) / NS_PER_MS, \
-        GAUGE, TRANSACTIONS, "ringfort_transaction_oldest_intent_age_seconds", \
-        "Age of the oldest unresolved write intent, or 0.") \
+        "Attempts that this node had to decide because their coordinator did not.") \
+    SAMPLED(txn_locks, quorum->vnode.locks.count, GAUGE, TRANSACTIONS, \
+        "ringfort_transaction_locks", "Keys on this node that undecided transactions have locked.") \
+    SAMPLED(txn_blocked_locks, locks_count_blocked(&quorum->vnode.locks), GAUGE, \
+        TRANSACTIONS, "ringfort_transaction_blocked_locks", \
+        "Those of the locks whose transaction lacks a quorum.") \
+    SAMPLED(txn_oldest_lock_ms, locks_oldest_ns(&quorum->vnode.locks) / NS_PER_MS, \
+        GAUGE, TRANSACTIONS, "ringfort_transaction_oldest_lock_age_seconds", \
+        "Age of the oldest lock, or 0.") \
     \
     TITLE("Records") \
     FAMILY(COUNTER, "ringfort_cache_lookups_total", "Lookups in the record cache.") \

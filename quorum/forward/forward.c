@@ -65,13 +65,13 @@ static uint16_t choose(struct vnodes *vnodes, const struct forward_plan *plan, u
     uint32_t among = candidates_of(vnodes, plan, excluded | plan->excluded | (spreads ? self : 0));
     unsigned at = 0;
 
-    if (among == 0 || plan->pinned) {
+    if (among == 0) {
         return QUORUM_MEMBER_NONE;
     }
     if (plan->order == FORWARD_SELF_OR_FIRST && (among & self) != 0) {
         return env->options.self;
     }
-    if (plan->order != FORWARD_FIRST && !MUTANT(region_not_preferred)) {
+    if (!MUTANT(region_not_preferred)) {
         among = prefer(among, replicas->local);
     }
     if (spreads) {
@@ -359,7 +359,7 @@ static void on_timeout(struct pending_request *request)
 /* -- Life cycle. */
 
 static const struct pending_kind FORWARD = {
-    .responses = PENDING_RESPONSE(MESSAGE_RESULT) | PENDING_RESPONSE(MESSAGE_TXN_REPLY) |
+    .responses = PENDING_RESPONSE(MESSAGE_RESULT) | PENDING_RESPONSE(MESSAGE_TXN_RECORD) |
                  PENDING_RESPONSE(MESSAGE_TXN_RESULT) | PENDING_RESPONSE(MESSAGE_REFUSE),
     .on_response = on_response,
     .on_timeout = on_timeout,

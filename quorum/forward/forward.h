@@ -1,6 +1,6 @@
 /* quorum/forward/forward.h - passes a request to the member that serves it, and awaits the answer.
  *
- * Plain operations, the jobs of the scheduler and the steps of a transaction all travel this way.
+ * Plain operations, the jobs of the scheduler and the reads of a transaction all travel this way.
  * The owner of a request encodes it and decodes the answer. The forwarder decides who gets it:
  *
  *     event                    a request that is repeatable      any other request
@@ -25,14 +25,13 @@ struct vnodes;
 /* The most members that work on one repeatable request at a time. */
 enum { FORWARD_TARGETS_MAX = 4 };
 
-/* Which of several suitable replicas gets a request. Except with FORWARD_FIRST, the replicas in
+/* Which of several suitable replicas gets a request. The replicas in
  * this node's region come before all others. */
 enum forward_order {
     /* A random one of the fast replicas, and never this node. */
     FORWARD_SPREAD,
-    /* The first one that is not very slow (env/snitch.h). All nodes normally agree on it, so the
-     * requests for one key meet there. */
-    FORWARD_FIRST,
+    /* This node, or else the first one that is not very slow (env/snitch.h). All nodes normally
+       agree on it, so the requests for one key meet there. */
     FORWARD_SELF_OR_FIRST,
 };
 
@@ -43,7 +42,6 @@ struct forward_plan {
     enum disk_space fullest; /* A replica whose disk is fuller is a second choice. */
     uint32_t excluded;
     bool takes_any;    /* A replica that is joining or stopping is better than none. */
-    bool pinned;       /* Only the member that is named at the start can serve the request. */
     bool regional;     /* If this node's region has complete replicas, only they can serve it. */
     bool repeatable;   /* No harm is done if several members serve it. */
     uint64_t grace_ns; /* If not repeatable: how long the answer of a suspect member is awaited. */

@@ -133,18 +133,21 @@ static void on_pages_deleted(void *context, uint64_t token, const struct txn_com
 
 static void delete_pages(struct page_reclaim *reclaim)
 {
-    struct arena *step = &reclaim->all->env->step;
-    struct txn_access *accesses = ARENA_ARRAY(step, struct txn_access, reclaim->pages_count + 1);
+    struct arena *arena = &reclaim->arena;
+    struct txn_access *accesses =
+        ARENA_ARRAY(&reclaim->all->env->step, struct txn_access, reclaim->pages_count + 1);
     uint32_t count = 0;
 
     ASSERT(reclaim->pages_count > 0);
+    reclaim->descriptor = (struct txn_record){.key = page_key(arena, &reclaim->id, PAGE_DESCRIPTOR),
+                                              .rank = RANK_BOTTOM};
     if (!MUTANT(page_gc_absence_unvalidated)) {
-        accesses[count++] = (struct txn_access){
-            .read.key = page_key(step, &reclaim->id, PAGE_DESCRIPTOR), .role = TXN_ROLE_GUARD};
+        accesses[count++] =
+            (struct txn_access){.read = reclaim->descriptor, .role = TXN_ROLE_GUARD};
     }
     for (uint32_t i = 0; i < reclaim->pages_count; i++) {
         accesses[count++] =
-            (struct txn_access){.read.key = page_key(step, &reclaim->id, reclaim->pages[i]),
+            (struct txn_access){.read.key = page_key(arena, &reclaim->id, reclaim->pages[i]),
                                 .blind = true,
                                 .writes = true,
                                 .role = TXN_ROLE_DIRECT};
@@ -268,7 +271,7 @@ static void commit_end(struct page_reclaim *reclaim, uint32_t count)
         {.read = reclaim->descriptor,
          .blind = MUTANT(page_gc_descriptor_unvalidated),
          .writes = true},
-        {.read.key = reclaim->head_key, .writes = !MUTANT(page_gc_expired_head_kept)},
+        {.read = reclaim->head, .writes = !MUTANT(page_gc_expired_head_kept)},
     };
 
     ASSERT(reclaim->descriptor.live);
@@ -344,6 +347,9 @@ static void on_head_read(void *context, uint64_t token, const struct txn_read_re
     if (result->outcome != OUTCOME_DONE || awaits_expiry(head)) {
         retry(reclaim);
     } else if (!head->live) {
+        reclaim->head = *head;
+        reclaim->head.key = reclaim->head_key;
+        reclaim->head.siblings = arena_copy_bytes(&reclaim->arena, head->siblings);
         schedule(reclaim, delete_descriptor_and_key, 0);
     } else if (head->has_siblings || may_be_head(reclaim, head->type, head->value)) {
         end(reclaim, true /* is_complete */); /* A causal value can hide the head for a time. */
@@ -373,7 +379,8 @@ static void on_descriptor_read(void *context, uint64_t token, const struct txn_r
         reclaim->descriptor =
             (struct txn_record){.key = arena_copy_bytes(&reclaim->arena, result->record.key),
                                 .live = true,
-                                .stamp = result->record.stamp};
+                                .stamp = result->record.stamp,
+                                .rank = result->record.rank};
         reclaim->head_key = key_encode(&reclaim->arena, database, name);
         schedule(reclaim, read_head, 0);
     } else {

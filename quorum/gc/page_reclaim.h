@@ -31,6 +31,7 @@ struct page_reclaim {
     /* The current attempt or batch. */
     struct arena arena;
     struct txn_record descriptor; /* As it was read. */
+    struct txn_record head;       /* As it was read, if it was absent. */
     struct bytes head_key;
     uint64_t *pages; /* The numbers of the pages to delete. */
     uint32_t pages_count;

@@ -8,13 +8,13 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/convergent.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/range_tombstone.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/sweep_schedule.h"
@@ -85,7 +85,7 @@ void sweep_init(struct sweep *sweep, struct vnode_layer *layer, struct coordinat
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
-        .intents = &layer->intents,
+        .locks = &layer->locks,
         .coordinator = coordinator,
         .timer = {.fire = on_timer, .context = sweep, .rank = TIMER_RANK_SWEEP},
         .reader = {.index = &layer->due,
@@ -188,6 +188,31 @@ static void compact(struct sweep *sweep, uint16_t partition, struct bytes key)
     }
 }
 
+/* Rules 10 and 24 of model/txn_model.py. Return true if a transaction may yet write the key below
+ * one of its tombstones. */
+static bool must_outrank_writes(const struct sweep *sweep, struct bytes key,
+                                const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version_deletes(version) &&
+            version->timestamp >= settling_collectable(sweep->env->hlc)) {
+            return true;
+        }
+    }
+    return locks_have(sweep->locks, key, LOCKS_ALL) && !MUTANT(txn_no_pin);
+}
+
+static void notify_collected(struct sweep *sweep, struct bytes key, const struct object *before,
+                             const struct object *after)
+{
+    for (uint32_t i = 0; i < before->versions_count; i++) {
+        if (object_find(after, before->versions[i].dot) == NULL) {
+            vnodes_notify_collected(sweep->vnodes, key, &before->versions[i]);
+        }
+    }
+}
+
 /* Expire a key's versions, and collect the tombstones that no replica needs. The record is in the
  * cache. */
 static void clean_key(struct sweep *sweep, struct bytes key, struct object *before)
@@ -218,16 +243,14 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
     hlc_observe(env,
                 expired > 0 ? (uint64_t)(limit_ms + env->config->max_clock_drift_ms) << 16 : 0);
     bool collected = false;
-    bool needed = key_is_range_tombstone(key) &&
-                  (!sweep_schedule_is_swept(sweep->schedule, index) ||
-                   intent_index_pins(sweep->intents, key,
-                                     rank_highest(object.versions, object.versions_count)));
-    intent_index_note(sweep->intents, key, &object);
+    bool waits = must_outrank_writes(sweep, key, &object);
+    bool needed =
+        waits || (key_is_range_tombstone(key) && !sweep_schedule_is_swept(sweep->schedule, index));
     if (!needed && !handoff_keeps_tombstones(sweep->vnodes, index) &&
         vnode_may_collect_tombstones(partition, replicas_count, (unsigned)self)) {
         const struct object held = object_clone(&object, &env->step);
         collected = vnode_collect_tombstones(partition, &object, replicas_count, (unsigned)self);
-        gc_watermark_on_collected(sweep->vnodes, key, &held, &object);
+        notify_collected(sweep, key, &held, &object);
         /* An orphan would keep a tombstone here forever. */
         orphan_set_note(sweep->orphans, key, &object, NULL);
     }
@@ -239,7 +262,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         store_is_stale(sweep->store, key)) {
         store_save(sweep->store, key, &object, before);
     } else {
-        sweep_schedule_tombstone(sweep->schedule, key, &object, false);
+        sweep_schedule_tombstone(sweep->schedule, key, &object, waits /* fresh */);
     }
     bool gone = expired > 0 && !has_value(&object) && !key_is_internal(key);
     if (object_has_hidden(&object, limit_ms)) {
@@ -293,7 +316,7 @@ static void visit(struct sweep *sweep, int64_t time, struct bytes key)
             return;
         }
     }
-    if (journal_kind_of(key, &object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
+    if (journal_kind_of(&object) == JOURNAL_TOMBSTONE) { /* It may be queued only in memory. */
         journal_add_key(&sweep->vnodes->journal, JOURNAL_TOMBSTONE, key);
     }
     if (sweep->reader.queue == DUE_RETRY) { /* A start passes on the keys of orphans in this way. */

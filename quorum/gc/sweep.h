@@ -18,7 +18,7 @@ struct group_commit;
 struct coordinator;
 struct env;
 struct health;
-struct intent_index;
+struct locks;
 struct orphan_set;
 struct store;
 struct summary;
@@ -39,7 +39,7 @@ struct sweep {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
-    struct intent_index *intents;
+    const struct locks *locks;
     struct coordinator *coordinator;
 
     struct field_expiry fields;

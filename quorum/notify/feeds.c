@@ -9,15 +9,15 @@
 #include "quorum/env/send.h"
 #include "quorum/notify/feed_event.h"
 #include "quorum/record/key.h"
-#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
 
 enum {
     RECENT_COUNT = 32768,
     LEASE_MIN_MS = 1500,
-    INTENT_AGE_MS = 500, /* An older intent counts as a change. */
-    INTENTS_CHECK_MS = 50,
+    LOCK_AGE_MS = 500, /* An older lock counts as a change. */
+    LOCKS_CHECK_MS = 50,
 };
 
 struct feed {
@@ -191,7 +191,7 @@ void feeds_on_member_down(struct feeds *feeds, uint16_t member)
 
 /* -- Requests. */
 
-static void report_old_intents(struct feeds *feeds);
+static void report_old_locks(struct feeds *feeds);
 
 static struct feed *largest_feed(const struct feeds *feeds)
 {
@@ -266,7 +266,7 @@ static void on_request(struct feeds *feeds, struct feed *feed, const struct mess
     switch (request->kind) {
     case TRACK_PING:
         renew(feeds, feed);
-        report_old_intents(feeds);
+        report_old_locks(feeds);
         send_item(feeds, feed,
                   (struct message_feed){
                       .kind = FEED_PONG, .hash = request->hash, .number = request->number});
@@ -453,29 +453,28 @@ void feeds_on_change(struct feeds *feeds, struct bytes key, const struct object 
     report(feeds, key, change);
 }
 
-/* The transaction of an old intent may have been acknowledged, and a partition can keep its
- * outcome from this replica for any time. Reads wait for the intent, so one report is enough. */
-static void report_old_intents(struct feeds *feeds)
+/* The transaction of an old lock may have been acknowledged, and a partition can keep its outcome
+ * from this replica for any time. Reads wait for the lock, so one report is enough. */
+static void report_old_locks(struct feeds *feeds)
 {
-    const struct list *head = &feeds->intents->intents;
-    uint64_t now_ns = feeds->env->now.ns, reported = feeds->intent_serial;
+    uint64_t now_ns = feeds->env->now.ns;
 
-    if (intent_index_oldest_ns(feeds->intents) < INTENT_AGE_MS * NS_PER_MS ||
-        now_ns < feeds->intents_check_ns) {
+    if (locks_oldest_ns(feeds->locks) < LOCK_AGE_MS * NS_PER_MS || now_ns < feeds->locks_check_ns) {
         return;
     }
-    feeds->intents_check_ns = now_ns + INTENTS_CHECK_MS * NS_PER_MS;
-    for (struct list *item = head->prev; item != head; item = item->prev) {
-        const struct intent_entry *entry = CONTAINER_OF(item, struct intent_entry, link);
-        if (entry->serial <= reported) {
+    feeds->locks_check_ns = now_ns + LOCKS_CHECK_MS * NS_PER_MS;
+    LIST_FOR (item, &feeds->locks->holders) {
+        struct lock_holder *holder = CONTAINER_OF(item, struct lock_holder, link);
+        if (now_ns - holder->since_ns < LOCK_AGE_MS * NS_PER_MS) {
             return;
         }
-        if (now_ns - entry->since_ns >= INTENT_AGE_MS * NS_PER_MS) {
-            feeds->intent_serial = MAX(feeds->intent_serial, entry->serial);
-            if (!key_is_internal(entry->key)) {
-                report(feeds, entry->key, (struct message_feed){.kind = FEED_CHANGE});
+        for (const struct lock *lock = holder->first;
+             lock != NULL && lock->serial > holder->reported_serial; lock = lock->next_held) {
+            if (lock->mode == LOCK_WRITE && !key_is_internal(lock->key)) {
+                report(feeds, lock->key, (struct message_feed){.kind = FEED_CHANGE});
             }
         }
+        holder->reported_serial = holder->first->serial;
     }
 }
 

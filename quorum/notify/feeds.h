@@ -16,7 +16,7 @@
 #include "quorum/record/message.h"
 
 struct env;
-struct intent_index;
+struct locks;
 struct vnodes;
 
 enum {
@@ -29,9 +29,8 @@ enum {
 struct feeds {
     struct env *env;
     struct vnodes *vnodes;
-    const struct intent_index *intents;
-    uint64_t intent_serial;    /* The intents up to this one have been reported as changes. */
-    uint64_t intents_check_ns; /* They are not searched again before this time. */
+    const struct locks *locks;
+    uint64_t locks_check_ns; /* The locks are not searched again before this time. */
     struct list all;
     struct feed **by_member;
     struct recent_change *recent; /* By the hash of the key. NULL without feeds. */
@@ -42,7 +41,7 @@ struct feeds {
     void *context;
 };
 
-/* Initialize without feeds. The owner then sets `intents`, `send_local` and `context`. */
+/* Initialize without feeds. The owner then sets `locks`, `send_local` and `context`. */
 void feeds_init(struct feeds *feeds, struct vnodes *vnodes);
 /* Free all feeds, without sending anything. */
 void feeds_release(struct feeds *feeds);

@@ -215,7 +215,7 @@ static void on_flush(struct notifier *notifier, uint16_t partition)
     }
 }
 
-/* Intents, their aborts and the collection of tombstones leave the value as it is. */
+/* The collection of tombstones leaves the value as it is. */
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {

@@ -165,18 +165,13 @@ bool convergent_adds(const struct version *version)
 
 /* -- Superseded versions (rules 3 and 4). */
 
-static bool is_committed(const struct version *version)
-{
-    return version->kind != VERSION_INTENT && version->kind != VERSION_PROMISE;
-}
-
 /* Return the timestamp at or below which `version` deletes all entries. */
 static uint64_t version_floor(const struct version *version)
 {
     if (version->kind == VERSION_CONVERGENT) {
         return header_of(version).floor;
     }
-    return is_committed(version) ? version->timestamp : 0;
+    return version->timestamp;
 }
 
 static uint64_t object_floor(const struct object *object)
@@ -223,7 +218,7 @@ bool convergent_supersedes(const struct version *held, const struct version *ver
         version_floor(version) != 0 && !MUTANT(convergent_counter_drops_floor)) {
         return false;
     }
-    return is_committed(version) && version->timestamp <= version_floor(held) &&
+    return version->timestamp <= version_floor(held) &&
            (!MUTANT(convergent_floor_spares_strings) || version->kind == VERSION_CONVERGENT);
 }
 

@@ -22,6 +22,9 @@ struct dot {
 };
 
 #define DOT_COUNTER_MAX (UINT64_MAX - 1)
+/* No actor issues this many dots. If a faulty peer named the receiver's own actor with a higher
+ * counter, the receiver would run out of counters. */
+#define DOT_COUNTER_ISSUED_MAX (DOT_COUNTER_MAX - (1ULL << 48))
 
 enum { DOTSET_INTERVALS_MAX = 65536 }; /* In a message. */
 

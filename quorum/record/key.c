@@ -53,11 +53,36 @@ bool key_is_range_tombstone(struct bytes key)
            key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_RANGE_TOMBSTONE;
 }
 
-bool key_is_decision(struct bytes key)
+struct bytes key_of_job(struct arena *arena, uint16_t slot, uint16_t origin, uint64_t stamp)
 {
-    return key.size == KEY_DECISION_SIZE && key.data[2] == KEY_DATABASE_DECISIONS &&
+    uint8_t *data = arena_alloc_zero(arena, KEY_JOB_SIZE);
+
+    ASSERT(slot < SLOTS_COUNT);
+    be16_set(data, slot);
+    data[2] = KEY_DATABASE_JOBS;
+    data[KEY_PREFIX_SIZE + 1] = KEY_TAG_JOB;
+    be16_set(data + KEY_PREFIX_SIZE + 2, origin);
+    be64_set(data + KEY_PREFIX_SIZE + 4, stamp);
+    return (struct bytes){data, KEY_JOB_SIZE};
+}
+
+bool key_is_job(struct bytes key)
+{
+    return key.size == KEY_JOB_SIZE && key.data[2] == KEY_DATABASE_JOBS &&
            be32_at(key.data + 3) == 0 && key.data[KEY_PREFIX_SIZE] == 0 &&
-           key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_DECISION;
+           key.data[KEY_PREFIX_SIZE + 1] == KEY_TAG_JOB;
+}
+
+uint16_t key_job_origin(struct bytes key)
+{
+    ASSERT(key_is_job(key));
+    return be16_at(key.data + KEY_PREFIX_SIZE + 2);
+}
+
+uint64_t key_job_stamp(struct bytes key)
+{
+    ASSERT(key_is_job(key));
+    return be64_at(key.data + KEY_PREFIX_SIZE + 4);
 }
 
 bool key_is_page(struct bytes key)
@@ -99,8 +124,8 @@ enum err key_decode(struct bytes key, struct key_parts *out)
         parts.database == KEY_DATABASE_PAGES ? key_is_page(key) : parts.slot == slot_of(parts.user);
     bool placed =
         in_its_slot && parts.hash == key_hash(parts.user) && parts.tag != KEY_TAG_RANGE_TOMBSTONE;
-    bool decision = key_is_decision(key) && parts.slot < SLOTS_COUNT;
-    if (in.failed || string_with_subkey || !(decision || range_tombstone || placed)) {
+    bool job = key_is_job(key) && parts.slot < SLOTS_COUNT;
+    if (in.failed || string_with_subkey || !(job || range_tombstone || placed)) {
         return ERR_MALFORMED;
     }
     *out = parts;

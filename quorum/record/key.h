@@ -6,8 +6,8 @@
  * the storage engine's prefix. Slot and hash form the SCAN cursor.
  *
  * Tag 0 is a client's key. Tag 1 is the range tombstone of a database in the partition that begins
- * at the slot; its hash is 0 and its key is empty. Tag 2 is the decision of a transaction, and tag
- * 3 is a page of a collection (page.h). Pure. */
+ * at the slot; its hash is 0 and its key is empty. Tag 3 is a page of a collection (page.h). Tag 2
+ * names a forwarded job (txn/receipts.h), and is locked but never stored. Pure. */
 #pragma once
 
 #include "base/arena.h"
@@ -18,13 +18,12 @@ enum {
     KEY_PREFIX_SIZE = 7,
     KEY_TAG_STRING = 0,
     KEY_TAG_RANGE_TOMBSTONE = 1,
-    KEY_TAG_DECISION =
-        2, /* The subkey is the coordinator u16 and an id u64; hash and key are empty. */
-    KEY_DECISION_SIZE = KEY_PREFIX_SIZE + 12,
+    KEY_TAG_JOB = 2, /* The subkey is the origin u16 and a stamp u64; hash and key are empty. */
+    KEY_JOB_SIZE = KEY_PREFIX_SIZE + 12,
     KEY_TAG_PAGE = 3,
     KEY_PAGE_SIZE = KEY_PREFIX_SIZE + 26,
     KEY_DATABASE_PAGES = 254,
-    KEY_DATABASE_DECISIONS = 255,
+    KEY_DATABASE_JOBS = 255,
     KEY_DATABASE_ALL = 16, /* The database of FLUSHALL's range tombstone. */
     /* Three databases hold the idempotency tokens of transactions (quorum/scheduler/token.h). */
     KEY_DATABASE_TOKENS = 17,
@@ -50,8 +49,14 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
 struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot);
 /* Return true if `key` is the key of a range tombstone. */
 bool key_is_range_tombstone(struct bytes key);
-/* Return true for the key of a transaction's decision (quorum/record/intent.h). */
-bool key_is_decision(struct bytes key);
+/* Encode the key of the job that the member `origin` has begun at the hybrid time `stamp`, and
+ * whose home partition has `slot`. The result is allocated from `arena`. */
+struct bytes key_of_job(struct arena *arena, uint16_t slot, uint16_t origin, uint64_t stamp);
+/* Return true for the key of a job. */
+bool key_is_job(struct bytes key);
+/* Return the parts of such a key. */
+uint16_t key_job_origin(struct bytes key);
+uint64_t key_job_stamp(struct bytes key);
 /* Return true for the key of a page of a collection (quorum/record/page.h). */
 bool key_is_page(struct bytes key);
 /* Return true for the key of a record of an idempotency token. */

@@ -12,9 +12,7 @@ static uint64_t digest_of(const struct object *object)
         uint8_t encoded[17] = {version->kind};
         be64_set(encoded + 1, version->dot.actor);
         be64_set(encoded + 9, version->dot.counter);
-        if (version->kind != VERSION_INTENT) {
-            digest += hash_xxh3((struct bytes){encoded, sizeof(encoded)});
-        }
+        digest += hash_xxh3((struct bytes){encoded, sizeof(encoded)});
     }
     return digest;
 }
@@ -25,11 +23,7 @@ struct key_state key_state_of(const struct object *object)
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_INTENT) {
-            continue;
-        }
-        if (version->kind > VERSION_VALUE ||
-            (version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) != 0)) {
+        if (version->kind > VERSION_VALUE || version_is_sibling(version)) {
             return (struct key_state){.kind = KEY_STATE_MERGED, .digest = digest_of(object)};
         }
         top = top == NULL || version_compare_rank(version, top) > 0 ? version : top;

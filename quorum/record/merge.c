@@ -132,9 +132,6 @@ static enum explanation explains(const struct version *held, const struct versio
 
     if (held->kind == VERSION_CONVERGENT || version->kind == VERSION_CONVERGENT) {
         certain = convergent_supersedes(held, version);
-    } else if (held->kind == VERSION_INTENT ||
-               (held->kind == VERSION_PROMISE && version->kind != held->kind)) {
-        certain = false;
     } else if (version->kind == VERSION_COUNTER) {
         return explains_counter(held, version);
     } else if (held->kind == VERSION_COUNTER || held->kind == VERSION_COUNTER_TTL) {
@@ -169,8 +166,7 @@ bool version_may_be_lost(const struct version *version, const struct message_key
             return false;
         }
     }
-    bool is_aborted = version->kind == VERSION_INTENT && !unreliable; /* That leaves nothing. */
-    return !is_aborted && !MUTANT(silent_loss_as_delete);
+    return !MUTANT(silent_loss_as_delete);
 }
 
 bool version_is_persistent(const struct version *version)
@@ -254,7 +250,7 @@ static bool may_have_lost(const struct copy *copy, const struct version *version
 static bool is_effective(const struct merge_own *own, const struct version *version)
 {
     if (version->kind == VERSION_VALUE) {
-        return !version_is_gone(version, own->wall_ms) && !own->is_decision;
+        return !version_is_gone(version, own->wall_ms);
     }
     return version->kind == VERSION_COUNTER || version->kind == VERSION_COUNTER_TTL ||
            version->kind == VERSION_CONVERGENT;
@@ -303,16 +299,9 @@ enum denial {
 static enum denial weigh_denial(const struct evidence *evidence, const struct copy *denier,
                                 const struct version *version)
 {
-    const struct version *top = version->kind == VERSION_INTENT ? object_top(&denier->held) : NULL;
     unsigned contradictions = 0;
     bool refuted = false;
 
-    /* A range tombstone covers the dots that its quorum knew, but it resolves no intent. */
-    if (top != NULL && (top->flags & VERSION_IMPLIED) != 0 &&
-        version_compare_rank(top, version) > 0 && denier->vector != NULL &&
-        !dotset_has(denier->vector, version->dot)) {
-        return DENIAL_REFUTED;
-    }
     ASSERT(object_find(&denier->held, version->dot) == NULL);
     for (unsigned i = 0; i <= evidence->count; i++) {
         const struct copy *holder = &evidence->copies[i];
@@ -366,7 +355,7 @@ static void blame_deniers(const struct evidence *evidence, const struct version 
     uint64_t own = 1ULL << evidence->count;
     uint64_t refuted = votes->denials[DENIAL_REFUTED];
     uint64_t unconfirmed = votes->denials[DENIAL_UNCONFIRMED];
-    uint64_t lost = version_is_persistent(version) && !evidence->own->is_decision ? refuted : 0;
+    uint64_t lost = version_is_persistent(version) ? refuted : 0;
 
     lost &= votes->holders > 1 ? UINT64_MAX : votes->unexplained;
     out->falsely_denied = out->falsely_denied || refuted != 0;
@@ -436,8 +425,7 @@ static uint32_t unreported_by(const struct response *responses, unsigned count,
     struct dot dot = version->dot;
     uint32_t unreported = 0;
 
-    if (version->kind == VERSION_COUNTER || version->kind == VERSION_INTENT ||
-        version->kind == VERSION_CONVERGENT) {
+    if (version->kind == VERSION_COUNTER || version->kind == VERSION_CONVERGENT) {
         return 0;
     }
 

@@ -61,10 +61,7 @@ struct merge_own {
     const struct dotset *vector;  /* `applied`, plus the dots that range tombstones delete. */
     const struct dotset *applied; /* The vnode's dot set. */
     int64_t wall_ms;
-    bool may_lack; /* The coordinator may have silently lost versions. */
-    /* The record is a decision. A late ballot can reach a replica that has collected its tombstone,
-     * while that tombstone has hidden the ballot elsewhere, so a difference proves no damage. */
-    bool is_decision;
+    bool may_lack;   /* The coordinator may have silently lost versions. */
     bool arbitrates; /* A response with a dot set denies the dots in it that it does not mention. */
 };
 

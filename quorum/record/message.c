@@ -14,7 +14,12 @@ static bool is_key(struct bytes key)
 {
     struct key_parts parts;
 
-    return key_decode(key, &parts) == OK;
+    return key_decode(key, &parts) == OK && !key_is_job(key);
+}
+
+static bool is_dot_list(struct bytes dots)
+{
+    return dots.size % sizeof(struct dot) == 0;
 }
 
 static bool is_client_key(struct bytes key)
@@ -29,24 +34,19 @@ static bool is_txn_key(struct bytes key)
     return key_decode(key, &parts) == OK && (parts.tag == KEY_TAG_STRING || key_is_page(key));
 }
 
-/* No actor issues this many dots. If a faulty peer named the receiver's own actor with such a
- * counter, the receiver would run out of counters. */
 static bool counter_leaves_room(uint64_t counter)
 {
-    return counter <= DOT_COUNTER_MAX - (1ULL << 48);
+    return counter <= DOT_COUNTER_ISSUED_MAX;
 }
 
 static bool payload_is_valid(const struct version *version)
 {
-    struct intent intent;
-
     if (version->payload_absent) {
         /* With the flag of a TTL update, a collection would get another version's payload. */
         return version->payload.size == 0 && (version->kind != VERSION_CONVERGENT ||
                                               (version->timestamp > 0 && version->flags == 0));
     }
     return version->payload.size == version->payload_size &&
-           (version->kind != VERSION_INTENT || intent_decode(version, &intent)) &&
            (version->kind != VERSION_CONVERGENT || convergent_is_valid(version));
 }
 
@@ -81,34 +81,13 @@ static bool have_payloads(const struct version *versions, uint32_t count)
     return true;
 }
 
-/* The new version may omit its payload if it is a TTL update or the commit of an intent, which has
- * the same flag, because the receiver may hold the value. The other versions always have theirs. */
+/* The new version may omit its payload if it is a TTL update, because the receiver may hold the
+ * value. The other versions always have theirs. */
 static bool write_has_payloads(const struct message_write *write)
 {
     bool is_ttl_update = (write->versions[0].flags & VERSION_TTL_UPDATE) != 0;
     return (is_ttl_update || have_payloads(write->versions, 1)) &&
            have_payloads(write->versions + 1, write->versions_count - 1);
-}
-
-static bool txn_call_has_arguments(const struct message_txn_call *call)
-{
-    bool has_value = call->versions_count == 1 && call->versions->kind <= VERSION_VALUE &&
-                     !call->versions->payload_absent;
-
-    switch (call->kind) {
-    case TXN_CALL_WRITE:
-        return has_value;
-    case TXN_CALL_INTEND:
-        return call->decision.sequence != 0 && has_value;
-    case TXN_CALL_INQUIRE:
-    case TXN_CALL_DECIDE:
-        return call->decision.sequence != 0;
-    case TXN_CALL_COMMIT:
-    case TXN_CALL_ABORT:
-        return call->dot.counter != 0;
-    default:
-        return true;
-    }
 }
 
 bool span_text_is_valid(struct bytes text)
@@ -227,9 +206,6 @@ const struct version *message_versions(const struct message *message, uint32_t *
     case MESSAGE_HINT:
         *count = message->hint.versions_count;
         return message->hint.versions;
-    case MESSAGE_TXN_CALL:
-        *count = message->txn_call.versions_count;
-        return message->txn_call.versions;
     default:
         *count = 0;
         return NULL;

@@ -7,11 +7,11 @@
 
 #include "base/schema.h"
 #include "quorum/record/bulk.h"
-#include "quorum/record/intent.h"
 #include "quorum/record/op.h"
 #include "quorum/record/rank.h"
 #include "quorum/record/txn_request.h"
 #include "quorum/record/txn_step.h"
+#include "ring/configuration.h"
 
 enum message_type {
 #define MESSAGE_OF(number, NAME, ...) MESSAGE_##NAME = number,
@@ -47,6 +47,14 @@ enum refuse_reason {
     /* The write or repair is durable, but a transaction may have skipped it: vnode/settling.h. Only
      * a linearizable operation does not count this as an acknowledgement. */
     REFUSE_LATE,
+    REFUSE_BLOCKED, /* The key is locked by a transaction that lacks a quorum: vnode/locks.h. */
+};
+
+/* What a read request does about the locks of transactions on its key. */
+enum read_locks {
+    READ_AWAITS_LOCKS, /* It waits for the exclusive ones, because its result shows the value. */
+    READ_CHECKS_LOCKS, /* It is refused if the write that follows would wait in vain. */
+    READ_IGNORES_LOCKS,
 };
 
 /* The values of a slot that replicas can compare now. PERSISTENT: those without a TTL. */

@@ -219,13 +219,6 @@ FIELDS_OF(txn_stamp, true,
     FIELD_NUMBER(4, uint64_t, revision)
     FIELD_NUMBER(5, uint64_t, others))
 
-/* One use of a transaction's decision record. */
-FIELDS_OF(decision_name, true,
-    FIELD_NUMBER(1, uint16_t, slot, .max = SLOTS_COUNT - 1)
-    FIELD_NUMBER(2, uint16_t, member)
-    FIELD_NUMBER(3, uint32_t, sequence, .min = 1, .max = DECISION_SEQUENCE_MAX)
-    FIELD_NUMBER(4, uint64_t, id))
-
 /* The state of a key as a transaction sees it. */
 FIELDS_OF(txn_record, true,
     FIELD_NUMBER(1, bool, live)
@@ -235,20 +228,9 @@ FIELDS_OF(txn_record, true,
     FIELD_BYTES(6, value)
     FIELD_NUMBER(7, int64_t, expiry_ms)
     FIELD_STRUCT(8, txn_stamp, stamp)
-    FIELD_NUMBER(9, int64_t, collected_ms))
-
-/* The result of one step of a transaction. */
-FIELDS_OF(txn_reply, it->outcome != OUTCOME_UNCERTAIN,
-    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
-    FIELD_NUMBER(2, uint16_t, blocker)
-    FIELD_NUMBER(3, uint16_t, blocking_partition)
-    FIELD_NUMBER(4, bool, stale)
-    FIELD_NUMBER(5, uint64_t, dot.actor)
-    FIELD_NUMBER(6, uint64_t, dot.counter, .max = DOT_COUNTER_MAX)
-    FIELD_NUMBER(7, uint64_t, watch)
-    FIELD_NUMBER(8, uint32_t, disk_us)
-    FIELD_STRUCT(9, txn_record, record)
-    FIELD_NUMBER(10, uint64_t, wall_ms) /* After a conflict: the sender's time, in Unix ms. */)
+    FIELD_NUMBER(9, int64_t, collected_ms)
+    FIELD_STRUCT(10, rank, rank) /* A new version must rank above it. */
+    FIELD_BYTES(11, siblings, .is_valid = is_dot_list) /* Each is actor u64 and counter u64. */)
 
 /* One forwarded transaction. */
 STRUCT(message_program, true,
@@ -291,7 +273,9 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
     FIELD_NUMBER(4, bool, want_vector)   /* Include the dot set even if nothing differs. */
     /* The digest of the key's slot at the coordinator; 0: none. A replica with the same digest may
      * report no difference without reading its record. */
-    FIELD_NUMBER(5, uint64_t, digest))
+    FIELD_NUMBER(5, uint64_t, digest)
+    /* 0 wait for the exclusive locks of the key, 1 refuse if a write would wait in vain, 2 neither. */
+    FIELD_NUMBER(6, enum read_locks, locks, .max = READ_IGNORES_LOCKS))
 
 /* The difference between the replica's record and the coordinator's. */
 MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
@@ -302,20 +286,19 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The sender's wall clock, in Unix ms. */
     /* The replica has no key that the range tombstone would delete. */
     FIELD_NUMBER(5, bool, nothing_to_flush)
-    FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */)
+    FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */
+    FIELD_NUMBER(7, bool, contested) /* A lock on the key has not read its plain version. */)
 
 /* A replicated write of the key. */
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
         replica_on_message, &quorum->replica, write_has_payloads(it),
     /* The first version is the new one. Any others are what an increment or a TTL update has read,
-     * and are applied as read repair. A TTL update that travels alone, and the commit of an intent,
-     * can omit the payload; a replica that lacks the value replies REFUSE_VALUE. */
+     * and are applied as read repair. A TTL update that travels alone can omit the payload; a replica that lacks the value replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions, .min = 1)
     FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */
     FIELD_LIST(4, dot, beside)            /* The siblings that remain beside a causal write. */
-    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */
-    FIELD_NUMBER(6, bool, deferred) /* Nobody is waiting: the write may share a later sync. */)
+    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */)
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
@@ -327,7 +310,8 @@ MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,
     /* The value has expired for the reader, or a replica lacks it although no write replaced it. */
     FIELD_NUMBER(4, bool, may_be_absent))
 
-/* These writes, read repairs and hints are durable at the sender. */
+/* These writes, read repairs and hints are durable at the sender. This is also a yes to TXN_PREPARE
+ * and TXN_ACCEPT, and the confirmation of TXN_LEARN. */
 MESSAGE(20, ACKS, acks, NO_KEY, EPOCH_ANY,
         on_acks, quorum, true,
     FIELD_NUMBERS(1, uint64_t, ids) /* Of the requests. */)
@@ -336,7 +320,8 @@ MESSAGE(20, ACKS, acks, NO_KEY, EPOCH_ANY,
  * unknown. */
 MESSAGE(21, REFUSE, refusal, NO_KEY, EPOCH_NOTED,
         on_refuse, quorum, true,
-    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255))
+    FIELD_NUMBER(1, enum refuse_reason, reason, .max = 255)
+    FIELD_NUMBER(2, uint16_t, blocking_partition) /* REFUSE_BLOCKED: it has no quorum. */)
 
 /* Anti-entropy: the durable dot sets of partitions that both members replicate. */
 MESSAGE(22, REPORT, report, NO_KEY, EPOCH_ANY,
@@ -438,12 +423,14 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
     /* The sender wants the copy even if the receiver has lost data too. */
     FIELD_NUMBER(7, bool, recovering)
     /* The chunk should have at most this many keys, and about as many kilobytes. 0: any size. */
-    FIELD_NUMBER(8, uint32_t, units_max))
+    FIELD_NUMBER(8, uint32_t, units_max)
+    /* The sender will take the place of a voter. The response waits for the locks in the partition,
+     * and has `handed`. */
+    FIELD_NUMBER(9, bool, takes_over))
 
 /* Partition transfer: all keys of a range, in order, or the digests of the remaining slots. */
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
-    FIELD_STRUCT(1, rank, watermark) /* The sender's GC watermark. */
     FIELD_BYTES(2, last)             /* The end of the range, as a cursor, unless `complete`. */
     /* All that the sender holds, encoded as in a snapshot. Each is actor u64, counter u64,
      * timestamp u64, database u8 and the set of deleted dots. */
@@ -452,7 +439,8 @@ MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
     /* A dot in this set that no key holds was replaced. */
     FIELD_POINTER(5, message_vector, vector, .min = 1)
     FIELD_LIST(6, message_key, keys) /* A value is absent if the request covered its dot. */
-    FIELD_NUMBER(7, bool, complete)  /* The range reaches the end of the partition. */)
+    FIELD_NUMBER(7, bool, complete)  /* The range reaches the end of the partition. */
+    FIELD_BYTES(8, handed) /* The commits and receipts of the partition: txn/voter.h. */)
 
 /* A write of the key, to be stored for an unreachable replica. The response is ACKS, or
  * REFUSE_BUSY if the hint store is full. */
@@ -478,27 +466,67 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The latest Unix ms that the sender knows. */
     FIELD_STRUCT(5, message_checksums, checksums))
 
-/* Asks a replica of the key to run one step of a transaction. */
-MESSAGE(41, TXN_CALL, txn_call, KEY, EPOCH_ANY,
-        txn_calls_on_call, &quorum->txn.calls, txn_call_has_arguments(it),
-    FIELD_NUMBER(1, enum txn_call_kind, kind, .max = TXN_CALL_KINDS - 1)
-    FIELD_NUMBER(2, uint32_t, left_ms)       /* The time until the caller's deadline. */
-    FIELD_NUMBER(3, uint64_t, wall_ms)       /* The sender's wall clock, in Unix ms. */
-    FIELD_NUMBER(4, bool, live)              /* The key had a value when it was read. */
-    FIELD_STRUCT(5, txn_stamp, stamp)        /* What was read. */
-    FIELD_NUMBER(6, bool, blind)             /* The key was not read. */
-    FIELD_NUMBER(7, bool, sole)              /* The transaction has no other key. */
-    FIELD_LIST(8, version, versions, .max = 1) /* INTEND, WRITE: the value to write. */
-    FIELD_STRUCT(9, decision_name, decision) /* INTEND, INQUIRE, DECIDE. */
-    FIELD_STRUCT(10, dot, dot)               /* COMMIT, ABORT: the intent. */
-    FIELD_NUMBER(11, uint64_t, watch)        /* VALIDATE, UNWATCH. */
-    FIELD_NUMBER(12, bool, deferred)         /* COMMIT, ABORT: the write may share a later sync. */
-    FIELD_NUMBER(13, uint64_t, stale_ms)     /* The read holds until this Unix ms, if not 0. */
-    FIELD_STRUCT(14, dot, after)             /* An intent that counts as committed. */)
+/* Asks a voter to check and lock its keys of one part of an attempt. The response is ACKS for yes,
+ * and TXN_VOTE for no. record/attempt.h has the encodings. */
+MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
+        txn_protocol_on_message, &quorum->txn, true,
+    FIELD_BYTES(1, header, .min = 1)
+    FIELD_BYTES(2, items, .min = 1) /* Their number as a varint, and then each of them. */
+    FIELD_NUMBER(3, uint32_t, number) /* Of the part, from 0. */
+    FIELD_NUMBER(4, uint64_t, sent_hlc, .is_timestamp = true) /* When its ranks were chosen. */
+    FIELD_NUMBER(5, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */
+    /* The remaining fields are for an attempt that only reads. */
+    FIELD_NUMBER(6, uint32_t, left_ms) /* For how long the keys must be watched. */
+    FIELD_NUMBER(7, bool, is_last)     /* No further part follows. */
+    FIELD_NUMBER(8, bool, rechecks)    /* No items: the watched keys must be unchanged. */
+    FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */)
 
-/* The result of that step. */
-MESSAGE_OF(42, TXN_REPLY, txn_reply, txn_reply, NO_KEY, EPOCH_ANY,
-           pending_on_response, &quorum->env)
+/* A no to TXN_PREPARE. */
+MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env,
+        it->reason != OUTCOME_DONE && it->reason != OUTCOME_UNCERTAIN,
+    FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_END - 1)
+    FIELD_NUMBERS(2, uint32_t, stale, .max = TXN_PART_ITEMS_MAX) /* Stale or locked items. */
+    FIELD_NUMBER(3, uint16_t, blocker) /* The coordinator of a lock that was met, or 65535. */
+    FIELD_NUMBER(4, uint16_t, blocking_partition) /* It keeps that attempt undecided. */
+    FIELD_NUMBER(5, bool, refuses_job)  /* The job of an item has committed, or is too old. */
+    FIELD_NUMBER(6, uint32_t, job_index)
+    FIELD_NUMBER(7, bool, has_receipt)  /* It has committed. */
+    FIELD_BYTES(8, receipt)             /* Its reply. */
+    FIELD_NUMBER(9, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
+
+/* The outcome of an attempt, the dots that the sender has issued for it, or both. Unless `request`
+ * is 0, the response is ACKS, once the outcome is durably applied. */
+MESSAGE(39, TXN_LEARN, txn_learn, NO_KEY, EPOCH_ANY,
+        txn_protocol_on_message, &quorum->txn, true,
+    FIELD_NUMBER(1, uint16_t, coordinator, .max = CONFIGURATION_MEMBERS_MAX - 1)
+    FIELD_NUMBER(2, uint64_t, stamp) /* With the coordinator, the id of the attempt. */
+    FIELD_NUMBER(3, enum txn_verdict, outcome, .max = TXN_COMMIT) /* 0 none, 1 abort, 2 commit. */
+    /* In each partition, the first of these members that can issue the dots does so. */
+    FIELD_NUMBERS(4, uint16_t, issuers, .max = CONFIGURATION_MEMBERS_MAX)
+    FIELD_BYTES(5, dots) /* For each: the item's index varint, actor u64, counter varint. */
+    FIELD_NUMBER(6, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */)
+
+/* All voters have applied the outcomes of these attempts, and may forget them. */
+MESSAGE(40, TXN_DONE, txn_done, NO_KEY, EPOCH_ANY,
+        txn_protocol_on_message, &quorum->txn, true,
+    FIELD_BYTES(1, ids) /* For each: coordinator varint, stamp u64. */)
+
+/* Asks a replica for its copy of the key, for a transaction. */
+MESSAGE(41, TXN_READ, txn_read, KEY, EPOCH_ANY,
+        txn_read_on_message, &quorum->txn, true,
+    FIELD_NUMBER(1, bool, wants_latest) /* The replica first reads the key through a quorum. */
+    FIELD_NUMBER(2, uint32_t, left_ms, .max = 3600 * 1000) /* The time until the deadline. */
+    FIELD_NUMBER(3, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
+
+/* The response to TXN_READ. */
+MESSAGE(42, TXN_RECORD, txn_record, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_STRUCT(2, txn_record, record)
+    FIELD_NUMBER(3, uint16_t, blocking_partition) /* As in TXN_VOTE. */
+    FIELD_NUMBER(4, uint32_t, disk_us) /* How long the replica has waited for its disk. */
+    FIELD_NUMBER(5, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */)
 
 /* Asks a member to coordinate transactions, in order. */
 MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
@@ -620,6 +648,36 @@ MESSAGE(55, TRACE_REPORT, trace_report, NO_KEY, EPOCH_NONE,
     FIELD_LIST(2, message_span, spans, .min = 1, .max = TRACE_SPANS_MAX)
     FIELD_NUMBER(3, uint32_t, dropped_count) /* The spans that exceeded a limit. */
     FIELD_NUMBER(4, uint64_t, sent_ns, .max = SPAN_TIME_MAX) /* By the clock of the spans. */)
+
+/* The first phase of Paxos for the outcome of an attempt, which also asks for the vote. With the
+ * ballot 0, it only asks the coordinator what it is doing. */
+MESSAGE(56, TXN_INQUIRE, txn_inquire, NO_KEY, EPOCH_ANY,
+        txn_protocol_on_message, &quorum->txn, true,
+    FIELD_BYTES(1, header, .min = 1)
+    FIELD_NUMBER(2, uint64_t, ballot, .max = INT64_MAX)
+    FIELD_NUMBER(3, uint64_t, newest_epoch) /* Of any partition, as far as the sender knows. */)
+
+/* The response to TXN_INQUIRE, or the refusal of TXN_ACCEPT. */
+MESSAGE(57, TXN_PROMISE, txn_promise, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBER(1, enum txn_verdict, outcome, .max = TXN_COMMIT) /* If the sender knows it. */
+    FIELD_NUMBER(2, bool, abstains)   /* The sender is no voter, or has lost its log since. */
+    FIELD_NUMBER(3, bool, is_granted) /* The ballot is promised. */
+    FIELD_NUMBER(4, uint64_t, promised, .max = INT64_MAX) /* The highest ballot so far. */
+    FIELD_NUMBER(5, bool, has_yes)    /* The sender's vote. */
+    FIELD_NUMBER(6, enum txn_verdict, accepted, .max = TXN_COMMIT)
+    FIELD_NUMBER(7, uint64_t, accepted_ballot)
+    FIELD_NUMBER(8, bool, is_ahead)   /* The sender knows a newer epoch than the request. */
+    FIELD_NUMBER(9, bool, is_working) /* From the coordinator: a client awaits the attempt. */
+    FIELD_NUMBER(10, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */)
+
+/* The second phase of Paxos. The response is ACKS or TXN_PROMISE. */
+MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
+        txn_protocol_on_message, &quorum->txn, true,
+    FIELD_BYTES(1, header, .min = 1)
+    FIELD_NUMBER(2, uint64_t, ballot, .max = INT64_MAX) /* 0 is the coordinator's. */
+    FIELD_NUMBER(3, enum txn_verdict, proposal, .min = TXN_ABORT, .max = TXN_COMMIT)
+    FIELD_NUMBER(4, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -6,3 +6,6 @@
 /* This record exists while a replica may lack a compaction of this node's counters
  * (coordinator/quorum_database.c). The next process must then take a new actor. */
 #define QUORUM_COMPACTION_RECORD "folding"
+
+/* The name of the meta record with the store epoch in which the log of votes has begun. */
+#define QUORUM_VOTE_EPOCH_RECORD "vote-epoch"

@@ -57,6 +57,11 @@ uint8_t version_kind_byte(const struct version *version)
     return (uint8_t)(version->type << TYPE_SHIFT | version->kind);
 }
 
+bool version_is_sibling(const struct version *version)
+{
+    return version->kind == VERSION_VALUE && (version->flags & VERSION_CAUSAL) != 0;
+}
+
 bool version_is_known(const struct version *version)
 {
     if ((version->flags & ~VERSION_FLAGS) != 0) {
@@ -66,7 +71,8 @@ bool version_is_known(const struct version *version)
         return version->type < VALUE_TYPES_COUNT && version->kind == VERSION_VALUE &&
                (version->flags & VERSION_CAUSAL) == 0;
     }
-    return version->kind <= VERSION_CONVERGENT || version->kind == VERSION_RANGE_TOMBSTONE;
+    return version->kind <= VERSION_COUNTER_TTL || version->kind == VERSION_CONVERGENT ||
+           version->kind == VERSION_RANGE_TOMBSTONE;
 }
 
 bool version_is_gone(const struct version *version, int64_t wall_ms)
@@ -277,25 +283,12 @@ static bool counter_ttl_is_superseded(const struct object *object, const struct 
     return superseded;
 }
 
-/* A promise yields to every higher promise, proposal and tombstone. */
-static bool promise_is_over(const struct object *object, const struct version *promise)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (version_compare_rank(&object->versions[i], promise) > 0) {
-            return true;
-        }
-    }
-    return false;
-}
 /* Return true if the object's other versions supersede `version`. `top` is from object_top. */
 static bool version_is_superseded(const struct object *object, const struct version *version,
                                   const struct version *top)
 {
-    if (version->kind == VERSION_INTENT || version->kind == VERSION_CONVERGENT) {
-        return false; /* Only its resolution, or convergent_rank, removes it. */
-    }
-    if (version->kind == VERSION_PROMISE) {
-        return promise_is_over(object, version);
+    if (version->kind == VERSION_CONVERGENT) {
+        return false; /* Only convergent_rank removes it. */
     }
     if (version->kind == VERSION_COUNTER) {
         return counter_is_superseded(object, version, top);

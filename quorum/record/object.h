@@ -33,9 +33,8 @@ enum version_kind {
     VERSION_VALUE = 1,       /* A string, or the head of a collection. */
     VERSION_COUNTER = 2,     /* One actor's running sum: counter.h. */
     VERSION_COUNTER_TTL = 3, /* The TTL of a key that has only counters: counter.h. */
-    VERSION_INTENT = 4,      /* A write of an undecided transaction; see quorum/record/intent.h. */
-    VERSION_PROMISE = 5,     /* A Paxos promise in a decision record; see quorum/record/intent.h. */
-    VERSION_CONVERGENT = 6,  /* A whole set, sorted set or hash: convergent.h. */
+    /* Release 1.0 used 4 and 5 for the state of open transactions. */
+    VERSION_CONVERGENT = 6,      /* A whole set, sorted set or hash: convergent.h. */
     VERSION_RANGE_TOMBSTONE = 8, /* FLUSHDB or FLUSHALL: vnode/range_tombstone.h. */
 };
 
@@ -56,7 +55,7 @@ enum {
     VALUE_RECORD_MAX = 8 * 1024 * 1024,        /* One value. */
     SIBLINGS_SIZE_MAX = 2 * VALUE_RECORD_MAX,  /* The values that a causal write may leave. */
     RESTORED_SIZE_MAX = 4 * SIBLINGS_SIZE_MAX, /* The values that a restore may leave. */
-    /* Every replica applies those limits to its own copy, and may add an intent. Frames and disk
+    /* Every replica applies those limits to its own copy. Frames and disk
      * reads must hold the merge of all copies. */
     OBJECT_SIZE_MAX = 64 * VALUE_RECORD_MAX,
 };
@@ -88,6 +87,8 @@ int version_compare_rank(const struct version *a, const struct version *b);
 struct dot version_origin(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);
+/* Return true for a causal value, which stays until a write names it as replaced. */
+bool version_is_sibling(const struct version *version);
 /* Return true if the version is the head of a collection. */
 bool version_is_head(const struct version *version);
 /* Turn a value into a tombstone with the same dot and rank. */

@@ -16,14 +16,13 @@ enum outcome {
     OUTCOME_OVERFLOW,
     OUTCOME_NOT_FLOAT,
     OUTCOME_NOT_FINITE,
-    OUTCOME_WRONG_TYPE,     /* An operation on strings has found a collection. */
-    OUTCOME_BLOCKED,        /* A key has an intent whose decision has no quorum. */
-    OUTCOME_CONFLICT,       /* A new attempt, with records that are read again, may succeed. */
-    OUTCOME_KEYS_LIMIT,     /* The program exceeds txn-max-keys. */
-    OUTCOME_SIZE_LIMIT,     /* The program exceeds txn-max-bytes. */
-    OUTCOME_TIME_LIMIT,     /* The transaction did not commit within txn-max-time-ms. */
-    OUTCOME_DECISION_LIMIT, /* The written keys together exceed max-value-bytes. */
-    OUTCOME_NO_MEMORY,      /* Other commands hold the node's memory budget. */
-    OUTCOME_MEMORY_LIMIT,   /* The program needs more of that budget than one command gets. */
-    OUTCOME_END,            /* One past the last outcome. */
+    OUTCOME_WRONG_TYPE,   /* An operation on strings has found a collection. */
+    OUTCOME_BLOCKED,      /* A key is locked by a transaction that lacks a quorum. */
+    OUTCOME_CONFLICT,     /* A new attempt, with records that are read again, may succeed. */
+    OUTCOME_KEYS_LIMIT,   /* The program exceeds txn-max-keys. */
+    OUTCOME_SIZE_LIMIT,   /* The program exceeds txn-max-bytes. */
+    OUTCOME_TIME_LIMIT,   /* The transaction did not commit within txn-max-time-ms. */
+    OUTCOME_NO_MEMORY,    /* Other commands hold the node's memory budget. */
+    OUTCOME_MEMORY_LIMIT, /* The program needs more of that budget than one command gets. */
+    OUTCOME_END,          /* One past the last outcome. */
 };

@@ -27,11 +27,29 @@ struct rank rank_highest(const struct version *versions, uint32_t count)
     struct rank highest = RANK_BOTTOM;
 
     for (uint32_t i = 0; i < count; i++) {
-        if (versions[i].kind != VERSION_INTENT) {
-            highest = rank_max(highest, rank_of(&versions[i]));
-        }
+        highest = rank_max(highest, rank_of(&versions[i]));
     }
     return highest;
+}
+
+struct rank rank_to_exceed(const struct object *object)
+{
+    struct rank rank = rank_highest(object->versions, object->versions_count);
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        /* Only a higher timestamp ends a counter. With the lowest origin, the result is still below
+         * every plain write that has this timestamp. */
+        if (version->kind == VERSION_COUNTER && version->timestamp >= rank.timestamp) {
+            rank = (struct rank){version->timestamp + 1, RANK_BOTTOM.origin, 0};
+        }
+    }
+    return rank;
+}
+
+bool rank_is_plain(struct rank rank)
+{
+    return rank.revision == 0 && !dot_equal(rank.origin, RANK_BOTTOM.origin);
 }
 
 int64_t rank_written_ms(struct rank rank)

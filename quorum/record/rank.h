@@ -31,9 +31,12 @@ struct rank rank_of(const struct version *version);
 int rank_compare(struct rank a, struct rank b);
 /* Return the higher of two ranks. */
 struct rank rank_max(struct rank a, struct rank b);
-/* Return the highest rank of `count` versions, intents excepted, or RANK_BOTTOM if that is higher.
- */
+/* Return the highest rank of `count` versions, or RANK_BOTTOM if that is higher. */
 struct rank rank_highest(const struct version *versions, uint32_t count);
+/* Return the lowest rank such that every higher one supersedes all of `object` but its siblings. */
+struct rank rank_to_exceed(const struct object *object);
+/* Return true for the rank of a version that no transaction has written, such as that of a SET. */
+bool rank_is_plain(struct rank rank);
 /* Return the time in Unix ms at which a version of this rank was written, by the hybrid clock. The
  * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age.
  * Return 0 if the rank has no time, as in the keys that transactions of older builds created. */

@@ -1,12 +1,38 @@
-/* quorum/record/txn_step.h - what a transaction's coordinator and the replicas of a key exchange.
+/* quorum/record/txn_step.h - what a transaction reads and writes of one key.
  *
  * quorum/txn/ has the functions. The rule numbers are those of model/txn_model.py. */
 #pragma once
 
 #include "base/bytes.h"
-#include "quorum/record/dotset.h"
 #include "quorum/record/outcome.h"
-#include "quorum/record/value_type.h"
+#include "quorum/record/rank.h"
+
+/* The numbers are on the wire and in the voters' logs. */
+enum txn_verdict { TXN_UNDECIDED, TXN_ABORT, TXN_COMMIT };
+
+enum {
+    TXN_KEY_COST = 256, /* The work for one key is about that for so many bytes. */
+    /* A transaction of a higher cost is *large*: it is paced, and may travel in parts. */
+    TXN_BULK_SIZE = 256 * 1024,
+    TXN_PART_ITEMS_MAX = 4096,
+};
+
+/* Return the cost of work on so many keys, whose names and values have `size` bytes. */
+static inline uint64_t txn_cost(uint64_t keys_count, uint64_t size)
+{
+    return keys_count * TXN_KEY_COST + size;
+}
+
+static inline bool txn_is_bulk(uint64_t cost)
+{
+    return cost > TXN_BULK_SIZE;
+}
+
+/* Return the dot at byte `offset` of a list in which each dot has 16 bytes. */
+static inline struct dot txn_dot_at(struct bytes dots, size_t offset)
+{
+    return (struct dot){be64_at(dots.data + offset), be64_at(dots.data + offset + 8)};
+}
 
 /* The identity of a key's value. Every committed write changes it. The stamp of an absent key
  * holds the rank of its last delete, or zero if that is unknown, and the time of the read. */
@@ -34,37 +60,15 @@ struct txn_record {
     struct txn_stamp stamp;
     /* An absent key: the latest Unix ms at which its tombstone was collected (txn/absence.h). */
     int64_t collected_ms;
+    struct rank rank;      /* A new version must rank above this one: rank_to_exceed. */
+    struct bytes siblings; /* The dots of the causal values, which a new version must name. */
+    bool is_latest;        /* The record was read through a quorum. */
 };
 
-/* The numbers are on the wire. */
-enum txn_call_kind {
-    TXN_CALL_READ,     /* Return the replica's copy. */
-    TXN_CALL_INTEND,   /* Rules 7 and 8: issue an intent and prepare it. */
-    TXN_CALL_CONFIRM,  /* Rule 9: confirm a read by a quorum, and watch the key. */
-    TXN_CALL_VALIDATE, /* Rule 10: check the watch after another quorum read, and end it. */
-    TXN_CALL_UNWATCH,  /* End a watch. */
-    TXN_CALL_COMMIT,   /* Rules 14 and 16: commit an intent, until W replicas know it is gone. */
-    TXN_CALL_ABORT,    /* Rule 14: abort an intent. */
-    TXN_CALL_INQUIRE,  /* Ask a coordinator for its decision. OUTCOME_CONFLICT: it has none. */
-    TXN_CALL_DECIDE,   /* Rules 12 and 15: return a decision, by Paxos with the empty set. */
-    TXN_CALL_REFRESH,  /* Return the replica's copy after it has merged a quorum read. */
-    TXN_CALL_WRITE,    /* Store a version on W replicas, without an intent. */
-    TXN_CALL_KINDS,
-};
-
-struct txn_reply {
-    enum outcome outcome;
-    uint16_t member;  /* The replica that replied. */
-    uint16_t blocker; /* The coordinator of an intent that was met, or QUORUM_MEMBER_NONE. */
-    uint16_t blocking_partition; /* OUTCOME_BLOCKED: the partition of that intent's decision. */
-    /* OUTCOME_CONFLICT: the key has changed or has an intent. INQUIRE: the coordinator no longer
-     * works on the transaction. READ, REFRESH: the decision of the key's intent has no quorum. */
-    bool stale;
-    struct dot dot; /* INTEND, WRITE: the version that was issued, whatever the outcome, or zero. */
-    uint64_t watch; /* CONFIRM. */
-    uint32_t disk_us; /* How long that replica waited for its own disk. */
-    uint64_t wall_ms; /* If `stale`: that replica's time in Unix ms, for the next attempt. */
-    /* READ: without its key. INQUIRE, DECIDE: `value` is the decision, and `live` is false if the
-     * decision has been deleted. */
-    struct txn_record record;
+/* The new state of a key. */
+struct txn_write {
+    bool live; /* False deletes the key. */
+    uint8_t type;
+    struct bytes value;
+    int64_t expiry_ms;
 };

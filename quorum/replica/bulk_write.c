@@ -265,7 +265,7 @@ static struct object current_object(const struct bulk_write *write, uint32_t ind
     return object;
 }
 
-/* Apply the write of key `index`. Return true if the key then has no other version. */
+/* Apply the write of key `index`. Return true if the key then has no other version, and no lock. */
 static bool apply_key(struct bulk_write *write, uint32_t index, const struct version *version,
                       const struct dot *replaced, uint32_t replaced_count)
 {
@@ -284,7 +284,8 @@ static bool apply_key(struct bulk_write *write, uint32_t index, const struct ver
     bool is_new = !vnode_transfer_covers(&layer->vnodes, write->partition, key, version->dot) &&
                   vnode_apply(&layer->vnodes.partitions[write->partition], &object, version,
                               replaced, replaced_count, step);
-    bool is_alone = object.versions_count == 1 && dot_equal(object.versions->dot, version->dot);
+    bool is_alone = object.versions_count == 1 && dot_equal(object.versions->dot, version->dot) &&
+                    !locks_have(&layer->locks, key, LOCKS_ALL);
     if (is_new) {
         vnode_log(&layer->vnodes, write->partition, version->dot, key);
         (is_cached ? store_save : store_save_uncached)(&layer->store, key, &object, &before);
@@ -332,7 +333,8 @@ struct message *bulk_write_issue(struct bulk_write *write, struct arena *arena)
 
     for (uint32_t i = 0; i < write->bulk.count; i++) {
         const struct object object = current_object(write, i);
-        if (intent_is_present(&object) || count + object.versions_count > BULK_REPLACED_MAX) {
+        if (locks_have(&write->writes->layer->locks, write->bulk.keys[i], LOCKS_ALL) ||
+            count + object.versions_count > BULK_REPLACED_MAX) {
             return NULL;
         }
         for (uint32_t j = 0; j < object.versions_count; j++) {

@@ -53,7 +53,7 @@ MUST_CHECK bool bulk_write_read(struct bulk_writes *writes, uint16_t partition, 
                                 struct bulk_waiter waiter);
 /* Apply `write` in the open batch, with new dots of this node. Return the message for the other
  * replicas, which is allocated from `arena` and lacks only its key and its batch. Return NULL, and
- * change nothing, if a key has an intent or the keys have too many versions. */
+ * change nothing, if a key is locked or the keys have too many versions. */
 struct message *bulk_write_issue(struct bulk_write *write, struct arena *arena);
 /* Apply a MESSAGE_BULK_WRITE, and acknowledge it once it is durable, or refuse it. */
 void bulk_write_on_message(struct bulk_writes *writes, uint16_t from,

@@ -9,7 +9,7 @@
  * that the coordinator's record is complete, and the coordinator sends it only if:
  *
  *   - The record is one plain value. A missing record may have been silently lost, and so may a
- *     counter, sibling or intent beside others.
+ *     counter or sibling beside others.
  *   - The request has waited for the coordinator's disk. If that disk has returned a replaced
  *     value, the next read finds it cached and compares the records. Each costs one disk read.
  *   - The request only reads. A write would make a wrong result permanent, and would save nothing,

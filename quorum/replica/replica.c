@@ -10,7 +10,6 @@
 #include "quorum/env/hlc.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/record/intent.h"
 #include "quorum/replica/ack.h"
 #include "quorum/replica/digest_read.h"
 #include "quorum/replica/lost_record.h"
@@ -31,11 +30,11 @@ void replica_init(struct replica *replica, struct vnode_layer *layer)
         .summary = &layer->summary,
         .health = &layer->health,
         .store = &layer->store,
-        .intents = &layer->intents,
+        .locks = &layer->locks,
     };
 }
 
-static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
+static void on_write_unlocked(void *context, const struct lock_waiter *waiter)
 {
     struct replica *replica = context;
     const struct message write = {.partition = waiter->partition, .request = waiter->id};
@@ -43,23 +42,23 @@ static void on_intents_resolved(void *context, const struct intent_waiter *waite
     replica_ack(replica->vnodes, waiter->member, &write, group_commit_newest(replica->commit));
 }
 
-/* Rule 5 of model/txn_model.py: a write is ordered after the transactions whose intents rank below
- * it, so it is acknowledged only once they are decided. `object` is the record after the write. */
+/* Rule 21 of model/txn_model.py: a write is ordered after the transactions that have locked its
+ * key, so it is acknowledged only once they are decided. `object` is the record after the write. */
 static void acknowledge(struct replica *replica, uint16_t to, const struct message *write,
                         const struct object *object, uint64_t sequence)
 {
-    const struct intent_waiter waiter = {.on_resolved = on_intents_resolved,
-                                         .context = replica,
-                                         .id = write->request,
-                                         .member = to,
-                                         .partition = write->partition};
+    const struct lock_waiter waiter = {.on_released = on_write_unlocked,
+                                       .context = replica,
+                                       .id = write->request,
+                                       .member = to,
+                                       .partition = write->partition};
 
     if (write->request == 0) {
         return;
     }
-    if (settling_refuses(replica->env, write, object)) {
+    if (settling_refuses(replica->locks, write, object)) {
         replica_refuse_late(replica->vnodes, to, write, sequence);
-    } else if (!intent_index_wait_below(replica->intents, write, waiter)) {
+    } else if (!locks_wait_to_acknowledge(replica->locks, write, waiter)) {
         replica_ack(replica->vnodes, to, write, sequence);
     }
 }
@@ -98,6 +97,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         .read_response.wall_ms = wall_clock_reported_ms(env),
         .read_response.statuses = statuses_of(replica, read, object, vector),
         .read_response.may_lack = health_may_lack(replica->health, read->partition, object),
+        .read_response.contested = locks_contest(replica->locks, read->key, object),
     };
     struct version *versions = ARENA_ARRAY(&env->step, struct version, object->versions_count);
     struct message_vector known = {.partition = read->partition,
@@ -128,7 +128,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         response.read_response.vector = &known;
         response.read_response.nothing_to_flush =
             summary_is_empty(replica->summary, read->partition, key_database(read->key)) &&
-            !intent_index_pins(replica->intents, read->key, RANK_TOP);
+            !locks_have(replica->locks, read->key, LOCKS_ALL);
         sequence = group_commit_newest(replica->commit);
     } else if (read->read.want_vector || response.read_response.may_lack ||
                response.read_response.versions_count > 0 ||
@@ -226,18 +226,6 @@ static bool apply_repair(struct replica *replica, const struct message *message,
                         repair->obsolete, repair->obsolete_count, &env->step);
 }
 
-/* Find the value that a write has omitted. Return false if the record lacks it. */
-static bool fill_payload(const struct replica *replica, const struct message *write,
-                         const struct object *object, struct version *version)
-{
-    if ((version->flags & VERSION_TRANSACTIONAL) != 0) {
-        return intent_fill_payload(object, write->write.replaced, write->write.replaced_count,
-                                   version);
-    }
-    return object_fill_payload(object, &replica->vnodes->partitions[write->partition].vector,
-                               version);
-}
-
 static void on_write(struct replica *replica, uint16_t from, const struct message *write,
                      const struct object *before)
 {
@@ -252,7 +240,9 @@ static void on_write(struct replica *replica, uint16_t from, const struct messag
     struct object object = object_clone(before, &env->step);
 
     ASSERT(write->write.versions_count > 0);
-    if (local.payload_absent && !fill_payload(replica, write, before, &local)) {
+    if (local.payload_absent &&
+        !object_fill_payload(before, &replica->vnodes->partitions[write->partition].vector,
+                             &local)) {
         send_refusal(env, from, write, REFUSE_VALUE);
         return;
     }
@@ -325,6 +315,43 @@ static void on_load(void *context, const struct load_waiter *waiter, struct byte
     }
 }
 
+static void on_read_unlocked(void *context, const struct lock_waiter *waiter)
+{
+    struct replica *replica = context;
+
+    dispatch_again(replica->env, waiter->member, waiter->message);
+}
+
+/* Rule 19 of model/txn_model.py. Return true if `read` waits for locks, or has been refused because
+ * of them. The request that continues ignores locks, so that later ones do not delay it. */
+static bool meets_locks(struct replica *replica, uint16_t from, const struct message *read)
+{
+    bool waits = read->read.locks == READ_AWAITS_LOCKS && !MUTANT(txn_read_no_wait);
+    const struct lock_filter filter =
+        (waits ? lock_filter_of_read : lock_filter_of_write)(read->key);
+    uint16_t blocking_partition;
+
+    if (read->read.locks == READ_IGNORES_LOCKS || locks_find(replica->locks, &filter) == NULL) {
+        return false;
+    }
+    if (locks_are_blocked(replica->locks, &filter, &blocking_partition)) {
+        send_message(replica->env, from,
+                     &(struct message){.type = MESSAGE_REFUSE,
+                                       .partition = read->partition,
+                                       .request = read->request,
+                                       .read_number = read->read_number,
+                                       .refusal = {REFUSE_BLOCKED, blocking_partition}});
+        return true;
+    }
+    struct message later = *read;
+    later.read.locks = READ_IGNORES_LOCKS;
+    return waits && locks_wait(replica->locks, &filter,
+                               (struct lock_waiter){.on_released = on_read_unlocked,
+                                                    .context = replica,
+                                                    .member = from,
+                                                    .message = &later});
+}
+
 void replica_on_message(struct replica *replica, uint16_t from, const struct message *message)
 {
     struct env *env = replica->env;
@@ -358,7 +385,11 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         send_refusal(env, from, message, REFUSE_CATCHING_UP);
         return;
     }
-    if (message->type == MESSAGE_READ && digest_read_confirms(replica->store, message)) {
+    if (message->type == MESSAGE_READ && meets_locks(replica, from, message)) {
+        return;
+    }
+    if (message->type == MESSAGE_READ && !locks_have(replica->locks, message->key, LOCKS_ALL) &&
+        digest_read_confirms(replica->store, message)) {
         on_read_by_digest(replica, from, message);
         return;
     }
@@ -370,9 +401,7 @@ void replica_on_message(struct replica *replica, uint16_t from, const struct mes
         on_read(replica, from, message, &object,
                 store_read_sequence(replica->store, message->key, sequence));
     } else if (message->type == MESSAGE_WRITE) {
-        bool defers = group_commit_defer(replica->commit, message->write.deferred);
         on_write(replica, from, message, &object);
-        (void)group_commit_defer(replica->commit, defers);
     } else {
         ASSERT(message->type == MESSAGE_REPAIR);
         on_repair(replica, from, message, &object, sequence);

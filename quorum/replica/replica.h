@@ -12,7 +12,7 @@ struct group_commit;
 struct env;
 struct health;
 struct message;
-struct intent_index;
+struct locks;
 struct store;
 struct summary;
 struct vnode_layer;
@@ -26,13 +26,13 @@ struct replica {
     struct summary *summary;
     struct health *health;
     struct store *store;
-    struct intent_index *intents;
+    struct locks *locks;
 };
 
 /* Initialize the replica. There is nothing to release. */
 void replica_init(struct replica *replica, struct vnode_layer *layer);
 /* Handle a read request, a replicated write or a read repair from coordinator `from`. The message
- * is borrowed. The reply is sent now or in a later step, and may be a refusal: REFUSE_BUSY,
- * REFUSE_DISK_FULL, REFUSE_LATE, REFUSE_NOT_REPLICA, REFUSE_CATCHING_UP, REFUSE_UNREADABLE or
- * REFUSE_VALUE. */
+ * is borrowed. The reply is sent now or in a later step, and may be a refusal: REFUSE_BLOCKED,
+ * REFUSE_BUSY, REFUSE_DISK_FULL, REFUSE_LATE, REFUSE_NOT_REPLICA, REFUSE_CATCHING_UP,
+ * REFUSE_UNREADABLE or REFUSE_VALUE. */
 void replica_on_message(struct replica *replica, uint16_t from, const struct message *message);

@@ -18,11 +18,7 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/vnodes.h"
 
-enum {
-    PREFERRED_MS = 100,      /* The longest wait for a preferred quorum. */
-    RETRY_MS = 50,           /* A round that retries asks the replicas that have failed again. */
-    RETRIES_PER_RESEND = 20, /* It also repeats the requests that have had no response. */
-};
+enum { PREFERRED_MS = 100 }; /* The longest wait for a preferred quorum. */
 
 _Static_assert((int)QUORUM_REPLICAS_MAX <= (int)ROUND_NOT_REPLICA, "a replica has its own bit");
 
@@ -36,14 +32,10 @@ static struct round *round_of(struct pending_request *pending)
 /* Begin the span of the round that `round->kind` names. */
 static void trace_round(struct round *round)
 {
-    static const char *const NAMES[] = {[ROUND_QUERY] = "query round",
-                                        [ROUND_WRITE] = "write round",
-                                        [ROUND_WRITE_AND_QUERY] = "write and query round"};
-
     if (round->pending.trace.span != 0) {
-        struct bytes key = round->options.key;
-        const char *record = key_is_decision(key) ? "decision" : key_is_page(key) ? "page" : "";
-        tracer_set_stage(&round->pending.trace, NAMES[round->kind], record, NULL);
+        tracer_set_stage(&round->pending.trace,
+                         round->kind == ROUND_QUERY ? "query round" : "write round",
+                         key_is_page(round->options.key) ? "page" : "", NULL);
     }
 }
 
@@ -209,7 +201,7 @@ void round_return(struct round *round, uint64_t deadline_ns)
 /* Set the timer for the next thing that the round does by itself. */
 static void arm(struct round *round)
 {
-    uint64_t at_ns = MIN(round->hedge_ns, MIN(round->retry_ns, round->preferred_until_ns));
+    uint64_t at_ns = MIN(round->hedge_ns, round->preferred_until_ns);
 
     if (at_ns != round->pending.wake_ns) {
         pending_wake_at(round->rounds->env, &round->pending, at_ns);
@@ -290,39 +282,26 @@ struct message *round_issue(const struct round *round, struct object *object,
     return message;
 }
 
-struct message *round_repair_message(const struct round *round, const struct object *object,
-                                     bool with_intents)
+struct message *round_repair_message(const struct round *round, const struct object *object)
 {
     struct arena *arena = round->options.arena;
     struct message *message = ARENA_ARRAY(arena, struct message, 1);
     struct version *versions = ARENA_ARRAY(arena, struct version, object->versions_count);
-    uint32_t count = 0;
 
     for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (with_intents || object->versions[i].kind != VERSION_INTENT) {
-            versions[count] = object->versions[i];
-            versions[count].payload = arena_copy_bytes(arena, versions[count].payload);
-            count++;
-        }
+        versions[i] = object->versions[i];
+        versions[i].payload = arena_copy_bytes(arena, versions[i].payload);
     }
     *message = (struct message){
         .type = MESSAGE_REPAIR,
         .partition = round->options.partition,
         .key = round->options.key,
-        .repair = {.versions = versions, .versions_count = count},
+        .repair = {.versions = versions, .versions_count = object->versions_count},
     };
     return message;
 }
 
 /* -- Sending. */
-
-/* The response to a read request that follows a write waits for the replica's disk, so it is timed
- * like an acknowledgement. Such a request has the number 0, by which its response is recognized
- * even after the round has ended. */
-static enum latency_kind latency_kind_of(uint16_t read_number)
-{
-    return read_number == 0 ? LATENCY_ACK : LATENCY_READ;
-}
 
 static void send_read(struct round *round, unsigned replica)
 {
@@ -334,7 +313,7 @@ static void send_read(struct round *round, unsigned replica)
     ASSERT(replica != round->self);
     /* A repetition keeps its number, so that either response counts. A response refers to the dots
      * by their position, so a request with other dots is no repetition. */
-    if (round->kind == ROUND_QUERY && response->asked != round->dots) {
+    if (response->asked != round->dots) {
         response->read_number = round->read_number =
             (uint16_t)(round->read_number % UINT16_MAX + 1);
     }
@@ -353,9 +332,9 @@ static void send_read(struct round *round, unsigned replica)
         .read.wall_ms = wall_clock_reported_ms(env),
         .read.want_vector = round->query.want_vector,
         .read.digest = round->digest,
+        .read.locks = round->query.locks,
     };
-    latency_sent(&env->members[member].latencies[latency_kind_of(message.read_number)],
-                 message.request, env->now.ns);
+    latency_sent(&env->members[member].latencies[LATENCY_READ], message.request, env->now.ns);
     send_message(env, member, &message);
 }
 
@@ -454,38 +433,23 @@ static void send_hints(struct round *round)
     sloppy_send(round->sloppy, missing);
 }
 
-static bool is_deferred(const struct message *message)
-{
-    return message->type == MESSAGE_WRITE && message->write.deferred;
-}
-
 /* Send the write to the live replicas that still need it. A replica that is catching up gets the
- * write too, but cannot count. A full one may already hold it, so it still gets a read request. */
+ * write too, but cannot count. */
 static void send_write(struct round *round)
 {
     struct env *env = round->rounds->env;
     const struct round_write *write = &round->write;
     uint32_t done = round->sent | round->counted | round->failed | round_self_bit(round);
-    uint32_t ready = round->kind == ROUND_WRITE_AND_QUERY ? round_ready(round) : 0;
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
         uint16_t member = round->replicas[i];
-        if ((done >> i & 1) != 0 || !member_is_live(env, member)) {
-            continue;
-        }
-        if (disk_space_at(env, member, write->small)) {
+        if ((done >> i & 1) == 0 && member_is_live(env, member) &&
+            disk_space_at(env, member, write->small)) {
             round->sent |= 1U << i;
-            if (round->kind == ROUND_WRITE && !is_deferred(write->message)) {
-                latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
-                             env->now.ns);
-            }
+            latency_sent(&env->members[member].latencies[LATENCY_ACK], round->pending.id,
+                         env->now.ns);
             send_message(env, member,
                          write->short_form != NULL ? write->short_form : write->message);
-        }
-        if ((ready >> i & 1) != 0) {
-            send_read(round, i);
-        } else if (round->kind == ROUND_WRITE_AND_QUERY) {
-            round->failed |= 1U << i;
         }
     }
     if (write->sloppy) {
@@ -535,9 +499,7 @@ static bool has_quorum(const struct round *round)
 static bool can_reach(const struct round *round, struct tally need)
 {
     bool sloppy = round->kind == ROUND_WRITE && round->write.sloppy;
-    uint32_t able = round->options.owner->retries
-                        ? (round_ready(round) | round_suspects(round)) & ~round->excluded
-                        : round_ready(round) & ~round->failed;
+    uint32_t able = round_ready(round) & ~round->failed;
     unsigned spare = sloppy ? sloppy_usable_fallbacks(round->rounds->env, round->options.partition,
                                                       round->write.small)
                             : 0;
@@ -562,7 +524,7 @@ static bool complete_if_met(struct round *round)
 
 static void stop_preferring(struct round *round)
 {
-    ASSERT(round->kind == ROUND_QUERY || round->kind == ROUND_WRITE_AND_QUERY);
+    ASSERT(round->kind == ROUND_QUERY);
     round->need = round->query.need;
     round->preferred_until_ns = UINT64_MAX;
 }
@@ -660,38 +622,31 @@ static void hedge(struct round *round)
 
 static void begin(struct round *round, enum round_kind kind, struct tally need)
 {
-    bool retries = round->options.owner->retries;
-
     ASSERT(!is_running(round));
     ASSERT(round->sloppy == NULL);
     round->kind = kind;
     round->need = need;
     round->complete = round->wakes_owner = false;
-    round->sent = round->counted = round->failed = round->excluded = round->retries_count = 0;
+    round->sent = round->counted = round->failed = round->excluded = 0;
     round->hedge_ns = round->preferred_until_ns = UINT64_MAX;
-    round->retry_ns = retries ? round->rounds->env->now.ns + RETRY_MS * NS_PER_MS : UINT64_MAX;
     round->timed_ns = 0;
     trace_round(round);
 }
 
-/* The read requests carry the dots of `local`, and those of `written` that it has dropped. */
-static void prepare_reads(struct round *round, const struct object *local,
-                          const struct version *written, uint32_t written_count)
+/* The read requests carry the dots of `local`. */
+static void prepare_reads(struct round *round, const struct object *local)
 {
     struct arena *arena = round->options.arena;
-    struct dot *dots = ARENA_ARRAY(arena, struct dot, local->versions_count + written_count);
+    struct dot *dots = ARENA_ARRAY(arena, struct dot, local->versions_count);
 
-    round->dots = dots;
-    round->dots_count = round->known_count = 0;
-    round->digest = 0;
     for (uint32_t i = 0; i < local->versions_count; i++) {
-        dots[round->dots_count++] = local->versions[i].dot;
+        dots[i] = local->versions[i].dot;
     }
-    for (uint32_t i = 0; i < written_count; i++) {
-        if (object_find(local, written[i].dot) == NULL) {
-            dots[round->dots_count++] = written[i].dot;
-        }
-    }
+    round->dots = dots;
+    round->dots_count = local->versions_count;
+    round->known_count = 0;
+    round->digest = 0;
+    round->is_contested = false;
     round->responses_count = round->replicas_count;
     round->responses = arena_alloc_zero(arena, round->responses_count * sizeof(struct response));
 }
@@ -716,7 +671,7 @@ static bool start_query(struct round *round, const struct object *local,
 {
     uint64_t now_ns = round->rounds->env->now.ns;
 
-    prepare_reads(round, local, NULL, 0);
+    prepare_reads(round, local);
     if (query->may_use_digest) {
         round->digest = digest_read_offer(&round->rounds->layer->store, round->options.key, local);
     }
@@ -761,7 +716,7 @@ bool round_query(struct round *round, const struct object *local, const struct r
     return is_complete;
 }
 
-static void on_intents_resolved(void *context, const struct intent_waiter *waiter)
+static void on_unlocked(void *context, const struct lock_waiter *waiter)
 {
     struct pending_request *pending = pending_find(context, &ROUND, waiter->id);
 
@@ -770,15 +725,14 @@ static void on_intents_resolved(void *context, const struct intent_waiter *waite
     }
 }
 
-/* The write is durable here. Rule 5 of model/txn_model.py: like every replica, this node
- * acknowledges it only once the intents below it are resolved. A query shows them instead. */
+/* The write is durable here. Rule 21 of model/txn_model.py: like every replica, this node
+ * acknowledges it only once the locks of the key are gone. */
 static void count_own_write(struct round *round)
 {
-    const struct intent_waiter waiter = {
-        .on_resolved = on_intents_resolved, .context = round->rounds->env, .id = round->pending.id};
+    const struct lock_waiter waiter = {
+        .on_released = on_unlocked, .context = round->rounds->env, .id = round->pending.id};
 
-    if (round->kind == ROUND_WRITE_AND_QUERY ||
-        !intent_index_wait_below(&round->rounds->layer->intents, round->write.message, waiter)) {
+    if (!locks_wait_to_acknowledge(&round->rounds->layer->locks, round->write.message, waiter)) {
         count(round, round->self);
     }
 }
@@ -789,7 +743,7 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
     struct pending_request *pending = pending_find(env, &ROUND, waiter->id);
     struct round *round = pending != NULL ? round_of(pending) : NULL;
 
-    if (round != NULL && (round->kind == ROUND_WRITE || round->kind == ROUND_WRITE_AND_QUERY)) {
+    if (round != NULL && round->kind == ROUND_WRITE) {
         ASSERT(round->write.sequence <= round->rounds->layer->commit.durable);
         stopwatch_charge(&round->stopwatch, env->now.ns, WAIT_DISK);
         count_own_write(round);
@@ -797,26 +751,21 @@ static void on_durable(void *context, const struct durable_waiter *waiter)
 }
 
 /* The write is sent in parallel with the local sync. */
-static void start_write(struct round *round, const struct round_write *write)
+void round_write(struct round *round, const struct round_write *write)
 {
     struct group_commit *commit = &round->rounds->layer->commit;
     const struct durable_waiter waiter = {
         .on_durable = on_durable, .context = round->rounds->env, .id = round->pending.id};
-    uint64_t outer = enter_trace(round);
 
+    begin(round, ROUND_WRITE, round->w);
+    uint64_t outer = enter_trace(round);
     round->write = *write;
-    write->message->request = round->kind == ROUND_WRITE ? round->pending.id : 0;
+    write->message->request = round->pending.id;
     if (write->short_form != NULL) {
-        write->short_form->request = write->message->request;
+        write->short_form->request = round->pending.id;
     }
     if (write->sequence > commit->durable) {
-        bool defers = group_commit_defer(commit, is_deferred(write->message));
         group_commit_wait(commit, write->sequence, waiter);
-        (void)group_commit_defer(commit, defers);
-    }
-    if (is_deferred(write->message) && round->retry_ns != UINT64_MAX) {
-        round->retry_ns +=
-            GROUP_COMMIT_DEFER_MS * NS_PER_MS; /* No acknowledgement is late before. */
     }
     arm(round);
     send_write(round);
@@ -824,28 +773,6 @@ static void start_write(struct round *round, const struct round_write *write)
         count_own_write(round);
     }
     tracer_leave(&commit->env->tracer, outer);
-}
-
-void round_write(struct round *round, const struct round_write *write)
-{
-    begin(round, ROUND_WRITE, round->w);
-    start_write(round, write);
-}
-
-void round_write_and_query(struct round *round, const struct round_write *write,
-                           const struct object *local, struct tally need)
-{
-    uint32_t written_count;
-    const struct version *written = message_versions(write->message, &written_count);
-
-    ASSERT(!write->sloppy);
-    begin(round, ROUND_WRITE_AND_QUERY, need);
-    prepare_reads(round, local, written, written_count);
-    round->query = (struct round_query){.need = need, .want_payloads = true};
-    if (round->arbitrates) {
-        prepare_arbitration(round);
-    }
-    start_write(round, write);
 }
 
 /* -- Responses. */
@@ -866,25 +793,6 @@ static bool is_expected(const struct round *round, unsigned replica, const struc
     }
     return slot->asked != NULL && message->read_number == slot->read_number &&
            (body->statuses.size == 0 || body->statuses.size == slot->asked_count);
-}
-
-/* Return true if `response` shows that the replica has applied the round's write. */
-static bool shows_write(const struct round *round, const struct response *response)
-{
-    uint32_t written_count;
-    const struct version *written = message_versions(round->write.message, &written_count);
-    struct rank highest = rank_highest(response->versions, response->versions_count);
-
-    for (uint32_t i = 0; i < written_count; i++) {
-        bool reported;
-        /* A replica does not remember an implied tombstone that it has outranked. */
-        bool outranked = (written[i].flags & VERSION_IMPLIED) != 0 &&
-                         rank_compare(highest, rank_of(&written[i])) > 0;
-        if (response_status(response, written[i].dot, &reported) == DOT_UNKNOWN && !outranked) {
-            return false;
-        }
-    }
-    return true;
 }
 
 /* Return a copy of `versions` in the arena. A replica that is asked again does not repeat the
@@ -914,15 +822,9 @@ static void on_read_response(struct round *round, unsigned replica,
 {
     struct env *env = round->rounds->env;
     struct arena *arena = round->options.arena;
-    struct response *slot = &round->responses[replica], response = *slot;
+    struct response *slot = &round->responses[replica];
 
-    response.statuses = body->statuses;
-    response.versions = body->versions;
-    response.versions_count = body->versions_count;
-    if (round->kind == ROUND_WRITE_AND_QUERY && !shows_write(round, &response)) {
-        mark_failed(round, 1U << replica); /* The write was refused. */
-        return;
-    }
+    round->is_contested |= body->contested;
     slot->answered = true;
     slot->may_lack = body->may_lack;
     slot->statuses = arena_copy_bytes(arena, body->statuses);
@@ -968,12 +870,18 @@ static void on_write_refused(struct round *round, unsigned replica, enum refuse_
     }
 }
 
-static void on_query_refused(struct round *round, unsigned replica, enum refuse_reason reason)
+static void on_query_refused(struct round *round, unsigned replica,
+                             const struct message_refusal *refusal)
 {
+    enum refuse_reason reason = refusal->reason;
+
     mark_failed(round, 1U << replica);
     round->excluded |= (uint32_t)(reason == REFUSE_UNREADABLE) << replica;
+    round->blocking_partition =
+        (uint16_t)(refusal->blocking_partition % round->rounds->env->options.partitions_count);
     proceed(round, reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
                    : reason == REFUSE_BUSY     ? OUTCOME_BUSY
+                   : reason == REFUSE_BLOCKED  ? OUTCOME_BLOCKED
                                                : OUTCOME_NO_QUORUM);
 }
 
@@ -1007,7 +915,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
     } else if (is_refusal(message) && (round->sent >> replica & 1) != 0 &&
                (message->read_number == 0 ||
                 message->read_number == round->responses[replica].read_number)) {
-        on_query_refused(round, replica, message->refusal.reason);
+        on_query_refused(round, replica, &message->refusal);
     }
 }
 
@@ -1048,8 +956,7 @@ static void observe_refusal(struct rounds *rounds, uint16_t from, const struct m
 void rounds_observe(struct rounds *rounds, uint16_t from, const struct message *message)
 {
     if (message->type == MESSAGE_READ_RESPONSE) {
-        member_on_response(rounds->env, from, latency_kind_of(message->read_number),
-                           message->request);
+        member_on_response(rounds->env, from, LATENCY_READ, message->request);
     } else if (message->type == MESSAGE_ACKS || message->refusal.reason == REFUSE_LATE) {
         member_on_response(rounds->env, from, LATENCY_ACK, message->request);
     } else {
@@ -1080,7 +987,6 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
         .applied = &layer->vnodes.partitions[partition].vector,
         .wall_ms = wall_ms,
         .may_lack = health_may_lack(&layer->health, partition, local),
-        .is_decision = key_is_decision(round->options.key),
         .arbitrates = round->arbitrates,
     };
 
@@ -1121,7 +1027,7 @@ bool round_repair_local(struct round *round, const struct object *local,
 
 static void reopen(struct round *round)
 {
-    ASSERT(round->kind == ROUND_QUERY || round->kind == ROUND_WRITE_AND_QUERY);
+    ASSERT(round->kind == ROUND_QUERY);
     ASSERT(round->complete);
     round->complete = false;
     round->timed_ns = 0;
@@ -1213,29 +1119,10 @@ const struct version *round_find_version(const struct round *round, const struct
 
 /* -- Timers. */
 
-/* A round that retries gives the replicas that have failed another chance once they are ready. A
- * query that has taken this long goes to all of them, whatever the hedge budget allows. */
-static void retry(struct round *round)
-{
-    uint32_t again = round_ready(round) & ~round->excluded;
-
-    trace_scope_mark(&round->pending.trace, "retry");
-    round->retry_ns = round->rounds->env->now.ns + RETRY_MS * NS_PER_MS;
-    round->sent &=
-        ~(again & (++round->retries_count % RETRIES_PER_RESEND == 0 ? UINT32_MAX : round->failed));
-    round->failed &= ~again;
-    if (round->kind == ROUND_QUERY) {
-        round->timed_ns = 0;
-        round->hedge_ns = UINT64_MAX;
-        (void)ask_more(round, QUORUM_REPLICAS_MAX);
-    }
-}
-
 static void on_wake(struct pending_request *pending)
 {
     struct round *round = round_of(pending);
     uint64_t now_ns = round->rounds->env->now.ns;
-    bool retries = round->retry_ns <= now_ns;
 
     if (round->wakes_owner) {
         trace_scope_stage(&pending->trace, NULL);
@@ -1251,15 +1138,10 @@ static void on_wake(struct pending_request *pending)
             return;
         }
     }
-    if (retries) {
-        retry(round);
-    } else if (round->hedge_ns <= now_ns) {
+    if (round->hedge_ns <= now_ns) {
         hedge(round);
     }
     arm(round);
-    if (retries) {
-        proceed(round, OUTCOME_NO_QUORUM);
-    }
 }
 
 static void on_timeout(struct pending_request *pending)
@@ -1270,24 +1152,12 @@ static void on_timeout(struct pending_request *pending)
 /* -- Changes of members and of the placement. */
 
 /* A write normally waits until its deadline for unreachable replicas to return. That wait would
- * delay the shutdown of a whole cluster. So would a deferred write, which is therefore sent again
- * as an ordinary one. */
+ * delay the shutdown of a whole cluster. */
 static void on_drain(struct pending_request *pending)
 {
-    struct round *round = round_of(pending);
-
-    if (round->kind != ROUND_WRITE) {
-        return;
+    if (round_of(pending)->kind == ROUND_WRITE) {
+        proceed(round_of(pending), OUTCOME_NO_QUORUM);
     }
-    if (is_deferred(round->write.message)) {
-        round->write.message->write.deferred = false;
-        if (round->write.short_form != NULL) {
-            round->write.short_form->write.deferred = false;
-        }
-        round->sent = 0;
-        group_commit_open(&round->rounds->layer->commit);
-    }
-    proceed(round, OUTCOME_NO_QUORUM);
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)
@@ -1316,8 +1186,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
         round->failed &= ~bit | round->excluded;
         round->sent &= change.reconnected ? ~bit : UINT32_MAX;
     }
-    /* A round that retries leaves a broken connection some time to be made again. */
-    if ((is_lost && !round->options.owner->retries) || env->drain_ns != UINT64_MAX) {
+    if (is_lost || env->drain_ns != UINT64_MAX) {
         proceed(round, OUTCOME_NO_QUORUM);
     } else if (is_running(round) && (bit != 0 || round->kind == ROUND_WRITE)) {
         send_missing(round);

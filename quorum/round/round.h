@@ -1,15 +1,13 @@
 /* quorum/round/round.h - the quorum round: asks the replicas of one key, and counts their
  * responses.
  *
- * Plain operations (coordinator/) and the steps of transactions (txn/) are sequences of rounds.
- * This node is one of the replicas. There are three kinds of round:
+ * The operations of coordinator/ are sequences of rounds.
+ * This node is one of the replicas. There are two kinds of round:
  *
  *     query             The fastest replicas that complete the quorum report what they hold.
  *     write             All live replicas get a write, and acknowledge it once it is durable.
- *     write and query   They get the write and then a read request. A response counts only if the
- *                       write was applied, so it is an acknowledgement that shows the record.
  *
- *     Event                        A round that queries              A write
+ *     Event                        A query                           A write
  *     a replica is slow            asks one more, within a budget    has asked all
  *     a replica refuses            asks another                      goes on without it
  *     a replica is unreachable     asks another                      is sent again on its return
@@ -49,7 +47,7 @@ enum round_scope {
     ROUND_GLOBAL_AND_REGIONAL, /* Enough of all replicas to include a majority of those. */
 };
 
-enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE, ROUND_WRITE_AND_QUERY };
+enum round_kind { ROUND_NONE, ROUND_QUERY, ROUND_WRITE };
 
 /* What all rounds of a node share. */
 struct rounds {
@@ -76,9 +74,6 @@ struct round_owner {
     void (*on_wake)(struct round *round);
     /* Optional: this event has occurred while no round was running. */
     void (*on_member)(struct round *round, struct member_change change);
-    /* A round waits for suspect replicas, and repeats requests that were refused or lost. This is
-     * for owners whose failure is expensive, such as a transaction that has stored intents. */
-    bool retries;
 };
 
 /* What an owner works on. The pointers must outlive the round. */
@@ -98,10 +93,11 @@ struct round_options {
 struct round_query {
     struct tally need;
     struct tally preferred; /* A larger quorum, which is awaited for a short time; may be zero. */
-    bool all;               /* All ready replicas are asked and awaited, however few they are. */
-    bool want_payloads;     /* Responses carry values, and not only dots and timestamps. */
-    bool want_vector;       /* Responses carry the replica's dot set. */
-    bool may_use_digest;    /* Replicas may skip their disk read (replica/digest_read.h). */
+    enum read_locks locks;
+    bool all;            /* All ready replicas are asked and awaited, however few they are. */
+    bool want_payloads;  /* Responses carry values, and not only dots and timestamps. */
+    bool want_vector;    /* Responses carry the replica's dot set. */
+    bool may_use_digest; /* Replicas may skip their disk read (replica/digest_read.h). */
 };
 
 struct round_write {
@@ -138,8 +134,7 @@ struct round {
     uint32_t failed;   /* The replica has refused, or was lost before it responded. */
     uint32_t excluded; /* The failure is final. */
     /* These times are UINT64_MAX if there is none. */
-    uint64_t hedge_ns, retry_ns, preferred_until_ns;
-    unsigned retries_count;
+    uint64_t hedge_ns, preferred_until_ns;
     bool wakes_owner; /* The timer was last set by round_wake_at. */
 
     struct round_query query;
@@ -153,6 +148,8 @@ struct round {
     unsigned responses_count;    /* 0 before the first query. */
     const struct version *known; /* Every version that a response to this query has carried. */
     uint32_t known_count;
+    bool is_contested; /* A response has not vouched for its plain version (vnode/locks.h). */
+    uint16_t blocking_partition; /* Of the last REFUSE_BLOCKED. */
 
     struct round_write write;
     struct sloppy *sloppy; /* NULL until a hint is needed. */
@@ -210,9 +207,8 @@ struct message *round_issue(const struct round *round, struct object *object,
 /* Return a copy of a replicated write of one version without its payload, for the `short_form` of
  * struct round_write. */
 struct message *round_short_form(const struct round *round, const struct message *write);
-/* Return a read repair with copies of the versions of `object`, with or without its intents. */
-struct message *round_repair_message(const struct round *round, const struct object *object,
-                                     bool with_intents);
+/* Return a read repair with copies of the versions of `object`. */
+struct message *round_repair_message(const struct round *round, const struct object *object);
 
 /* -- Running a round. */
 
@@ -222,10 +218,6 @@ MUST_CHECK bool round_query(struct round *round, const struct object *local,
                             const struct round_query *query);
 /* Send a write, which this node has applied, and await W acknowledgements. May call back. */
 void round_write(struct round *round, const struct round_write *write);
-/* Send a write, and await responses from `need` that show it and every version that `local` lacks.
- * The id must not have been used for another round. May call back. */
-void round_write_and_query(struct round *round, const struct round_write *write,
-                           const struct object *local, struct tally need);
 /* Send a `small` write to the other replicas, and ask for no acknowledgement. */
 void round_broadcast(const struct round *round, struct message *message);
 

@@ -22,8 +22,8 @@ struct count_request {
     struct pending_request pending; /* Each attempt has its own id. */
     struct callback waiter;
     struct count_query query;
-    uint64_t intent_serial;      /* The newest local intent when the request arrived. */
-    uint64_t intent_deadline_ns; /* The count does not wait for intents beyond this time. */
+    uint64_t lock_serial;      /* The newest local lock when the request arrived. */
+    uint64_t lock_deadline_ns; /* The count does not wait for locks beyond this time. */
     bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
     unsigned awaited_count;                  /* The number of those members. */
     struct count_result result;
@@ -35,7 +35,7 @@ void dbsize_init(struct dbsize *dbsize, struct vnode_layer *layer)
         .env = layer->env,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
-        .intents = &layer->intents,
+        .locks = &layer->locks,
     };
 }
 
@@ -109,9 +109,10 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
             buf_put(&assigned[target], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
         }
     }
-    /* A transaction that has already replied may not have resolved its intents here yet. */
-    bool waits = !is_regional && env->now.ns < request->intent_deadline_ns &&
-                 intent_index_has_older(dbsize->intents, request->intent_serial);
+    /* A transaction that has already replied may not have been applied here yet. */
+    const struct lock_holder *oldest = locks_oldest(dbsize->locks);
+    bool waits = !is_regional && env->now.ns < request->lock_deadline_ns && oldest != NULL &&
+                 oldest->serial <= request->lock_serial;
     pending_wake_at(env, &request->pending, waits ? env->now.ns + RETRY_DELAY_NS : UINT64_MAX);
     for (uint16_t m = 0; m < members; m++) {
         if (assigned[m].size == 0) {
@@ -241,8 +242,8 @@ void dbsize_start(struct dbsize *dbsize, struct count_query query, struct callba
 
     request->waiter = waiter;
     request->query = query;
-    request->intent_serial = dbsize->intents->serial;
-    request->intent_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
+    request->lock_serial = dbsize->locks->serial;
+    request->lock_deadline_ns = env->now.ns + (uint64_t)(query.timeout_ms / 2) * NS_PER_MS;
     pending_add(env, &request->pending, &COUNT, dbsize, env->now.ns + query.timeout_ms * NS_PER_MS);
     start_attempt(dbsize, request);
 }

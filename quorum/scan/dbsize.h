@@ -11,7 +11,7 @@
 #include "quorum/record/multikey_op.h"
 
 struct env;
-struct intent_index;
+struct locks;
 struct message;
 struct summary;
 struct vnode_layer;
@@ -22,7 +22,7 @@ struct dbsize {
     struct env *env;
     struct vnodes *vnodes;
     struct summary *summary;
-    const struct intent_index *intents;
+    const struct locks *locks;
 };
 
 /* Initialize the module. All arguments must outlive it. */

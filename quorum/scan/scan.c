@@ -258,7 +258,7 @@ void key_scans_init(struct key_scans *scans, struct vnode_layer *layer,
         .commit = &layer->commit,
         .vnodes = &layer->vnodes,
         .summary = &layer->summary,
-        .intents = &layer->intents,
+        .locks = &layer->locks,
         .coordinator = coordinator,
     };
     local_scans_init(scans);

@@ -22,7 +22,7 @@
 struct group_commit;
 struct coordinator;
 struct env;
-struct intent_index;
+struct locks;
 struct list_query;
 struct message;
 struct summary;
@@ -35,7 +35,7 @@ struct key_scans {
     struct group_commit *commit;
     struct vnodes *vnodes;
     struct summary *summary;
-    struct intent_index *intents;
+    struct locks *locks;
     struct coordinator *coordinator;
 
     uint32_t requests_count;

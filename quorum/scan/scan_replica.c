@@ -23,7 +23,7 @@
 #include "quorum/scan/listing.h"
 #include "quorum/scan/scan.h"
 #include "quorum/vnode/group_commit.h"
-#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
@@ -104,17 +104,6 @@ static uint64_t partition_end(const struct key_scans *scans, uint64_t position)
     return (uint64_t)(partition + 1) * (SLOTS_COUNT / partitions) << 32;
 }
 
-/* Return true if the database has an intent in the partition of `position`. */
-static bool has_intents(const struct key_scans *scans, const struct local_scan *scan,
-                        uint64_t position)
-{
-    return scans->intents->intents_count > 0 &&
-           intent_index_pins(scans->intents,
-                             key_encode_range_tombstone(&scans->env->step, scan->database,
-                                                        (uint16_t)(position >> 32)),
-                             RANK_TOP);
-}
-
 /* Return the first position at or after `position` whose partition may hold a key, or the end. */
 static uint64_t skip_empty(const struct key_scans *scans, const struct local_scan *scan,
                            uint64_t position)
@@ -123,8 +112,7 @@ static uint64_t skip_empty(const struct key_scans *scans, const struct local_sca
 
     while (position < scan->read_end &&
            summary_is_empty(scans->summary, slot_partition((uint16_t)(position >> 32), partitions),
-                            scan->database) &&
-           !has_intents(scans, scan, position)) {
+                            scan->database)) {
         position = partition_end(scans, position);
     }
     return MIN(position, scan->read_end);
@@ -180,10 +168,6 @@ static void describe(struct key_scans *scans, struct bytes stored_key, struct ob
 {
     int64_t wall_ms = scans->env->now.wall_ms;
 
-    if (intent_is_present(object)) {
-        key->state = LISTED_IN_DOUBT;
-        return;
-    }
     range_tombstone_apply(scans->vnodes, stored_key, object, false);
     const struct version *winner = object_shown(object, wall_ms, &scans->env->step);
     if (winner == NULL || page_head_has_ended(winner->type, winner->payload, wall_ms)) {
@@ -196,9 +180,9 @@ static void describe(struct key_scans *scans, struct bytes stored_key, struct ob
     key->expiry_ms = expiry_ms == 0 || (end_ms != 0 && end_ms < expiry_ms) ? end_ms : expiry_ms;
 }
 
-/* Add a record to the listing, unless the filter rejects it. A record that is corrupt or has an
- * intent is in doubt, and is not rejected for its type. A corrupt record without another copy
- * counts as a live string, because no read could decide about it. */
+/* Add a record to the listing, unless the filter rejects it. A record that is corrupt is in doubt,
+ * and is not rejected for its type. A corrupt record without another copy counts as a live string,
+ * because no read could decide about it. */
 static void list_record(struct key_scans *scans, struct local_scan *scan,
                         const struct quorum_scanned *entry, struct bytes user)
 {
@@ -520,7 +504,7 @@ static struct local_scan *scan_new(struct key_scans *scans, const struct message
     return scan;
 }
 
-void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message)
+static void read_page(struct key_scans *scans, uint16_t from, const struct message *message)
 {
     struct local_scan *kept = message->scan.after.size == 0 ? find_kept(scans, message) : NULL;
     struct local_scan *scan = kept != NULL ? kept : scan_new(scans, message);
@@ -547,6 +531,44 @@ void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct mes
     scan->span = tracer_suspend(&scans->env->tracer, "wait for read-ahead");
     if (!awaits_read) {
         timer_set(scans->env->timers, &scan->timer, scans->env->now.ns);
+    }
+}
+
+static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
+                                      const struct message *message, uint16_t *partition);
+
+/* Return true if a peer's request has been refused. */
+static bool refuses(struct key_scans *scans, uint16_t from, const struct message *message)
+{
+    struct message response = {.type = MESSAGE_SCAN_PAGE, .request = message->request};
+
+    response.scan_page.reason = check_range(scans, from, message, &response.partition);
+    if (response.scan_page.reason != 0) {
+        send_message(scans->env, from, &response);
+    }
+    return response.scan_page.reason != 0;
+}
+
+static void on_unlocked(void *context, const struct lock_waiter *waiter)
+{
+    if (waiter->member == QUORUM_MEMBER_NONE ||
+        !refuses(context, waiter->member, waiter->message)) {
+        read_page(context, waiter->member, waiter->message);
+    }
+}
+
+/* Rule 19 of model/txn_model.py: a key that a transaction has created may be in no record yet. */
+void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message)
+{
+    const struct lock_filter filter = {.database = message->scan.database,
+                                       .position = message->scan.position,
+                                       .position_end = message->scan.position_end,
+                                       .modes = LOCK_WRITE};
+    const struct lock_waiter waiter = {
+        .on_released = on_unlocked, .context = scans, .member = from, .message = message};
+
+    if (MUTANT(txn_scan_no_wait) || !locks_wait(scans->locks, &filter, waiter)) {
+        read_page(scans, from, message);
     }
 }
 
@@ -664,12 +686,7 @@ void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct me
         message->scan.position_end > limit) {
         return;
     }
-    struct message response = {
-        .type = MESSAGE_SCAN_PAGE, .request = message->request, .scan_page = {0}};
-    response.scan_page.reason = check_range(scans, from, message, &response.partition);
-    if (response.scan_page.reason != 0) {
-        send_message(scans->env, from, &response);
-        return;
+    if (!refuses(scans, from, message)) {
+        key_scan_read_page(scans, from, message);
     }
-    key_scan_read_page(scans, from, message);
 }

@@ -1,8 +1,8 @@
 /* quorum/scheduler/batch.h - groups the jobs that wait for the same keys, and retries until they
  * commit.
  *
- * The jobs of a batch run in arrival order and commit as one transaction, so a hot key costs two
- * durable rounds per batch instead of per job. A batch keeps its place in the queue across
+ * The jobs of a batch run in arrival order and commit as one transaction, so a hot key costs one
+ * durable round per batch instead of per job. A batch keeps its place in the queue across
  * conflicts. After each conflict it backs off, gives up the jobs whose keys are busy at another
  * node, and reserves its keys: from the second conflict on, or at once after a slow attempt.
  *

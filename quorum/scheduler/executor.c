@@ -113,6 +113,7 @@ static void supply(struct txn_executor *executor, uint32_t index,
             (uint32_t)MIN(result->record.value.size / LOAD_BYTES, (size_t)executor->loads_budget);
     } else {
         executor->load_failure = outcome;
+        executor->blocking_partition = result->blocking_partition;
         txn_view_supply_failure(executor->view, index, outcome);
     }
     end_load(executor, result->disk_us);
@@ -134,30 +135,24 @@ static void on_lookup_copy(void *context, uint64_t index, const struct txn_read_
 static void look_up_copy(struct txn_executor *executor, uint64_t index, struct bytes key)
 {
     txn_read(executor->protocol, key, deadline_ns(executor, 0),
-             (struct txn_read_waiter){on_lookup_copy, executor, index, 0 /* predecessor */});
+             (struct txn_read_waiter){on_lookup_copy, executor, index});
 }
 
 static void on_lookup(void *context, uint64_t index, const struct txn_read_result *result)
 {
-    bool has_intent = result->blocker != QUORUM_MEMBER_NONE && !MUTANT(lookup_ignores_intent);
-
     if (result->outcome != OUTCOME_DONE) {
         look_up_copy(context, index, result->record.key);
     } else {
-        supply(context, (uint32_t)index, result,
-               result->is_blocked_for_long ? TXN_UNCONFIRMED
-               : has_intent                ? TXN_CHANGING
-                                           : TXN_CONFIRMED);
+        supply(context, (uint32_t)index, result, TXN_CONFIRMED);
     }
 }
 
-/* A lookup does not wait for suspect replicas, because the transaction does not need them. It does
- * not follow the predecessor either, whose writes may never commit. */
+/* A lookup does not wait for suspect replicas, because the transaction does not need them. */
 static void look_up(struct txn_executor *executor, uint32_t index, struct bytes key)
 {
-    if (vnode_has_quorum(executor->protocol->calls.vnodes, partition_of_key(executor->env, key))) {
+    if (vnode_has_quorum(executor->protocol->vnodes, partition_of_key(executor->env, key))) {
         txn_read_latest(executor->protocol, key, deadline_ns(executor, 0),
-                        (struct txn_read_waiter){on_lookup, executor, index, 0 /* predecessor */});
+                        (struct txn_read_waiter){on_lookup, executor, index});
     } else {
         look_up_copy(executor, index, key);
     }
@@ -181,10 +176,7 @@ static void start_load(struct txn_executor *executor, uint32_t index)
     }
     (entry->wants_latest ? txn_read_latest : txn_read)(
         executor->protocol, entry->base.key, deadline_ns(executor, 0),
-        (struct txn_read_waiter){.on_read = on_read,
-                                 .context = executor,
-                                 .token = index,
-                                 .predecessor = executor->predecessor});
+        (struct txn_read_waiter){.on_read = on_read, .context = executor, .token = index});
 }
 
 static void on_record_needed(void *context, uint32_t index, struct bytes key)
@@ -292,16 +284,19 @@ static void next_job(struct txn_executor *executor)
     executor->job_start = txn_view_begin(executor->view);
 }
 
-/* Have the next attempt of `job` load an entry in advance, if the job has to ask for it. */
+/* Have the next attempt of `job` load an entry in advance, if the job has to ask for it, or if it
+ * `is_stale` and must be read through a quorum. */
 static void note_likely_key(const struct txn_executor *executor, struct txn_job *job,
-                            uint32_t index)
+                            uint32_t index, bool is_stale)
 {
     const struct txn_view_entry *entry = txn_view_entry(executor->view, index);
 
-    if (index >= executor->declared && entry->read && job->likely_keys.size < LIKELY_SIZE_MAX) {
+    if ((is_stale || (index >= executor->declared && entry->read)) &&
+        job->likely_keys.size < LIKELY_SIZE_MAX) {
         buf_put_varint(&job->likely_keys, entry->base.key.size);
         buf_put_bytes(&job->likely_keys, entry->base.key);
         buf_put_varint(&job->likely_keys, entry->base.value.size);
+        buf_put_u8(&job->likely_keys, is_stale);
     }
 }
 
@@ -404,6 +399,7 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     }
     if (program->outcome != OUTCOME_DONE) {
         program->partition = program->outcome == OUTCOME_DISK_FULL ? executor->full_partition
+                             : program->outcome == OUTCOME_BLOCKED ? executor->blocking_partition
                                                                    : failed_partition(executor);
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
         drop_output(job, program->output_start);
@@ -439,7 +435,7 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
         }
     }
     for (uint32_t i = 0; !stays && i < count; i++) {
-        note_likely_key(executor, job, used[i]);
+        note_likely_key(executor, job, used[i], false /* is_stale */);
     }
     return stays;
 }
@@ -513,8 +509,12 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     if (result->outcome == OUTCOME_CONFLICT && !list_empty(executor->jobs)) {
         /* The jobs are tried again together, so the first one can keep the keys of all. */
         struct txn_job *first = CONTAINER_OF(executor->jobs->next, struct txn_job, link);
+        for (uint32_t i = 0; i < stale_count; i++) {
+            note_likely_key(executor, first, executor->accessed[result->stale[i]],
+                            true /* is_stale */);
+        }
         for (uint32_t i = 0; i < executor->accessed_count; i++) {
-            note_likely_key(executor, first, executor->accessed[i]);
+            note_likely_key(executor, first, executor->accessed[i], false /* is_stale */);
         }
     }
     charge_protocol(executor, result->disk_us);
@@ -528,13 +528,6 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     if (!executor->running) {
         executor->hooks.wake(executor->hooks.context);
     }
-}
-
-static void on_prepared(void *context, uint64_t id)
-{
-    struct txn_executor *executor = context;
-
-    executor->hooks.on_prepared(executor->hooks.context, id);
 }
 
 static bool may_propose(void *context)
@@ -558,16 +551,15 @@ static struct txn_access access_of(const struct txn_view_entry *entry)
         .blind = !entry->read,
         .writes = entry->written,
         .stale_ms = entry->read ? entry->stale_ms : 0,
-        .replaced_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
-        .write = {.key = entry->base.key,
-                  .live = entry->live,
+        .stored_size = MAX((uint32_t)entry->base.value.size, entry->expected_size),
+        .write = {.live = entry->live,
                   .type = entry->value.type,
                   .value = entry->value.bytes,
                   .expiry_ms = entry->value.expiry_ms},
     };
 }
 
-/* Rule 8 of model/collection_model.py: the pages of a new collection need no intents. */
+/* Rule 8 of model/collection_model.py: the pages of a new collection need no locks. */
 static enum txn_role role_of(const struct txn_executor *executor, const struct txn_access *access)
 {
     struct collection_id id;
@@ -609,7 +601,7 @@ static void commit(struct txn_executor *executor)
     }
     executor->accessed_count = count;
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
-    if (count == 0 && executor->predecessor == 0 && time_ms == 0) {
+    if (count == 0 && time_ms == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;
         executor->outcome = OUTCOME_DONE;
         return;
@@ -624,9 +616,7 @@ static void commit(struct txn_executor *executor)
     txn_commit(executor->protocol, accesses, count, until_ns,
                (struct txn_commit_waiter){.on_done = on_commit,
                                           .context = executor,
-                                          .predecessor = executor->predecessor,
                                           .time_ms = time_ms,
-                                          .on_prepared = on_prepared,
                                           .may_propose = may_propose});
 }
 
@@ -641,7 +631,10 @@ static void prefetch_likely_keys(struct txn_executor *executor)
         for (struct reader in = reader_of(buf_bytes(likely)); reader_left(&in) > 0;) {
             struct bytes key = reader_bytes(&in, reader_varint(&in));
             uint64_t more = key.size + reader_varint(&in);
-            if (size + more <= LIKELY_SIZE_MAX && txn_view_find(executor->view, key) == NULL) {
+            if (reader_u8(&in) != 0) {
+                txn_view_prefetch_latest(executor->view, key);
+            } else if (size + more <= LIKELY_SIZE_MAX &&
+                       txn_view_find(executor->view, key) == NULL) {
                 size += more;
                 txn_view_prefetch(executor->view, key);
             }

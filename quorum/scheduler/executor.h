@@ -6,6 +6,7 @@
  *                                  +-> load other keys -+
  *
  * A retry also loads the other keys that the failed attempt has read, before it executes anything.
+ * It reads the keys that caused the conflict through a quorum.
  *
  * An attempt conflicts if a hash field that it has found expires before it is prepared. If fields
  * keep expiring, only an attempt with a *lead* can succeed. Its programs run at a time in the near
@@ -31,8 +32,6 @@ struct txn_executor_hooks {
     bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
     /* `job` has no effect on this attempt and is in no list. It must be routed again. */
     void (*on_evict)(void *context, struct txn_job *job);
-    /* The attempt is being decided, and others may follow it under this id (txn/commit.h). */
-    void (*on_prepared)(void *context, uint64_t id);
     /* Return the answer of txn_view_has_space for the keys of a partition. */
     bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
     void *context;
@@ -61,7 +60,6 @@ struct txn_executor {
     struct txn_protocol *protocol;
     struct txn_executor_hooks hooks;
     struct list *jobs;
-    uint64_t predecessor; /* The commit that the attempt follows, or 0. Set before the first run. */
     struct stopwatch stopwatch; /* Since the attempt began. */
     struct txn_view *view;
     enum txn_executor_phase phase;
@@ -71,7 +69,7 @@ struct txn_executor {
 
     struct txn_lead lead;
     uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
-    uint64_t commit_from_ns;        /* An earlier commit would hold its intents while it waits. */
+    uint64_t commit_from_ns;        /* An earlier commit would hold its locks while it waits. */
     uint64_t commit_timeout_ns;
 
     /* Loads. `wanted` is a queue of the entries whose read has not started. */

@@ -48,8 +48,8 @@ struct txn_job {
     size_t size;             /* Bytes of the programs, tokens and declared keys. */
     uint64_t long_keys_size; /* What `keys` have beyond the size of a short key. */
     struct buf output;
-    /* Undeclared keys that a failed attempt has read, each after its size as a varint. The next
-     * attempt loads them together with `keys`. */
+    /* The keys that the next attempt loads together with `keys`: those that made an attempt fail,
+     * and undeclared ones that it has read. executor.c has the encoding. */
     struct buf likely_keys;
     struct budget_claim claim; /* The job, and what its execution holds. See txn_job_claim. */
     uint32_t timeout_ms;

@@ -218,7 +218,7 @@ static void forward_as_router(const struct txn_scheduler *scheduler, struct txn_
 {
     if (!job->read_only && !job->was_forwarded && job->hops == 0 &&
         (!disk_space_here(scheduler->env, true /* deletes */) ||
-         (!txn_can_coordinate(scheduler->protocol) && stores_no_partition(scheduler->env)))) {
+         stores_no_partition(scheduler->env))) {
         job->from_router = true;
         job->local = false;
     }
@@ -242,7 +242,7 @@ static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
     forward_as_router(scheduler, job);
     if (job->origin.member != QUORUM_MEMBER_NONE || job->read_only ||
         !txn_route_may_forward(env, job) || at_ns >= job->deadline_ns ||
-        txn_can_coordinate(scheduler->protocol) ||
+        !stores_no_partition(scheduler->env) ||
         job->programs[0].partition >= env->options.partitions_count ||
         !vnode_has_quorum(scheduler->routes.vnodes, job->programs[0].partition)) {
         return false;
@@ -479,7 +479,7 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
         expire(scheduler, job);
         return;
     }
-    bool can_commit = txn_can_coordinate(scheduler->protocol);
+    bool can_commit = !stores_no_partition(scheduler->env);
     forward_as_router(scheduler, job);
     uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
     if (target != env->options.self) {

@@ -16,7 +16,7 @@ enum {
     COMMIT_COPIES = 3,
     COMMIT_COPIED_MAX = 8 * 1024 * 1024,
     /* One record cannot be sent in parts, so its size beyond TXN_BULK_SIZE counts in full. The
-     * measured copies are those of its intent and its version in the cache, the write batch, the
+     * measured copies are those of its log entry and its version in the cache, the write batch, the
      * memtable and the messages. */
     RECORD_COPIES = 10,
     COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
@@ -41,9 +41,8 @@ struct txn_view {
     uint32_t capacity; /* Of the three arrays above: 0 or a power of two. */
     struct change *changes;
     size_t changes_count, changes_capacity;
-    uint64_t written_size;  /* The keys and values of the buffered writes. */
-    uint64_t decision_size; /* Of the record that will list their keys. */
-    size_t largest_size;    /* Of a value that has been written. */
+    uint64_t written_size; /* The keys and values of the buffered writes. */
+    size_t largest_size;   /* Of a value that has been written. */
 
     /* The running program. */
     uint32_t program; /* Its number, from 1. */
@@ -184,10 +183,7 @@ static uint64_t written_size_of(const struct txn_view_entry *entry)
 static void set_write(struct txn_view *view, const struct change *state)
 {
     struct txn_view_entry *entry = &view->entries[state->index];
-    uint64_t listed_size = TXN_DECISION_ENTRY_SIZE + entry->base.key.size;
 
-    view->decision_size -= entry->written ? listed_size : 0;
-    view->decision_size += state->written ? listed_size : 0;
     view->written_size -= written_size_of(entry);
     entry->written = state->written;
     entry->live = state->live;
@@ -745,6 +741,14 @@ void txn_view_prefetch(struct txn_view *view, struct bytes key)
     request(view, index_of(view, key));
 }
 
+void txn_view_prefetch_latest(struct txn_view *view, struct bytes key)
+{
+    uint32_t index = index_of(view, key);
+
+    view->entries[index].wants_latest = true;
+    request(view, index);
+}
+
 void txn_view_supply(struct txn_view *view, const struct txn_record *record)
 {
     uint32_t index = index_of(view, record->key);
@@ -755,6 +759,7 @@ void txn_view_supply(struct txn_view *view, const struct txn_record *record)
     entry->requested = entry->loaded = true;
     entry->base = *record;
     entry->base.key = key;
+    entry->base.siblings = arena_copy_bytes(&view->arena, record->siblings);
     entry->base.live = record->live && !has_expired(view, record->expiry_ms);
     entry->base.value =
         entry->base.live ? arena_copy_bytes(&view->arena, record->value) : (struct bytes){NULL, 0};
@@ -806,7 +811,7 @@ size_t txn_view_size(const struct txn_view *view)
 
 uint64_t txn_view_memory(const struct txn_view *view)
 {
-    uint64_t record_size = MAX((uint64_t)view->largest_size, view->decision_size);
+    uint64_t record_size = view->largest_size;
 
     return view->arena.used + view->held +
            RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +

@@ -37,8 +37,8 @@ enum txn_get {
 
 /* How far the result of txn_view_lookup can be trusted. */
 enum txn_certainty {
-    TXN_CONFIRMED,   /* A quorum has shown this state, and no intent, since txn_view_began_ns. */
-    TXN_CHANGING,    /* A transaction is using the key, so only txn_view_get can tell its state. */
+    TXN_CONFIRMED,   /* A linearizable read has shown this state since txn_view_began_ns. */
+    TXN_CHANGING,    /* This view is using the key, so only txn_view_get can tell its state. */
     TXN_UNCONFIRMED, /* Without a quorum: the state at one replica, or absent if none answers. */
 };
 
@@ -225,6 +225,8 @@ bool txn_view_must_defer(const struct txn_view *view);
 void txn_view_set_remote(struct txn_view *view);
 /* Return true if the running program has called txn_view_set_provisional. */
 bool txn_view_is_provisional(const struct txn_view *view);
+/* As txn_view_prefetch, but from a quorum, unless the owner has begun to load the record. */
+void txn_view_prefetch_latest(struct txn_view *view, struct bytes key);
 /* Store a copy of the loaded record of `record->key`, which must not have been supplied yet. */
 void txn_view_supply(struct txn_view *view, const struct txn_record *record);
 /* Set what txn_view_lookup reports for the supplied entry `index`. The default is TXN_CONFIRMED. */
@@ -242,5 +244,5 @@ const uint32_t *txn_view_used(const struct txn_view *view, uint32_t *count);
 /* Return the bytes of memory that the view holds for keys and values. */
 size_t txn_view_size(const struct txn_view *view);
 /* Return an estimate in bytes of all memory that the view needs: its own, that of txn_view_hold,
- * and the copies that a commit makes of the writes and of its decision. */
+ * and the copies that a commit makes of the writes. */
 uint64_t txn_view_memory(const struct txn_view *view);

@@ -27,7 +27,6 @@
 #include "quorum/transfer/transfer.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/intent_index.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/store.h"
@@ -61,9 +60,7 @@ static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t
     ASSERT(first < end);
     ASSERT(end <= SLOTS_COUNT);
     for (uint32_t slot = first; slot < end; slot++) {
-        /* Decisions are in the first slot of their partition. */
-        bool settled = slot > first || !intent_index_has_decision(scrub->sweep->intents, slot);
-        *out++ = !swept ? COMPARABLE_NONE : settled ? COMPARABLE_ALL : COMPARABLE_PERSISTENT;
+        *out++ = swept ? COMPARABLE_ALL : COMPARABLE_NONE;
     }
 }
 

@@ -1,19 +1,9 @@
 #include "quorum/snapshot/reader.h"
 
-#include "quorum/record/intent.h"
 #include "quorum/record/key.h"
-#include "quorum/txn/paxos.h"
-#include "quorum/txn/resolve.h"
 #include "ring/slot.h"
 
 enum { ARENA_BLOCK_SIZE = 64 * 1024 };
-
-/* The outcome of one use of a decision record. */
-struct decision {
-    struct decision_name name;
-    struct txn_chosen_set committed;
-    struct decision *next; /* The next decision with the same hash. */
-};
 
 void snapshot_reader_init(struct snapshot_reader *reader, const struct snapshot_sources *sources,
                           struct snapshot_io io)
@@ -70,61 +60,15 @@ static void receive_from_all(struct snapshot_reader *reader, struct snapshot_cop
 
 /* -- Intents: rules 4 and 5. */
 
-/* Return the outcome of a decision, or NULL after a failure. A proposal of another use of the
- * record names none of this use's intents, so the sequence number needs no check. */
-static const struct decision *decision_get(struct snapshot_reader *reader,
-                                           const struct decision_name *name, struct arena *arena)
-{
-    uint64_t hash = decision_name_hash(name);
-    struct decision *first = map_get(&reader->decisions, hash);
-    struct object record;
-
-    for (const struct decision *known = first; known != NULL; known = known->next) {
-        if (decision_name_equal(&known->name, name)) {
-            return known;
-        }
-    }
-    struct bytes key = decision_key(name, arena);
-    struct snapshot_copies copies = copies_of(reader, key);
-    struct decision decision = {.name = *name, .next = first};
-    send_to_all(reader, &copies, &(struct snapshot_request){.action = SNAPSHOT_GET, .key = key});
-    receive_from_all(reader, &copies, arena);
-    bool is_read = snapshot_sources_merge(reader->sources, &copies, key, arena, &record);
-    const struct version *top = is_read ? object_top(&record) : NULL;
-    if (!is_read || (top != NULL && top->kind == VERSION_VALUE &&
-                     !txn_chosen_set_decode(top->payload, &reader->arena, &decision.committed))) {
-        (void)fail(reader, &copies);
-        return NULL;
-    }
-    first = arena_copy(&reader->arena, &decision, sizeof(decision));
-    (void)map_set(&reader->decisions, hash, first);
-    return first;
-}
-
 /* Set `*object` to the committed versions of the records in `copies`. */
 static bool read_committed(struct snapshot_reader *reader, const struct snapshot_copies *copies,
                            struct bytes key, struct arena *arena, struct object *object)
 {
-    const struct version *held;
 
     if (!snapshot_sources_merge(reader->sources, copies, key, arena, object)) {
         return fail(reader, copies);
     }
-    while ((held = intent_find_other(object, (struct dot){0})) != NULL) {
-        const struct txn_chosen chosen = {key, held->dot};
-        struct intent intent;
-        if (!intent_decode(held, &intent)) {
-            return fail(reader, copies);
-        }
-        const struct decision *decision = decision_get(reader, &intent.decision, arena);
-        if (decision == NULL) {
-            return false;
-        }
-        txn_resolve_in_place(object, chosen.dot, txn_chosen_set_has(&decision->committed, chosen),
-                             arena);
-    }
     snapshot_sources_apply_range_tombstones(reader->sources, copies, key, arena, object);
-    ASSERT(!intent_is_present(object));
     return true;
 }
 
@@ -232,7 +176,7 @@ static bool round_visit(struct snapshot_reader *reader, struct round *round,
 {
     for (struct bytes key; (key = round_next(round)).size > 0;) {
         struct object object;
-        if (key_is_decision(key) || key_is_range_tombstone(key)) {
+        if (key_is_range_tombstone(key)) {
             continue;
         }
         if (!read_committed(reader, &round->copies, key, arena, &object) ||

@@ -144,16 +144,15 @@ static struct response response_of(const struct decoded *copy, const struct dot 
 
 /* Run the merge of a quorum read, with the first copy in the coordinator's role. Every copy reports
  * on every dot, so no second round is needed. */
-static struct object merge_copies(const struct decoded *copies, unsigned count, struct bytes key,
-                                  int64_t wall_ms, struct arena *arena)
+static struct object merge_copies(const struct decoded *copies, unsigned count, int64_t wall_ms,
+                                  struct arena *arena)
 {
     const struct dotset *vector = &copies[0].state->vector;
     const struct merge_own own = {.object = &copies[0].object,
                                   .vector = vector,
                                   .applied = vector,
                                   .wall_ms = wall_ms,
-                                  .may_lack = copies[0].state->trust != SNAPSHOT_INTACT,
-                                  .is_decision = key_is_decision(key)};
+                                  .may_lack = copies[0].state->trust != SNAPSHOT_INTACT};
     struct response responses[QUORUM_REPLICAS_MAX];
     struct merged merged;
     uint32_t dots_count = 0;
@@ -202,8 +201,7 @@ bool snapshot_sources_merge(const struct snapshot_sources *sources,
     if (count == 0 || !snapshot_sources_have_quorum(sources, &readable)) {
         return false;
     }
-    *out =
-        are_equal ? decoded[0].object : merge_copies(decoded, count, key, sources->wall_ms, arena);
+    *out = are_equal ? decoded[0].object : merge_copies(decoded, count, sources->wall_ms, arena);
     out->residual_count = 0; /* No further write will arrive. */
     return true;
 }

@@ -17,8 +17,7 @@
 #include "quorum/transfer/cursor.h"
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/schedule.h"
-#include "quorum/transfer/store_epoch.h"
-#include "quorum/vnode/gc_watermark.h"
+#include "quorum/txn/voter.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "ring/slot.h"
@@ -73,7 +72,7 @@ struct receiver {
     struct orphan_set *orphans;
     struct health *health;
     struct store *store;
-    const struct store_epochs *epochs;
+    struct txn_voter *voter;
     struct transfer_schedule *schedule;
     struct throttle_stream *throttle;
     uint64_t *bytes_received;
@@ -361,38 +360,6 @@ static bool store_range_tombstones(const struct receiver *receiver,
     return are_stored;
 }
 
-/* Rule 3 of model/txn_model.py: a vnode holds every tombstone that it covers, or a higher version,
- * or has a higher watermark. A new vnode can learn that a tombstone is obsolete from a replica that
- * has collected it, and then get its watermark from a replica that has not. Such a tombstone, which
- * may be an expired value or a range tombstone, is stored although it is covered. */
-static void restore_tombstones(const struct receiver *receiver, const struct message_key *theirs,
-                               struct object *object)
-{
-    struct rank known = rank_max(rank_highest(object->versions, object->versions_count),
-                                 gc_watermark_of(receiver->vnodes, receiver->partition));
-
-    for (uint32_t i = 0; i < theirs->versions_count; i++) {
-        struct version version = theirs->versions[i];
-        bool ends = version.kind == VERSION_TOMBSTONE ||
-                    (version.kind == VERSION_VALUE && version.expiry_ms != 0);
-        bool plain = (version.flags & (VERSION_CAUSAL | VERSION_IMPLIED)) == 0;
-        bool range = version.kind == VERSION_RANGE_TOMBSTONE;
-        if (!(range || (ends && plain)) || rank_compare(rank_of(&version), known) <= 0) {
-            continue;
-        }
-        struct dotset only;
-        dotset_init(&only);
-        (void)dotset_add(&only, version.dot);
-        object_prune_residual(object, &only);
-        dotset_release(&only);
-        if (!range) {
-            version_make_tombstone(&version);
-            version.payload_absent = false;
-        }
-        (void)object_insert(object, &(struct dotset){0}, &version, &receiver->env->step);
-    }
-}
-
 /* Merge `theirs`, the chunk's state of the current key, into `before`, the local record. Store the
  * result, in the cache too if `before` came from there, and advance to the next key. */
 static void merge_key(struct receiver *receiver, struct message_key theirs,
@@ -412,9 +379,6 @@ static void merge_key(struct receiver *receiver, struct message_key theirs,
     vnode_join_key(&receiver->vnodes->partitions[receiver->partition], &object,
                    &receiver->merge.chunk->vector->vector, theirs.versions, theirs.versions_count,
                    theirs.residual, theirs.residual_count, &env->step);
-    if (receiver->rules.takes_watermark && !key_is_decision(key)) {
-        restore_tombstones(receiver, &theirs, &object);
-    }
     env->stats.sync_keys++;
     struct sender_role role = receiver->hooks->sender_role(receiver->context);
     bool resolved = role.resolves_orphans &&
@@ -488,12 +452,6 @@ static void advance(struct receiver *receiver, const struct message_chunk *chunk
     const struct dotset *vector = &chunk->vector->vector;
 
     ASSERT(!receiver_has_unsynced_keys(receiver));
-    /* Rule 3 of model/txn_model.py. The vnode issues no intent before it has the sender's dot set
-     * too. */
-    if (receiver->rules.takes_watermark && !MUTANT(txn_watermark_not_sent) &&
-        chunk->watermark.origin.counter != 0) {
-        gc_watermark_raise(receiver->vnodes, receiver->partition, chunk->watermark);
-    }
     if (receiver->position.cursor.size == 0) {
         dotset_copy(&receiver->position.vector, vector);
     } else {
@@ -751,8 +709,10 @@ static void send_request(struct receiver *receiver, struct bytes after)
         .chunk_request.after = after,
         .chunk_request.recovering =
             receiver->hooks->sender_role(receiver->context).may_have_lost_data,
-        .chunk_request.store_epoch = receiver->epochs->noted[env->options.self],
+        .chunk_request.store_epoch = env->members[env->options.self].store_epoch,
         .chunk_request.rebuilding = vnode_is_untrusted(receiver->vnodes, partition),
+        .chunk_request.takes_over =
+            receiver->rules.takes_over && request->for_digests && after.size == 0,
     };
     if (!request->for_digests) {
         throttle_begin(env, receiver->throttle);
@@ -906,7 +866,9 @@ static void take_response(struct receiver *receiver)
     } else if (receiver_has_unsynced_keys(receiver)) {
         transfer_schedule_after_sync(receiver->schedule);
     } else {
-        skip_equal(receiver, request->response);
+        if (txn_voter_take_over(receiver->voter, request->response->handed)) {
+            skip_equal(receiver, request->response);
+        }
         release_request(receiver);
     }
 }
@@ -1036,7 +998,7 @@ struct receiver *receiver_new(const struct receiver_options *options)
         .orphans = &layer->orphans,
         .health = &layer->health,
         .store = &layer->store,
-        .epochs = options->epochs,
+        .voter = options->voter,
         .schedule = options->schedule,
         .throttle = options->throttle,
         .bytes_received = options->bytes_received,

@@ -20,18 +20,18 @@
 #include "quorum/vnode/vnode.h"
 
 struct receiver;
-struct store_epochs;
 struct throttle_stream;
 struct transfer_schedule;
+struct txn_voter;
 struct vnode_layer;
 
 /* How the keys are merged. The rules are fixed for the life of a receiver. */
 struct receiver_rules {
     bool needs_whole_copies; /* A new sender starts at the first key, and not at the cursor. */
     bool rewrites_all;       /* No local record is trusted, so none is skipped or left as it is. */
-    bool takes_watermark;    /* The vnode adopts the sender's GC watermark, and its tombstones. */
-    bool is_join;            /* The vnode is a new replica, and the sender an old one. */
-    bool is_drain;           /* The sender is a leaving member. */
+    bool takes_over; /* The vnode needs the sender's transactions: rule 12 of model/txn_model.py. */
+    bool is_join;    /* The vnode is a new replica, and the sender an old one. */
+    bool is_drain;   /* The sender is a leaving member. */
 };
 
 /* What the current sender means to the transfer. It can change at any time. */
@@ -68,7 +68,7 @@ struct receiver_hooks {
 /* The pointers are borrowed, and must outlive the receiver. */
 struct receiver_options {
     struct vnode_layer *layer;
-    const struct store_epochs *epochs;
+    struct txn_voter *voter;
     struct transfer_schedule *schedule;
     struct throttle_stream *throttle; /* Of all receivers of the node. */
     uint64_t *bytes_received;         /* A further counter for the size of the responses. */

@@ -21,9 +21,10 @@
 #include "quorum/transfer/digest.h"
 #include "quorum/transfer/store_epoch.h"
 #include "quorum/transfer/transfer.h"
-#include "quorum/vnode/gc_watermark.h"
+#include "quorum/txn/voter.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
@@ -44,6 +45,8 @@ struct send_job {
     struct dotset vector;     /* The chunk's dot set. It is never newer than what the scan sees. */
     struct send_check *check; /* Borrowed; NULL if the request is for digests. */
     bool clock_ready;
+    bool hands_over;      /* The response has the commits and receipts of the partition. */
+    bool awaits_locks;    /* It waits for the locks that the partition had at the request. */
     bool rebuilding;      /* The requester has discarded its own dot set. */
     bool vnode_was_reset; /* The local dot set was discarded after the request arrived. */
     bool suspended;       /* The requester cannot be sent anything at the moment. */
@@ -305,6 +308,32 @@ static bool range_is_valid(const struct transfers *transfers, uint16_t partition
              request->slot_end > transfer_next_slot(transfers->env, partition, request->after)));
 }
 
+static void on_unlocked(void *context, const struct lock_waiter *waiter)
+{
+    struct transfers *transfers = context;
+
+    for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
+        struct send_job *job = &transfers->sender.jobs[i];
+        job->awaits_locks &= job->member != waiter->member || job->request != waiter->id;
+    }
+    transfer_send_step(transfers);
+}
+
+/* Rule 12 of model/txn_model.py. No later attempt gets a yes here unless it knows of the requester,
+ * because this node has the requester's epoch of the partition and its store epoch. */
+static void prepare_hand_over(struct transfers *transfers, struct send_job *job)
+{
+    const struct lock_filter filter = {.partition = job->partition, .modes = LOCKS_ALL};
+
+    job->hands_over = true;
+    job->awaits_locks =
+        !MUTANT(txn_source_no_wait) && locks_wait(&transfers->layer->locks, &filter,
+                                                  (struct lock_waiter){.on_released = on_unlocked,
+                                                                       .context = transfers,
+                                                                       .id = job->request,
+                                                                       .member = job->member});
+}
+
 void transfer_send_on_request(struct transfers *transfers, uint16_t from,
                               const struct message *request)
 {
@@ -367,6 +396,9 @@ void transfer_send_on_request(struct transfers *transfers, uint16_t from,
     } else {
         check_remove(transfers, from, partition);
     }
+    if (job->slot_end == 0 && request->chunk_request.takes_over) {
+        prepare_hand_over(transfers, job);
+    }
     transfer_send_step(transfers);
 }
 
@@ -408,7 +440,8 @@ static void fill_tokens(struct transfers *transfers)
 uint64_t transfer_send_at_ns(const struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count; i++) {
-        if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended) {
+        if (transfers->sender.jobs[i].scan_id == 0 && !transfers->sender.jobs[i].suspended &&
+            !transfers->sender.jobs[i].awaits_locks) {
             return transfers->sender.retry_ns > transfers->sender.filled_ns
                        ? transfers->sender.retry_ns
                        : transfers->sender.filled_ns + FILL_MS * NS_PER_MS;
@@ -592,8 +625,7 @@ static struct message job_response(struct transfers *transfers, const struct sen
         .request = job->request,
         .chunk.vector = vector,
         .chunk.range_tombstones = list_range_tombstones(
-            &transfers->vnodes->partitions[job->partition], &transfers->env->step),
-        .chunk.watermark = gc_watermark_of(transfers->vnodes, job->partition)};
+            &transfers->vnodes->partitions[job->partition], &transfers->env->step)};
 }
 
 /* Send the digests and the dot set, which are both in memory and so describe the same state. */
@@ -609,6 +641,9 @@ static void job_send_digests(struct transfers *transfers, struct send_job *job)
         return;
     }
     job->scan_id = env_next_id(transfers->env);
+    if (job->hands_over) {
+        response.chunk.handed = txn_voter_hand_over(transfers->voter, partition);
+    }
     response.chunk.digests =
         digest_list(transfers->layer, partition,
                     transfer_next_slot(transfers->env, partition, buf_bytes(&job->from)));
@@ -746,7 +781,7 @@ static void answer_comparisons(struct transfers *transfers)
 {
     for (size_t i = 0; i < transfers->sender.jobs_count;) {
         struct send_job *job = &transfers->sender.jobs[i];
-        bool due = job->slot_end == 0 && job->scan_id == 0 && !job->suspended;
+        bool due = job->slot_end == 0 && job->scan_id == 0 && !job->suspended && !job->awaits_locks;
         if (due) {
             job_send_digests(transfers, job);
         }
@@ -768,7 +803,8 @@ static void start_scans(struct transfers *transfers)
     }
     for (size_t i = 0; i < transfers->sender.jobs_count && scans < SCANS_MAX; i++) {
         struct send_job *job = &transfers->sender.jobs[i];
-        if (job->scan_id != 0 || job->suspended || transfers->sender.tokens <= 0) {
+        if (job->scan_id != 0 || job->suspended || job->awaits_locks ||
+            transfers->sender.tokens <= 0) {
             continue;
         }
         if (!throttle_permits(transfers->env, &transfers->sender.stream,

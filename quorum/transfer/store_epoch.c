@@ -24,7 +24,7 @@ void store_epochs_init(struct store_epochs *epochs, struct vnode_layer *layer,
 
 uint32_t store_epoch_of(const struct store_epochs *epochs, uint16_t member)
 {
-    return epochs->noted[member];
+    return epochs->env->members[member].store_epoch;
 }
 
 enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struct bytes value)
@@ -36,9 +36,9 @@ enum err store_epoch_recover(struct store_epochs *epochs, uint16_t member, struc
     if (admitted != epochs->env->members[member].admitted && !MUTANT(former_records_loaded)) {
         return OK;
     }
-    epochs->noted[member] = be32_at(value.data);
+    epochs->env->members[member].store_epoch = be32_at(value.data);
     if (member == epochs->env->options.self) {
-        epochs->announced[member] = epochs->noted[member];
+        epochs->announced[member] = epochs->env->members[member].store_epoch;
     }
     return OK;
 }
@@ -51,9 +51,9 @@ void store_epochs_send(struct store_epochs *epochs, uint16_t member)
     uint32_t count = 0;
 
     for (uint16_t m = 0; m < env->options.members_count; m++) {
-        if (epochs->noted[m] > 0) {
-            entries[count++] =
-                (struct message_store_epoch){m, epochs->noted[m], env->members[m].admitted};
+        if (epochs->env->members[m].store_epoch > 0) {
+            entries[count++] = (struct message_store_epoch){m, epochs->env->members[m].store_epoch,
+                                                            env->members[m].admitted};
         }
     }
     if (count > 0) {
@@ -85,7 +85,7 @@ void store_epoch_forget(struct store_epochs *epochs, uint16_t member)
 {
     ASSERT(member < epochs->env->options.members_count);
     if (!MUTANT(former_epoch_inherited)) {
-        epochs->noted[member] = epochs->announced[member] = 0;
+        epochs->env->members[member].store_epoch = epochs->announced[member] = 0;
     }
 }
 
@@ -96,10 +96,10 @@ void store_epoch_raise(struct store_epochs *epochs, uint16_t member, uint32_t ep
     uint8_t name[3] = {'e'}, value[12];
 
     ASSERT(member < env->options.members_count);
-    if (epoch <= epochs->noted[member]) {
+    if (epoch <= epochs->env->members[member].store_epoch) {
         return;
     }
-    epochs->noted[member] = epoch;
+    epochs->env->members[member].store_epoch = epoch;
     if (member == self) {
         epochs->announced[member] = epoch;
     }
@@ -145,7 +145,7 @@ void store_epochs_on_message(struct store_epochs *epochs, uint16_t from,
 bool store_epoch_is_current(struct store_epochs *epochs, uint16_t from,
                             const struct message *message)
 {
-    if (epochs->announced[from] >= epochs->noted[from] ||
+    if (epochs->announced[from] >= epochs->env->members[from].store_epoch ||
         message_row(message->type)->epoch == EPOCH_NONE || MUTANT(stale_epoch_ack)) {
         return true;
     }
@@ -158,5 +158,5 @@ void store_epoch_on_hello(struct store_epochs *epochs, uint16_t member, uint32_t
     ASSERT(member < epochs->env->options.members_count);
     epochs->announced[member] = MAX(epochs->announced[member], epoch);
     store_epoch_raise(epochs, member, epoch);
-    ASSERT(epochs->announced[member] <= epochs->noted[member]);
+    ASSERT(epochs->announced[member] <= epochs->env->members[member].store_epoch);
 }

@@ -32,10 +32,8 @@ struct store_epochs {
     struct vnodes *vnodes;
     struct rounds *rounds;
 
-    /* The highest epoch learned from any node. Durable. */
-    uint32_t noted[CONFIGURATION_MEMBERS_MAX];
     /* The highest epoch received from the member itself. Its messages count only once this has
-     * reached `noted`. */
+     * reached its `store_epoch`. */
     uint32_t announced[CONFIGURATION_MEMBERS_MAX];
 };
 

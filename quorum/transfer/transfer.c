@@ -22,6 +22,7 @@
 #include "quorum/transfer/receiver.h"
 #include "quorum/transfer/send.h"
 #include "quorum/transfer/store_epoch.h"
+#include "quorum/txn/voter.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/health.h"
@@ -71,7 +72,7 @@ static struct receiver_rules rules_of(enum transfer_reason reason)
         /* Parts of two copies do not make a whole one. */
         .needs_whole_copies = !transfer_fetches_missed_writes(reason),
         .rewrites_all = reason == TRANSFER_CORRUPT,
-        .takes_watermark = !has_kept_data,
+        .takes_over = !has_kept_data,
         .is_join = reason == TRANSFER_JOINING,
         .is_drain = reason == TRANSFER_DRAINING,
     };
@@ -90,7 +91,7 @@ static struct transfer *transfer_new(struct transfers *transfers, uint16_t parti
     transfer->all = transfers;
     transfer->receiver = receiver_new(&(struct receiver_options){
         .layer = transfers->layer,
-        .epochs = transfers->epochs,
+        .voter = transfers->voter,
         .schedule = &transfers->schedule,
         .throttle = &transfers->receives,
         .bytes_received = &transfers->env->stats.transfer_bytes_by_reason[reason],
@@ -427,6 +428,7 @@ static void cleanup_begin(struct transfers *transfers, uint16_t index)
 {
     vnode_clear_tombstones(&transfers->vnodes->partitions[index], SIZE_MAX);
     handoff_state_set_dropped(transfers->vnodes, index);
+    handoff_state_set_copied(transfers->vnodes, index, 0);
     transfer_discard_vnode(transfers, index);
     transfer_begin(transfers, index, TRANSFER_DROPPING);
 }
@@ -452,7 +454,16 @@ static void cleanup_on_done(void *context, uint16_t partition)
 /* Record that a transfer has completed. In a joint epoch, the vnode may then count as joined. */
 static void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
-    ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
+    enum transfer_reason reason = transfer->progress.reason;
+
+    ASSERT(reason != TRANSFER_DROPPING);
+    /* In all other cases, this node has been a voter and has its log. */
+    if ((reason == TRANSFER_DATA_LOSS && !transfer->is_unsynced) ||
+        (reason == TRANSFER_JOINING &&
+         !placement_is_old_replica(transfers->env, transfer->partition))) {
+        handoff_state_set_copied(transfers->vnodes, transfer->partition,
+                                 transfers->env->replicas[transfer->partition].epoch);
+    }
     if (transfers->env->replica_sets[transfer->partition].old.count > 0 && !transfer->merges_all &&
         !transfer_fetches_missed_writes(transfer->progress.reason) &&
         transfer->progress.reason != TRANSFER_DRAINING) {
@@ -857,8 +868,11 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     struct env *env = transfers->env;
     uint16_t self = env->options.self;
 
-    ASSERT(epoch > transfers->epochs->noted[self]);
+    ASSERT(epoch > env->members[self].store_epoch);
     rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS);
+    if (!is_unsynced) {
+        txn_voter_on_log_loss(transfers->voter, epoch);
+    }
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         vnode_reset_peer_status(&transfers->vnodes->partitions[p]);
     }
@@ -867,6 +881,9 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         bool replica = replica_index(env, (uint16_t)p, self) >= 0;
         handoff_state_clear_joined(transfers->vnodes, (uint16_t)p);
+        if (!is_unsynced) {
+            handoff_state_set_copied(transfers->vnodes, (uint16_t)p, 0);
+        }
         if (vnode_transfer_reason(transfers->vnodes, (uint16_t)p) == TRANSFER_DROPPING) {
             continue;
         }
@@ -1355,7 +1372,7 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 }
 
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
-                    struct store_epochs *epochs)
+                    struct store_epochs *epochs, struct txn_voter *voter)
 {
     *transfers = (struct transfers){
         .layer = layer,
@@ -1371,6 +1388,7 @@ void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
         .fence = epochs->rounds->fence,
         .rounds = epochs->rounds,
         .epochs = epochs,
+        .voter = voter,
     };
     transfers->by_partition = mem_alloc_zero(transfers->env->options.partitions_count,
                                              sizeof(transfers->by_partition[0]));

@@ -35,6 +35,7 @@ struct replica_sets;
 struct store;
 struct store_epochs;
 struct summary;
+struct txn_voter;
 struct vnode_layer;
 struct vnodes;
 
@@ -87,6 +88,7 @@ struct transfers {
     struct fence *fence;
     struct rounds *rounds;
     struct store_epochs *epochs;
+    struct txn_voter *voter;
 
     /* Receiving. */
     struct transfer **by_partition; /* Owned; NULL: the vnode has no transfer. */
@@ -104,7 +106,7 @@ struct transfers {
 
 /* Initialize the module. All arguments must outlive it. */
 void transfers_init(struct transfers *transfers, struct vnode_layer *layer,
-                    struct store_epochs *epochs);
+                    struct store_epochs *epochs, struct txn_voter *voter);
 /* Free all transfers and send jobs. The durable records stay. */
 void transfers_release(struct transfers *transfers);
 /* Pause or resume the transfers from old to new replicas. Other transfers continue. */

@@ -6,7 +6,6 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/vnodes.h"
 
 enum { SLOTS = 32768 };
@@ -51,7 +50,7 @@ static void forget_partition(void *context, uint16_t partition)
     struct txn_absences *absences = context;
 
     ASSERT(partition < absences->env->options.partitions_count);
-    if (rank_compare(gc_watermark_of(absences->vnodes, partition), RANK_BOTTOM) > 0) {
+    if (absences->vnodes->partitions[partition].vector.count > 0) {
         absences->since_ns[partition] = absences->env->now.ns;
     }
 }
@@ -80,7 +79,7 @@ void txn_absences_describe(const struct txn_absences *absences, const struct obj
     ASSERT(!record->live);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind != VERSION_INTENT && (version->flags & VERSION_IMPLIED) == 0) {
+        if ((version->flags & VERSION_IMPLIED) == 0) {
             rank = rank_max(rank, rank_of(version));
         }
     }

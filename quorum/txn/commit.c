@@ -1,795 +1,864 @@
 /* quorum/txn/commit.c - the coordinator of one attempt at a transaction.
  *
- *     PREPARING ---> VALIDATING ---> FOLLOWING ---> DECIDING ---> RESOLVING
- *     rules 7 to 9   rule 10         rule 23        rules 11-13   rules 14 and 16, after the reply
- *         |              |               |                            ^
- *         +--------------+---------------+------- any failure --------+
+ *     send a part --> count its votes --+--> all yes ------------------------------> committed
+ *         ^                             +--> a quorum of yes --> the second round --> decided
+ *         +--- a large attempt ---------+
  *
- * FOLLOWING and DECIDING make no calls, and the other phases at most one per key. Direct writes are
- * part of PREPARING.
- *
- * A commit with a `time_ms` has the phase RECHECKING after PREPARING. It proves that all intents
- * and watches were in place before any `stale_ms`. VALIDATING then begins at `time_ms`, tells that
- * time to the replicas, and ignores `stale_ms` (model/field_expiry_model.py). */
+ * A large attempt sends its guards first, then makes its direct writes, and then sends the other
+ * parts one by one. An attempt that only reads has no decision. Its further rounds are parts
+ * without items. */
 #include "quorum/txn/commit.h"
 
-#include "base/coverage.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/send.h"
 #include "quorum/env/throttle.h"
+#include "quorum/record/key.h"
+#include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
-#include "quorum/vnode/layer.h"
+#include "quorum/vnode/vnodes.h"
 
 enum {
-    DECISION_SIZE_MIN = 1024 * 1024, /* A frame holds this much, or a value of the maximum size. */
-    CALLS_MAX = 1024,                /* In flight for one transaction. */
-    /* The transactions with more keys share this many calls, so that they do not fill the links. */
-    LARGE_CALLS_MAX = 2048,
-    WINDOW_SIZE_MIN = 128 * 1024, /* Bulk transactions advance however little the queues allow. */
-    WINDOW_QUEUE_DIVISOR = 64,
+    WINDOW_QUEUE_DIVISOR = 64, /* See window_cost. */
     WINDOW_YIELD_DIVISOR = 8,
-    SMALL_ITEM_DIVISOR = 32,
-    EARLY_SIZE = 16 * 1024,     /* A larger item is mostly a page, which is sent before its head. */
-    ITEMS_PER_RUN = 1024,       /* Calls that end at once must not hold up the event loop. */
-    RESOLVE_TIMEOUT_MS = 2000,  /* Of each call after the decision, and at least of a bulk call. */
-    PREDECESSOR_KEYS_MAX = 256, /* A follower searches them linearly. */
-    STALE_MANY = 4, /* With this many stale keys, the keys that were not reached are refreshed. */
+    WINDOW_COST_MIN = 128 * 1024,
+    PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
+    OVERTIME_STEP_MS = 100,
+    LATE_SLACK_MS = 1,
 };
 
-enum phase { PREPARING, RECHECKING, VALIDATING, FOLLOWING, DECIDING, RESOLVING };
+/* What a voter has answered to the current part. A voter that is out gives no further yes. */
+enum { SAID_YES = 1, SAID_NO = 2, IS_OUT = 4, IS_AWAITED = 8 };
 
-struct item {
-    struct txn_access access;
-    uint16_t member;  /* The replica that has issued the intent or holds the watch. */
-    struct dot dot;   /* The intent; zero if none was issued. */
-    struct dot after; /* The predecessor's intent on the key; zero if it has none. */
-    uint64_t watch;
-    bool called; /* A call was made for the key. */
-};
-
-/* The head of a read or a commit in flight. Its arena holds the struct itself. */
-struct txn_attempt {
-    struct pending_request pending;
-    struct arena arena;
-    uint64_t deadline_ns; /* Of a commit: the end of the preparation. */
-    bool is_overdue;      /* The attempt has met a long pause, and must not propose. */
-};
+enum phase { SENDING, VOTING, WRITING, AWAITING_TIME, DECIDING, ENDED };
 
 struct transaction {
-    struct txn_attempt attempt;
+    struct pending_request pending;
+    struct list link;
+    struct arena arena; /* Holds the struct itself. */
     struct txn_protocol *protocol;
     struct txn_commit_waiter waiter;
-    struct item *items;
-    uint32_t count;
-    uint32_t guards_count, direct_count;
-    uint32_t *order, early_count;  /* See order_items. `order` is NULL if there is no need. */
-    struct txn_decision *decision; /* NULL if the transaction writes nothing. */
-    struct txn_decision_waiter prepared;
-    uint16_t first_partition; /* Of the first written key. */
-    struct list followers;    /* Those that wait for the outcome of this transaction. */
-    struct list following;    /* In the predecessor's `followers`, or in no list. */
+    struct txn_access *accesses;
+    uint16_t *groups; /* By access. */
+    uint32_t *order;  /* The accesses: the guards, the direct writes, and then all others. */
+    uint32_t count, guards_end, direct_end;
+    bool is_bulk;
+    bool is_split; /* The items do not fit one part. */
+
+    struct attempt_header header; /* Has no voters if there are only direct writes. */
+    struct bytes encoded;
+    struct txn_decision *decision; /* NULL if the attempt only reads, or has been decided. */
+    bool needs_recheck, awaits_time;
 
     enum phase phase;
-    uint32_t next;           /* The first item that the phase has not reached. */
-    uint32_t in_flight;      /* Calls. */
-    uint64_t in_flight_size; /* The sum of their size_of. */
-    bool is_bulk;            /* The items have more than TXN_BULK_SIZE bytes. */
-    uint32_t disk_us;        /* The longest disk wait in this phase, whose calls run in parallel. */
-    bool advancing;          /* A reply arrived while a call was being started. */
-    bool is_predecessor;     /* Others may follow this transaction. */
-    bool replied;
-    bool unresolved; /* W replicas may not know that some committed intent is gone. */
+    bool is_advancing; /* A response that arrives now is left to the running call of `advance`. */
+    uint32_t next;     /* The first position in `order` that has not been sent. */
+    uint32_t parts_count;
+    bool has_sent_last;
+    uint8_t *votes; /* By voter. */
+    uint64_t sent_ns;
+    uint64_t late_ns; /* When the missing votes count as late; 0: a quorum has yet to answer. */
+    enum txn_verdict proposal;
+    bool has_timed_out;
+    uint64_t overtime_ns;
+    uint64_t writing_cost; /* Of the direct writes in flight. */
+    bool is_overdue;       /* The attempt has met a long pause, and must not go on. */
+
+    enum outcome failure; /* Why the attempt must be aborted, or OUTCOME_DONE. */
+    enum outcome reason;  /* The weightiest reason that a voter has given, or OUTCOME_DONE. */
     uint32_t *stale;
     struct txn_commit_result result;
 };
 
+static const struct pending_kind TRANSACTION;
+
 static void advance(struct transaction *txn);
 
-static void on_wake(struct pending_request *pending)
+static uint64_t cost_of(const struct txn_access *access)
 {
-    advance(CONTAINER_OF(pending, struct transaction, attempt.pending));
+    return txn_cost(1, access->read.key.size +
+                           MAX(access->write.value.size, (size_t)access->stored_size));
 }
 
-static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+/* Return the cost that a bulk commit may have in flight. A small request waits behind that in the
+ * links and in the storage batch, so the window shrinks while any member has slow clients. All bulk
+ * commits of this node share it. */
+static uint64_t window_cost(const struct txn_protocol *protocol)
 {
-    struct txn_attempt *attempt = CONTAINER_OF(pending, struct txn_attempt, pending);
+    struct env *env = protocol->env;
+    uint64_t cost = MIN(env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR,
+                        txn_cost(TXN_PART_ITEMS_MAX, 0));
 
-    attempt->deadline_ns += paused_ns;
-    attempt->is_overdue |= env_pause_is_long(paused_ns);
+    cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
+    return MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count;
 }
 
-/* The calls of an attempt time out, and the attempt then ends. */
-static const struct pending_kind ATTEMPT = {.on_wake = on_wake, .on_resume = on_resume};
-
-/* Return a zeroed struct of `size` bytes that begins with a struct txn_attempt. */
-static void *attempt_new(struct txn_protocol *protocol, size_t size)
+/* The speed of a bulk commit depends on all others, so it fails only if it stands still. */
+static void note_progress(struct transaction *txn)
 {
-    struct arena arena;
+    struct env *env = txn->protocol->env;
+    uint64_t deadline_ns = env->now.ns + PROGRESS_MS * NS_PER_MS;
 
-    ASSERT(size >= sizeof(struct txn_attempt));
-    arena_init(&arena, 960);
-    struct txn_attempt *attempt = arena_alloc_zero(&arena, size);
-    attempt->arena = arena;
-    pending_add(protocol->env, &attempt->pending, &ATTEMPT, protocol, UINT64_MAX);
-    protocol->attempts_count++;
-    return attempt;
+    if (txn->is_bulk && deadline_ns > txn->pending.deadline_ns) {
+        pending_set_deadline(env, &txn->pending, deadline_ns);
+    }
 }
 
-static void attempt_free(struct txn_attempt *attempt)
-{
-    struct arena arena = attempt->arena;
-    struct txn_protocol *protocol = attempt->pending.context;
+/* -- The end. */
 
-    protocol->attempts_count--;
-    pending_remove(protocol->env, &attempt->pending);
+static void transaction_free(struct transaction *txn)
+{
+    struct arena arena = txn->arena;
+
+    list_remove(&txn->link);
+    txn->protocol->bulk_count -= txn->is_bulk;
+    pending_remove(txn->protocol->env, &txn->pending);
     arena_release(&arena);
 }
 
-void txn_commit_release(struct txn_protocol *protocol)
+static void end(struct transaction *txn, enum outcome outcome)
 {
-    struct pending_iterator all = pending_iterate(protocol->env, &ATTEMPT);
-
-    for (struct pending_request *pending; (pending = pending_next(protocol->env, &all)) != NULL;) {
-        attempt_free(CONTAINER_OF(pending, struct txn_attempt, pending));
-    }
+    ASSERT(txn->phase != ENDED);
+    txn->phase = ENDED;
+    txn->decision = NULL;
+    txn->result.outcome = outcome;
 }
 
-/* -- Predecessors (rule 23). */
-
-/* Return the predecessor `id`, or NULL if there is none or it has been freed. */
-static struct transaction *predecessor_of(const struct txn_protocol *protocol, uint64_t id)
+/* A missing quorum is temporary if a partition moves or replicas are only suspect. */
+static enum outcome outcome_of_failure(const struct transaction *txn)
 {
-    struct pending_request *pending = id != 0 ? pending_find(protocol->env, &ATTEMPT, id) : NULL;
+    enum outcome outcome = txn->reason != OUTCOME_DONE ? txn->reason : txn->failure;
+    bool may_pass = outcome == OUTCOME_NO_QUORUM && !txn->has_timed_out &&
+                    vnode_may_have_quorum(txn->protocol->vnodes, txn->result.partition);
 
-    return pending != NULL ? CONTAINER_OF(pending, struct transaction, attempt.pending) : NULL;
+    return outcome == OUTCOME_DONE || may_pass ? OUTCOME_CONFLICT : outcome;
 }
 
-/* Return the item with the intent that `predecessor`, which may be NULL, has on `key`. Without one,
- * return an item that has no intent and no replica. */
-static const struct item *intent_of(const struct transaction *predecessor, struct bytes key)
-{
-    static const struct item NONE = {.member = QUORUM_MEMBER_NONE};
-
-    for (uint32_t i = 0; predecessor != NULL && i < predecessor->count; i++) {
-        const struct item *item = &predecessor->items[i];
-        if (item->dot.counter != 0 && bytes_equal(item->access.read.key, key)) {
-            return item;
-        }
-    }
-    return &NONE;
-}
-
-static void fail_follower(struct transaction *txn)
-{
-    if (txn->result.outcome == OUTCOME_DONE && !MUTANT(txn_predecessor_ignored)) {
-        txn->result.outcome = OUTCOME_CONFLICT;
-    }
-}
-
-/* The outcome of a predecessor that has replied is not kept. Failures are rare, so it is enough to
- * know that no later commit has failed either. */
-static void follow(struct transaction *txn, uint64_t id)
-{
-    struct transaction *predecessor = predecessor_of(txn->protocol, id);
-
-    for (uint32_t i = 0; predecessor != NULL && i < txn->count; i++) {
-        const struct item *intent = intent_of(predecessor, txn->items[i].access.read.key);
-        txn->items[i].after = intent->dot;
-        txn->items[i].member = intent->member;
-    }
-    if (predecessor != NULL && !predecessor->replied) {
-        list_push_back(&predecessor->followers, &txn->following);
-    } else if (id != 0 && id <= txn->protocol->failed_id && !MUTANT(txn_failure_forgotten)) {
-        fail_follower(txn);
-    }
-}
-
-/* A follower proposes and replies only after its predecessor. A direct write cannot be undone and a
- * bulk commit is expensive, so these do not even begin earlier. */
-static bool awaits_predecessor(const struct transaction *txn)
-{
-    if (list_empty(&txn->following) || txn->result.outcome != OUTCOME_DONE) {
-        return false;
-    }
-    return txn->is_bulk || txn->direct_count > 0 || txn->phase == FOLLOWING;
-}
-
-/* Pass the result to the caller, and then to the followers. */
-static void report(struct transaction *txn, const struct txn_commit_result *result)
-{
-    struct txn_protocol *protocol = txn->protocol;
-    bool committed = result->outcome == OUTCOME_DONE;
-
-    ASSERT(!txn->replied);
-    txn->replied = true;
-    list_remove(&txn->following);
-    if (txn->is_predecessor && !committed) {
-        protocol->failed_id = MAX(protocol->failed_id, txn->attempt.pending.id);
-    }
-    txn->waiter.on_done(txn->waiter.context, txn->waiter.token, result);
-    while (!list_empty(&txn->followers)) {
-        struct transaction *next = CONTAINER_OF(txn->followers.next, struct transaction, following);
-        list_remove(&next->following);
-        COVERAGE_MARK(predecessor_failed, !committed);
-        /* A late proposal would have too little time left to learn its outcome. */
-        if (!committed || protocol->env->now.ns >= next->attempt.deadline_ns) {
-            fail_follower(next);
-        }
-        advance(next);
-    }
-}
-
-/* -- Reads. */
-
-struct read {
-    struct txn_attempt attempt;
-    struct bytes key;
-    struct txn_read_waiter waiter;
-};
-
-static void on_read(void *context, uint64_t token, const struct txn_reply *reply)
-{
-    struct read *read = context;
-    struct txn_read_result result = {
-        .outcome = reply->outcome == OUTCOME_CONFLICT || reply->outcome == OUTCOME_DISK_FULL
-                       ? OUTCOME_NO_QUORUM
-                       : reply->outcome,
-        .record = reply->record,
-        .blocker = reply->blocker,
-        .is_blocked_for_long = reply->stale,
-        .disk_us = reply->disk_us,
-    };
-
-    (void)token;
-    result.record.key = read->key;
-    read->waiter.on_read(read->waiter.context, read->waiter.token, &result);
-    attempt_free(&read->attempt);
-}
-
-static void start_read(struct txn_protocol *protocol, enum txn_call_kind kind, struct bytes key,
-                       uint64_t deadline_ns, struct txn_read_waiter waiter)
-{
-    struct read *read = attempt_new(protocol, sizeof(*read));
-    const struct item *intent = intent_of(predecessor_of(protocol, waiter.predecessor), key);
-    const struct txn_call call = {
-        .kind = kind, .access.read.key = key, .after = intent->dot, .deadline_ns = deadline_ns};
-
-    ASSERT(waiter.on_read != NULL);
-    read->key = arena_copy_bytes(&read->attempt.arena, key);
-    read->waiter = waiter;
-    txn_call_start(&protocol->calls, &call, intent->member,
-                   (struct txn_call_waiter){on_read, read, 0});
-}
-
-void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
-              struct txn_read_waiter waiter)
-{
-    start_read(protocol, TXN_CALL_READ, key, deadline_ns, waiter);
-}
-
-void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
-                     struct txn_read_waiter waiter)
-{
-    start_read(protocol, TXN_CALL_REFRESH, key, deadline_ns, waiter);
-}
-
-/* -- The calls of a phase. */
-
-static void note_failure(struct transaction *txn, uint32_t index, const struct txn_reply *reply)
-{
-    struct txn_commit_result *result = &txn->result;
-    /* A replica that fails during the validation has lost only its watch. */
-    enum outcome outcome = txn->phase == VALIDATING ? OUTCOME_CONFLICT : reply->outcome;
-
-    ASSERT(reply->outcome != OUTCOME_DONE);
-    if (result->outcome == OUTCOME_DONE || result->outcome == OUTCOME_CONFLICT) {
-        result->outcome = outcome;
-        result->blocking_partition = reply->blocking_partition;
-        result->partition = partition_of_key(txn->protocol->env, txn->items[index].access.read.key);
-    }
-    if (reply->stale) {
-        txn->stale[result->stale_count++] = index;
-    }
-    if (result->blocker == QUORUM_MEMBER_NONE) {
-        result->blocker = reply->blocker;
-    }
-}
-
-/* Return the bytes that a replica stores for an item: an intent shares a record with the old value.
- * A small item counts far less, or a batch of ordinary commands would need many round trips. */
-static uint64_t size_of(const struct item *item)
-{
-    uint64_t size = item->access.write.value.size + item->access.replaced_size;
-
-    return size >= EARLY_SIZE ? size : size / SMALL_ITEM_DIVISOR;
-}
-
-/* The speed of a bulk transaction depends on all others, so it fails only if it stands still. */
-static void extend_deadline(struct transaction *txn)
-{
-    const struct env *env = txn->protocol->env;
-    uint64_t deadline_ns = MIN(env->now.ns + RESOLVE_TIMEOUT_MS * NS_PER_MS, env->drain_ns);
-
-    if (deadline_ns > txn->attempt.deadline_ns && txn->decision != NULL) {
-        txn->attempt.deadline_ns = deadline_ns;
-        txn_decision_extend(txn->decision, deadline_ns);
-    }
-}
-
-static bool needs_intent(const struct txn_access *access)
-{
-    return access->writes && access->role != TXN_ROLE_DIRECT;
-}
-
-static bool is_sole(const struct transaction *txn)
-{
-    return txn->count - txn->direct_count == 1 && txn->waiter.time_ms == 0;
-}
-
-static void on_reply(void *context, uint64_t token, const struct txn_reply *reply)
+static void on_decided(void *context, enum txn_verdict outcome)
 {
     struct transaction *txn = context;
-    struct item *item = &txn->items[token];
-    struct txn_reply checked = *reply;
 
-    ASSERT(txn->in_flight > 0);
-    txn->in_flight--;
-    txn->in_flight_size -= size_of(item);
-    txn->disk_us = MAX(txn->disk_us, reply->disk_us);
-    if (txn->phase == PREPARING) {
-        item->member = reply->member;
-        item->dot = needs_intent(&item->access) ? reply->dot : (struct dot){0};
-        item->watch = reply->watch;
-        if (item->access.writes && reply->outcome == OUTCOME_DONE && reply->dot.counter == 0) {
-            checked.outcome = OUTCOME_CONFLICT; /* No correct replica sends this. */
-        }
-        if (txn->is_bulk && checked.outcome == OUTCOME_DONE) {
-            extend_deadline(txn);
+    end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
+    advance(txn);
+}
+
+static void conclude(struct transaction *txn, enum txn_verdict outcome)
+{
+    struct txn_decisions *decisions = &txn->protocol->decisions;
+
+    if (txn->decision != NULL) {
+        txn_decision_conclude(txn->decision, outcome);
+    }
+    /* The voters watch the keys until they have had the last part. */
+    for (unsigned i = 0; txn->header.only_reads && txn->parts_count > 0 && !txn->has_sent_last &&
+                         i < txn->header.voters_count;
+         i++) {
+        txn_decisions_note_done(decisions, txn->header.voters[i].member, txn->header.id);
+    }
+    end(txn, outcome == TXN_COMMIT ? OUTCOME_DONE : outcome_of_failure(txn));
+}
+
+static void propose(struct transaction *txn, enum txn_verdict proposal)
+{
+    txn->phase = DECIDING;
+    txn->proposal = proposal;
+    trace_scope_stage(&txn->pending.trace, "second round");
+    uint64_t outer =
+        tracer_enter(&txn->protocol->env->tracer, trace_scope_span(&txn->pending.trace));
+    txn_decision_propose(txn->decision, proposal);
+    tracer_leave(&txn->protocol->env->tracer, outer);
+}
+
+/* Rule 7: only an attempt that a recovery could commit needs a round to be aborted. */
+static void abort_attempt(struct transaction *txn)
+{
+    if (txn->decision != NULL && txn->parts_count == 0) {
+        txn_decision_cancel(txn->decision);
+        end(txn, outcome_of_failure(txn));
+    } else if (txn->decision == NULL || txn->header.is_two_round ||
+               MUTANT(txn_abort_without_round)) {
+        conclude(txn, TXN_ABORT);
+    } else {
+        propose(txn, TXN_ABORT);
+    }
+}
+
+static bool may_go_on(const struct transaction *txn)
+{
+    return txn->header.only_reads ||
+           (!txn->is_overdue &&
+            (txn->waiter.may_propose == NULL || txn->waiter.may_propose(txn->waiter.context)));
+}
+
+/* -- Sending a part (rule 15). */
+
+/* Return the position in `order` at which the next part ends. */
+static uint32_t part_end(const struct transaction *txn)
+{
+    uint32_t last = txn->next < txn->guards_end ? txn->guards_end : txn->count, at = txn->next;
+    uint64_t cost = 0, cost_max = txn->is_split ? window_cost(txn->protocol) : UINT64_MAX;
+
+    for (; at < last; at++) {
+        cost += cost_of(&txn->accesses[txn->order[at]]);
+        if (at > txn->next && cost > cost_max) {
+            break;
         }
     }
-    if (checked.outcome != OUTCOME_DONE && txn->phase == RESOLVING) {
-        txn->unresolved |= txn->result.outcome == OUTCOME_DONE && item->access.writes;
-    } else if (checked.outcome != OUTCOME_DONE) {
-        note_failure(txn, (uint32_t)token, &checked);
+    return at;
+}
+
+/* The items of a part, each encoded once. */
+struct part {
+    struct buf items;
+    size_t *ends;
+    uint32_t first, count;
+};
+
+static struct bytes items_for(const struct transaction *txn, const struct part *part,
+                              unsigned voter, struct buf *out)
+{
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->count; i++) {
+        count +=
+            attempt_group_has(&txn->header.groups[txn->groups[txn->order[part->first + i]]], voter);
+    }
+    buf_clear(out);
+    buf_put_varint(out, count);
+    if (count == part->count) {
+        buf_put_bytes(out, buf_bytes(&part->items));
+    }
+    for (uint32_t i = 0; count < part->count && i < part->count; i++) {
+        size_t start = i > 0 ? part->ends[i - 1] : 0;
+        if (attempt_group_has(&txn->header.groups[txn->groups[txn->order[part->first + i]]],
+                              voter)) {
+            buf_put(out, part->items.data + start, part->ends[i] - start);
+        }
+    }
+    return buf_bytes(out);
+}
+
+static struct part encode_part(struct transaction *txn, uint32_t last)
+{
+    struct env *env = txn->protocol->env;
+    struct part part = {.first = txn->next, .count = last - txn->next};
+
+    part.ends = ARENA_ARRAY(&env->step, size_t, part.count);
+    buf_init(&part.items, SIZE_MAX);
+    for (uint32_t i = 0; i < part.count; i++) {
+        uint32_t index = txn->order[txn->next];
+        struct attempt_item item =
+            txn_plan_item(env, &txn->accesses[index], txn->waiter.time_ms != 0);
+        item.index = txn->next++;
+        item.group = txn->groups[index];
+        attempt_item_encode(&item, &part.items);
+        part.ends[i] = part.items.size;
+    }
+    return part;
+}
+
+/* This node votes first. If it has a rival's lock, so have the others, and they are not troubled.
+ */
+static void send_to_voters(struct transaction *txn, const struct part *part,
+                           struct message *message)
+{
+    struct env *env = txn->protocol->env;
+    const struct attempt_header *header = &txn->header;
+    unsigned first = (unsigned)MAX(attempt_voter_index(header, env->options.self), 0);
+    struct buf items;
+
+    buf_init(&items, SIZE_MAX);
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        unsigned voter = (first + i) % header->voters_count;
+        uint16_t member = header->voters[voter].member;
+        if (!header->voters[voter].is_asked) {
+            continue;
+        }
+        message->txn_prepare.items = items_for(txn, part, voter, &items);
+        if (member != env->options.self) {
+            if (!header->only_reads && !txn->is_bulk) {
+                latency_sent(&env->members[member].latencies[LATENCY_ACK], message->request,
+                             env->now.ns);
+            }
+            send_message(env, member, message);
+            continue;
+        }
+        txn_voter_on_message(&txn->protocol->voter, member, message);
+        if (txn->parts_count == 0 && txn->result.blocker != QUORUM_MEMBER_NONE) {
+            txn->failure = OUTCOME_CONFLICT;
+            break;
+        }
+    }
+    txn->parts_count += txn->failure == OUTCOME_DONE;
+    buf_release(&items);
+}
+
+/* Send the items before `last`, or a further round of an attempt that only reads. */
+static void send_part(struct transaction *txn, uint32_t last, bool ignores_fields)
+{
+    struct env *env = txn->protocol->env;
+    bool rechecks = last == txn->next;
+    uint64_t sent_hlc =
+        hlc_next(env, 0); /* No rank of the part is further behind than rule 3 says. */
+    struct part part = encode_part(txn, last);
+    uint64_t left_ns = txn->pending.deadline_ns - MIN(txn->pending.deadline_ns, env->now.ns);
+
+    if (txn->parts_count > 0) {
+        pending_renumber(env, &txn->pending);
+    }
+    txn->has_sent_last = (txn->next == txn->count || txn->direct_end == txn->count) &&
+                         !txn->needs_recheck && !txn->awaits_time;
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        bool is_out = (txn->votes[i] & IS_OUT) != 0 || !txn->header.voters[i].is_asked;
+        txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
+    }
+    txn->phase = VOTING;
+    txn->sent_ns = env->now.ns;
+    txn->late_ns = 0;
+    trace_scope_stage(&txn->pending.trace, txn->header.only_reads ? "validate" : "vote");
+    uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
+    send_to_voters(
+        txn, &part,
+        &(struct message){.type = MESSAGE_TXN_PREPARE,
+                          .request = txn->pending.id,
+                          .txn_prepare = {.header = txn->encoded,
+                                          .number = txn->parts_count,
+                                          .sent_hlc = sent_hlc,
+                                          .wall_ms = wall_clock_reported_ms(env),
+                                          .left_ms = txn->header.only_reads && !txn->has_sent_last
+                                                         ? (uint32_t)MIN(left_ns / NS_PER_MS,
+                                                                         (uint64_t)UINT32_MAX)
+                                                         : 0,
+                                          .is_last = txn->header.only_reads && txn->has_sent_last,
+                                          .rechecks = rechecks,
+                                          .ignores_fields = ignores_fields}});
+    tracer_leave(&env->tracer, outer);
+    buf_release(&part.items);
+}
+
+/* -- Direct writes. */
+
+/* A write whose outcome is unknown is not repeated, because a late copy could outrank a later
+ * change of the page. The next attempt has other pages. */
+static void on_written(void *context, uint64_t index, const void *answer)
+{
+    struct transaction *txn = context;
+    const struct op_result *result = answer;
+
+    txn->writing_cost -= cost_of(&txn->accesses[index]);
+    if (result->outcome == OUTCOME_DONE) {
+        note_progress(txn);
+    } else if (txn->failure == OUTCOME_DONE) {
+        txn->failure = result->outcome == OUTCOME_UNCERTAIN ? OUTCOME_NO_QUORUM : result->outcome;
+        txn->result.partition = partition_of_key(txn->protocol->env, txn->accesses[index].read.key);
     }
     advance(txn);
 }
 
-/* Return the call that the phase makes for `item`, or TXN_CALL_KINDS if it makes none. */
-static enum txn_call_kind call_kind(const struct transaction *txn, const struct item *item)
+/* Return false if the writes have to wait. Writes that end at once must not hold up the loop. */
+static bool write_directly(struct transaction *txn)
 {
-    if (item->access.role == TXN_ROLE_DIRECT) {
-        return txn->phase == PREPARING ? TXN_CALL_WRITE : TXN_CALL_KINDS;
+    struct env *env = txn->protocol->env;
+    uint64_t cost_max = txn->is_bulk ? window_cost(txn->protocol) : UINT64_MAX, started_cost = 0;
+    uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
+
+    while (txn->next < txn->direct_end && txn->failure == OUTCOME_DONE &&
+           txn->writing_cost < cost_max && started_cost < cost_max) {
+        uint32_t index = txn->order[txn->next++];
+        const struct txn_access *access = &txn->accesses[index];
+        const struct op op = {.kind = access->write.live ? OP_SET : OP_DEL,
+                              .one_round = true,
+                              .timeout_ms =
+                                  MAX(env->config->request_timeout_ms, (uint32_t)PROGRESS_MS),
+                              .key = access->read.key,
+                              .value = access->write.value};
+        txn->writing_cost += cost_of(access);
+        started_cost += cost_of(access);
+        coordinator_start(txn->protocol->coordinator, &op,
+                          (struct callback){on_written, txn, index});
     }
-    if (txn->phase == PREPARING) {
-        return item->access.writes ? TXN_CALL_INTEND : TXN_CALL_CONFIRM;
+    tracer_leave(&env->tracer, outer);
+    if (txn->next < txn->direct_end && txn->writing_cost < cost_max) {
+        pending_wake_at(env, &txn->pending, env->now.ns + 1);
     }
-    if (txn->phase == RECHECKING) {
-        bool rechecks = !item->access.writes && item->access.stale_ms != 0 && txn->count > 1;
-        return rechecks ? TXN_CALL_CONFIRM : TXN_CALL_KINDS;
-    }
-    if (txn->phase == VALIDATING && item->access.writes) {
-        bool tells_time = txn->waiter.time_ms != 0 && item->access.write.type == VALUE_HASH;
-        return tells_time ? TXN_CALL_REFRESH : TXN_CALL_KINDS;
-    }
-    if (txn->phase == VALIDATING) {
-        return !is_sole(txn) && !MUTANT(txn_no_validation) ? TXN_CALL_VALIDATE : TXN_CALL_KINDS;
-    }
-    if (item->watch != 0) {
-        return TXN_CALL_UNWATCH;
-    }
-    /* A replica that has missed many keys would otherwise need one attempt per CALLS_MAX keys. */
-    if (!item->called && txn->result.stale_count >= STALE_MANY &&
-        txn->result.blocker == QUORUM_MEMBER_NONE) {
-        return TXN_CALL_REFRESH;
-    }
-    if (item->dot.counter == 0 || txn->result.outcome == OUTCOME_UNCERTAIN) {
-        return TXN_CALL_KINDS;
-    }
-    return txn->result.outcome == OUTCOME_DONE ? TXN_CALL_COMMIT : TXN_CALL_ABORT;
+    return txn->failure != OUTCOME_DONE || (txn->next == txn->direct_end && txn->writing_cost == 0);
 }
 
-/* The acknowledgements pace the resolution of a large transaction, so it is not deferred. */
-static bool defers_resolution(const struct transaction *txn)
+/* -- Counting the votes (rules 6 to 8). */
+
+static bool is_unanimous(const struct transaction *txn)
 {
-    return !txn->is_bulk && txn->count <= CALLS_MAX;
-}
-
-/* Make the call of the phase for an item. Return its size_of, or 0 if it needs no call. */
-static uint64_t call_item(struct transaction *txn, uint32_t index)
-{
-    struct item *item = &txn->items[index];
-    bool is_after_time = txn->phase == VALIDATING && txn->waiter.time_ms != 0;
-    bool keeps_watch = txn->phase == RECHECKING; /* A sole confirmation begins no other. */
-    struct txn_call call = {
-        .kind = call_kind(txn, item),
-        .access.read = item->access.read,
-        .access.stale_ms = is_after_time ? 0 : item->access.stale_ms,
-        .sole = is_sole(txn) || keeps_watch,
-        .dot = item->dot,
-        .after = item->after,
-        .deferred = txn->phase == RESOLVING && defers_resolution(txn),
-        .watch = keeps_watch ? 0 : item->watch,
-        .deadline_ns = txn->phase == RESOLVING
-                           ? txn->protocol->env->now.ns + RESOLVE_TIMEOUT_MS * NS_PER_MS
-                           : txn->attempt.deadline_ns,
-    };
-
-    if (call.kind == TXN_CALL_KINDS) {
-        return 0;
-    }
-    if (txn_call_has_value(call.kind)) {
-        call.access = item->access;
-    }
-    if (call.kind == TXN_CALL_INTEND) {
-        call.decision = txn->decision->name;
-    }
-    item->watch = keeps_watch ? item->watch : 0;
-    item->called = true;
-    txn->in_flight++;
-    txn->in_flight_size += size_of(item);
-    txn_call_start(&txn->protocol->calls, &call, item->member,
-                   (struct txn_call_waiter){on_reply, txn, index});
-    return size_of(item);
-}
-
-/* -- The decision. */
-
-/* A deferred resolution is left out of the trace, which would otherwise wait for its sync. */
-static void trace_phase(struct transaction *txn, enum phase phase)
-{
-    static const char *const NAMES[] = {[RECHECKING] = "validate",
-                                        [VALIDATING] = "validate",
-                                        [FOLLOWING] = "wait for predecessor",
-                                        [DECIDING] = "decide",
-                                        [RESOLVING] = "resolve"};
-    struct trace_scope *scope = &txn->attempt.pending.trace;
-
-    if (phase == RESOLVING && txn->decision != NULL && defers_resolution(txn)) {
-        trace_scope_stage(scope, NULL);
-        trace_scope_mark(scope, "resolve later");
-        scope->span = 0;
-    } else if (phase != FOLLOWING || !list_empty(&txn->following)) {
-        trace_scope_stage(scope, NAMES[phase]);
-    }
-}
-
-static void enter(struct transaction *txn, enum phase phase)
-{
-    ASSERT(phase > txn->phase);
-    ASSERT(txn->in_flight == 0);
-    if (txn->attempt.pending.trace.span != 0) {
-        trace_phase(txn, phase);
-    }
-    /* The calls of the new phase follow. Each caller restores its own span. */
-    (void)tracer_enter(&txn->protocol->env->tracer, trace_scope_span(&txn->attempt.pending.trace));
-    txn->result.disk_us += txn->disk_us;
-    txn->disk_us = 0;
-    txn->phase = phase;
-    txn->next = phase == FOLLOWING ? txn->count : 0;
-}
-
-static void on_decided(struct txn_decision_waiter *waiter, enum outcome outcome)
-{
-    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
-
-    ASSERT(txn->phase == DECIDING);
-    txn->result.outcome = outcome;
-    txn->result.partition = txn->first_partition;
-    txn->disk_us = outcome == OUTCOME_CONFLICT ? 0 : txn->decision->disk_us;
-    struct tracer *tracer = &txn->protocol->env->tracer;
-    uint64_t outer = tracer->current;
-    enter(txn, RESOLVING);
-    advance(txn);
-    tracer_leave(tracer, outer);
-}
-
-static void on_abandoned(struct txn_decision_waiter *waiter)
-{
-    struct transaction *txn = CONTAINER_OF(waiter, struct transaction, prepared);
-    const struct txn_commit_result result = {.outcome = OUTCOME_UNCERTAIN,
-                                             .blocker = QUORUM_MEMBER_NONE,
-                                             .partition = txn->first_partition};
-
-    report(txn, &result);
-}
-
-static void propose(struct transaction *txn)
-{
-    ASSERT(txn->result.outcome == OUTCOME_DONE);
-    for (uint32_t i = 0; i < txn->count; i++) {
-        if (needs_intent(&txn->items[i].access)) {
-            txn_decision_add(txn->decision, txn->items[i].access.read.key, txn->items[i].dot);
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & SAID_YES) == 0) {
+            return MUTANT(txn_quorum_is_fast) &&
+                   attempt_find_short_group(&txn->header, txn->votes, SAID_YES) == NULL;
         }
     }
-    txn->prepared =
-        (struct txn_decision_waiter){.on_decided = on_decided, .on_abandoned = on_abandoned};
-    txn_decision_wait(txn->decision, &txn->prepared);
-    if (txn->phase == DECIDING && txn->waiter.on_prepared != NULL && !txn->is_bulk &&
-        txn->count <= PREDECESSOR_KEYS_MAX) {
-        txn->is_predecessor = true;
-        txn->waiter.on_prepared(txn->waiter.context, txn->attempt.pending.id);
+    return !txn->header.is_two_round;
+}
+
+static bool has_quorum_of_no(const struct transaction *txn)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        const struct attempt_set *set = &txn->header.groups[i].sets[0];
+        if (attempt_set_count(set, txn->votes, SAID_NO) >=
+            (MUTANT(txn_one_no_aborts) ? 1 : set->quorum)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* A quorum has answered. The other votes are worth as long a wait as a second round would take,
+ * which is about as long as this one has taken. A voter that is known to be slower gets none. */
+static uint64_t late_time_ns(const struct transaction *txn)
+{
+    const struct env *env = txn->protocol->env;
+    uint64_t usual_ns = UINT64_MAX, expected_ns = 0;
+
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        uint16_t member = txn->header.voters[i].member;
+        const struct latency *latency = &env->members[member].latencies[LATENCY_ACK];
+        if (member != env->options.self && (txn->votes[i] & IS_AWAITED) != 0) {
+            expected_ns = MAX(expected_ns, latency_expected_ns(latency, env->now.ns));
+        } else if (member != env->options.self && (txn->votes[i] & SAID_YES) != 0) {
+            usual_ns = MIN(usual_ns, latency->mean_ns);
+        }
+    }
+    uint64_t round_ns = MAX(env->now.ns - txn->sent_ns, usual_ns != UINT64_MAX ? usual_ns : 0);
+    uint64_t limit_ns = 2 * round_ns + LATE_SLACK_MS * NS_PER_MS;
+    return expected_ns > limit_ns ? env->now.ns : txn->sent_ns + limit_ns;
+}
+
+/* Return true once the voters that have not answered are no longer worth waiting for. */
+static bool are_late(struct transaction *txn)
+{
+    struct env *env = txn->protocol->env;
+
+    if (txn->late_ns == 0) {
+        txn->late_ns = late_time_ns(txn);
+        pending_wake_at(env, &txn->pending, txn->late_ns);
+    }
+    return env->now.ns >= txn->late_ns;
+}
+
+static bool has_any(const struct transaction *txn, uint8_t mask)
+{
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & mask) != 0) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Return false if more votes are needed. */
+static bool count_votes(struct transaction *txn)
+{
+    const struct attempt_header *header = &txn->header;
+    const struct attempt_group *lacking = attempt_find_short_group(header, txn->votes, SAID_YES);
+    bool may_be_fast = txn->decision != NULL && !header->is_two_round;
+
+    if (lacking != NULL) {
+        const struct attempt_group *hopeless =
+            attempt_find_short_group(header, txn->votes, SAID_YES | IS_AWAITED);
+        bool has_answers = attempt_find_short_group(header, txn->votes, SAID_YES | SAID_NO) == NULL;
+        txn->result.partition = (hopeless != NULL ? hopeless : lacking)->partition;
+        /* Only a conflict is likely to be the answer of the missing voters too. */
+        if (hopeless == NULL &&
+            !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
+            return false;
+        }
+        txn->failure = OUTCOME_NO_QUORUM;
+        return true;
+    }
+    if (may_be_fast && !is_unanimous(txn) && !has_any(txn, IS_OUT) && !are_late(txn)) {
+        return false;
+    }
+    txn->reason = OUTCOME_DONE; /* It was that of a minority. */
+    txn->result.stale_count = 0;
+    txn->result.refuses_job = txn->result.has_receipt;
+    note_progress(txn);
+    txn->phase = SENDING;
+    return true;
+}
+
+static void note_stale(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    if (txn->stale == NULL) {
+        txn->result.stale = txn->stale = ARENA_ARRAY(&txn->arena, uint32_t, txn->count);
+    }
+    uint8_t *is_listed = arena_alloc_zero(&txn->protocol->env->step, txn->count);
+    for (uint32_t i = 0; i < txn->result.stale_count; i++) {
+        is_listed[txn->stale[i]] = true;
+    }
+    for (uint32_t i = 0; i < vote->stale_count; i++) {
+        if (vote->stale[i] < txn->count && !is_listed[txn->order[vote->stale[i]]]) {
+            is_listed[txn->order[vote->stale[i]]] = true;
+            txn->stale[txn->result.stale_count++] = txn->order[vote->stale[i]];
+        }
+    }
+}
+
+/* A conflict outweighs the other reasons, because the next attempt may not need that voter. */
+static unsigned weight_of(enum outcome reason)
+{
+    return reason == OUTCOME_BLOCKED     ? 4
+           : reason == OUTCOME_CONFLICT  ? 3
+           : reason == OUTCOME_NO_QUORUM ? 1
+           : reason == OUTCOME_DONE      ? 0
+                                         : 2;
+}
+
+static void note_no(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    const struct env *env = txn->protocol->env;
+    struct txn_commit_result *result = &txn->result;
+
+    if (weight_of(vote->reason) > weight_of(txn->reason)) {
+        txn->reason = vote->reason;
+        result->blocking_partition =
+            vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
+    }
+    if (vote->stale_count > 0) {
+        note_stale(txn, vote);
+    }
+    if (result->blocker == QUORUM_MEMBER_NONE && vote->blocker < env->options.members_count) {
+        result->blocker = vote->blocker;
+    }
+    if (vote->refuses_job && !result->has_receipt && vote->job_index < txn->count &&
+        key_is_job(txn->accesses[txn->order[vote->job_index]].read.key)) {
+        result->refuses_job = true;
+        result->job = txn->order[vote->job_index];
+        result->has_receipt = vote->has_receipt;
+        result->receipt = arena_copy_bytes(&txn->arena, vote->receipt);
     }
 }
 
 /* -- The phases. */
 
-enum stage { STAGE_GUARD, STAGE_EARLY, STAGE_LATE, STAGES };
-
-static enum stage stage_of(const struct item *item)
+static void commit(struct transaction *txn)
 {
-    if (item->access.role == TXN_ROLE_GUARD) {
-        return STAGE_GUARD;
-    }
-    bool is_early = item->access.role == TXN_ROLE_DIRECT || size_of(item) >= EARLY_SIZE;
-    return is_early ? STAGE_EARLY : STAGE_LATE;
-}
-
-/* Put the guards first, and then the direct writes and the large items. These are mostly pages that
- * nobody else uses, and their head then has no intent while they are being sent. */
-static void order_items(struct transaction *txn)
-{
-    uint32_t count = 0;
-
-    txn->order = ARENA_ARRAY(&txn->attempt.arena, uint32_t, txn->count);
-    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
-        txn->early_count = count;
-        for (uint32_t i = 0; i < txn->count; i++) {
-            if (stage_of(&txn->items[i]) == stage) {
-                txn->order[count++] = i;
-            }
+    for (unsigned i = 0; txn->decision != NULL && i < txn->header.voters_count; i++) {
+        if ((txn->votes[i] & SAID_YES) != 0) {
+            txn_decision_add_issuer(txn->decision, i);
         }
     }
+    if (txn->decision == NULL || is_unanimous(txn)) {
+        conclude(txn, TXN_COMMIT);
+    } else if (txn->header.is_two_round && !may_go_on(txn)) {
+        txn->failure = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
+    } else {
+        propose(txn, TXN_COMMIT);
+    }
 }
 
-/* Return the index of the item at `position` of the phase. The large items are resolved last, and
- * backward, so that a reader of the pages meets an intent before it has read many. */
-static uint32_t index_at(const struct transaction *txn, uint32_t position)
-{
-    if (txn->order == NULL) {
-        return position;
-    }
-    if (txn->phase == RESOLVING) {
-        bool is_early = txn->early_count + position >= txn->count;
-        position = is_early ? txn->count - 1 - position : txn->early_count + position;
-    }
-    return txn->order[position];
-}
-
-/* Return the bytes that a bulk transaction may have in flight. A small request waits behind them in
- * the links and in the storage batch, so the window shrinks while any member has slow clients. It
- * does not follow the measured round trips, which the bulk transactions of other nodes lengthen.
- * All those of this node share it. */
-static uint64_t window_size(const struct transaction *txn)
+/* Return false if the time of the transaction has yet to come. */
+static bool has_reached_time(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
-    uint64_t size = env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR;
+    int64_t ahead_ms = MUTANT(lead_not_awaited) ? 0 : txn->waiter.time_ms - env->now.wall_ms;
 
-    size /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
-    return MAX(MAX(size, (uint64_t)WINDOW_SIZE_MIN) / txn->protocol->bulk_count, (uint64_t)1);
-}
-
-static bool awaits_guards(const struct transaction *txn)
-{
-    return txn->phase == PREPARING && txn->next == txn->guards_count && txn->in_flight > 0 &&
-           !MUTANT(page_upload_unguarded);
-}
-
-/* Start the calls that may be started. Return true if the phase has ended. */
-static bool run_phase(struct transaction *txn)
-{
-    struct env *env = txn->protocol->env;
-    bool failed = false;
-    uint32_t calls_max = CALLS_MAX;
-    uint64_t size_max = txn->is_bulk ? window_size(txn) : UINT64_MAX;
-    uint64_t started_size = 0;
-
-    if (txn->count > CALLS_MAX) {
-        calls_max = MIN(calls_max, 1 + LARGE_CALLS_MAX / txn->protocol->large_count);
-    }
-    pending_wake_at(env, &txn->attempt.pending, UINT64_MAX);
-    for (unsigned left = ITEMS_PER_RUN; txn->next < txn->count && txn->in_flight < calls_max &&
-                                        txn->in_flight_size < size_max && !awaits_guards(txn);
-         left--) {
-        if (left == 0 || started_size >= size_max) {
-            pending_wake_at(env, &txn->attempt.pending, env->now.ns + 1);
-            break;
-        }
-        failed = txn->phase != RESOLVING && txn->result.outcome != OUTCOME_DONE;
-        if (failed) {
-            txn->next = txn->count;
-        } else {
-            started_size += call_item(txn, index_at(txn, txn->next++));
-        }
-    }
-    /* The reply follows the last resolution, so that the caller's next read finds no intent. */
-    if (txn->phase == RESOLVING && txn->next == txn->count && !txn->replied) {
-        report(txn, &txn->result);
-    }
-    return txn->next == txn->count && txn->in_flight == 0;
-}
-
-/* Return true if the validation has to wait for the time of the transaction. */
-static bool awaits_time(struct transaction *txn)
-{
-    struct env *env = txn->protocol->env;
-
-    if (txn->waiter.time_ms == 0 || txn->phase != VALIDATING || txn->next > 0 ||
-        txn->waiter.time_ms <= env->now.wall_ms || MUTANT(lead_not_awaited)) {
+    if (ahead_ms > 0 && env->now.ns + (uint64_t)ahead_ms * NS_PER_MS < txn->pending.deadline_ns) {
+        pending_wake_at(env, &txn->pending, env->now.ns + (uint64_t)ahead_ms * NS_PER_MS);
         return false;
     }
-    uint64_t at_ns = env->now.ns + (uint64_t)(txn->waiter.time_ms - env->now.wall_ms) * NS_PER_MS;
-    if (at_ns >= txn->attempt.deadline_ns) { /* The clock has been set back. */
-        txn->result.outcome = OUTCOME_CONFLICT;
-        return false;
+    txn->awaits_time = false;
+    txn->phase = SENDING;
+    if (ahead_ms > 0) { /* The clock has been set back. */
+        txn->failure = OUTCOME_CONFLICT;
+    } else if (txn->header.only_reads && txn->parts_count > 0) {
+        send_part(txn, txn->next, true /* ignores_fields */);
     }
-    pending_wake_at(env, &txn->attempt.pending, at_ns);
     return true;
 }
 
-static bool may_propose(const struct transaction *txn)
+/* Begin whatever comes next. */
+static void send_next(struct transaction *txn)
 {
-    return !txn->attempt.is_overdue &&
-           (txn->waiter.may_propose == NULL || txn->waiter.may_propose(txn->waiter.context));
-}
-
-static void run_phases(struct transaction *txn)
-{
-    txn->advancing = true;
-    while (txn->phase != DECIDING && !awaits_predecessor(txn) && !awaits_time(txn) &&
-           run_phase(txn)) {
-        if (txn->phase == FOLLOWING && txn->decision != NULL &&
-            txn->result.outcome == OUTCOME_DONE && !may_propose(txn)) {
-            txn->result.outcome = OUTCOME_CONFLICT; /* The caller checks its own deadline. */
-        }
-        bool good = txn->result.outcome == OUTCOME_DONE;
-        if (txn->phase == RESOLVING) {
-            if (txn->decision != NULL) {
-                txn_decision_leave(txn->decision, !txn->unresolved);
-            }
-            ASSERT(txn->replied);
-            txn->protocol->large_count -= txn->count > CALLS_MAX;
-            txn->protocol->bulk_count -= txn->is_bulk;
-            attempt_free(&txn->attempt);
-            return;
-        }
-        if (good && txn->phase == PREPARING && txn->waiter.time_ms != 0) {
-            enter(txn, RECHECKING);
-        } else if (good && txn->phase < VALIDATING) {
-            enter(txn, VALIDATING);
-        } else if (good && txn->phase == VALIDATING) {
-            enter(txn, FOLLOWING);
-        } else if (good && txn->decision != NULL) {
-            enter(txn, DECIDING);
-            propose(txn);
-        } else {
-            enter(txn, RESOLVING);
-            if (txn->decision != NULL) {
-                txn_decision_withdraw(txn->decision);
-            }
-        }
+    if (txn->next < txn->count && !may_go_on(txn)) {
+        txn->failure = OUTCOME_CONFLICT;
+    } else if (txn->next >= txn->guards_end && txn->next < txn->direct_end) {
+        txn->phase = WRITING;
+        trace_scope_stage(&txn->pending.trace, "write pages");
+    } else if (txn->next < txn->count) {
+        send_part(txn, part_end(txn), false /* ignores_fields */);
+    } else if (txn->needs_recheck) {
+        txn->needs_recheck = false;
+        send_part(txn, txn->next, false /* ignores_fields */);
+    } else if (txn->awaits_time) {
+        txn->phase = AWAITING_TIME;
+    } else {
+        commit(txn);
     }
-    txn->advancing = false;
 }
 
+/* The votes that arrive during the second round can still make it needless. Return false if the
+ * attempt has to wait. */
+static bool step(struct transaction *txn)
+{
+    if (txn->phase == DECIDING) {
+        if (txn->proposal == TXN_COMMIT ? !is_unanimous(txn) : !has_quorum_of_no(txn)) {
+            return false;
+        }
+        conclude(txn, txn->proposal);
+    } else if (txn->failure != OUTCOME_DONE) {
+        if (txn->decision != NULL && txn->parts_count > 0 && has_quorum_of_no(txn)) {
+            conclude(txn, TXN_ABORT);
+        } else {
+            abort_attempt(txn);
+        }
+    } else if (txn->phase == VOTING) {
+        return count_votes(txn);
+    } else if (txn->phase == WRITING) {
+        txn->phase = write_directly(txn) ? SENDING : WRITING;
+        return txn->phase == SENDING;
+    } else if (txn->phase == AWAITING_TIME) {
+        return has_reached_time(txn);
+    } else {
+        send_next(txn);
+    }
+    return true;
+}
+
+/* The direct writes that are in flight refer to the transaction, so its end waits for them. */
 static void advance(struct transaction *txn)
 {
-    struct tracer *tracer = &txn->protocol->env->tracer;
-
-    if (!txn->advancing) {
-        uint64_t outer = tracer_enter(tracer, trace_scope_span(&txn->attempt.pending.trace));
-        run_phases(txn);
-        tracer_leave(tracer, outer);
-    }
-}
-
-static struct item item_of(const struct txn_access *access, struct arena *arena)
-{
-    struct item item = {.member = QUORUM_MEMBER_NONE};
-    const struct txn_record *write = &access->write;
-
-    ASSERT(access->writes || !access->blind);
-    ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
-    item.access.read = (struct txn_record){.key = arena_copy_bytes(arena, access->read.key),
-                                           .live = access->read.live,
-                                           .stamp = access->read.stamp};
-    item.access.blind = access->blind;
-    item.access.stale_ms = access->stale_ms;
-    item.access.writes = access->writes;
-    item.access.role = access->role;
-    item.access.replaced_size = access->writes ? access->replaced_size : 0;
-    if (access->writes && write->live) {
-        item.access.write = (struct txn_record){.live = true,
-                                                .type = write->type,
-                                                .value = write->value,
-                                                .expiry_ms = write->expiry_ms};
-    }
-    return item;
-}
-
-static void join_decision(struct transaction *txn)
-{
-    struct txn_protocol *protocol = txn->protocol;
-    const struct txn_access *first = NULL;
-    uint64_t size = 0;
-
-    for (uint32_t i = 0; i < txn->count; i++) {
-        const struct txn_access *access = &txn->items[i].access;
-        size += TXN_DECISION_ENTRY_SIZE + access->read.key.size +
-                MAX(access->write.value.size, size_of(&txn->items[i]));
-        first = first == NULL && needs_intent(access) ? access : first;
-    }
-    if (first == NULL || txn->result.outcome != OUTCOME_DONE) {
+    if (txn->is_advancing) {
         return;
     }
-    if (txn->waiter.time_ms != 0) { /* Others would not wait, so the decision is not shared. */
-        size = MAX(size, (uint64_t)TXN_BULK_SIZE);
+    txn->is_advancing = true;
+    while (txn->phase != ENDED && step(txn)) {
     }
-    txn->first_partition = partition_of_key(protocol->env, first->read.key);
-    txn->decision = txn_decision_join(&protocol->decisions, txn->first_partition, size,
-                                      txn->attempt.deadline_ns);
-    if (txn->decision == NULL) {
-        txn->result.outcome = OUTCOME_NO_QUORUM;
-        txn->result.partition = txn->first_partition;
+    txn->is_advancing = false;
+    if (txn->phase == ENDED && txn->writing_cost == 0) {
+        struct tracer *tracer = &txn->protocol->env->tracer;
+        uint64_t outer = tracer_enter(tracer, txn->pending.trace.span);
+        trace_scope_stage(&txn->pending.trace, NULL);
+        txn->waiter.on_done(txn->waiter.context, txn->waiter.token, &txn->result);
+        tracer_leave(tracer, outer);
+        transaction_free(txn);
     }
 }
 
-/* The decision is one record, which lists all written keys and must fit in a frame. */
-static bool decision_fits(const struct env *env, const struct txn_access *accesses, uint32_t count)
-{
-    uint64_t size = 0;
+/* -- Events. */
 
-    for (uint32_t i = 0; i < count; i++) {
-        size +=
-            needs_intent(&accesses[i]) ? TXN_DECISION_ENTRY_SIZE + accesses[i].read.key.size : 0;
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct transaction *txn = pending->context;
+    struct env *env = txn->protocol->env;
+    int voter = attempt_voter_index(&txn->header, from);
+
+    if (voter < 0 || (txn->votes[voter] & IS_AWAITED) == 0 || txn->phase == ENDED) {
+        return;
     }
-    return size <= MAX(env->config->max_value_bytes, (uint64_t)DECISION_SIZE_MIN);
+    if (from == env->options.self) {
+        txn->result.disk_us += (uint32_t)MIN((env->now.ns - txn->sent_ns) / NS_PER_US, 1U << 24);
+    }
+    txn->votes[voter] = message->type == MESSAGE_ACKS ? SAID_YES : SAID_NO | IS_OUT;
+    if (message->type == MESSAGE_TXN_VOTE) {
+        latency_received(&env->members[from].latencies[LATENCY_ACK], message->request, env->now.ns);
+        note_no(txn, &message->txn_vote);
+    }
+    advance(txn);
+}
+
+static bool has_any_quorum(const struct transaction *txn)
+{
+    for (unsigned i = 0; i < txn->header.groups_count; i++) {
+        if (vnode_has_quorum(txn->protocol->vnodes, txn->header.groups[i].partition)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_timeout(struct pending_request *pending)
+{
+    struct transaction *txn = pending->context;
+    struct env *env = txn->protocol->env;
+    bool has_time =
+        txn->overtime_ns < TXN_DECIDE_OVERTIME_MS * NS_PER_MS && env->now.ns < env->drain_ns;
+
+    txn->has_timed_out = true;
+    txn->failure = txn->failure != OUTCOME_DONE ? txn->failure : OUTCOME_NO_QUORUM;
+    txn->is_advancing = true;
+    while (txn->phase != DECIDING && txn->phase != ENDED && step(txn)) {
+    }
+    txn->is_advancing = false;
+    if (txn->phase == DECIDING && has_time && has_any_quorum(txn)) {
+        txn->overtime_ns += OVERTIME_STEP_MS * NS_PER_MS;
+        pending_set_deadline(env, pending, env->now.ns + OVERTIME_STEP_MS * NS_PER_MS);
+        return;
+    }
+    if (txn->phase == DECIDING) {
+        txn_decision_detach(txn->decision);
+        end(txn, OUTCOME_UNCERTAIN);
+    }
+    pending_remove(env, pending);
+    advance(txn);
+}
+
+static void on_wake(struct pending_request *pending)
+{
+    advance(pending->context);
+}
+
+/* A voter that is only suspect may still answer. */
+static void on_member(struct pending_request *pending, struct member_change change)
+{
+    struct transaction *txn = pending->context;
+    const struct member *member = &txn->protocol->env->members[change.member];
+    int voter = attempt_voter_index(&txn->header, change.member);
+
+    if (voter >= 0 && (txn->votes[voter] & IS_AWAITED) != 0 &&
+        (change.reconnected || (!member->live && !member->silent))) {
+        txn->votes[voter] = IS_OUT;
+        advance(txn);
+    }
+}
+
+static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+{
+    struct transaction *txn = pending->context;
+
+    txn->is_overdue |= env_pause_is_long(paused_ns);
+}
+
+static const struct pending_kind TRANSACTION = {
+    .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_TXN_VOTE),
+    .on_response = on_response,
+    .on_timeout = on_timeout,
+    .on_wake = on_wake,
+    .on_member = on_member,
+    .on_resume = on_resume,
+};
+
+/* -- The beginning. */
+
+enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };
+
+/* Pages come before other keys. Nobody else uses them, and their head is then not locked while they
+ * are being sent. */
+static enum stage stage_of(const struct txn_access *access)
+{
+    if (access->role != TXN_ROLE_ORDINARY) {
+        return access->role == TXN_ROLE_GUARD && !MUTANT(page_upload_unguarded) ? STAGE_GUARD
+               : access->role == TXN_ROLE_GUARD                                 ? STAGE_REST
+                                                                                : STAGE_DIRECT;
+    }
+    return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
+}
+
+static void order_accesses(struct transaction *txn)
+{
+    uint32_t count = 0;
+
+    txn->order = ARENA_ARRAY(&txn->arena, uint32_t, txn->count);
+    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
+        for (uint32_t i = 0; i < txn->count; i++) {
+            if (stage_of(&txn->accesses[i]) == stage) {
+                txn->order[count++] = i;
+            }
+        }
+        txn->guards_end = stage == STAGE_GUARD ? count : txn->guards_end;
+        txn->direct_end = stage == STAGE_DIRECT ? count : txn->direct_end;
+    }
+}
+
+/* Set all of the header but the voters and groups, and find out how large the attempt is. */
+static void describe(struct transaction *txn)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    struct attempt_header *header = &txn->header;
+    uint64_t cost = 0;
+    uint32_t keys_count = 0;
+
+    header->only_reads = true;
+    header->time_ms = MAX(protocol->env->now.wall_ms, txn->waiter.time_ms);
+    for (const struct txn_access *access = txn->accesses; access < txn->accesses + txn->count;
+         access++) {
+        ASSERT(access->writes || !access->blind);
+        ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
+        cost += cost_of(access);
+        keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
+        header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
+        if (!access->blind && !access->read.live) { /* Its replica's clock may be ahead. */
+            header->time_ms = MAX(header->time_ms, access->read.expiry_ms);
+        }
+    }
+    header->is_sole = keys_count == 1;
+    txn->is_bulk = txn_is_bulk(cost);
+    protocol->bulk_count += txn->is_bulk;
+    txn->is_split = txn->is_bulk && txn->count > 1 && cost > window_cost(protocol);
+    txn->awaits_time = txn->waiter.time_ms != 0;
+    txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses, txn->count);
+}
+
+static enum outcome plan(struct transaction *txn)
+{
+    struct txn_protocol *protocol = txn->protocol;
+    struct env *env = protocol->env;
+    struct attempt_header *header = &txn->header;
+
+    if (env->now.ns >= env->drain_ns || (!header->only_reads && write_stall_refuses(env))) {
+        return OUTCOME_BUSY;
+    }
+    txn->groups = ARENA_ARRAY(&txn->arena, uint16_t, txn->count);
+    enum outcome outcome = txn_plan_voters(protocol, txn->accesses, txn->count, &txn->arena, header,
+                                           txn->groups, &txn->result.partition);
+    txn->votes = arena_alloc_zero(&txn->arena, header->voters_count);
+    if (outcome != OUTCOME_DONE || header->groups_count == 0) {
+        return outcome;
+    }
+    header->id = (struct attempt_id){env->options.self, hlc_next(env, 0)};
+    header->is_two_round = txn->is_split || txn->direct_end > 0 || txn->awaits_time;
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        header->is_two_round |= !header->voters[i].is_asked;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        header->is_two_round |= header->groups[i].sets[1].count > 0;
+    }
+    buf_clear(&protocol->scratch);
+    attempt_header_encode(header, &protocol->scratch);
+    txn->encoded = arena_copy_bytes(&txn->arena, buf_bytes(&protocol->scratch));
+    if (!header->only_reads) {
+        txn->decision = txn_decision_new(&protocol->decisions, txn->encoded,
+                                         (struct txn_decision_waiter){on_decided, txn});
+    }
+    return OUTCOME_DONE;
 }
 
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter)
 {
-    struct transaction *txn = attempt_new(protocol, sizeof(*txn));
-    struct arena *arena = &txn->attempt.arena;
+    struct arena arena;
 
     ASSERT(waiter.on_done != NULL);
+    arena_init(&arena, 1984);
+    struct transaction *txn = arena_alloc_zero(&arena, sizeof(*txn));
+    txn->arena = arena;
     txn->protocol = protocol;
     txn->waiter = waiter;
-    txn->attempt.deadline_ns = deadline_ns;
+    txn->accesses = arena_copy(&txn->arena, accesses, count * sizeof(accesses[0]));
     txn->count = count;
-    list_init(&txn->followers);
-    list_init(&txn->following);
-    protocol->large_count += count > CALLS_MAX;
-    txn->items = ARENA_ARRAY(arena, struct item, count);
-    txn->stale = ARENA_ARRAY(arena, uint32_t, count);
-    txn->result = (struct txn_commit_result){.stale = txn->stale, .blocker = QUORUM_MEMBER_NONE};
-    if (protocol->env->now.ns >= protocol->env->drain_ns) {
-        txn->result.outcome = OUTCOME_BUSY;
-    } else if (!decision_fits(protocol->env, accesses, count)) {
-        txn->result.outcome = OUTCOME_DECISION_LIMIT;
-    }
-    uint64_t size = 0;
-    for (uint32_t i = 0; i < count; i++) {
-        txn->items[i] = item_of(&accesses[i], arena);
-        size += size_of(&txn->items[i]);
-        txn->guards_count += accesses[i].role == TXN_ROLE_GUARD;
-        txn->direct_count += accesses[i].role == TXN_ROLE_DIRECT;
-    }
-    txn->is_bulk = size > TXN_BULK_SIZE;
-    protocol->bulk_count += txn->is_bulk;
-    if (txn->is_bulk || txn->guards_count > 0) {
-        order_items(txn);
-    }
-    trace_scope_stage(&txn->attempt.pending.trace, "prepare");
-    follow(txn, waiter.predecessor);
-    join_decision(txn);
+    txn->result.blocker = QUORUM_MEMBER_NONE;
+    list_push_back(&protocol->commits, &txn->link);
+    pending_add(protocol->env, &txn->pending, &TRANSACTION, txn, deadline_ns);
+    order_accesses(txn);
+    describe(txn);
+    txn->failure = plan(txn);
     advance(txn);
 }
 
-bool txn_can_coordinate(const struct txn_protocol *protocol)
+void txn_commit_release(struct txn_protocol *protocol)
 {
-    return !protocol->env->options.is_router &&
-           txn_decisions_partition(&protocol->decisions, 0) >= 0;
+    while (!list_empty(&protocol->commits)) {
+        transaction_free(CONTAINER_OF(protocol->commits.next, struct transaction, link));
+    }
 }

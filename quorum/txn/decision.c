@@ -1,495 +1,807 @@
-/* quorum/txn/decision.c - the coordinator's side of a decision, from its name to its outcome. */
+/* quorum/txn/decision.c - finds the outcome of an attempt, and tells its voters. */
 #include "quorum/txn/decision.h"
 
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/txn/call.h"
-#include "quorum/txn/op.h"
-#include "quorum/txn/paxos.h"
-#include "quorum/txn/watch.h"
-#include "quorum/vnode/layer.h"
-#include "quorum/vnode/vnodes.h"
-#include "ring/slot.h"
+#include "quorum/env/send.h"
+#include "quorum/record/message.h"
+#include "quorum/txn/voter.h"
+#include "ring/configuration.h"
 
 enum {
-    IDLE_NS = NS_PER_SECOND,
-    TICK_NS = 50000000,      /* Between looks at a proposal whose outcome is not known yet. */
-    SLOW_MIN_NS = 20000000,  /* Prepared transactions wait this long for the others, */
-    SLOW_TIMES = 3,          /* plus this multiple of the time that the first one took. */
-    UNSHARED_NS = 250000000, /* Covers the retry of a transaction that was left out. */
-    SHARED_SIZE_MAX = 32 * 1024,
-    VALUE_KEEP_SIZE = 1024,
+    /* A round that has no result begins again. The wait doubles, so that slow disks get through. */
+    PATIENCE_MIN_MS = 250,
+    PATIENCE_MAX_MS = 4000,
+    BACKOFF_MS = 20, /* Proposers that compete pause for a random part of a multiple of this. */
+    RESEND_MS = 1000,
+    DONE_DELAY_MS = 50,
+    UNACKNOWLEDGED_MAX = 16384,
+    BALLOT_MEMBER_BITS = 16,
+};
+
+enum phase { VOTING, ASKING, PAUSED, INQUIRING, ACCEPTING, SPREADING };
+
+/* What a voter has answered in the current phase. An absence lasts for the whole round. */
+enum { IS_ABSENT = 1, HAS_YES = 2, HAS_PROMISED = 4, HAS_ACKNOWLEDGED = 8, MAY_ISSUE = 16 };
+
+/* The state of the rounds with a ballot above 0. */
+struct recovery {
+    struct attempt_group *groups; /* Those of the header, as rule 14 has changed them. */
+    /* A bit for each member that has answered this round's INQUIRE, and is no successor. */
+    uint8_t confirmed[CONFIGURATION_MEMBERS_MAX / 8];
+    uint64_t newest_epoch; /* That of the configuration from which the round was planned. */
+    uint64_t accepted_ballot;
+    enum txn_verdict accepted;
+};
+
+struct txn_decision {
+    struct pending_request pending;
+    struct arena arena; /* Holds the struct itself. */
+    struct txn_decisions *all;
+    struct attempt_header header;
+    struct bytes encoded;
+    struct txn_decision_waiter waiter; /* `on_decided` is NULL if nobody waits. */
+    bool is_own;                       /* This process coordinates the attempt. */
+
+    enum phase phase;
+    uint8_t *flags;  /* By voter. */
+    bool is_sending; /* A response of this node's own voter must not end the phase now. */
+    uint64_t ballot, highest_ballot;
+    enum txn_verdict verdict; /* The proposal, or in SPREADING the outcome. */
+    enum txn_verdict known;   /* An outcome that a voter has reported. */
+    bool is_outbid;           /* A voter has promised a higher ballot. */
+    uint32_t rounds_count;
+    struct recovery *recovery; /* NULL until the first INQUIRE. */
+    bool awaits_coordinator;   /* SPREADING: it is no voter, and has not acknowledged. */
+    uint16_t *issuers;
+    uint32_t issuers_count;
 };
 
 static const struct pending_kind DECISION;
 
-static struct txn_decision *decision_of(struct pending_request *pending)
+static void evaluate(struct txn_decision *decision);
+
+static bool is_live(const struct env *env, uint16_t member)
 {
-    return pending != NULL ? CONTAINER_OF(pending, struct txn_decision, pending) : NULL;
+    return member < env->options.members_count && member_is_live(env, member);
 }
 
-void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
-                        struct txn_watches *watches, struct txn_calls *calls)
+static bool is_removed(const struct env *env, const struct attempt_voter *voter)
 {
-    uint32_t partitions = ops->env->options.partitions_count;
+    return voter->member < env->options.members_count && !MUTANT(txn_removed_is_awaited) &&
+           (env->members[voter->member].is_removed ||
+            env->members[voter->member].admitted > voter->admitted);
+}
 
-    *decisions =
-        (struct txn_decisions){.env = ops->env, .ops = ops, .watches = watches, .calls = calls};
-    decisions->pools = mem_alloc_zero(partitions, sizeof(decisions->pools[0]));
-    for (uint32_t i = 0; i < partitions; i++) {
-        list_init(&decisions->pools[i].idle);
+static void send_to(struct txn_decisions *decisions, uint16_t member, struct message message)
+{
+    if (member == decisions->env->options.self) {
+        txn_voter_on_message(decisions->voter, member, &message);
+    } else if (is_live(decisions->env, member)) {
+        send_message(decisions->env, member, &message);
     }
-    memset(decisions->homes, 0xff, sizeof(decisions->homes));
 }
 
-void txn_decisions_release(struct txn_decisions *decisions)
-{
-    struct pending_iterator all = pending_iterate(decisions->env, &DECISION);
-    struct txn_decision *decision;
+/* -- Life cycle. */
 
-    while ((decision = decision_of(pending_next(decisions->env, &all))) != NULL) {
-        pending_remove(decisions->env, &decision->pending);
-        buf_release(&decision->value);
-        mem_free(decision);
-    }
-    mem_free(decisions->pools);
-}
-
-/* -- The choice of a partition. */
-
-static bool is_available(const struct txn_decisions *decisions, uint16_t partition)
-{
-    return rounds_can_run(decisions->ops->rounds, partition) &&
-           vnode_has_quorum(&decisions->ops->layer->vnodes, partition);
-}
-
-/* A new epoch or a rebuild would interrupt a decision. */
-static bool is_settled(const struct txn_decisions *decisions, uint16_t partition)
-{
-    return decisions->env->replicas[partition].old == 0 &&
-           !health_is_unverified(&decisions->ops->layer->health, partition);
-}
-
-int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred)
-{
-    uint32_t count = decisions->env->options.partitions_count;
-    int fallback = -1;
-
-    ASSERT(preferred < count);
-    for (uint32_t i = 0; i < count; i++) {
-        uint16_t partition = (uint16_t)((preferred + i) % count);
-        if (!is_available(decisions, partition)) {
-            continue;
-        }
-        if (is_settled(decisions, partition)) {
-            return partition;
-        }
-        fallback = fallback < 0 ? partition : fallback;
-    }
-    return fallback;
-}
-
-/* Return the partition that holds the decisions of all partitions with the replicas of `partition`.
- * A decision on other replicas could block a key whose own replicas are all available. */
-static uint16_t home_of(struct txn_decisions *decisions, uint16_t partition)
-{
-    const struct env *env = decisions->env;
-    const struct replica_list *replicas = &env->replicas[partition];
-    uint32_t hash = 0;
-
-    for (unsigned i = 0; i < replicas->count; i++) {
-        uint32_t number = replicas->members[i] + 1U;
-        hash += number * number * number; /* The order of the replicas does not matter. */
-    }
-    uint16_t *home = &decisions->homes[hash % TXN_DECISION_SETS];
-    bool serves = *home < env->options.partitions_count &&
-                  env->replicas[*home].count == replicas->count && is_available(decisions, *home) &&
-                  is_settled(decisions, *home);
-    for (unsigned i = 0; i < replicas->count && serves; i++) {
-        serves = replica_index(env, *home, replicas->members[i]) >= 0;
-    }
-    *home = serves ? *home : partition;
-    return *home;
-}
-
-/* -- Records. */
-
-static struct txn_decision *decision_new(struct txn_decisions *decisions, uint16_t partition)
+static struct txn_decision *decision_new(struct txn_decisions *decisions, struct bytes encoded)
 {
     struct env *env = decisions->env;
-    struct txn_decision *decision = mem_alloc_zero(1, sizeof(*decision));
+    struct arena arena;
 
-    decision->decisions = decisions;
-    pending_add(env, &decision->pending, &DECISION, decisions, UINT64_MAX);
-    decision->partition = partition;
-    decision->name = (struct decision_name){
-        .slot = (uint16_t)slot_partition_first(partition, env->options.partitions_count),
-        .member = env->options.self,
-        .id = decision->pending.id,
-    };
-    list_init(&decision->link);
-    list_init(&decision->waiters);
-    buf_init(&decision->value, SIZE_MAX);
+    arena_init(&arena, 960);
+    struct txn_decision *decision = arena_alloc_zero(&arena, sizeof(*decision));
+    decision->arena = arena;
+    decision->all = decisions;
+    decision->encoded = arena_copy_bytes(&decision->arena, encoded);
+    bool is_valid = attempt_header_decode(decision->encoded, env->options.partitions_count,
+                                          &decision->arena, &decision->header);
+    ASSERT(is_valid);
+    decision->flags = arena_alloc_zero(&decision->arena, decision->header.voters_count);
+    pending_add(env, &decision->pending, &DECISION, decision, UINT64_MAX);
+    (void)map_set(&decisions->by_id, attempt_id_key(decision->header.id), decision);
     return decision;
 }
 
 static void decision_free(struct txn_decision *decision)
 {
-    ASSERT(decision->users == 0);
-    list_remove(&decision->link);
-    pending_remove(decision->decisions->env, &decision->pending);
-    buf_release(&decision->value);
-    mem_free(decision);
+    struct arena arena = decision->arena;
+
+    (void)map_remove(&decision->all->by_id, attempt_id_key(decision->header.id));
+    pending_remove(decision->all->env, &decision->pending);
+    arena_release(&arena);
 }
 
-static void retire(struct txn_decision *decision)
+static void wake_in(struct txn_decision *decision, uint64_t delay_ns)
 {
-    ASSERT(decision->state == TXN_DECISION_IDLE);
-    if (decision->written) {
-        txn_paxos_delete(decision->decisions->ops, &decision->name);
-    }
-    decision_free(decision);
+    struct env *env = decision->all->env;
+
+    pending_wake_at(env, &decision->pending, env->now.ns + delay_ns);
 }
 
-/* Rule 12: the record is watched before the first intent is issued. */
-static struct txn_decision *begin(struct txn_decisions *decisions, uint16_t partition,
-                                  uint64_t deadline_ns)
+/* Responses to the earlier phases are ignored from now on. */
+static void enter(struct txn_decision *decision, enum phase phase, uint8_t kept_flags)
+{
+    if (decision->phase != VOTING) {
+        pending_renumber(decision->all->env, &decision->pending);
+    }
+    decision->phase = phase;
+    decision->is_outbid = false;
+    for (unsigned i = 0; i < decision->header.voters_count; i++) {
+        decision->flags[i] &= kept_flags | MAY_ISSUE;
+    }
+}
+
+static uint64_t patience_ns(const struct txn_decision *decision)
+{
+    return MIN((uint64_t)PATIENCE_MIN_MS << MIN(decision->rounds_count, 8U),
+               (uint64_t)PATIENCE_MAX_MS) *
+           NS_PER_MS;
+}
+
+/* -- Rule 11: attempts that are done. */
+
+void txn_decisions_note_done(struct txn_decisions *decisions, uint16_t member, struct attempt_id id)
 {
     struct env *env = decisions->env;
-    struct list *idle = &decisions->pools[partition].idle;
-    struct txn_decision *decision = list_empty(idle)
-                                        ? decision_new(decisions, partition)
-                                        : CONTAINER_OF(idle->next, struct txn_decision, link);
 
-    ASSERT(decision->state == TXN_DECISION_IDLE);
-    ASSERT(decision->name.sequence < DECISION_SEQUENCE_MAX);
-    list_remove(&decision->link);
-    pending_wake_at(env, &decision->pending, UINT64_MAX);
-    decision->name.sequence++;
-    decision->state = TXN_DECISION_PREPARING;
-    decision->began_ns = env->now.ns;
-    decision->deadline_ns = deadline_ns;
-    decision->sequence = decisions->ops->layer->commit.sequence;
-    decision->size = decision->give_up_ns = 0;
-    decision->abandoned = false;
-    decision->pending.trace.span = 0; /* Each use belongs to the trace of one of its waiters. */
-    decision->watch = txn_watch_begin(decisions->watches, decision_key(&decision->name, &env->step),
-                                      RANK_BOTTOM, UINT64_MAX);
-    return decision;
-}
-
-/* Transactions whose intents are in one storage batch are prepared at about the same time. They
- * share the deadline of the first, so theirs must be close to it. */
-static bool can_join(const struct txn_decision *decision, uint64_t size, uint64_t deadline_ns)
-{
-    const struct txn_decisions *decisions = decision->decisions;
-    uint64_t now_ns = decisions->env->now.ns;
-    uint64_t first_ns = MIN(deadline_ns, decision->deadline_ns);
-    uint64_t apart_ns = MAX(deadline_ns, decision->deadline_ns) - first_ns;
-
-    ASSERT(decision->state == TXN_DECISION_PREPARING);
-    return decision->sequence == decisions->ops->layer->commit.sequence &&
-           decision->size + size <= SHARED_SIZE_MAX && now_ns >= decisions->shared_from_ns &&
-           first_ns > now_ns && apart_ns <= (first_ns - now_ns) / 16;
-}
-
-struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t preferred,
-                                       uint64_t size, uint64_t deadline_ns)
-{
-    int available = txn_decisions_partition(decisions, preferred);
-
-    if (available < 0) {
-        return NULL;
-    }
-    uint16_t partition = home_of(decisions, (uint16_t)available);
-    struct txn_decision **open = &decisions->pools[partition].open;
-    if (*open == NULL || !can_join(*open, size, deadline_ns)) {
-        *open = begin(decisions, partition, deadline_ns);
-    }
-    (*open)->size += size;
-    (*open)->users++;
-    (*open)->preparing++;
-    return *open;
-}
-
-const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
-                                             const struct decision_name *name)
-{
-    const struct txn_decision *decision =
-        decision_of(pending_find(decisions->env, &DECISION, name->id));
-
-    if (decision == NULL || decision->users == 0 || !decision_name_equal(&decision->name, name)) {
-        return NULL;
-    }
-    return decision->state == TXN_DECISION_KNOWN || !decision->abandoned ? decision : NULL;
-}
-
-void txn_decision_leave(struct txn_decision *decision, bool resolved)
-{
-    struct txn_decisions *decisions = decision->decisions;
-    struct env *env = decisions->env;
-
-    ASSERT(decision->users > decision->preparing);
-    decision->unresolved |= !resolved;
-    if (--decision->users > 0) {
-        return;
-    }
-    ASSERT(decision->state >= TXN_DECISION_KNOWN);
-    txn_watch_end(decisions->watches, decision->watch);
-    if (decision->unresolved || decision->state == TXN_DECISION_UNKNOWN) {
-        decision_free(decision);
-        return;
-    }
-    /* A large transaction may have taken so long that recovery is waiting for its record, and would
-     * commit every intent once more. */
-    bool is_large = decision->value.size > SHARED_SIZE_MAX;
-    decision->state = TXN_DECISION_IDLE;
-    buf_clear_shrink(&decision->value, VALUE_KEEP_SIZE);
-    if (is_large || decision->name.sequence == DECISION_SEQUENCE_MAX) {
-        retire(decision);
-    } else {
-        list_push_front(&decisions->pools[decision->partition].idle, &decision->link);
-        pending_wake_at(env, &decision->pending, env->now.ns + IDLE_NS);
+    if (is_live(env, member)) {
+        attempt_id_encode(id, &decisions->peers[member].done);
+        timer_set_by(env->timers, &decisions->timer, env->now.ns + DONE_DELAY_MS * NS_PER_MS);
     }
 }
 
-/* -- The outcome. */
-
-static void decided(struct txn_decision *decision, enum outcome outcome)
+static void send_done(void *context, struct timer *timer)
 {
-    ASSERT(decision->state == TXN_DECISION_PROPOSED);
-    ASSERT(!decision->agreeing);
-    pending_wake_at(decision->decisions->env, &decision->pending, UINT64_MAX);
-    decision->abandoned |= outcome == OUTCOME_UNCERTAIN;
-    decision->state = outcome == OUTCOME_UNCERTAIN ? TXN_DECISION_UNKNOWN : TXN_DECISION_KNOWN;
-    if (outcome != OUTCOME_DONE) {
-        buf_clear(&decision->value);
-    }
-    decision->users++; /* The waiters may leave at once. */
-    while (!list_empty(&decision->waiters)) {
-        struct txn_decision_waiter *waiter =
-            CONTAINER_OF(decision->waiters.next, struct txn_decision_waiter, link);
-        list_remove(&waiter->link);
-        waiter->on_decided(waiter, outcome);
-    }
-    txn_decision_leave(decision, true /* resolved */);
-}
+    struct txn_decisions *decisions = context;
 
-static uint64_t decide_until_ns(const struct txn_decision *decision)
-{
-    return decision->deadline_ns + TXN_DECIDE_OVERTIME_MS * NS_PER_MS;
-}
-
-/* Return true if no replica can have collected the decision's tombstone since the use began, so
- * that Paxos cannot have chosen a second value. A tombstone is collected only once every replica
- * has stored it, and this node is one of them. */
-static bool is_intact(const struct txn_decision *decision)
-{
-    struct rank highest;
-
-    ASSERT(decision->users > 0);
-    return rounds_can_run(decision->decisions->ops->rounds, decision->partition) &&
-           txn_watch_highest(decision->decisions->watches, decision->watch, &highest) &&
-           highest.timestamp < decision_ballot(&decision->name, DECISION_ROUND_DELETED);
-}
-
-/* Rule 13: the empty set is an abort only if the decision cannot have been deleted after a commit.
- * After a failure, the next tick tries again. */
-static void on_learned(void *context, uint64_t token, const struct txn_reply *reply)
-{
-    struct txn_decision *decision = context;
-
-    (void)token;
-    ASSERT(decision->agreeing);
-    decision->agreeing = false;
-    if (reply->outcome != OUTCOME_DONE) {
-        return;
-    }
-    bool ours = bytes_equal(reply->record.value, buf_bytes(&decision->value));
-    bool aborted = MUTANT(txn_abort_trusted) ||
-                   (reply->record.live && reply->record.value.size == 0 && is_intact(decision));
-    decided(decision, ours ? OUTCOME_DONE : aborted ? OUTCOME_CONFLICT : OUTCOME_UNCERTAIN);
-}
-
-/* This node runs Paxos itself if it can, because it holds the proposal. */
-static void learn(struct txn_decision *decision)
-{
-    struct txn_decisions *decisions = decision->decisions;
-    bool is_ready = rounds_can_run(decisions->ops->rounds, decision->partition);
-    const struct txn_call call = {
-        .kind = TXN_CALL_DECIDE,
-        .access.read.key = decision_key(&decision->name, &decisions->env->step),
-        .decision = decision->name,
-        .deadline_ns = decide_until_ns(decision),
-    };
-
-    ASSERT(!decision->agreeing);
-    decision->agreeing = true;
-    txn_call_start(decisions->calls, &call,
-                   is_ready ? decisions->env->options.self : QUORUM_MEMBER_NONE,
-                   (struct txn_call_waiter){on_learned, decision, 0});
-}
-
-/* Replicas that are live but slow are no reason to give up. Once the quorum has been missing for a
- * whole timeout, the clients get OUTCOME_UNCERTAIN, and other nodes may recover the transactions.
- */
-static void on_tick(struct txn_decision *decision)
-{
-    struct env *env = decision->decisions->env;
-    uint64_t timeout_ns = decision->deadline_ns - MIN(decision->deadline_ns, decision->began_ns);
-
-    ASSERT(decision->state == TXN_DECISION_PROPOSED);
-    if (vnode_has_quorum(&decision->decisions->ops->layer->vnodes, decision->partition)) {
-        decision->give_up_ns = env->now.ns + timeout_ns;
-    }
-    uint64_t until_ns =
-        MIN(MAX(decision->give_up_ns, decision->deadline_ns), decide_until_ns(decision));
-    bool gives_up = decision->abandoned || env->now.ns >= MIN(until_ns, env->drain_ns);
-    if (gives_up && !decision->agreeing) {
-        decided(decision, OUTCOME_UNCERTAIN);
-        return;
-    }
-    pending_wake_at(env, &decision->pending,
-                    MIN(env->now.ns + TICK_NS, gives_up ? UINT64_MAX : env->drain_ns));
-    if (gives_up && !decision->abandoned) {
-        decision->abandoned = true;
-        LIST_FOR (link, &decision->waiters) {
-            struct txn_decision_waiter *waiter =
-                CONTAINER_OF(link, struct txn_decision_waiter, link);
-            waiter->on_abandoned(waiter);
+    (void)timer;
+    for (uint16_t member = 0; member < decisions->env->options.members_count; member++) {
+        struct buf *done = &decisions->peers[member].done;
+        if (done->size > 0) {
+            send_to(decisions, member,
+                    (struct message){.type = MESSAGE_TXN_DONE, .txn_done.ids = buf_bytes(done)});
+            buf_release(done);
         }
-    } else if (!decision->agreeing) {
-        learn(decision);
     }
 }
 
-static void on_proposed(void *context, uint16_t member, uint64_t token,
-                        const struct txn_paxos_result *result)
+bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t member)
 {
-    struct txn_decision *decision = context;
-    struct env *env = decision->decisions->env;
-    enum outcome outcome = result->outcome;
+    return decisions->peers[member].unacknowledged >= UNACKNOWLEDGED_MAX;
+}
 
-    (void)member, (void)token;
-    ASSERT(decision->agreeing);
-    decision->agreeing = false;
-    decision->disk_us = result->disk_us;
-    if (outcome == OUTCOME_UNCERTAIN) {
-        pending_wake_at(env, &decision->pending, env->now.ns);
-    } else {
-        /* The next attempt may find a better partition for its decision. */
-        decided(decision, outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_UNREADABLE
-                              ? OUTCOME_CONFLICT
-                              : outcome);
+static bool is_awaited(const struct txn_decision *decision, unsigned voter)
+{
+    return decision->header.voters[voter].is_asked &&
+           (decision->flags[voter] & HAS_ACKNOWLEDGED) == 0;
+}
+
+static void note_acknowledged(struct txn_decision *decision, unsigned voter)
+{
+    if (decision->phase == SPREADING && decision->is_own && is_awaited(decision, voter)) {
+        decision->all->peers[decision->header.voters[voter].member].unacknowledged--;
+    }
+    decision->flags[voter] |= HAS_ACKNOWLEDGED;
+}
+
+static bool is_done(struct txn_decision *decision)
+{
+    const struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    uint16_t coordinator = header->id.coordinator;
+    bool awaits =
+        decision->awaits_coordinator && !MUTANT(txn_coordinator_not_awaited) &&
+        !(coordinator < env->options.members_count && env->members[coordinator].is_removed);
+
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        if (is_awaited(decision, i) && is_removed(env, &header->voters[i])) {
+            note_acknowledged(decision, i);
+        }
+        awaits |= is_awaited(decision, i);
+    }
+    return !awaits || (MUTANT(txn_done_at_quorum) &&
+                       attempt_find_short_group(header, decision->flags, HAS_ACKNOWLEDGED) == NULL);
+}
+
+/* -- Rule 10: the outcome. */
+
+static struct message learn_message(const struct txn_decision *decision)
+{
+    return (struct message){.type = MESSAGE_TXN_LEARN,
+                            .request = decision->pending.id,
+                            .txn_learn = {.coordinator = decision->header.id.coordinator,
+                                          .stamp = decision->header.id.stamp,
+                                          .outcome = decision->verdict,
+                                          .issuers = decision->issuers,
+                                          .issuers_count = decision->issuers_count,
+                                          .wall_ms = wall_clock_reported_ms(decision->all->env)}};
+}
+
+/* List this node first, and then other voters until each partition has an issuer. */
+static void choose_issuers(struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    uint8_t *is_covered = arena_alloc_zero(&env->step, header->groups_count);
+    unsigned first = (unsigned)MAX(attempt_voter_index(header, env->options.self), 0);
+    unsigned left = header->groups_count;
+
+    decision->issuers = ARENA_ARRAY(&decision->arena, uint16_t, MIN(header->voters_count, left));
+    for (unsigned i = 0; i < header->voters_count && left > 0; i++) {
+        unsigned voter = (first + i) % header->voters_count, before = left;
+        for (unsigned j = 0; (decision->flags[voter] & MAY_ISSUE) != 0 && j < header->groups_count;
+             j++) {
+            if (!is_covered[j] && attempt_group_may_issue(&header->groups[j], voter)) {
+                is_covered[j] = true;
+                left--;
+            }
+        }
+        if (left < before) {
+            decision->issuers[decision->issuers_count++] = header->voters[voter].member;
+        }
     }
 }
 
-static void close_to_newcomers(struct txn_decision *decision)
+/* Send the outcome to all that have not acknowledged it, or only to `only` among them. A voter that
+ * was not asked has an entry only if it has taken part in a recovery. */
+static void send_outcome(struct txn_decision *decision, uint16_t only)
 {
-    struct txn_decision **open = &decision->decisions->pools[decision->partition].open;
+    struct txn_decisions *decisions = decision->all;
+    const struct attempt_header *header = &decision->header;
+    uint16_t self = decisions->env->options.self;
+    int own = attempt_voter_index(header, self);
+    struct message learn = learn_message(decision);
 
-    *open = *open == decision ? NULL : *open;
+    decision->is_sending = true;
+    if (only == QUORUM_MEMBER_NONE && (own < 0 || (decision->flags[own] & HAS_ACKNOWLEDGED) == 0)) {
+        learn.request = own < 0 ? 0 : learn.request;
+        learn.txn_learn.dots = txn_voter_learn_first(decisions->voter, &learn);
+        learn.request = decision->pending.id;
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        uint16_t member = header->voters[i].member;
+        bool is_wanted = is_awaited(decision, i) || (decision->recovery != NULL &&
+                                                     (decision->flags[i] & HAS_ACKNOWLEDGED) == 0);
+        if (is_wanted && member != self && (only == QUORUM_MEMBER_NONE || member == only)) {
+            send_to(decisions, member, learn);
+        }
+    }
+    if (decision->awaits_coordinator &&
+        (only == QUORUM_MEMBER_NONE || only == header->id.coordinator)) {
+        send_to(decisions, header->id.coordinator, learn);
+    }
+    decision->is_sending = false;
+    wake_in(decision, RESEND_MS * NS_PER_MS);
+    evaluate(decision);
 }
 
-/* Propose the intents of the prepared transactions, and leave out all others. */
-static void propose(struct txn_decision *decision)
+/* Nobody waits for the acknowledgements, so they are left out of the trace. */
+static void spread(struct txn_decision *decision, enum txn_verdict outcome)
 {
-    struct txn_decisions *decisions = decision->decisions;
-    const struct txn_proposal proposal = {
-        .name = decision->name,
-        .value = buf_bytes(&decision->value),
-        .watch = decision->watch,
-        .deadline_ns = decide_until_ns(decision),
-        .waiter = {.on_done = on_proposed, .context = decision},
-    };
+    struct txn_decisions *decisions = decision->all;
+    const struct attempt_header *header = &decision->header;
+    int coordinator = attempt_voter_index(header, header->id.coordinator);
 
-    ASSERT(decision->state == TXN_DECISION_PREPARING);
-    close_to_newcomers(decision);
-    pending_wake_at(decisions->env, &decision->pending, decisions->env->now.ns + TICK_NS);
-    decision->state = TXN_DECISION_PROPOSED;
-    if (list_empty(&decision->waiters)) {
-        decided(decision, OUTCOME_CONFLICT);
-    } else {
-        decision->written = decision->agreeing = true;
-        uint64_t outer = tracer_enter(&decisions->env->tracer, decision->pending.trace.span);
-        txn_paxos_propose(decisions->ops, decisions->watches, &proposal);
-        tracer_leave(&decisions->env->tracer, outer);
+    ASSERT(outcome != TXN_UNDECIDED);
+    ASSERT(decision->phase != SPREADING);
+    trace_scope_stage(&decision->pending.trace, NULL);
+    decision->pending.trace.span = 0;
+    uint64_t outer = tracer_enter(&decisions->env->tracer, 0);
+    enter(decision, SPREADING, 0);
+    decision->verdict = outcome;
+    decision->waiter.on_decided = NULL;
+    decision->awaits_coordinator = header->id.coordinator != decisions->env->options.self &&
+                                   (coordinator < 0 || !header->voters[coordinator].is_asked);
+    for (unsigned i = 0; decision->is_own && i < header->voters_count; i++) {
+        decisions->peers[header->voters[i].member].unacknowledged += header->voters[i].is_asked;
     }
+    if (outcome == TXN_COMMIT && decision->is_own) {
+        choose_issuers(decision);
+    }
+    send_outcome(decision, QUORUM_MEMBER_NONE);
+    tracer_leave(&decisions->env->tracer, outer);
+}
+
+/* The waiter comes last, so that its next read finds the new records. */
+static void on_outcome(struct txn_decision *decision, enum txn_verdict outcome)
+{
+    const struct txn_decision_waiter waiter = decision->waiter;
+
+    spread(decision, outcome);
+    if (waiter.on_decided != NULL) {
+        waiter.on_decided(waiter.context, outcome);
+    }
+}
+
+/* -- Rules 8 and 14: quorums. */
+
+static const struct attempt_group *groups_of(const struct txn_decision *decision)
+{
+    return decision->ballot > 0 ? decision->recovery->groups : decision->header.groups;
+}
+
+/* Return true if no move or rebuild of the partition can have ended since the attempt. */
+static bool has_no_successor(const struct txn_decision *decision, uint16_t partition)
+{
+    const struct env *env = decision->all->env;
+    const struct replica_set *set = placement_authoritative_set(env, partition);
+    bool is_certain = decision->ballot > 0 && decision->recovery->newest_epoch == env->newest_epoch;
+
+    for (unsigned i = 0; is_certain && i < set->count; i++) {
+        uint16_t member = set->members[i];
+        is_certain = env->members[member].is_removed ||
+                     (decision->recovery->confirmed[member / 8] >> member % 8 & 1) != 0 ||
+                     MUTANT(txn_any_survivors_suffice);
+    }
+    return is_certain && !MUTANT(txn_no_reduced_quorum);
+}
+
+static bool has_quorum(const struct txn_decision *decision, const struct attempt_group *group,
+                       uint8_t mask)
+{
+    for (unsigned i = 0; i < ARRAY_COUNT(group->sets); i++) {
+        const struct attempt_set *set = &group->sets[i];
+        if (attempt_set_count(set, decision->flags, mask) < set->quorum &&
+            (attempt_set_count(set, decision->flags, mask | IS_ABSENT) < set->count ||
+             !has_no_successor(decision, group->partition))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool has_all_quorums(const struct txn_decision *decision, uint8_t mask)
+{
+    for (unsigned i = 0; i < decision->header.groups_count; i++) {
+        if (!has_quorum(decision, &groups_of(decision)[i], mask)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* A partition whose voters are all absent accepts nothing. */
+static bool is_chosen(const struct txn_decision *decision)
+{
+    for (unsigned i = 0; i < decision->header.groups_count; i++) {
+        const struct attempt_group *group = &groups_of(decision)[i];
+        unsigned count = attempt_set_count(&group->sets[0], decision->flags, HAS_ACKNOWLEDGED) +
+                         attempt_set_count(&group->sets[1], decision->flags, HAS_ACKNOWLEDGED);
+        if (count > 0 &&
+            (has_quorum(decision, group, HAS_ACKNOWLEDGED) || MUTANT(txn_accept_below_quorum))) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool is_same_set(const struct attempt_header *header, const struct attempt_set *named,
+                        const struct replica_set *set)
+{
+    for (unsigned i = 0; i < named->count; i++) {
+        if (replica_set_index(set, header->voters[named->voters[i]].member) < 0) {
+            return false;
+        }
+    }
+    return named->count == set->count && named->quorum == MAX(set->r, set->w);
+}
+
+/* Once a move has ended or was cancelled, the set that is left stands for both. The members of the
+ * other one may be gone, and every quorum of the move has included a quorum of this one. */
+static struct attempt_group current_group(const struct txn_decision *decision,
+                                          const struct attempt_group *named)
+{
+    const struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    const struct replica_sets *sets = &env->replica_sets[named->partition];
+    const struct replica_set *left = replica_sets_authoritative(sets);
+    struct attempt_group group = {.partition = named->partition};
+
+    if (named->sets[1].count == 0 || sets->epoch <= named->epoch || MUTANT(txn_move_never_ends) ||
+        (is_same_set(header, &named->sets[0], &sets->new) &&
+         is_same_set(header, &named->sets[1], &sets->old))) {
+        return *named;
+    }
+    group.sets[0].quorum = MAX(left->r, left->w);
+    for (unsigned i = 0; i < left->count; i++) {
+        int voter = attempt_voter_index(header, left->members[i]);
+        if (voter >= 0 && attempt_group_has(named, (unsigned)voter)) {
+            group.sets[0].voters[group.sets[0].count++] = (uint16_t)voter;
+        }
+    }
+    return group;
+}
+
+/* -- Paxos. */
+
+static void propose(struct txn_decision *decision, enum txn_verdict proposal)
+{
+    const struct attempt_header *header = &decision->header;
+
+    enter(decision, ACCEPTING, IS_ABSENT);
+    decision->verdict = proposal;
+    decision->is_sending = true;
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        send_to(decision->all, header->voters[i].member,
+                (struct message){
+                    .type = MESSAGE_TXN_ACCEPT,
+                    .request = decision->pending.id,
+                    .txn_accept = {.header = decision->encoded,
+                                   .ballot = decision->ballot,
+                                   .proposal = proposal,
+                                   .wall_ms = wall_clock_reported_ms(decision->all->env)}});
+    }
+    decision->is_sending = false;
+    wake_in(decision, patience_ns(decision));
+    evaluate(decision);
+}
+
+/* Rule 9. A quorum of every partition has promised, so if their votes are not all yes, one is a no.
+ */
+static enum txn_verdict choose(const struct txn_decision *decision)
+{
+    if (decision->recovery->accepted != TXN_UNDECIDED && !MUTANT(txn_accepted_ignored)) {
+        return decision->recovery->accepted;
+    }
+    bool may_commit = !decision->header.is_two_round || MUTANT(txn_recovery_commits_two_round);
+    return may_commit && has_all_quorums(decision, HAS_YES) && !MUTANT(txn_recovery_always_aborts)
+               ? TXN_COMMIT
+               : TXN_ABORT;
+}
+
+/* Return a flag for each member that must be asked: the voters, and the possible successors. */
+static uint8_t *plan_round(struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    uint8_t *is_asked = arena_alloc_zero(&env->step, CONFIGURATION_MEMBERS_MAX);
+
+    if (decision->recovery == NULL) {
+        decision->recovery = arena_alloc_zero(&decision->arena, sizeof(*decision->recovery));
+        decision->recovery->groups =
+            ARENA_ARRAY(&decision->arena, struct attempt_group, header->groups_count);
+    }
+    *decision->recovery =
+        (struct recovery){.groups = decision->recovery->groups, .newest_epoch = env->newest_epoch};
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        is_asked[header->voters[i].member] = true;
+        decision->flags[i] |= is_removed(env, &header->voters[i]) ? IS_ABSENT : 0;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        unsigned count;
+        const uint16_t *members = replicas_of(env, header->groups[i].partition, &count);
+        decision->recovery->groups[i] = current_group(decision, &header->groups[i]);
+        for (unsigned j = 0; j < count; j++) {
+            is_asked[members[j]] = true;
+        }
+    }
+    return is_asked;
+}
+
+static void inquire(struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+
+    enter(decision, INQUIRING, 0);
+    decision->ballot = decision->highest_ballot =
+        ((decision->highest_ballot >> BALLOT_MEMBER_BITS) + 1) << BALLOT_MEMBER_BITS |
+        env->options.self;
+    env->stats.txn_recoveries += decision->recovery == NULL;
+    const uint8_t *is_asked = plan_round(decision);
+    decision->is_sending = true;
+    for (uint16_t member = 0; member < env->options.members_count; member++) {
+        if (is_asked[member]) {
+            send_to(decision->all, member,
+                    (struct message){.type = MESSAGE_TXN_INQUIRE,
+                                     .request = decision->pending.id,
+                                     .txn_inquire = {.header = decision->encoded,
+                                                     .ballot = decision->ballot,
+                                                     .newest_epoch = env->newest_epoch}});
+        }
+    }
+    decision->is_sending = false;
+    wake_in(decision, patience_ns(decision));
+    decision->rounds_count++;
+    evaluate(decision);
+}
+
+/* A recovery aborts an attempt that is merely slow, so a live coordinator is asked first. */
+static void ask_or_inquire(struct txn_decision *decision)
+{
+    struct env *env = decision->all->env;
+    uint16_t coordinator = decision->header.id.coordinator;
+
+    if (decision->recovery != NULL || coordinator == env->options.self ||
+        !is_live(env, coordinator)) {
+        inquire(decision);
+        return;
+    }
+    if (decision->phase != ASKING) {
+        enter(decision, ASKING, 0);
+    }
+    send_to(decision->all, coordinator,
+            (struct message){.type = MESSAGE_TXN_INQUIRE,
+                             .request = decision->pending.id,
+                             .txn_inquire.header = decision->encoded});
+    wake_in(decision, PATIENCE_MIN_MS * NS_PER_MS);
+}
+
+/* Let another proposer finish. It takes about as long as a round of this one may. */
+static void back_off(struct txn_decision *decision)
+{
+    uint64_t most_ns = patience_ns(decision) / PATIENCE_MIN_MS * BACKOFF_MS;
+
+    enter(decision, PAUSED, 0);
+    wake_in(decision, 1 + prng_below(&decision->all->env->prng, most_ns));
+}
+
+static void evaluate(struct txn_decision *decision)
+{
+    if (decision->is_sending) {
+        return;
+    }
+    if (decision->phase != SPREADING && decision->known != TXN_UNDECIDED) {
+        on_outcome(decision, decision->known);
+    } else if (decision->phase == INQUIRING && has_all_quorums(decision, HAS_PROMISED)) {
+        propose(decision, choose(decision));
+    } else if (decision->phase == ACCEPTING && is_chosen(decision)) {
+        on_outcome(decision, decision->verdict);
+    } else if ((decision->phase == INQUIRING || decision->phase == ACCEPTING) &&
+               decision->is_outbid) {
+        back_off(decision);
+    } else if (decision->phase == SPREADING && is_done(decision)) {
+        for (unsigned i = 0; i < decision->header.voters_count; i++) {
+            txn_decisions_note_done(decision->all, decision->header.voters[i].member,
+                                    decision->header.id);
+        }
+        if (attempt_voter_index(&decision->header, decision->all->env->options.self) < 0 &&
+            !decision->is_own) {
+            txn_decisions_note_done(decision->all, decision->all->env->options.self,
+                                    decision->header.id);
+        }
+        decision_free(decision);
+    }
+}
+
+/* -- Events. */
+
+static void on_promise(struct txn_decision *decision, uint16_t from, int voter,
+                       const struct message_txn_promise *promise)
+{
+    struct recovery *recovery = decision->recovery;
+    bool is_voter = voter >= 0 && !promise->abstains;
+
+    decision->highest_ballot = MAX(decision->highest_ballot, promise->promised);
+    if (promise->outcome != TXN_UNDECIDED) {
+        decision->known = promise->outcome;
+        return;
+    }
+    decision->is_outbid |= is_voter && !promise->is_granted;
+    if (decision->phase != INQUIRING) {
+        return;
+    }
+    recovery->confirmed[from / 8] |= (uint8_t)(!promise->is_ahead << from % 8);
+    if (voter >= 0) {
+        decision->flags[voter] |= !is_voter              ? IS_ABSENT
+                                  : !promise->is_granted ? 0
+                                  : promise->has_yes     ? HAS_PROMISED | HAS_YES
+                                                         : HAS_PROMISED;
+    }
+    if (is_voter && promise->is_granted && promise->accepted != TXN_UNDECIDED &&
+        (recovery->accepted == TXN_UNDECIDED ||
+         promise->accepted_ballot > recovery->accepted_ballot)) {
+        recovery->accepted = promise->accepted;
+        recovery->accepted_ballot = promise->accepted_ballot;
+    }
+}
+
+static void on_response(struct pending_request *pending, uint16_t from,
+                        const struct message *message)
+{
+    struct txn_decision *decision = pending->context;
+    int voter = attempt_voter_index(&decision->header, from);
+    bool is_ack = message->type == MESSAGE_ACKS;
+
+    if (decision->phase == ASKING && !is_ack && message->txn_promise.outcome == TXN_UNDECIDED) {
+        if (!message->txn_promise.is_working) {
+            inquire(decision);
+        }
+        return;
+    }
+    if (is_ack && (decision->phase == ACCEPTING || decision->phase == SPREADING)) {
+        decision->awaits_coordinator &= from != decision->header.id.coordinator;
+        if (voter >= 0) {
+            note_acknowledged(decision, (unsigned)voter);
+        }
+    } else if (!is_ack && decision->phase != VOTING && decision->phase != SPREADING) {
+        on_promise(decision, from, voter, &message->txn_promise);
+    }
+    evaluate(decision);
 }
 
 static void on_wake(struct pending_request *pending)
 {
-    struct txn_decision *decision = decision_of(pending);
+    struct txn_decision *decision = pending->context;
 
-    if (decision->state == TXN_DECISION_IDLE) {
-        retire(decision);
-    } else if (decision->state == TXN_DECISION_PREPARING) {
-        decision->decisions->shared_from_ns = decision->decisions->env->now.ns + UNSHARED_NS;
-        propose(decision);
+    if (decision->phase == SPREADING) {
+        send_outcome(decision, QUORUM_MEMBER_NONE);
+    } else if (decision->known != TXN_UNDECIDED) {
+        on_outcome(decision, decision->known);
     } else {
-        on_tick(decision);
+        ask_or_inquire(decision);
     }
 }
 
-static void on_resume(struct pending_request *pending, uint64_t paused_ns)
+static void on_member(struct pending_request *pending, struct member_change change)
 {
-    struct txn_decision *decision = decision_of(pending);
+    struct txn_decision *decision = pending->context;
+    bool is_now_live = member_is_live(decision->all->env, change.member);
 
-    decision->began_ns = MIN(decision->began_ns + paused_ns, decision->decisions->env->now.ns);
-    decision->deadline_ns += paused_ns;
-    decision->give_up_ns += paused_ns;
-}
-
-/* A decision outlives its deadline, because a proposal must be seen through. */
-static const struct pending_kind DECISION = {.on_wake = on_wake, .on_resume = on_resume};
-
-void txn_decision_extend(struct txn_decision *decision, uint64_t deadline_ns)
-{
-    ASSERT(decision->users == 1);
-    decision->deadline_ns = MAX(decision->deadline_ns, deadline_ns);
-}
-
-void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot)
-{
-    ASSERT(decision->preparing > 0);
-    if (decision->state == TXN_DECISION_PREPARING) {
-        txn_chosen_encode(&(struct txn_chosen){key, dot}, &decision->value);
-    }
-}
-
-void txn_decision_withdraw(struct txn_decision *decision)
-{
-    ASSERT(decision->preparing > 0);
-    decision->preparing--;
-    if (decision->state != TXN_DECISION_PREPARING) {
-        /* The retry gets a decision of its own, so a slow transaction does not starve. */
-        decision->decisions->shared_from_ns = decision->decisions->env->now.ns + UNSHARED_NS;
-    } else if (decision->preparing == 0) {
-        propose(decision);
-    }
-}
-
-void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter *waiter)
-{
-    struct env *env = decision->decisions->env;
-
-    ASSERT(waiter->on_decided != NULL);
-    if (decision->state != TXN_DECISION_PREPARING) {
-        txn_decision_withdraw(decision);
-        waiter->on_decided(waiter, OUTCOME_CONFLICT);
+    if (is_now_live == change.was_live || decision->phase == VOTING) {
         return;
     }
-    if (list_empty(&decision->waiters) && decision->preparing > 1) {
-        uint64_t wait_ns = SLOW_MIN_NS + SLOW_TIMES * (env->now.ns - decision->began_ns);
-        close_to_newcomers(decision);
-        pending_wake_at(env, &decision->pending, MIN(env->now.ns + wait_ns, decision->deadline_ns));
+    if (decision->phase == SPREADING && is_now_live) {
+        send_outcome(decision, change.member);
+    } else if (decision->phase == ASKING ? change.member == decision->header.id.coordinator
+                                         : decision->phase != SPREADING && is_now_live) {
+        /* Several members may be returning, so the round does not begin at once. */
+        uint64_t at_ns = decision->all->env->now.ns +
+                         prng_below(&decision->all->env->prng, BACKOFF_MS * NS_PER_MS);
+        pending_wake_at(decision->all->env, pending, MIN(pending->wake_ns, at_ns));
     }
-    list_push_back(&decision->waiters, &waiter->link);
-    decision->pending.trace = (struct trace_scope){
-        &env->tracer, .span = tracer_prefer(decision->pending.trace.span, env->tracer.current)};
-    if (--decision->preparing == 0) {
-        propose(decision);
+}
+
+static const struct pending_kind DECISION = {
+    .responses = PENDING_RESPONSE(MESSAGE_ACKS) | PENDING_RESPONSE(MESSAGE_TXN_PROMISE),
+    .on_response = on_response,
+    .on_wake = on_wake,
+    .on_member = on_member,
+};
+
+/* -- The coordinator. */
+
+struct txn_decision *txn_decision_new(struct txn_decisions *decisions, struct bytes encoded,
+                                      struct txn_decision_waiter waiter)
+{
+    struct txn_decision *decision = decision_new(decisions, encoded);
+
+    decision->is_own = true;
+    decision->waiter = waiter;
+    return decision;
+}
+
+void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter)
+{
+    ASSERT(voter < decision->header.voters_count);
+    decision->flags[voter] |= MAY_ISSUE;
+}
+
+void txn_decision_propose(struct txn_decision *decision, enum txn_verdict proposal)
+{
+    ASSERT(decision->phase == VOTING);
+    decision->all->env->stats.txn_second_rounds++;
+    propose(decision, proposal);
+}
+
+void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outcome)
+{
+    spread(decision, outcome);
+}
+
+void txn_decision_detach(struct txn_decision *decision)
+{
+    ASSERT(decision->phase != VOTING);
+    decision->waiter.on_decided = NULL;
+}
+
+void txn_decision_cancel(struct txn_decision *decision)
+{
+    ASSERT(decision->phase == VOTING);
+    txn_decisions_note_done(decision->all, decision->all->env->options.self, decision->header.id);
+    decision_free(decision);
+}
+
+/* -- The other voters. */
+
+bool txn_decisions_on_stalled(void *context, struct attempt_id id, struct bytes header,
+                              enum txn_verdict outcome)
+{
+    struct txn_decisions *decisions = context;
+
+    if (map_get(&decisions->by_id, attempt_id_key(id)) != NULL) {
+        return false;
     }
+    struct txn_decision *decision = decision_new(decisions, header);
+    decision->known = outcome;
+    back_off(decision); /* The other voters have noticed at about the same time. */
+    return true;
+}
+
+static void answer_asker(struct txn_decisions *decisions, uint16_t from,
+                         const struct message *message)
+{
+    struct reader in = reader_of(message->txn_inquire.header);
+    const struct txn_decision *decision =
+        map_get(&decisions->by_id, attempt_id_key(attempt_id_decode(&in)));
+    struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
+
+    if (decision != NULL && !in.failed) {
+        response.txn_promise.outcome =
+            decision->phase == SPREADING ? decision->verdict : TXN_UNDECIDED;
+        response.txn_promise.is_working = decision->waiter.on_decided != NULL;
+        response.txn_promise.wall_ms = wall_clock_reported_ms(decisions->env);
+    }
+    send_message(decisions->env, from, &response);
+}
+
+/* The sender goes on until the attempt is done, and the voter asks again if it does not. */
+static void on_learn(struct txn_decisions *decisions, const struct message_txn_learn *learn)
+{
+    struct txn_decision *decision = map_get(
+        &decisions->by_id, attempt_id_key((struct attempt_id){learn->coordinator, learn->stamp}));
+
+    if (decision == NULL || decision->phase == SPREADING || learn->outcome == TXN_UNDECIDED) {
+        return;
+    }
+    if (decision->is_own) {
+        on_outcome(decision, learn->outcome);
+    } else {
+        decision_free(decision);
+    }
+}
+
+static void on_done(struct txn_decisions *decisions, struct bytes ids)
+{
+    for (struct reader in = reader_of(ids); reader_left(&in) > 0 && !in.failed;) {
+        struct txn_decision *decision =
+            map_get(&decisions->by_id, attempt_id_key(attempt_id_decode(&in)));
+        if (decision != NULL && !decision->is_own && !in.failed) {
+            decision_free(decision);
+        }
+    }
+}
+
+bool txn_decisions_on_message(struct txn_decisions *decisions, uint16_t from,
+                              const struct message *message)
+{
+    if (message->type == MESSAGE_TXN_INQUIRE && message->txn_inquire.ballot == 0) {
+        answer_asker(decisions, from, message);
+        return false;
+    }
+    if (message->type == MESSAGE_TXN_LEARN) {
+        on_learn(decisions, &message->txn_learn);
+    } else if (message->type == MESSAGE_TXN_DONE) {
+        on_done(decisions, message->txn_done.ids);
+    }
+    return true;
+}
+
+void txn_decisions_init(struct txn_decisions *decisions, struct env *env, struct txn_voter *voter)
+{
+    *decisions = (struct txn_decisions){
+        .env = env,
+        .voter = voter,
+        .peers = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(decisions->peers[0])),
+        .timer = {.fire = send_done, .context = decisions}};
+    map_init(&decisions->by_id);
+    for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        buf_init(&decisions->peers[i].done, SIZE_MAX);
+    }
+}
+
+void txn_decisions_release(struct txn_decisions *decisions)
+{
+    struct pending_iterator all = pending_iterate(decisions->env, &DECISION);
+
+    for (struct pending_request *pending; (pending = pending_next(decisions->env, &all)) != NULL;) {
+        decision_free(pending->context);
+    }
+    for (unsigned i = 0; i < CONFIGURATION_MEMBERS_MAX; i++) {
+        buf_release(&decisions->peers[i].done);
+    }
+    mem_free(decisions->peers);
+    map_release(&decisions->by_id);
 }

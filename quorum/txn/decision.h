@@ -1,111 +1,82 @@
-/* quorum/txn/decision.h - the coordinator's side of a decision, from its name to its outcome.
+/* quorum/txn/decision.h - finds the outcome of an attempt, and tells its voters.
  *
- *     PREPARING ---> PROPOSED ---> KNOWN, or UNKNOWN after a fault
+ *     the coordinator:  VOTING ------------------------------+
+ *                          |                                 v
+ *                          +---------------> ACCEPTING --> SPREADING --> done
+ *                                             ^   |          ^
+ *     any other voter:  ASKING --> INQUIRING -+   |          |
+ *                                   |   ^---------+          |
+ *                                   +------------------------+
  *
- * Rule 11: independent transactions that begin together share one decision, which names the intents
- * of all that were prepared. A transaction that fails, or that is much slower than the others, is
- * left out and is therefore aborted.
- *
- * Rule 16: a record is used again, with the next sequence number, once the intents of its last
- * decision are gone. A busy node therefore writes no tombstones for decisions. A record that stays
- * idle for a second is deleted. A new process takes new records. */
+ * Rules 6 to 11, 13 and 14 of model/txn_model.py. INQUIRING and ACCEPTING are the phases of Paxos
+ * (Lamport, The Part-Time Parliament, TOCS 1998), with the quorums of Howard, Malkhi and
+ * Spiegelman, Flexible Paxos (OPODIS 2016). A decision goes on until the attempt is done, however
+ * long that takes. */
 #pragma once
 
-#include "base/list.h"
-#include "quorum/env/pending.h"
-#include "quorum/record/intent.h"
-#include "quorum/txn/commit.h"
+#include "base/map.h"
+#include "base/timers.h"
+#include "quorum/record/attempt.h"
 
-struct txn_calls;
-struct txn_ops;
-struct txn_watches;
+struct message;
+struct txn_decision;
+struct txn_voter;
 
-enum { TXN_DECISION_SETS = 256 };
-
-enum txn_decision_state {
-    TXN_DECISION_IDLE,
-    TXN_DECISION_PREPARING,
-    TXN_DECISION_PROPOSED,
-    TXN_DECISION_KNOWN,   /* The outcome is `value`. */
-    TXN_DECISION_UNKNOWN, /* The proposal may have been chosen. Recovery finds out. */
-};
-
-struct txn_decision {
-    struct txn_decisions *decisions;
-    /* IDLE: deletes the record. PREPARING: ends the wait for slow transactions. PROPOSED: looks
-     * at the progress of the agreement. */
-    struct pending_request pending; /* Its id is that of `name`. */
-    struct list link;               /* In the idle list of its partition. */
-    struct decision_name name;
-    uint16_t partition;
-    enum txn_decision_state state;
-    bool written;     /* Some use of the record has made a proposal. */
-    bool agreeing;    /* PROPOSED: a proposal or a call is in flight. */
-    bool abandoned;   /* The coordinator has lost its quorum, so others may recover this use. */
-    bool unresolved;  /* W replicas may not know that some committed intent is gone. */
-    uint64_t watch;   /* Rule 12: on the record, from before the first intent. */
-    struct buf value; /* The intents that commit: paxos.h. */
-    uint64_t began_ns, deadline_ns;
-    uint64_t give_up_ns; /* A proposal without a live quorum is awaited until then. */
-    uint64_t sequence;   /* The storage batch that was open when the decision began. */
-    uint64_t size;       /* The bytes of the keys and values of its transactions. */
-    uint32_t users;      /* The transactions that have joined and not left. */
-    uint32_t preparing;  /* Those that have called neither txn_decision_wait nor _withdraw. */
-    uint32_t disk_us;    /* How long the latest proposal waited for this node's disk. */
-    struct list waiters; /* Those that are prepared. */
-};
-
-/* A prepared transaction. `on_decided` is called once, possibly before txn_decision_wait returns,
- * with OUTCOME_DONE, OUTCOME_UNCERTAIN, or the reason why nothing was proposed. `on_abandoned` may
- * come first: the outcome is overdue, and the client is to get OUTCOME_UNCERTAIN. */
+/* `on_decided` is called at most once. The decision must not be used afterwards. */
 struct txn_decision_waiter {
-    struct list link;
-    void (*on_decided)(struct txn_decision_waiter *waiter, enum outcome outcome);
-    void (*on_abandoned)(struct txn_decision_waiter *waiter);
+    void (*on_decided)(void *context, enum txn_verdict outcome);
+    void *context;
 };
 
-/* The records of one partition. */
-struct txn_decision_pool {
-    struct list idle;
-    struct txn_decision *open; /* The decision that further transactions may join, or NULL. */
+/* What this node's decisions share about one member. */
+struct txn_peer {
+    struct buf done;         /* The ids that it has yet to be told are done. */
+    uint32_t unacknowledged; /* This node's attempts whose outcome it has not confirmed. */
 };
 
 struct txn_decisions {
     struct env *env;
-    struct txn_ops *ops;
-    struct txn_watches *watches;
-    struct txn_calls *calls;
-    struct txn_decision_pool *pools; /* By partition. */
-    /* By a hash of a replica set: the partition with the decisions of all partitions of that set.
-     */
-    uint16_t homes[TXN_DECISION_SETS];
-    uint64_t shared_from_ns; /* No decision is shared before this time. */
+    struct txn_voter *voter;
+    struct map by_id;
+    struct txn_peer *peers; /* By member. */
+    struct timer timer;     /* Sends the ids that are done. */
 };
 
-/* Initialize an empty set. The arguments must outlive it. */
-void txn_decisions_init(struct txn_decisions *decisions, struct txn_ops *ops,
-                        struct txn_watches *watches, struct txn_calls *calls);
-/* Free all memory, without a callback. Recovery deletes the records later. */
+/* Initialize an empty set. `voter` must outlive it. */
+void txn_decisions_init(struct txn_decisions *decisions, struct env *env, struct txn_voter *voter);
+/* Free all decisions without a callback. */
 void txn_decisions_release(struct txn_decisions *decisions);
-/* Return a partition that can hold a decision of this node, `preferred` if possible, or -1. */
-int txn_decisions_partition(const struct txn_decisions *decisions, uint16_t preferred);
-/* Return the decision `name` if this node is working on it or knows its outcome, else NULL. */
-const struct txn_decision *txn_decision_find(const struct txn_decisions *decisions,
-                                             const struct decision_name *name);
-/* Return the decision for a transaction with `size` bytes of keys and values, on the replicas of
- * partition `preferred` if possible. Return NULL if no partition can hold it. The caller must call
- * txn_decision_wait or txn_decision_withdraw, and finally txn_decision_leave. */
-struct txn_decision *txn_decision_join(struct txn_decisions *decisions, uint16_t preferred,
-                                       uint64_t size, uint64_t deadline_ns);
-/* Postpone the deadline of a decision that has only one transaction, which is being prepared. */
-void txn_decision_extend(struct txn_decision *decision, uint64_t deadline_ns);
-/* Add an intent of a prepared transaction, unless the transaction has been left out. */
-void txn_decision_add(struct txn_decision *decision, struct bytes key, struct dot dot);
-/* Wait for the outcome, directly after txn_decision_add. A transaction that has been left out gets
- * OUTCOME_CONFLICT. The waiter must stay at its address. */
-void txn_decision_wait(struct txn_decision *decision, struct txn_decision_waiter *waiter);
-/* Report that a transaction has failed, so that the others do not wait for it. */
-void txn_decision_withdraw(struct txn_decision *decision);
-/* End a transaction's use of the decision. `resolved` means that W replicas know each of its
- * committed intents to be gone; otherwise the record is left to recovery. */
-void txn_decision_leave(struct txn_decision *decision, bool resolved);
+
+/* -- The coordinator. */
+
+/* Begin the decision of an attempt of this node, before its first PREPARE. `encoded` is its valid
+ * header, and is copied. */
+struct txn_decision *txn_decision_new(struct txn_decisions *decisions, struct bytes encoded,
+                                      struct txn_decision_waiter waiter);
+/* Offer the voter with this index as an issuer (rule 10). It has said yes to all parts. */
+void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter);
+/* Begin the second round, with ballot 0. The waiter may be called before this returns. */
+void txn_decision_propose(struct txn_decision *decision, enum txn_verdict proposal);
+/* Tell the voters an outcome that is certain without a further round. The waiter is not called, and
+ * the decision must not be used afterwards. This node's own copies are normally updated at once. */
+void txn_decision_conclude(struct txn_decision *decision, enum txn_verdict outcome);
+/* Let a decision that has been proposed go on without its waiter. */
+void txn_decision_detach(struct txn_decision *decision);
+/* Free the decision of an attempt that no voter has locked a key for, or ever will. */
+void txn_decision_cancel(struct txn_decision *decision);
+/* Soon tell `member`, which may be this node, to drop its entry of the attempt `id`. */
+void txn_decisions_note_done(struct txn_decisions *decisions, uint16_t member,
+                             struct attempt_id id);
+/* Return true if `member` has left so many outcomes unconfirmed that it must not be asked to vote.
+ * The other voters keep their entries until it confirms them. */
+bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t member);
+
+/* -- The other voters. */
+
+/* The hook `on_stalled` of struct txn_voter_hooks. The work begins from a timer. */
+bool txn_decisions_on_stalled(void *decisions, struct attempt_id id, struct bytes header,
+                              enum txn_verdict outcome);
+/* Take note of a MESSAGE_TXN_INQUIRE, MESSAGE_TXN_LEARN or MESSAGE_TXN_DONE, before the voter
+ * does. Return false if the message has been answered, and is not for the voter. */
+bool txn_decisions_on_message(struct txn_decisions *decisions, uint16_t from,
+                              const struct message *message);

@@ -3,41 +3,59 @@
 #include "quorum/txn/protocol.h"
 
 #include "quorum/env/env.h"
+#include "quorum/round/round.h"
+#include "quorum/txn/read.h"
 #include "quorum/vnode/layer.h"
+#include "ring/configuration.h"
 
-void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds)
+void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,
+                       struct coordinator *coordinator)
 {
     struct vnode_layer *layer = rounds->layer;
 
-    protocol->env = layer->env;
-    txn_watches_init(&protocol->watches, &layer->vnodes);
-    txn_absences_init(&protocol->absences, &layer->vnodes);
-    txn_ops_init(&protocol->ops, rounds);
-    txn_calls_init(&protocol->calls, &layer->vnodes,
-                   (struct txn_server){txn_participant_serve, &protocol->participant});
-    txn_decisions_init(&protocol->decisions, &protocol->ops, &protocol->watches, &protocol->calls);
-    protocol->participant = (struct txn_participant){
+    *protocol = (struct txn_protocol){
         .env = layer->env,
-        .ops = &protocol->ops,
-        .watches = &protocol->watches,
-        .absences = &protocol->absences,
-        .calls = &protocol->calls,
-        .decisions = &protocol->decisions,
-    };
-    txn_recovery_init(&protocol->recovery, &protocol->ops, &protocol->calls);
+        .vnodes = &layer->vnodes,
+        .rounds = rounds,
+        .coordinator = coordinator,
+        .voter_positions = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(uint16_t)),
+        .group_positions = mem_alloc_zero(layer->env->options.partitions_count, sizeof(uint16_t))};
+    list_init(&protocol->commits);
+    buf_init(&protocol->scratch, SIZE_MAX);
+    txn_absences_init(&protocol->absences, &layer->vnodes);
+    txn_voter_init(&protocol->voter, rounds->fence, &protocol->absences, layer,
+                   (struct txn_voter_hooks){txn_decisions_on_stalled, &protocol->decisions});
+    txn_decisions_init(&protocol->decisions, layer->env, &protocol->voter);
 }
 
 void txn_protocol_release(struct txn_protocol *protocol)
 {
-    txn_calls_release(&protocol->calls);
-    txn_recovery_release(&protocol->recovery);
+    txn_commit_release(protocol);
+    txn_reads_release(protocol);
     txn_decisions_release(&protocol->decisions);
-    txn_ops_release(&protocol->ops);
+    txn_voter_release(&protocol->voter);
     txn_absences_release(&protocol->absences);
-    txn_watches_release(&protocol->watches);
+    buf_release(&protocol->scratch);
+    mem_free(protocol->voter_positions);
+    mem_free(protocol->group_positions);
+}
+
+void txn_protocol_serve(struct txn_protocol *protocol)
+{
+    txn_absences_serve(&protocol->absences);
+    txn_voter_serve(&protocol->voter);
+}
+
+void txn_protocol_on_message(struct txn_protocol *protocol, uint16_t from,
+                             const struct message *message)
+{
+    if (txn_decisions_on_message(&protocol->decisions, from, message)) {
+        txn_voter_on_message(&protocol->voter, from, message);
+    }
 }
 
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)
 {
-    return protocol->attempts_count == 0 && protocol->ops.count == 0;
+    return list_empty(&protocol->commits) && protocol->reads_count == 0 &&
+           protocol->services_count == 0;
 }

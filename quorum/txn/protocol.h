@@ -1,40 +1,48 @@
 /* quorum/txn/protocol.h - constructs the modules of the commit protocol, and passes events to them.
  *
- *     commit.h        the coordinator of a transaction      recovery.h   abandoned transactions
- *     call.h          steps at replicas, local or remote    decision.h   the coordinator's records
- *     participant.h   those steps                           paxos.h      agreement on a decision
- *     op.h            loads, writes and rounds              watch.h      changes between two reads
- *     absence.h       collected tombstones, for WATCH
+ *     commit.h     the coordinator of an attempt       voter.h      a replica's part
+ *     plan.h       its voters and items                vote.h       checks and locks
+ *     read.h       records, local or remote            apply.h      the versions of a commit
+ *     decision.h   the second round, and recovery      entry.h      its state of each attempt
+ *     absence.h    collected tombstones, for WATCH     receipts.h   replies of forwarded jobs
+ *                                                      log.h        both on the disk
  */
 #pragma once
 
 #include "quorum/txn/absence.h"
-#include "quorum/txn/call.h"
+#include "quorum/txn/commit.h"
 #include "quorum/txn/decision.h"
-#include "quorum/txn/op.h"
-#include "quorum/txn/participant.h"
-#include "quorum/txn/recovery.h"
-#include "quorum/txn/watch.h"
+#include "quorum/txn/voter.h"
+
+struct coordinator;
+struct rounds;
 
 /* The modules point to each other, so the struct must not move after txn_protocol_init. */
 struct txn_protocol {
     struct env *env;
-    struct txn_watches watches;
+    struct vnodes *vnodes;
+    struct rounds *rounds;
+    struct coordinator *coordinator;
     struct txn_absences absences;
-    struct txn_ops ops;
-    struct txn_calls calls;
+    struct txn_voter voter;
     struct txn_decisions decisions;
-    struct txn_participant participant;
-    struct txn_recovery recovery;
-    size_t attempts_count; /* The calls of txn_commit and txn_read that have not ended. */
-    uint32_t large_count;  /* The commits that share a limit on their calls. */
-    uint32_t bulk_count;   /* The commits that share a limit on their bytes in flight. */
-    uint64_t failed_id;    /* The highest id of a commit that was prepared and may have failed. */
+
+    struct list commits; /* The calls of txn_commit that have not ended. */
+    uint32_t bulk_count; /* Those of them that share a limit on their cost in flight. */
+    size_t reads_count, services_count;          /* See read.c. */
+    uint16_t *voter_positions, *group_positions; /* See plan.c. */
+    struct buf scratch;
 };
 
 /* Initialize all modules. The arguments must outlive the protocol. */
-void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds);
-/* Free all memory, after txn_commit_release. Steps in flight are dropped without a callback. */
+void txn_protocol_init(struct txn_protocol *protocol, struct rounds *rounds,
+                       struct coordinator *coordinator);
+/* Free all memory. Commits and reads in flight are dropped without a callback. */
 void txn_protocol_release(struct txn_protocol *protocol);
-/* Return true if no transaction and no step of one is in flight on this node. */
+/* Record that the node begins to serve. */
+void txn_protocol_serve(struct txn_protocol *protocol);
+/* Handle a message for the voter (txn_voter_on_message), which a decision may be waiting for. */
+void txn_protocol_on_message(struct txn_protocol *protocol, uint16_t from,
+                             const struct message *message);
+/* Return true if no caller waits for a commit or a read on this node. */
 bool txn_protocol_is_idle(const struct txn_protocol *protocol);

@@ -2,7 +2,9 @@
 #include "quorum/txn/record.h"
 
 #include "base/hash.h"
+#include "quorum/env/hlc.h"
 #include "quorum/record/counter.h"
+#include "quorum/record/key.h"
 #include "quorum/record/rank.h"
 
 static const uint64_t ABSENT = 1ULL << 63; /* In `others` of a stamp. */
@@ -18,10 +20,29 @@ static bool contributes(const struct object *object, const struct version *versi
            !version_is_gone(version, wall_ms) && !dot_equal(version->dot, winner->dot);
 }
 
+static struct bytes sibling_dots(const struct object *object, struct arena *arena)
+{
+    uint8_t *dots = NULL;
+    size_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version_is_sibling(version)) {
+            dots = dots != NULL ? dots
+                                : arena_alloc(arena, object->versions_count * sizeof(struct dot));
+            be64_set(dots + size, version->dot.actor);
+            be64_set(dots + size + 8, version->dot.counter);
+            size += sizeof(struct dot);
+        }
+    }
+    return (struct bytes){dots, size};
+}
+
 struct txn_record txn_record_of(struct bytes key, const struct object *object, int64_t wall_ms,
                                 struct arena *arena)
 {
-    struct txn_record record = {.key = key};
+    struct txn_record record = {
+        .key = key, .rank = rank_to_exceed(object), .siblings = sibling_dots(object, arena)};
     struct version shown;
 
     if (!object_visible_value(object, wall_ms, arena, &shown)) {
@@ -50,6 +71,20 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
         }
     }
     record.stamp.others &= ~ABSENT;
+    return record;
+}
+
+/* A token that expired early would let its request be applied twice. */
+struct txn_record txn_record_at(struct env *env, struct bytes key, const struct object *object,
+                                int64_t wall_ms, struct arena *arena)
+{
+    if (!key_is_token(key)) {
+        return txn_record_of(key, object, wall_ms, arena);
+    }
+    struct txn_record record = txn_record_of(key, object, MIN(wall_ms, wall_clock_ms(env)), arena);
+    if (record.live) {
+        record.expiry_ms = 0; /* The coordinator must not apply its own clock. */
+    }
     return record;
 }
 

@@ -4,14 +4,18 @@
 #include "quorum/record/txn_step.h"
 
 struct arena;
+struct env;
 struct object;
 
 enum { TXN_STAMP_SIZE = 40 };
 
-/* Return what `object`, the record of `key`, shows at `wall_ms`. Intents are ignored. The value is
+/* Return what `object`, the record of `key`, shows at `wall_ms`. The value and the siblings are
  * borrowed from the object or allocated from `arena`. */
 struct txn_record txn_record_of(struct bytes key, const struct object *object, int64_t wall_ms,
                                 struct arena *arena);
+/* As txn_record_of, but the record of a token expires by the clock that ignores a forward jump. */
+struct txn_record txn_record_at(struct env *env, struct bytes key, const struct object *object,
+                                int64_t wall_ms, struct arena *arena);
 /* Return true if both records are absent, or if both are live and have the same stamp. */
 bool txn_record_same(const struct txn_record *a, const struct txn_record *b);
 /* Return true if `record`, which is absent, shows a later delete than `stamp`, an absent key's. */

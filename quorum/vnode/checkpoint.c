@@ -14,7 +14,6 @@
 #include <string.h>
 
 enum {
-    READS_MAX = 64,     /* The reads in flight at a start. */
     ERASE_DIVISOR = 64, /* The journal is erased this many times per `deleted-data-max-age-s`. */
 };
 
@@ -22,7 +21,6 @@ struct recovered_key {
     struct list link;
     enum journal_kind kind; /* As journal_kind_of returns it. */
     bool is_orphan;
-    bool is_read; /* The intent index has seen the record. */
     size_t size;
     uint8_t key[];
 };
@@ -36,39 +34,15 @@ static void free_key(struct checkpoint *checkpoint, struct recovered_key *key)
 
 /* -- Writing. */
 
-/* Forget a key that the start could not read, because the intent index is seeing its record. */
-static void on_load(void *context, struct bytes key, const struct object *object)
-{
-    struct checkpoint *checkpoint = context;
-
-    (void)object;
-    if (checkpoint->by_hash.count > 0 && checkpoint->has_ended) {
-        struct recovered_key *unread = map_get(&checkpoint->by_hash, hash_xxh3(key));
-        if (unread != NULL) {
-            free_key(checkpoint, unread);
-        }
-    }
-}
-
 static void on_change(void *context, struct bytes key, const struct object *before,
                       const struct object *after)
 {
     struct checkpoint *checkpoint = context;
-    enum journal_kind kind = journal_kind_of(key, after);
+    enum journal_kind kind = journal_kind_of(after);
 
-    on_load(checkpoint, key, after);
-    /* A checkpoint has the keys of all intents, but only those of the queued tombstones. */
-    bool is_news = kind == JOURNAL_TOMBSTONE || kind != journal_kind_of(key, before);
-    if (is_news && !(kind == JOURNAL_TRANSACTION && MUTANT(journal_omits_intents))) {
+    /* A checkpoint has only the keys of the queued tombstones, so an old one is news too. */
+    if (kind == JOURNAL_TOMBSTONE || kind != journal_kind_of(before)) {
         journal_add_key(&checkpoint->layer->vnodes.journal, kind, key);
-    }
-}
-
-static void add_index_entries(struct journal *journal, const struct list *entries)
-{
-    LIST_FOR (link, entries) {
-        journal_add_key(journal, JOURNAL_TRANSACTION,
-                        CONTAINER_OF(link, struct intent_entry, link)->key);
     }
 }
 
@@ -77,10 +51,8 @@ static void add_vnode(struct vnode_layer *layer, uint16_t partition)
     const struct vnode *vnode = &layer->vnodes.partitions[partition];
     struct journal *journal = &layer->vnodes.journal;
 
-    for (size_t at = 0; at < vnode->tombstones.size;) {
-        struct bytes key = {vnode->tombstones.data + at + 4, be32_at(vnode->tombstones.data + at)};
-        journal_add_key(journal, JOURNAL_TOMBSTONE, key);
-        at += 4 + key.size;
+    for (struct reader in = reader_of(buf_bytes(&vnode->tombstones)); reader_left(&in) > 0;) {
+        journal_add_key(journal, JOURNAL_TOMBSTONE, vnode_next_tombstone(&in));
     }
     if (vnode->checkpoint_due || !dotset_covers(&vnode->vector, &vnode->stored)) {
         journal_add_stored(journal,
@@ -112,14 +84,6 @@ static void write_checkpoint(const struct checkpoint *checkpoint)
     }
     store_for_each_loading(&layer->store, add_loading, layer);
     orphan_set_add_to_journal(&layer->orphans);
-    if (!MUTANT(checkpoint_omits_intents)) { /* These come last, to override a queued tombstone. */
-        add_index_entries(journal, &layer->intents.intents);
-        add_index_entries(journal, &layer->intents.decisions);
-    }
-    LIST_FOR (link, &checkpoint->keys) {
-        const struct recovered_key *unread = CONTAINER_OF(link, struct recovered_key, link);
-        journal_add_key(journal, JOURNAL_TRANSACTION, (struct bytes){unread->key, unread->size});
-    }
 }
 
 void checkpoint_on_batch_end(struct checkpoint *checkpoint)
@@ -224,37 +188,14 @@ enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t inde
     return err != OK ? err : replay(checkpoint, entries, false /* is_page */);
 }
 
-bool checkpoint_read_intents(struct checkpoint *checkpoint)
+uint64_t checkpoint_count_unresolved(const struct checkpoint *checkpoint)
 {
-    const struct quorum_io *io = &checkpoint->layer->env->options.io;
+    uint64_t count = 0;
 
-    while (checkpoint->reads.count < READS_MAX &&
-           checkpoint->last_read->next != &checkpoint->keys) {
-        checkpoint->last_read = checkpoint->last_read->next;
-        struct recovered_key *key = CONTAINER_OF(checkpoint->last_read, struct recovered_key, link);
-        if (key->kind == JOURNAL_TRANSACTION) {
-            (void)map_set(&checkpoint->reads, ++checkpoint->read_next, key);
-            io->read(io->context, checkpoint->read_next, QUORUM_FAMILY_DATA,
-                     (struct bytes){key->key, key->size});
-        }
+    LIST_FOR (link, &checkpoint->keys) {
+        count += CONTAINER_OF(link, struct recovered_key, link)->kind == JOURNAL_TRANSACTION;
     }
-    return checkpoint->reads.count > 0;
-}
-
-void checkpoint_on_read(struct checkpoint *checkpoint, uint64_t id, enum err err,
-                        struct bytes record)
-{
-    struct vnode_layer *layer = checkpoint->layer;
-    struct recovered_key *read = map_remove(&checkpoint->reads, id);
-    struct object object;
-
-    ASSERT(read != NULL);
-    const struct bytes key = {read->key, read->size};
-    read->is_read = err == ERR_NOT_FOUND;
-    if (err == OK && object_decode(record, key, &layer->env->step, &object) == OK) {
-        intent_index_note(&layer->intents, key, &object);
-        read->is_read = true;
-    }
+    return count;
 }
 
 void checkpoint_serve(struct checkpoint *checkpoint)
@@ -270,13 +211,9 @@ void checkpoint_serve(struct checkpoint *checkpoint)
             due_index_add(&layer->due,
                           (struct due_entry){DUE_RETRY, now_ms, {key->key, key->size}});
         }
-        if (key->kind != JOURNAL_TRANSACTION || key->is_read) {
-            free_key(checkpoint, key);
-        }
+        free_key(checkpoint, key);
     }
-    if (checkpoint->by_hash.count == 0) {
-        map_release(&checkpoint->by_hash);
-    }
+    map_release(&checkpoint->by_hash);
 }
 
 void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer)
@@ -284,14 +221,11 @@ void checkpoint_init(struct checkpoint *checkpoint, struct vnode_layer *layer)
     *checkpoint = (struct checkpoint){
         .layer = layer,
         .timer = {.fire = on_timer, .context = checkpoint, .rank = TIMER_RANK_SWEEP},
-        .last_read = &checkpoint->keys,
     };
     list_init(&checkpoint->keys);
     map_init(&checkpoint->by_hash);
-    map_init(&checkpoint->reads);
-    vnodes_observe(
-        &layer->vnodes,
-        (struct vnode_observer){.context = checkpoint, .on_change = on_change, .on_load = on_load});
+    vnodes_observe(&layer->vnodes,
+                   (struct vnode_observer){.context = checkpoint, .on_change = on_change});
 }
 
 void checkpoint_release(struct checkpoint *checkpoint)
@@ -300,5 +234,4 @@ void checkpoint_release(struct checkpoint *checkpoint)
         mem_free(CONTAINER_OF(link, struct recovered_key, link));
     }
     map_release(&checkpoint->by_hash);
-    map_release(&checkpoint->reads);
 }

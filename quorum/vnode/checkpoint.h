@@ -3,14 +3,13 @@
  *
  * When the journal (journal.h) is full, the commit writes a checkpoint instead of a journal record.
  * It consists of the pages of the summary that have changed (summary.h), and of a first journal
- * record with the keys that only memory knows to need attention: intents, open decisions, queued
- * tombstones and orphans.
+ * record with the keys that only memory knows to need attention: queued tombstones and orphans.
  *
  * The journal names deleted keys, and an idle node would keep them for ever. So a checkpoint that
  * erases the old records is also written within a small part of `deleted-data-max-age-s`.
  *
- * A start adds up the pages and the journal. It reads the records with intents and decisions before
- * it serves, and leaves the other keys to the sweep. None of this depends on the amount of data. */
+ * A start adds up the pages and the journal. It leaves those keys to the sweep. None of this
+ * depends on the amount of data. */
 #pragma once
 
 #include "base/bytes.h"
@@ -25,15 +24,10 @@ struct checkpoint {
     struct vnode_layer *layer;
     struct timer timer; /* Calls checkpoint_erase_journal. */
 
-    bool erases;    /* The open batch erases the journal. */
-    bool has_ended; /* The recovery is over, and the node serves. */
-    /* The keys that the recovery has found. Afterwards, those with intents that it could not read.
-     */
-    struct list keys;
+    bool erases;      /* The open batch erases the journal. */
+    bool has_ended;   /* The recovery is over, and the node serves. */
+    struct list keys; /* Those that the recovery has found. */
     struct map by_hash;
-    struct list *last_read; /* The last key that checkpoint_next_read has passed. */
-    struct map reads;       /* The keys that are being read, by the id of the read. */
-    uint64_t read_next;
 };
 
 /* Initialize the module, which observes the vnodes of `layer` from now on. */
@@ -52,11 +46,7 @@ MUST_CHECK enum err checkpoint_recover_page(struct checkpoint *checkpoint, struc
  * earlier one is missing. */
 MUST_CHECK enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t index,
                                                struct bytes record);
-/* Start to read the next records that hold intents or decisions, with io.read. Return false if all
- * have been read. */
-bool checkpoint_read_intents(struct checkpoint *checkpoint);
-/* Pass the result of such a read to the intent index. The sweep retries a read that has failed. */
-void checkpoint_on_read(struct checkpoint *checkpoint, uint64_t id, enum err err,
-                        struct bytes record);
+/* After the journal, return the number of keys on which release 1.0 has left open transactions. */
+uint64_t checkpoint_count_unresolved(const struct checkpoint *checkpoint);
 /* End the recovery: add the recovered keys to the due index, in the open batch. */
 void checkpoint_serve(struct checkpoint *checkpoint);

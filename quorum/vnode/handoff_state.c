@@ -30,8 +30,8 @@ static void put_set(struct buf *out, const struct replica_set *set)
 
 /* The key is "o" and the partition (be16). The value is: format u8, epoch u64, the old and the new
  * set (r u8, w u8, members), leaving members, joined epoch u64, drained members, keeps u8, log
- * floor u64, and the last issued dot (u64, u64). A list of members is a count u8 and u16
- * indexes. */
+ * floor u64, the last issued dot (u64, u64), and the copied epoch u64, which release 1.0 omits. A
+ * list of members is a count u8 and u16 indexes. */
 void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
 {
     const struct replica_sets *sets = &vnodes->env->replica_sets[partition];
@@ -54,6 +54,7 @@ void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
     buf_put_be64(&value, state->log_floor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
+    buf_put_be64(&value, state->copied_epoch);
     group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
     buf_release(&value);
 }
@@ -99,6 +100,7 @@ enum err handoff_state_recover(struct vnodes *vnodes, uint16_t index, struct byt
     state.log_floor = reader_be64(&in);
     struct dot issued = {reader_be64(&in), 0};
     issued.counter = reader_be64(&in);
+    state.copied_epoch = reader_left(&in) > 0 ? reader_be64(&in) : 0;
     for (unsigned i = 0; i < state.drained_count; i++) {
         in.failed = in.failed || state.drained[i] >= env->options.members_count;
     }
@@ -213,6 +215,14 @@ void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition)
     state->joined_epoch = vnodes->env->replica_sets[partition].epoch;
     state->joined_sequence = vnodes->commit->sequence;
     handoff_state_save(vnodes, partition);
+}
+
+void handoff_state_set_copied(struct vnodes *vnodes, uint16_t partition, uint64_t epoch)
+{
+    if (vnodes->handoffs[partition].copied_epoch != epoch) {
+        vnodes->handoffs[partition].copied_epoch = epoch;
+        handoff_state_save(vnodes, partition);
+    }
 }
 
 void handoff_state_clear_joined(struct vnodes *vnodes, uint16_t partition)

@@ -16,6 +16,9 @@ struct vnodes;
 struct handoff_state {
     uint64_t joined_epoch;    /* The last joint epoch in which the old replicas were joined. */
     uint64_t joined_sequence; /* The batch that makes `joined_epoch` durable. */
+    /* The epoch in which this node has last filled an empty or lost copy from other replicas, or 0.
+     * It then answers for the voters of earlier attempts (rule 13 of model/txn_model.py). */
+    uint64_t copied_epoch;
     uint16_t drained[REPLICAS_LEAVING_MAX]; /* The leaving members drained in this epoch. */
     uint8_t drained_count;
     bool keeps;                /* This node is a former replica and still has the data. */
@@ -52,6 +55,8 @@ bool handoff_keeps_tombstones(const struct vnodes *vnodes, uint16_t partition);
 void handoff_state_reset(struct vnodes *vnodes, uint16_t partition, bool had_data);
 /* Record in the open batch that the old replicas' data has been merged in the current epoch. */
 void handoff_state_set_joined(struct vnodes *vnodes, uint16_t partition);
+/* Set `copied_epoch`, in the open batch. */
+void handoff_state_set_copied(struct vnodes *vnodes, uint16_t partition, uint64_t epoch);
 /* Forget that the old replicas' data was merged, because this node has lost data. */
 void handoff_state_clear_joined(struct vnodes *vnodes, uint16_t partition);
 /* Record in the open batch that all data of the former replica `leaver` has been merged. */

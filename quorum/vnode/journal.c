@@ -4,7 +4,6 @@
 
 #include "base/hash.h"
 #include "quorum/env/env.h"
-#include "quorum/record/intent.h"
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/vnode/group_commit.h"
@@ -130,26 +129,20 @@ void journal_add_slot(struct journal *journal, enum journal_kind kind, uint32_t 
     group_commit_open(journal->commit);
 }
 
-enum journal_kind journal_kind_of(struct bytes key, const struct object *object)
+enum journal_kind journal_kind_of(const struct object *object)
 {
-    struct decision_name name;
-    enum journal_kind kind = object->residual_count > 0 ? JOURNAL_TOMBSTONE : JOURNAL_SETTLED;
-
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_INTENT) {
-            return JOURNAL_TRANSACTION;
-        }
         if (version->kind == VERSION_TOMBSTONE && (version->flags & VERSION_IMPLIED) == 0) {
-            kind = JOURNAL_TOMBSTONE;
+            return JOURNAL_TOMBSTONE;
         }
     }
-    return decision_is_open(key, object, &name) ? JOURNAL_TRANSACTION : kind;
+    return object->residual_count > 0 ? JOURNAL_TOMBSTONE : JOURNAL_SETTLED;
 }
 
 void journal_add_key(struct journal *journal, enum journal_kind kind, struct bytes key)
 {
-    ASSERT(kind >= JOURNAL_TRANSACTION);
+    ASSERT(kind >= JOURNAL_TOMBSTONE);
     ASSERT(kind <= JOURNAL_ORPHAN);
     buf_put_u8(&journal->entries, (uint8_t)kind);
     if (kind == JOURNAL_SETTLED) {

@@ -39,9 +39,9 @@ struct count_change {
 enum journal_kind {
     JOURNAL_UNRELIABLE = 1, /* The checksum of `slot` has become unreliable. */
     JOURNAL_RELIABLE = 2,
-    JOURNAL_TRANSACTION = 3, /* `key` holds an intent or an open decision. */
-    JOURNAL_TOMBSTONE = 4,   /* `key` holds neither, but a tombstone or residual dots. */
-    JOURNAL_SETTLED = 5,     /* The key with `key_hash` holds none of these. */
+    JOURNAL_TRANSACTION = 3, /* Only release 1.0 writes it: `key` is part of an open transaction. */
+    JOURNAL_TOMBSTONE = 4,   /* `key` holds a tombstone or residual dots. */
+    JOURNAL_SETTLED = 5,     /* The key with `key_hash` holds neither. */
     JOURNAL_ORPHAN = 6,      /* `key` is in the orphan set. */
     JOURNAL_STORED = 7,      /* Records in the partition of `slot` may name `dots`. */
     JOURNAL_COUNTS = 0x40,   /* Add `counts` to the partition of `slot`. */
@@ -75,7 +75,7 @@ void journal_init(struct journal *journal, struct group_commit *commit);
 void journal_release(struct journal *journal);
 
 /* Return JOURNAL_TRANSACTION, JOURNAL_TOMBSTONE or JOURNAL_SETTLED for a record. */
-enum journal_kind journal_kind_of(struct bytes key, const struct object *object);
+enum journal_kind journal_kind_of(const struct object *object);
 
 /* Each of these functions adds an entry to the open batch, unless the entry changes nothing. */
 

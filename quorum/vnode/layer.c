@@ -16,14 +16,14 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     orphan_set_init(&layer->orphans, &layer->vnodes);
     health_init(&layer->health, &layer->quarantine, &layer->orphans);
     store_init(&layer->store, &layer->health);
-    intent_index_init(&layer->intents, &layer->vnodes);
+    locks_init(&layer->locks, &layer->vnodes);
     checkpoint_init(&layer->checkpoint, layer);
 }
 
 void vnode_layer_release(struct vnode_layer *layer)
 {
     checkpoint_release(&layer->checkpoint);
-    intent_index_release(&layer->intents);
+    locks_release(&layer->locks);
     store_release(&layer->store);
     health_release(&layer->health);
     orphan_set_release(&layer->orphans);

@@ -8,7 +8,7 @@
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
-#include "quorum/vnode/intent_index.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/quarantine.h"
 #include "quorum/vnode/readiness.h"
@@ -32,7 +32,7 @@ struct vnode_layer {
     struct orphan_set orphans;
     struct health health;
     struct store store;
-    struct intent_index intents;
+    struct locks locks;
     struct checkpoint checkpoint;
 };
 

@@ -39,7 +39,7 @@ void range_tombstone_apply_one(const struct range_tombstone *range, const struct
     }
     for (uint32_t i = object->versions_count; i > 0; i--) {
         struct dot dot = object->versions[i - 1].dot;
-        if (dotset_has(&range->gone, dot) && object->versions[i - 1].kind != VERSION_INTENT) {
+        if (dotset_has(&range->gone, dot)) {
             object_drop(object, dot, arena);
         }
     }

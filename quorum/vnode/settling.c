@@ -5,10 +5,10 @@
 #include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/hlc.h"
-#include "quorum/record/intent.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/locks.h"
 #include "quorum/vnode/vnodes.h"
 
 /* A member that has been reachable for this many anti-entropy rounds has reported every change of
@@ -22,48 +22,55 @@ static uint64_t horizon_of(uint64_t hlc)
     return hlc > gap ? hlc - gap : 0;
 }
 
-struct rank settling_gap_end(struct env *env)
+uint64_t settling_horizon(const struct env *env)
 {
-    struct rank end = {horizon_of(hlc_next(env, 0)), RANK_BOTTOM.origin, 0};
+    return horizon_of(env->hlc);
+}
+
+uint64_t settling_collectable(uint64_t hlc)
+{
+    return MUTANT(txn_young_tombstone_collected) ? UINT64_MAX : horizon_of(horizon_of(hlc));
+}
+
+struct rank settling_gap_end(const struct env *env)
+{
+    struct rank end = {settling_horizon(env), RANK_BOTTOM.origin, 0};
 
     return MUTANT(no_gap) ? RANK_BOTTOM : rank_max(end, RANK_BOTTOM);
 }
 
-/* The tombstone that aborts an intent has the lowest rank, and stands for no write. */
-static bool is_plain(struct rank rank)
+/* Return true for the rank of a plain write that a transaction may have skipped. */
+static bool is_late(const struct env *env, struct rank rank)
 {
-    return rank.revision == 0 && rank_compare(rank, RANK_BOTTOM) > 0;
+    return rank_is_plain(rank) && rank.timestamp < settling_horizon(env);
 }
 
-bool settling_is_late(const struct env *env, struct rank rank)
-{
-    return is_plain(rank) && rank.timestamp < horizon_of(env->hlc);
-}
-
-bool settling_refuses(const struct env *env, const struct message *write,
+bool settling_refuses(const struct locks *locks, const struct message *write,
                       const struct object *object)
 {
+    const struct env *env = locks->env;
     struct object sent = {0};
 
     /* The versions are only read. */
     sent.versions = (struct version *)message_versions(write, &sent.versions_count);
     if (key_is_range_tombstone(write->key)) { /* Any of its keys may have a gap. */
-        return write->type == MESSAGE_WRITE && settling_is_late(env, rank_of(sent.versions)) &&
+        return write->type == MESSAGE_WRITE && is_late(env, rank_of(sent.versions)) &&
                !MUTANT(txn_flush_in_gap);
     }
     const struct version *top = object_top(&sent);
-    if (top == NULL || !settling_is_late(env, rank_of(top)) || key_is_decision(write->key) ||
+    if (top == NULL || !is_late(env, rank_of(top)) ||
         (write->type == MESSAGE_WRITE ? MUTANT(txn_set_in_gap) : MUTANT(txn_repair_in_gap))) {
         return false;
+    }
+    if (locks_have(locks, write->key, LOCK_WRITE) && !MUTANT(txn_gap_ignores_lock)) {
+        return true;
     }
     bool is_held = write->type == MESSAGE_REPAIR && write->repair.may_be_absent;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         int order = rank_compare(rank_of(version), rank_of(top));
-        bool hides = version->kind <= VERSION_VALUE ||
-                     (version->kind == VERSION_INTENT && !MUTANT(txn_gap_ignores_intent));
         bool are_siblings = (version->flags & top->flags & VERSION_CAUSAL) != 0;
-        if (order > 0 && hides && !are_siblings) {
+        if (order > 0 && version->kind <= VERSION_VALUE && !are_siblings) {
             return true;
         }
         is_held = is_held || order == 0;
@@ -71,12 +78,6 @@ bool settling_refuses(const struct env *env, const struct message *write,
     /* A value may have been skipped by a transaction whose tombstone is collected. A tombstone
      * may have been collected itself, and agrees with an empty record in any case. */
     return !is_held && top->kind == VERSION_VALUE && !MUTANT(txn_gap_ignores_gc);
-}
-
-bool settling_is_contested(const struct object *object)
-{
-    return intent_is_present(object) && !MUTANT(txn_holder_has_intent) &&
-           is_plain(rank_highest(object->versions, object->versions_count));
 }
 
 /* Return true if this vnode has all but the most recent writes of another replica. */

@@ -5,7 +5,6 @@
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
-#include "quorum/record/intent.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -405,23 +404,23 @@ static struct bytes write_record(struct store *store, struct bytes key, struct o
     return record;
 }
 
-static bool commits_durable_intent(struct store *store, struct bytes key,
-                                   const struct object *object, const struct object *before)
-{
-    const struct cache_entry *entry = find_entry(store, key);
-
-    return entry != NULL && entry->sequence <= store->commit->durable &&
-           (intent_has_become_version(before, object) || MUTANT(unsynced_copy_read));
-}
-
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before)
 {
-    struct group_commit *commit = store->commit;
-    bool is_decided = commit->defers && commits_durable_intent(store, key, object, before);
     struct bytes record = write_record(store, key, object, before);
 
-    put_entry(store, key, record, commit->sequence)->is_decided = is_decided;
+    (void)put_entry(store, key, record, store->commit->sequence);
+}
+
+void store_save_committed(struct store *store, struct bytes key, struct object *object,
+                          const struct object *before)
+{
+    const struct cache_entry *entry = find_entry(store, key);
+    bool is_decided = entry != NULL && (entry->sequence <= store->commit->durable ||
+                                        entry->is_decided || MUTANT(unsynced_copy_read));
+    struct bytes record = write_record(store, key, object, before);
+
+    put_entry(store, key, record, store->commit->sequence)->is_decided = is_decided;
 }
 
 bool store_may_bypass_cache(struct store *store, struct bytes key)
@@ -460,9 +459,6 @@ void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes 
     }
     if (err == OK) {
         (void)put_entry(store, key, record, 0);
-        if (record.size > 0) {
-            vnodes_notify_load(store->vnodes, key, &object);
-        }
     } else {
         env->stats.corrupt_records++;
         env_log(env, LOG_ERROR, "a record of slot %u cannot be read: %s", key_slot(key),
@@ -624,7 +620,7 @@ enum err store_recover_range_tombstone(struct store *store, uint16_t partition, 
     enum err err = object_decode(record, key, &env->step, &object);
     if (err == OK && range_tombstones_replace(store->vnodes, key, &object, 0)) {
         summary_on_range_tombstone(store->summary, partition, database);
-        vnode_note_tombstone(&store->vnodes->partitions[partition], key, true);
+        vnode_note_tombstone(&store->vnodes->partitions[partition], key, &object, true);
     }
     return err;
 }

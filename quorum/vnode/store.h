@@ -90,8 +90,8 @@ bool store_start_load(struct store *store, struct bytes key, const struct load_w
 /* Load a cached record like store_load. Return false on a miss, without reading the disk. */
 bool store_peek(struct store *store, struct bytes key, struct object *object, uint64_t *sequence);
 /* Return the batch that a read of `key` must wait for, given the `sequence` of its load. That is an
- * earlier one if the only change that is not durable is the commit of an intent: recovery would
- * repeat that change (rule 22 of model/txn_model.py). */
+ * earlier one if the only change that is not durable comes from store_save_committed: a recovery
+ * would repeat that change (rule 10 of model/txn_model.py). */
 uint64_t store_read_sequence(struct store *store, struct bytes key, uint64_t sequence);
 /* Return true if a range tombstone has changed the cached record, so that it should be
  * rewritten. */
@@ -107,6 +107,9 @@ void store_for_each_loading(const struct store *store,
  * remove implied tombstones from `object`. */
 void store_save(struct store *store, struct bytes key, struct object *object,
                 const struct object *before);
+/* As store_save, if the only change is a version of a transaction that has committed. */
+void store_save_committed(struct store *store, struct bytes key, struct object *object,
+                          const struct object *before);
 /* Return true if store_save_uncached may write `key`: the key is neither cached nor being read, and
  * no range tombstone exists. */
 bool store_may_bypass_cache(struct store *store, struct bytes key);

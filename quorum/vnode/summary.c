@@ -97,7 +97,7 @@ struct content summary_checksum(struct bytes key, const struct object *object)
         }
         hash = hash_seeded(version->payload, hash);
         content.all += hash;
-        content.lasting += version->expiry_ms == 0 && !key_is_decision(key) ? hash : 0;
+        content.lasting += version->expiry_ms == 0 ? hash : 0;
     }
     return content;
 }

@@ -14,6 +14,7 @@
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
@@ -321,13 +322,14 @@ void sweep_schedule_backlog(struct sweep_schedule *schedule, struct bytes key)
                   (struct due_entry){DUE_TOMBSTONES + index, partition->generation, key});
 }
 
-static void queue_for_gc(struct sweep_schedule *schedule, struct bytes key, bool fresh)
+static void queue_for_gc(struct sweep_schedule *schedule, struct bytes key,
+                         const struct object *object, bool fresh)
 {
     struct vnode *vnode = &schedule->vnodes->partitions[partition_of_key(schedule->env, key)];
     size_t share = TOMBSTONES_NOTED_SUM_MAX / schedule->env->options.partitions_count;
 
     if (vnode->tombstones.size < MIN(share, (size_t)TOMBSTONES_NOTED_MAX)) {
-        vnode_note_tombstone(vnode, key, fresh);
+        vnode_note_tombstone(vnode, key, object, fresh);
     } else {
         schedule->env->stats.tombstones_deferred++;
         sweep_schedule_backlog(schedule, key);
@@ -342,7 +344,7 @@ void sweep_schedule_tombstone(struct sweep_schedule *schedule, struct bytes key,
     /* A residual dot may never be covered, so such keys must not crowd out the tombstones. */
     if (object_has_tombstone(object) ||
         (object->residual_count > 0 && vnode->tombstones.size < TOMBSTONES_NOTED_MAX / 4)) {
-        queue_for_gc(schedule, key, fresh);
+        queue_for_gc(schedule, key, object, fresh);
     }
 }
 
@@ -353,6 +355,7 @@ static void close_generation(struct sweep_schedule *schedule, uint16_t index, in
 
     partition->closed = MAX(MAX(partition->generation, sequence), cursor);
     partition->generation = MIN(partition->closed + 1, DUE_TIME_MAX);
+    partition->closed_hlc = schedule->env->hlc;
     partition->closed_round = schedule->vnodes->round;
     dotset_copy(&partition->closed_after, &schedule->vnodes->partitions[index].vector);
 }
@@ -379,7 +382,8 @@ bool sweep_schedule_backlog_is_due(struct sweep_schedule *schedule, uint16_t ind
     if (replicas->self < 0) { /* The entries of a deleted partition are stale. */
         return handoff_is_released(schedule->vnodes, index) && vnode->transfer == NULL;
     }
-    return !handoff_keeps_tombstones(schedule->vnodes, index) &&
+    return partition->closed_hlc < settling_collectable(schedule->env->hlc) &&
+           !handoff_keeps_tombstones(schedule->vnodes, index) &&
            vnode_has_all_replicas(schedule->vnodes, index) &&
            vnode_may_collect_tombstones(vnode, replicas->count, (unsigned)replicas->self) &&
            vnode_reports_cover(vnode, &partition->closed_after, replicas->count,
@@ -409,7 +413,7 @@ void sweep_schedule_on_change(struct sweep_schedule *schedule, struct bytes key,
         sweep_schedule_retry_key(schedule, key);
     }
     if (object_has_tombstone(after) || after->residual_count > 0) {
-        queue_for_gc(schedule, key, true /* fresh */);
+        queue_for_gc(schedule, key, after, true /* fresh */);
     }
 }
 
@@ -429,7 +433,7 @@ void sweep_schedule_restore(struct sweep_schedule *schedule, struct bytes key,
         sweep_schedule_retry_key(schedule, key);
     }
     if (object_has_tombstone(object) || object->residual_count > 0) {
-        queue_for_gc(schedule, key, true /* fresh */);
+        queue_for_gc(schedule, key, object, true /* fresh */);
     }
 }
 

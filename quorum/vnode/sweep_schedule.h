@@ -14,7 +14,8 @@
  * While the confirmed time lags, a TTL that need not wait for it has a second, earlier entry.
  *
  * A backlog is read in generations. Closing a generation saves the version vector, and its entries
- * are read once all replicas have reported that vector. Nothing is read while a replica is down. */
+ * are read once all replicas have reported that vector, and its tombstones are old enough
+ * (settling.h). Nothing is read while a replica is down. */
 #pragma once
 
 #include "base/bytes.h"
@@ -42,6 +43,7 @@ struct sweep_partition {
     int64_t generation;         /* The time of new entries of the backlog; 0: none yet. */
     int64_t closed;             /* The newest closed generation; 0: none. */
     uint32_t closed_round;      /* The anti-entropy round in which it was closed. */
+    uint64_t closed_hlc;        /* The hybrid clock at that moment. */
     struct dotset closed_after; /* The version vector at that moment. */
 };
 

@@ -3,7 +3,6 @@
 #include "quorum/vnode/vnode.h"
 
 #include "base/mutant.h"
-#include "quorum/record/intent.h"
 
 #include <string.h>
 
@@ -66,8 +65,8 @@ bool vnode_apply(struct vnode *vnode, struct object *object, const struct versio
     return true;
 }
 
-/* Drop a version that another replica covers and does not hold. Rule 2 of model/txn_model.py: a
- * tombstone goes only by a higher version, or by our own proof, which raises the GC watermark. A
+/* Drop a version that another replica covers and does not hold. Rule 10 of model/txn_model.py: a
+ * tombstone goes only by a higher version, or by our own collection, which waits for the locks. A
  * value with a TTL may have been collected there as a tombstone, so it becomes one here. */
 static void drop_obsolete(struct object *object, struct dot dot, struct arena *arena)
 {
@@ -166,7 +165,7 @@ void vnode_join_key(const struct vnode *vnode, struct object *object, const stru
         struct dot dot = object->versions[i - 1].dot;
         bool covered = dotset_has(theirs, dot) || dots_have(residual, residual_count, dot);
         /* The other replica collects a range tombstone once its own keys are swept. Ours may
-         * not be, and only our own collection raises the GC watermark. */
+         * not be, or may be locked. */
         bool stays = object->versions[i - 1].kind == VERSION_RANGE_TOMBSTONE &&
                      !MUTANT(range_tombstone_dropped);
         if (covered && !stays && !versions_have(versions, versions_count, dot) &&
@@ -354,9 +353,8 @@ bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
     for (uint32_t i = object->versions_count; i > 0; i--) {
         const struct version *version = &object->versions[i - 1];
         bool deletes = version_deletes(version);
-        bool pinned = intent_is_present(object) && !MUTANT(txn_no_pin);
-        bool covered = deletes && !hides_counters(object, version) && !pinned &&
-                       dotset_has(&vnode->vector, version->dot);
+        bool covered =
+            deletes && !hides_counters(object, version) && dotset_has(&vnode->vector, version->dot);
         for (unsigned j = 0; j < count && covered; j++) {
             covered = dotset_has(reports[j], version->dot);
         }
@@ -368,12 +366,29 @@ bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
     return removed;
 }
 
-void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh)
+/* An entry is the newest timestamp of the record's tombstones u64, the key's size u32, and the key.
+ */
+void vnode_note_tombstone(struct vnode *vnode, struct bytes key, const struct object *object,
+                          bool fresh)
 {
+    uint64_t timestamp = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (version_deletes(&object->versions[i])) {
+            timestamp = MAX(timestamp, object->versions[i].timestamp);
+        }
+    }
+    buf_put_be64(&vnode->tombstones, timestamp);
     buf_put_be32(&vnode->tombstones, (uint32_t)key.size);
     buf_put_bytes(&vnode->tombstones, key);
     vnode->tombstones_count++;
     vnode->tombstones_due = vnode->tombstones_due || fresh;
+}
+
+struct bytes vnode_next_tombstone(struct reader *in)
+{
+    (void)reader_be64(in);
+    return reader_bytes(in, reader_be32(in));
 }
 
 /* All earlier dots of the actor are added too, which keeps the set at one interval per actor. */
@@ -460,17 +475,17 @@ void vnode_recheck_tombstones(struct vnode *vnode)
     vnode->tombstones_due = true;
 }
 
-struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, struct arena *arena,
-                                   uint32_t *count)
+struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, uint64_t collectable,
+                                   struct arena *arena, uint32_t *count)
 {
     struct bytes queued = buf_bytes(&vnode->tombstones);
-    size_t size = 0;
+    struct reader in = reader_of(queued);
 
-    *count = MIN(vnode->tombstones_count, budget);
-    for (uint32_t i = 0; i < *count; i++) {
-        size += 4 + be32_at(queued.data + size);
+    for (*count = 0; *count < budget && reader_left(&in) > 0 && be64_at(in.at) < collectable;
+         ++*count) {
+        (void)vnode_next_tombstone(&in);
     }
-    ASSERT(size <= queued.size);
+    size_t size = queued.size - reader_left(&in);
     struct bytes taken = arena_copy_bytes(arena, (struct bytes){queued.data, size});
     buf_consume(&vnode->tombstones, size);
     vnode->tombstones_count -= *count;

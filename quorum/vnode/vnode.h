@@ -53,7 +53,7 @@ struct vnode {
     uint64_t vector_version;                   /* Increases with every change of `vector`. */
     uint64_t sent_version[VNODE_REPLICAS_MAX]; /* The vector_version last sent to each replica. */
     uint32_t sent_round[VNODE_REPLICAS_MAX];   /* The anti-entropy round in which it was sent. */
-    struct buf tombstones; /* The queue of tombstone GC: length u32 and key each. */
+    struct buf tombstones; /* The queue of tombstone GC: see vnode_next_tombstone. */
     uint32_t tombstones_count;
     bool tombstones_due;      /* Tombstone GC may be able to make progress. */
     uint32_t reports_changed; /* Bit i: report i changed since the last log collection. */
@@ -67,7 +67,6 @@ struct vnode {
     struct range_tombstone *range_tombstones; /* Owned by the vnode. */
     uint32_t range_tombstones_held;
     uint64_t range_tombstones_sequence; /* The batch that last changed them. */
-    struct rank gc_watermark;           /* See quorum/vnode/gc_watermark.h. */
 };
 
 /* Initialize an empty vnode. */
@@ -129,7 +128,8 @@ bool vnode_reports_cover(const struct vnode *vnode, const struct dotset *dots,
 bool vnode_collect_tombstones(const struct vnode *vnode, struct object *object,
                               unsigned replicas_count, unsigned self);
 /* Queue a key for tombstone GC. `fresh` means that GC has not examined it since the last report. */
-void vnode_note_tombstone(struct vnode *vnode, struct bytes key, bool fresh);
+void vnode_note_tombstone(struct vnode *vnode, struct bytes key, const struct object *object,
+                          bool fresh);
 
 /* Record that a stored record names `dot`, which the dot set lacks. Return false if that was
  * already known. */
@@ -154,9 +154,11 @@ void vnode_reset_peer_status(struct vnode *vnode);
 void vnode_on_replicas(struct vnode *vnode);
 /* Make the next anti-entropy round run tombstone GC on this vnode. */
 void vnode_recheck_tombstones(struct vnode *vnode);
-/* Remove up to `budget` keys from the tombstone queue, and set `count` to their number. Return them
- * in `arena`, each as a u32 length followed by the key. */
-struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, struct arena *arena,
-                                   uint32_t *count);
+/* Remove up to `budget` keys from the front of the queue of tombstone GC, as long as their
+ * tombstones have timestamps below `collectable`. Return them in `arena`, and set `count`. */
+struct bytes vnode_take_tombstones(struct vnode *vnode, uint32_t budget, uint64_t collectable,
+                                   struct arena *arena, uint32_t *count);
+/* Read the next key of that queue, or of such a part of it. */
+struct bytes vnode_next_tombstone(struct reader *in);
 /* Empty the tombstone queue, and keep at most `keep_size` bytes of its memory. */
 void vnode_clear_tombstones(struct vnode *vnode, size_t keep_size);

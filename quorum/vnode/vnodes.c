@@ -154,7 +154,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
         hlc_observe(env, version->timestamp);
         vnode_log(vnodes, index, version->dot, key);
         if (version->kind == VERSION_TOMBSTONE) {
-            vnode_note_tombstone(partition, key, true);
+            vnode_note_tombstone(partition, key, object, true);
         }
         env->stats.orphan_writes_resolved++;
     }
@@ -260,16 +260,6 @@ void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
         const struct vnode_observer *observer = &vnodes->observers[i];
         if (observer->on_change != NULL) {
             observer->on_change(observer->context, key, before, after);
-        }
-    }
-}
-
-void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const struct object *object)
-{
-    for (unsigned i = 0; i < vnodes->observers_count; i++) {
-        const struct vnode_observer *observer = &vnodes->observers[i];
-        if (observer->on_load != NULL) {
-            observer->on_load(observer->context, key, object);
         }
     }
 }

@@ -30,8 +30,6 @@ struct vnode_observer {
     /* A record is about to be saved. The cache still holds its previous value. */
     void (*on_change)(void *context, struct bytes key, const struct object *before,
                       const struct object *after);
-    /* A record was read from the disk into the cache. */
-    void (*on_load)(void *context, struct bytes key, const struct object *object);
     /* The scrub has read an intact record. It may have changed since. */
     void (*on_scrubbed)(void *context, struct bytes key, const struct object *object);
     /* A quarantined record is rewritten from the cache, or deleted if `cached` is NULL. */
@@ -64,7 +62,6 @@ void vnodes_observe(struct vnodes *vnodes, struct vnode_observer observer);
 /* Each of these calls the callback of the same name in every observer that has one. */
 void vnodes_notify_change(const struct vnodes *vnodes, struct bytes key,
                           const struct object *before, const struct object *after);
-void vnodes_notify_load(const struct vnodes *vnodes, struct bytes key, const struct object *object);
 void vnodes_notify_scrubbed(const struct vnodes *vnodes, struct bytes key,
                             const struct object *object);
 void vnodes_notify_discard(const struct vnodes *vnodes, struct bytes key,

@@ -115,9 +115,9 @@ static void put_blocked(struct clients *clients, struct buf *out)
 
     clients->io.quorum_stats(clients->io.context, &s);
     buf_printf(out,
-               "transactions:%llu keys on this node are blocked by unfinished transactions whose "
-               "outcome is stored in a partition without a quorum; other nodes report their own\n",
-               (ull)s.txn_blocked_intents);
+               "transactions:%llu keys on this node are blocked by unfinished transactions that "
+               "use a partition without a quorum; other nodes report their own\n",
+               (ull)s.txn_blocked_locks);
 }
 
 /* Append the readiness, one line per alert, and the work in progress. */

@@ -30,8 +30,6 @@ static const char *const ERRORS[OUTCOME_END] = {
         "ERR the transaction uses more bytes than txn-max-bytes; nothing was applied",
     [OUTCOME_TIME_LIMIT] = "TRYAGAIN the transaction did not commit within txn-max-time-ms, or its "
                            "node was paused or cut off; nothing was applied",
-    [OUTCOME_DECISION_LIMIT] = "ERR the names of the written keys together exceed max-value-bytes; "
-                               "nothing was applied",
     [OUTCOME_NO_MEMORY] = ERROR_NO_MEMORY,
     [OUTCOME_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
                              "maxmemory-clients; nothing was applied",

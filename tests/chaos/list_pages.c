@@ -42,7 +42,7 @@ static void print_version(struct bytes key, const struct version *version)
     struct bytes name;
 
     if (version->kind != VERSION_VALUE) {
-        printf(version_deletes(version) ? " tombstone" : " intent");
+        printf(" tombstone");
     } else if (page_key_parse(key, &id, &number) && number == PAGE_DESCRIPTOR &&
                page_descriptor_decode(version->payload, &database, &name)) {
         printf(" value (key %.*s)", (int)name.size, (const char *)name.data);
@@ -51,7 +51,7 @@ static void print_version(struct bytes key, const struct version *version)
     }
 }
 
-/* Print a record if it has a value or an intent, or cannot be decoded. */
+/* Print a record if it has a value, or cannot be decoded. */
 static void print_record(struct bytes key, struct bytes record)
 {
     struct arena arena;

@@ -30,7 +30,6 @@ if(TARGET ringfort-sim)
   # graceful stop that ends after the faults, and a context too small to name every sibling.
   sim_regression(write_held_by_one_clone --aim clone)
   sim_regression(silent_stop_after_faults --aim restart --with stop,disk-slow --ops 40)
-  sim_regression(predecessor_failed --aim recovery)
   sim_regression(CONTEXT_FULL --aim siblings)
   # Negative test: without the clone fault the mark is unreachable, and the exit status must say so.
   add_test(NAME sim_regression_unreached_mark_fails COMMAND sh -c
@@ -41,7 +40,7 @@ if(TARGET ringfort-sim)
 
   # A sample of mutants that a few seeds kill. `./dev sim --mutants` runs all of them.
   add_test(NAME sim_mutants COMMAND ringfort-sim-mutants --runs 150 --minutes 8 --jobs 1
-    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_rivals_ignored,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains)
+    --mutants=notfound_wins,gc_before_covered,reuse_actor,context_not_bound,hint_acked_unsynced,delete_leaves_no_hint,txn_no_locks,txn_accepted_ignored,no_gap,tracking_forgets_recent,convergent_removal_forgotten,convergent_empty_kept,earlier_sum_explains)
   set_tests_properties(sim_regions sim_smoke sim_deterministic sim_mutants PROPERTIES TIMEOUT 600)
   busy(40 sim_smoke sim_mutants)
   busy(20 sim_deterministic)

@@ -168,20 +168,15 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_page_gc_no_queue] = PROFILE_COLLECTIONS,
     [MUTANT_txn_join_drops_tombstone] = PROFILE_RECOVERY,
     [MUTANT_range_tombstone_dropped] = PROFILE_FLUSHES,
-    [MUTANT_txn_no_watermark] = PROFILE_RECOVERY,
     [MUTANT_txn_read_no_wait] = PROFILE_RECOVERY,
-    [MUTANT_txn_versions_ignored] = PROFILE_RECOVERY,
-    [MUTANT_txn_rivals_ignored] = PROFILE_RECOVERY,
-    [MUTANT_txn_intent_min_quorum] = PROFILE_RECOVERY,
+    [MUTANT_txn_no_locks] = PROFILE_RECOVERY,
     [MUTANT_txn_accepted_ignored] = PROFILE_RECOVERY,
-    [MUTANT_txn_predecessor_ignored] = PROFILE_RECOVERY,
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_script_lease_endless] = true,
     [MUTANT_script_change_not_delayed] = true,
-    [MUTANT_lookup_ignores_intent] = true,
     [MUTANT_functions_not_refreshed] = true,
     [MUTANT_region_counts_any_replica] = true,
     [MUTANT_region_of_coordinator] = true,

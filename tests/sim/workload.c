@@ -168,14 +168,8 @@ static bool others_keep(struct sim *sim, unsigned node, const struct sim_key *ke
 void workload_on_silent_loss(struct sim *sim, unsigned node, struct bytes stored)
 {
     struct sim_key *key = key_of(sim, stored);
-    /* A lost vote can reverse the outcome of a transaction on any key. */
-    for (unsigned i = 0; i < sim->workload.keys_count && key_is_decision(stored); i++) {
-        sim->workload.keys[i].missed |= sim->workload.keys[i].database == sim->swarm.database;
-    }
-    if (key_is_decision(stored) || key_is_page(stored) ||
-        key_database(stored) == collections_database(sim)) {
-        sim->collections.missed |=
-            key_is_decision(stored) || !others_keep(sim, node, &(struct sim_key){0}, stored);
+    if (key_is_page(stored) || key_database(stored) == collections_database(sim)) {
+        sim->collections.missed |= !others_keep(sim, node, &(struct sim_key){0}, stored);
     }
     if (key != NULL) {
         key->missed = key->missed || !others_keep(sim, node, key, stored);

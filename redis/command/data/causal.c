@@ -182,7 +182,6 @@ static void reply_version(struct reply *reply, const struct version *version, in
     reply_bulk_text(reply, "kind");
     reply_bulk_text(reply, expired                                ? "expired"
                            : version->kind == VERSION_TOMBSTONE   ? "tombstone"
-                           : version->kind == VERSION_INTENT      ? "intent"
                            : version->kind == VERSION_COUNTER     ? "counter"
                            : version->kind == VERSION_COUNTER_TTL ? "span"
                            : version->kind == VERSION_CONVERGENT

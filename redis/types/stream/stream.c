@@ -144,7 +144,7 @@ static struct stream_entry decode_entry(struct stream *stream, struct stream_id 
 }
 
 /* Return the rank in the collection of the entry at `index`. */
-static uint64_t rank_of(const struct stream *stream, uint64_t index)
+static uint64_t tree_rank_of(const struct stream *stream, uint64_t index)
 {
     uint64_t elements_count = collection_count(stream->collection);
 
@@ -168,7 +168,7 @@ bool stream_get(struct stream *stream, struct stream_id id, struct stream_entry 
 struct stream_id stream_id_at(struct stream *stream, uint64_t index)
 {
     ASSERT(index < stream->length);
-    return decode_key(stream, collection_at(stream->collection, rank_of(stream, index)).key);
+    return decode_key(stream, collection_at(stream->collection, tree_rank_of(stream, index)).key);
 }
 
 uint64_t stream_count_before(struct stream *stream, struct stream_id id)
@@ -181,10 +181,10 @@ uint64_t stream_count_before(struct stream *stream, struct stream_id id)
         return stream->length;
     }
     uint64_t rank = collection_rank(stream->collection, entry_key(stream, id));
-    if (rank < rank_of(stream, 0)) {
+    if (rank < tree_rank_of(stream, 0)) {
         collection_fail_corrupt(stream->collection);
     }
-    return rank - rank_of(stream, 0);
+    return rank - tree_rank_of(stream, 0);
 }
 
 uint64_t stream_count_through(struct stream *stream, struct stream_id id)
@@ -198,7 +198,8 @@ struct stream_iterator stream_iterate(struct stream *stream, uint64_t first, uin
     ASSERT(first <= stream->length);
     ASSERT(count <= stream->length - first);
     return (struct stream_iterator){
-        stream, collection_iterate(stream->collection, rank_of(stream, first), count, backward)};
+        stream,
+        collection_iterate(stream->collection, tree_rank_of(stream, first), count, backward)};
 }
 
 bool stream_next(struct stream_iterator *iterator, struct stream_entry *entry)
@@ -285,7 +286,7 @@ void stream_remove(struct stream *stream, uint64_t first, uint64_t count)
 {
     ASSERT(count > 0);
     ASSERT(first + count <= stream->length);
-    collection_remove_range(stream->collection, rank_of(stream, first), count);
+    collection_remove_range(stream->collection, tree_rank_of(stream, first), count);
     stream->length -= count;
     if (stream->length == 0) {
         stream->first_id = STREAM_ID_MIN;

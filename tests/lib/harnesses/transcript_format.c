@@ -1,8 +1,8 @@
 /* tests/lib/harnesses/transcript_format.c - formats peer messages for transcripts. */
 #include "node/peer/wire.h"
+#include "quorum/record/attempt.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
-#include "quorum/txn/call.h"
 #include "tests/lib/checkers/schema_text.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
@@ -27,8 +27,8 @@ const char *format_key(struct world *world, struct bytes key)
     if (parts.tag == KEY_TAG_RANGE_TOMBSTONE) {
         return "all keys";
     }
-    if (parts.database == KEY_DATABASE_DECISIONS) {
-        return "<decision>";
+    if (key_is_job(key)) {
+        return "<job>";
     }
     struct collection_id id;
     uint64_t page;
@@ -57,9 +57,6 @@ void format_version(struct world *world, struct buf *out, const struct version *
         buf_printf(out, " a span");
     } else if (version->kind == VERSION_RANGE_TOMBSTONE) {
         buf_printf(out, " a clear");
-    } else if (version->kind == VERSION_INTENT) {
-        buf_printf(out, " an intent");
-        return;
     } else if (version->kind == VERSION_CONVERGENT) {
         buf_printf(out, " a convergent collection");
     } else if (version->type != VALUE_STRING) {
@@ -231,6 +228,8 @@ static const char *format_refusal(enum refuse_reason reason)
         return "I do not have its value";
     case REFUSE_EPOCH:
         return "it has newer replicas";
+    case REFUSE_BLOCKED:
+        return "the key is blocked";
     case REFUSE_LATE:
         return "stored, but a transaction may have skipped it";
     }
@@ -339,15 +338,26 @@ static void format_tracking(struct buf *out, const struct message *message)
                                               : ITEMS[message->feed.kind]);
 }
 
+static void format_prepare(struct world *world, struct buf *out,
+                           const struct message_txn_prepare *prepare)
+{
+    struct reader in = reader_of(prepare->items);
+    uint64_t count = reader_varint(&in);
+    struct attempt_item item;
+
+    buf_printf(out, prepare->rechecks ? "transaction: check again" : "transaction: vote on");
+    for (uint64_t i = 0; i < MIN(count, (uint64_t)4) && attempt_item_decode(&in, &item); i++) {
+        buf_printf(out, "%s %s %s", i > 0 ? "," : "", item.writes ? "writing" : "reading",
+                   format_key(world, item.key));
+    }
+    if (count > 4) {
+        buf_printf(out, " and %llu more", (unsigned long long)count - 4);
+    }
+}
+
 static void format_txn(struct world *world, struct buf *out, const struct message *message)
 {
-    static const char *const STEPS[TXN_CALL_KINDS] = {
-        [TXN_CALL_READ] = "read",       [TXN_CALL_INTEND] = "write an intent for",
-        [TXN_CALL_CONFIRM] = "confirm", [TXN_CALL_VALIDATE] = "validate",
-        [TXN_CALL_UNWATCH] = "unwatch", [TXN_CALL_COMMIT] = "commit",
-        [TXN_CALL_ABORT] = "abort",     [TXN_CALL_INQUIRE] = "inquire about",
-        [TXN_CALL_DECIDE] = "decide",   [TXN_CALL_WRITE] = "write",
-    };
+    static const char *const VERDICTS[] = {"undecided", "abort", "commit"};
 
     switch (message->type) {
     case MESSAGE_TXN_FORWARD:
@@ -372,12 +382,37 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         buf_printf(out,
                    message->txn_reserve.hashes_count > 0 ? "reserve keys" : "release the keys");
         return;
-    case MESSAGE_TXN_CALL:
-        buf_printf(out, "transaction: %s %s", STEPS[message->txn_call.kind],
+    case MESSAGE_TXN_PREPARE:
+        format_prepare(world, out, &message->txn_prepare);
+        return;
+    case MESSAGE_TXN_VOTE:
+        buf_printf(out, "transaction: no");
+        return;
+    case MESSAGE_TXN_LEARN:
+        buf_printf(out, "transaction: %s%s",
+                   message->txn_learn.outcome == TXN_ABORT ? "aborted" : "committed",
+                   message->txn_learn.dots.size > 0 ? ", with dots" : "");
+        return;
+    case MESSAGE_TXN_DONE:
+        buf_printf(out, "transaction: done");
+        return;
+    case MESSAGE_TXN_INQUIRE:
+        buf_printf(out, message->txn_inquire.ballot == 0 ? "transaction: ask the coordinator"
+                                                         : "transaction: inquire");
+        return;
+    case MESSAGE_TXN_PROMISE:
+        buf_printf(out, "transaction: %s%s", VERDICTS[message->txn_promise.outcome],
+                   message->txn_promise.has_yes ? ", voted yes" : "");
+        return;
+    case MESSAGE_TXN_ACCEPT:
+        buf_printf(out, "transaction: propose %s", VERDICTS[message->txn_accept.proposal]);
+        return;
+    case MESSAGE_TXN_READ:
+        buf_printf(out, "transaction: %s %s", message->txn_read.wants_latest ? "refresh" : "read",
                    format_key(world, message->key));
         return;
     default:
-        buf_printf(out, "transaction: result of the step");
+        buf_printf(out, "transaction: the record");
     }
 }
 
@@ -405,8 +440,15 @@ static void format_message(struct world *world, struct buf *out, const struct me
     case MESSAGE_READ_RESPONSE:
         format_read_response(world, out, message);
         return;
-    case MESSAGE_TXN_CALL:
-    case MESSAGE_TXN_REPLY:
+    case MESSAGE_TXN_PREPARE:
+    case MESSAGE_TXN_VOTE:
+    case MESSAGE_TXN_LEARN:
+    case MESSAGE_TXN_DONE:
+    case MESSAGE_TXN_INQUIRE:
+    case MESSAGE_TXN_PROMISE:
+    case MESSAGE_TXN_ACCEPT:
+    case MESSAGE_TXN_READ:
+    case MESSAGE_TXN_RECORD:
     case MESSAGE_TXN_FORWARD:
     case MESSAGE_TXN_RESULT:
     case MESSAGE_TXN_RESERVE:

@@ -384,9 +384,10 @@ static void on_txn_read(void *context, uint64_t token, const struct txn_read_res
     struct txn_cluster *cluster = context;
     struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
-    *outcome = (struct outcome_of){
-        true, result->outcome == OUTCOME_DONE, result->outcome, result->record, result->blocker, 0};
+    *outcome = (struct outcome_of){true, result->outcome == OUTCOME_DONE, result->outcome,
+                                   result->record, QUORUM_MEMBER_NONE};
     outcome->record.key = arena_copy_bytes(&cluster->arena, result->record.key);
+    outcome->record.siblings = arena_copy_bytes(&cluster->arena, result->record.siblings);
     outcome->record.value = arena_copy_bytes(&cluster->arena, result->record.value);
 }
 
@@ -398,10 +399,8 @@ const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t 
 
     env_enter(&quorum->env, txn_cluster_now(cluster));
     txn_read(&quorum->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
-             (struct txn_read_waiter){.on_read = on_txn_read,
-                                      .context = cluster,
-                                      .token = (uintptr_t)outcome,
-                                      .predecessor = cluster->predecessor});
+             (struct txn_read_waiter){
+                 .on_read = on_txn_read, .context = cluster, .token = (uintptr_t)outcome});
     env_leave(&quorum->env);
     txn_cluster_run(cluster, 0);
     return outcome;
@@ -419,13 +418,6 @@ static void on_txn_done(void *context, uint64_t token, const struct txn_commit_r
                                    .blocker = result->blocker};
 }
 
-static void on_txn_prepared(void *context, uint64_t id)
-{
-    struct outcome_of *outcome = context;
-
-    outcome->prepared = id;
-}
-
 const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
                                                   const struct txn_access *accesses, uint32_t count)
 {
@@ -434,14 +426,12 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
     struct txn_access *copies = arena_copy(&cluster->arena, accesses, count * sizeof(*accesses));
 
     for (uint32_t i = 0; i < count; i++) {
+        copies[i].read.key = arena_copy_bytes(&cluster->arena, accesses[i].read.key);
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
     }
     env_enter(&quorum->env, txn_cluster_now(cluster));
     txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
-               (struct txn_commit_waiter){.on_done = on_txn_done,
-                                          .context = outcome,
-                                          .predecessor = cluster->predecessor,
-                                          .on_prepared = on_txn_prepared});
+               (struct txn_commit_waiter){.on_done = on_txn_done, .context = outcome});
     env_leave(&quorum->env);
     return outcome;
 }
@@ -461,13 +451,16 @@ size_t txn_cluster_leftovers(struct txn_cluster *cluster)
 
     for (uint16_t i = 0; i < cluster->count; i++) {
         const struct txn_cluster_node *node = &cluster->nodes[i];
+        if (node->quorum != NULL) {
+            count += node->quorum->txn.voter.entries.by_id.count +
+                     node->quorum->txn.decisions.by_id.count;
+        }
         for (size_t j = 0; j < node->records_count && node->quorum != NULL; j++) {
             const struct quorum_scanned *record = &node->records[j];
             struct object object;
             enum err err = object_decode(record->value, record->key, &cluster->arena, &object);
             ASSERT(err == OK);
-            count += key_is_decision(record->key) || intent_is_present(&object) ||
-                     object_has_tombstone(&object) || object.residual_count > 0;
+            count += object_has_tombstone(&object) || object.residual_count > 0;
         }
     }
     return count;

@@ -40,7 +40,6 @@ struct outcome_of {
     enum outcome outcome;     /* Transactions only. */
     struct txn_record record; /* Reads only. */
     uint16_t blocker;
-    uint64_t prepared; /* Of a commit that has not ended: its id as a predecessor, or 0. */
 };
 
 struct txn_cluster {
@@ -52,7 +51,6 @@ struct txn_cluster {
     uint64_t now_ns;
     int64_t wall_offset_ms; /* Added to the wall clocks of all nodes. */
     uint32_t timeout_ms;    /* Of txn_cluster_commit; at first a minute. */
-    uint64_t predecessor;   /* Of the reads and commits from now on. */
     enum fate (*filter)(const struct txn_cluster *cluster, const struct envelope *envelope);
     struct txn_cluster_event *queue; /* Messages and disk reads, in order. */
     size_t queue_first, queue_end;
@@ -93,5 +91,5 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
 /* Call txn_commit, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
                                             const struct txn_access *accesses, uint32_t count);
-/* Return the number of intents, decision records and tombstones on the disks of the live nodes. */
+/* Return the number of attempts and tombstones of the live nodes. */
 size_t txn_cluster_leftovers(struct txn_cluster *cluster);

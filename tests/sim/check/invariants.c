@@ -13,6 +13,7 @@
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/world/state.h"
 
 #include <inttypes.h>
 #include <stdio.h>
@@ -66,8 +67,8 @@ static bool is_expired_counter(const struct sim *sim, uint64_t key_hash,
     return dot != NULL && version->kind == VERSION_TOMBSTONE;
 }
 
-/* Record the timestamp of a value that RF.SET has written. Other payloads, such as intents and
- * decisions, are binary and can look like any value id. */
+/* Record the timestamp of a value that RF.SET has written. Other payloads, such as pages, are
+ * binary and can look like any value id. */
 static void note_causal(struct sim *sim, const struct version *version)
 {
     struct sim_invariants *invariants = &sim->invariants;
@@ -98,7 +99,7 @@ static void note_new(struct sim *sim, unsigned node, struct bytes key,
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
                (version->flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) == 0 &&
                version->kind <= VERSION_VALUE;
-    if (own && !key_is_decision(key) && version->timestamp <= sim->nodes[node].applied_max &&
+    if (own && version->timestamp <= sim->nodes[node].applied_max &&
         !is_expired_counter(sim, hash_xxh3(key), version)) {
         sim_fail(sim, CHECK_DOT,
                  "n%u gives its write the timestamp %" PRIx64 " although it has stored %" PRIx64,
@@ -158,7 +159,6 @@ static void check_version(struct sim *sim, unsigned node, struct bytes key,
         .key_hash = hash_xxh3(key),
         .timestamp = version->timestamp,
         .rank = rank_of(version),
-        .may_be_late = tombstones_may_be_late(version),
         .payload_hash = hash_xxh3(version->payload),
         .node = node,
         .boots = sim->nodes[node].boots,
@@ -223,7 +223,7 @@ static void trace_record(struct sim *sim, unsigned node, struct bytes key,
     if (!sim->trace.on || key_decode(key, &parts) != OK) {
         return;
     }
-    struct bytes name = key_is_decision(key) ? BYTES_LITERAL("decision") : parts.user;
+    struct bytes name = parts.user;
     uint16_t hash = (uint16_t)hash_xxh3(key);
     trace_line(&sim->trace, sim->now_ns, "n%u record %.*s/%04x: %u versions", node + 1,
                (int)name.size, (const char *)name.data, hash, object->versions_count);
@@ -509,6 +509,10 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
     ASSERT(err == OK);
     ASSERT(!more);
     memset(out, 0, sizeof(*out));
+    if (state_has_attempts(sim, node)) {
+        (void)snprintf(detail, size, "n%u still knows of a transaction", node + 1);
+        return false;
+    }
     for (size_t i = 0; i < count; i++) {
         struct object object;
         struct bytes key = entries[i].key;
@@ -534,11 +538,6 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
             if (!dotset_has(vector, object.versions[j].dot)) {
                 (void)snprintf(detail, size, "n%u has an orphaned write of %.*s", node + 1,
                                (int)MIN(key.size - 8, (size_t)40), (const char *)key.data + 8);
-                return false;
-            }
-            if (kind == VERSION_INTENT || key_is_decision(key)) {
-                (void)snprintf(detail, size, "n%u still holds %s in partition %u", node + 1,
-                               kind == VERSION_INTENT ? "an intent" : "a decision", partition);
                 return false;
             }
             if (kind == VERSION_TOMBSTONE || kind == VERSION_RANGE_TOMBSTONE) {

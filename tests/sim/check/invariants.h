@@ -27,7 +27,6 @@ struct sim_dot {
     uint32_t known; /* Bit i: node i had the dot when a newer tombstone arrived. */
     uint8_t flags;
     bool is_tombstone, expires;
-    bool may_be_late;  /* See tombstones_may_be_late. */
     bool of_duplicate; /* Stored by a clone or by its original. */
 };
 

@@ -75,8 +75,8 @@ static uint64_t longest_round_trip_ns(const struct sim *sim, unsigned node)
     return 2 * delay_ns;
 }
 
-/* Return whether a linearizable command may be as slow as it was. A transaction on a new key starts
- * again if the GC watermarks of its replicas differ, but that is rare. */
+/* Return whether a linearizable command may be as slow as it was. A transaction starts again if it
+ * has read a stale copy, but that is rare. */
 static bool is_excused(struct sim *sim, const struct command *command, bool is_slow)
 {
     if (command->kind != COMMAND_TIMED || !COMMANDS[command->marker].is_transaction ||

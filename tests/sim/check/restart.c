@@ -14,7 +14,7 @@ struct expected {
     struct arena arena;
     struct content *sums;      /* By slot. */
     struct key_counts *counts; /* By partition. */
-    size_t intents_count, decisions_count, unknown_dots_count;
+    size_t unknown_dots_count;
     bool has_unreadable;
 };
 
@@ -23,7 +23,6 @@ static void add_record(void *context, struct bytes key, struct bytes value)
     struct expected *expected = context;
     uint16_t partition = partition_of_key(expected->layer->env, key);
     const struct vnode *vnode = &expected->layer->vnodes.partitions[partition];
-    struct decision_name name;
     struct object object;
     bool expires = false;
 
@@ -32,11 +31,9 @@ static void add_record(void *context, struct bytes key, struct bytes value)
         return;
     }
     content_add(&expected->sums[key_slot(key)], summary_checksum(key, &object), 1);
-    expected->decisions_count += decision_is_open(key, &object, &name);
     for (uint32_t i = 0; i < object.versions_count; i++) {
         const struct version *version = &object.versions[i];
         expires = expires || version->expiry_ms != 0;
-        expected->intents_count += version->kind == VERSION_INTENT;
         expected->unknown_dots_count +=
             !dotset_has(&vnode->vector, version->dot) && !dotset_has(&vnode->stored, version->dot);
     }
@@ -47,11 +44,9 @@ static void add_record(void *context, struct bytes key, struct bytes value)
 }
 
 /* Return what the node has recovered wrongly, or NULL. */
-static const char *find_difference(const struct expected *expected, bool reads_failed)
+static const char *find_difference(const struct expected *expected)
 {
     const struct summary *summary = &expected->layer->summary;
-    const struct intent_index *intents = &expected->layer->intents;
-    size_t decisions_count = 0;
 
     for (uint32_t slot = 0; slot < SLOTS_COUNT; slot++) {
         if (!summary->unreliable[slot] &&
@@ -66,13 +61,6 @@ static const char *find_difference(const struct expected *expected, bool reads_f
              memcmp(is->expires, wanted->expires, sizeof(is->expires)) != 0)) {
             return "key counts";
         }
-    }
-    LIST_FOR (link, &intents->decisions) {
-        decisions_count++;
-    }
-    if (!reads_failed && (intents->intents_count != expected->intents_count ||
-                          decisions_count != expected->decisions_count)) {
-        return "intents and decisions";
     }
     return expected->unknown_dots_count > 0 ? "dots" : NULL;
 }
@@ -95,8 +83,7 @@ void restart_check(struct sim *sim, unsigned index)
     };
     arena_init(&expected.arena, 4096);
     memory_for_each(node->storage, STORAGE_DATA, add_record, &expected);
-    const char *wrong =
-        expected.has_unreadable ? NULL : find_difference(&expected, node->reads_failed);
+    const char *wrong = expected.has_unreadable ? NULL : find_difference(&expected);
     if (wrong != NULL) {
         sim_fail(sim, CHECK_CONVERGENCE, "the %s that %s has recovered differ from its records",
                  wrong, node->name);

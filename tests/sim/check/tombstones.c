@@ -126,10 +126,9 @@ static void check_collection(struct sim *sim, unsigned node, unsigned partition,
          own != NULL && dot != NULL; dot = dot->next_of_key) {
         bool same_boot = sim->nodes[dot->node].boots == dot->boots;
         const struct dotset *issuer = vector_of(sim, dot->node, partition);
-        if ((dot->flags & VERSION_CAUSAL) == 0 && !dot->may_be_late && same_boot &&
-            issuer != NULL && !is_held_by_one_clone(sim, partition, dot) &&
-            is_below(dot->rank, state->rank) && dotset_has(issuer, dot->dot) &&
-            !object_covers(object, own, dot->dot)) {
+        if ((dot->flags & VERSION_CAUSAL) == 0 && same_boot && issuer != NULL &&
+            !is_held_by_one_clone(sim, partition, dot) && is_below(dot->rank, state->rank) &&
+            dotset_has(issuer, dot->dot) && !object_covers(object, own, dot->dot)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u collects a tombstone newer than (%" PRIx64 ", %" PRIu64
                      "), which has not yet arrived from n%u",
@@ -175,59 +174,6 @@ static void check_kept(struct sim *sim, unsigned node, uint64_t key_hash, struct
     }
 }
 
-/* Return a delete of the key `deleted` that `vector` covers and that ranks above `floor`, or NULL.
- */
-static const struct sim_dot *delete_above(const struct sim *sim, struct bytes deleted,
-                                          const struct dotset *vector, struct rank floor)
-{
-    const struct sim_dot *dot = map_get(&sim->invariants.keys, hash_xxh3(deleted));
-
-    for (; dot != NULL; dot = dot->next_of_key) {
-        bool deletes = key_is_range_tombstone(deleted) ||
-                       (dot->is_tombstone && (dot->flags & VERSION_CAUSAL) == 0);
-        /* The dots of a retired actor are all covered, also those that a crash has lost. */
-        bool applied = actor_generation(dot->dot.actor) >= dotset_closed(vector) &&
-                       dotset_has(vector, dot->dot);
-        if (deletes && applied && is_below(floor, dot->rank)) {
-            break;
-        }
-    }
-    return dot;
-}
-
-/* Check rule 3 of model/txn_model.py without waiting for a write that the clocks let rank too low.
- */
-static void check_watermark(struct sim *sim, unsigned node, uint16_t partition, struct bytes key)
-{
-    const bool *faults = sim->swarm.faults;
-    const struct dotset *own = vector_of(sim, node, partition);
-    struct rank floor;
-    struct arena arena;
-
-    if (own == NULL || faults[FAULT_CORRUPTION] || faults[FAULT_SILENT_LOSS] ||
-        faults[FAULT_CLONE] || !state_rank_floor(sim, node, key, &floor)) {
-        return;
-    }
-    arena_init(&arena, 256);
-    uint16_t slot = (uint16_t)slot_partition_first(partition, sim->swarm.partitions);
-    struct bytes deleted[3] = {key};
-    size_t count = 1;
-    if (!key_is_internal(key) && !key_is_range_tombstone(key)) {
-        deleted[count++] = key_encode_range_tombstone(&arena, key_database(key), slot);
-        deleted[count++] = key_encode_range_tombstone(&arena, KEY_DATABASE_ALL, slot);
-    }
-    for (size_t i = 0; i < count; i++) {
-        const struct sim_dot *dot = delete_above(sim, deleted[i], own, floor);
-        if (dot != NULL) {
-            sim_fail(sim, CHECK_TOMBSTONE,
-                     "n%u has applied the delete (%" PRIx64 ", %" PRIu64
-                     "), but its record and its GC watermark are both lower",
-                     node + 1, dot->dot.actor, dot->dot.counter);
-        }
-    }
-    arena_release(&arena);
-}
-
 /* Return whether tombstone GC caused this change, rather than a message or a write. */
 static bool was_collected(struct sim *sim, unsigned node)
 {
@@ -251,19 +197,9 @@ static struct key_record *state_of(struct sim *sim, unsigned node, uint64_t key_
     return state;
 }
 
-bool tombstones_may_be_late(const struct version *version)
-{
-    return version->kind == VERSION_INTENT ||
-           (version->kind == VERSION_TOMBSTONE && (version->flags & VERSION_TRANSACTIONAL) != 0);
-}
-
 void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
                           const struct object *object)
 {
-    if (key_is_decision(key)) { /* A late ballot may follow the tombstone of a decision. */
-        (void)was_collected(sim, node);
-        return;
-    }
     uint64_t key_hash = hash_xxh3(key);
     struct key_record *state = state_of(sim, node, key_hash);
     const struct quorum *quorum = node_quorum(sim->nodes[node].core);
@@ -284,19 +220,18 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
         state->shows = false;
     }
     check_kept(sim, node, key_hash, state, object);
-    check_watermark(sim, node, partition, key);
     bool collected = was_collected(sim, node), still = false, outranked = false;
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *version = &object->versions[i];
         still = still || dot_equal(version->dot, state->dot);
-        /* Two replicas that abort one intent write tombstones that differ only in their dots. */
+        /* Two issuers of one commit write tombstones that differ only in their dots. */
         outranked =
             outranked || is_below(state->rank, rank_of(version)) ||
             (version->kind == VERSION_TOMBSTONE && !is_below(rank_of(version), state->rank));
         if (state->collected && !rebuilds && state->epoch == epoch &&
             (version->flags & VERSION_CAUSAL) == 0 &&
             !is_held_by_one_clone(sim, partition, invariants_dot(sim, partition, version->dot)) &&
-            is_below(rank_of(version), state->collected_rank) && !tombstones_may_be_late(version)) {
+            is_below(rank_of(version), state->collected_rank)) {
             sim_fail(sim, CHECK_TOMBSTONE,
                      "n%u stores (%" PRIx64 ", %" PRIu64
                      "), which is older than a tombstone that it collected",

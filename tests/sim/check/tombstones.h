@@ -6,9 +6,7 @@
  * - Every running replica covers d.
  * - An older plain write of the key was issued before its coordinator covered d. Unless that
  *   coordinator has restarted, its report included the write, so the collecting replica covers it.
- * - The collecting replica never again stores a version older than d.
- * - A replica that covers d, or a range tombstone, holds a version at least as high or has a GC
- *   watermark at least as high. */
+ * - The collecting replica never again stores a version older than d. */
 #pragma once
 
 #include "base/bytes.h"
@@ -30,7 +28,3 @@ void tombstones_on_change(struct sim *sim, unsigned node, struct bytes key,
 void tombstones_on_loss(struct sim *sim, unsigned node, uint64_t committed);
 /* Record that a fault has removed the record `key` from the disk of `node`. */
 void tombstones_on_silent_loss(struct sim *sim, unsigned node, struct bytes key);
-
-/* Return whether `version` may arrive after a higher tombstone was collected: an intent, which
- * shows no value, or the tombstone that resolves an intent. */
-bool tombstones_may_be_late(const struct version *version);

@@ -114,9 +114,6 @@ static void damage_record(struct sim *sim, bool silent)
         (silent && key_is_range_tombstone(key))) {
         return;
     }
-    if (silent && key_is_decision(key) && sim->swarm.seed % 4 != 0) {
-        return; /* The loss of a decision exempts most keys from the history check. */
-    }
     if (!silent && members_have_one_copy(sim, invariants_partition(sim, key))) {
         return; /* During a membership change a partition can have a single replica. */
     }

@@ -4,7 +4,6 @@
 #include "quorum/membership.h"
 #include "quorum/modules.h"
 #include "quorum/transfer/receiver.h"
-#include "quorum/vnode/gc_watermark.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
 #include "tests/sim/sim.h"
@@ -77,23 +76,12 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
     return true;
 }
 
-bool state_rank_floor(struct sim *sim, unsigned i, struct bytes key, struct rank *out)
+bool state_has_attempts(const struct sim *sim, unsigned i)
 {
-    /* The lookup changes only the order of eviction and the arena of the step. */
-    struct quorum *quorum = (struct quorum *)node_quorum(sim->nodes[i].core);
-    const struct vnodes *vnodes = &quorum->vnode.vnodes;
-    uint16_t partition = partition_of_key(&quorum->env, key);
-    struct object object;
-    uint64_t sequence;
+    const struct txn_protocol *txn = &node_quorum(sim->nodes[i].core)->txn;
 
-    if (quorum->env.replicas[partition].self < 0 || vnode_is_excluded(vnodes, partition) ||
-        handoff_is_joining(vnodes, partition) ||
-        !store_peek(&quorum->vnode.store, key, &object, &sequence)) {
-        return false;
-    }
-    *out = rank_max(rank_highest(object.versions, object.versions_count),
-                    gc_watermark_of(vnodes, partition));
-    return true;
+    return !list_empty(&txn->voter.entries.all) || txn->decisions.by_id.count > 0 ||
+           (txn->voter.receipts.count == 0 && !list_empty(&txn->voter.entries.log.segments));
 }
 
 void state_print(const struct sim *sim, FILE *out)

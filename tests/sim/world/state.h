@@ -15,7 +15,5 @@ void state_print(const struct sim *sim, FILE *out);
 /* Set `*damaged` to whether node `i` needs or is running a rebuild of `partition`. Return false if
  * the node is down or has not loaded the partition. */
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);
-/* Set `*out` to the highest rank of the cached record `key` on running node `i`, implied tombstones
- * included, or to the GC watermark if that is higher. Return false if the record is not cached, or
- * if the vnode is not a complete replica. */
-bool state_rank_floor(struct sim *sim, unsigned i, struct bytes key, struct rank *out);
+/* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
+bool state_has_attempts(const struct sim *sim, unsigned i);

@@ -1,0 +1,307 @@
+/* quorum/txn/apply.c - turns the items of a committed attempt into versions. */
+#include "quorum/txn/apply.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/key.h"
+#include "quorum/replica/actor_fence.h"
+#include "quorum/txn/vote.h"
+#include "quorum/txn/waiting.h"
+#include "quorum/vnode/layer.h"
+
+enum {
+    RUN_COST_MAX = 1024 * 1024, /* Other events pass after so much work, as txn_cost counts it. */
+    PREFETCHED_MAX = 256,
+};
+
+static struct entry_part *part_at(struct list *link)
+{
+    return CONTAINER_OF(link, struct entry_part, link);
+}
+
+static bool is_ready(const struct entry_item *item)
+{
+    return item->state == ITEM_HAS_DOT || item->state == ITEM_NEEDS_OWN_DOT;
+}
+
+static void set_state(struct entry_part *part, struct entry_item *item, enum item_state state)
+{
+    ASSERT(item->state != ITEM_FINISHED);
+    part->ready_count -= is_ready(item);
+    item->state = (uint8_t)state;
+    part->ready_count += is_ready(item);
+    part->entry->unfinished_count -= state == ITEM_FINISHED;
+}
+
+/* Only a lock keeps a later tombstone of the key from being collected, so a voter that has said no
+ * must not issue. Nor can it be sure of the outcome (rule 11). */
+static void do_without_issuer(struct entry_part *part, struct entry_item *item)
+{
+    set_state(part, item, part->vote == PART_YES ? ITEM_NEEDS_OWN_DOT : ITEM_FINISHED);
+}
+
+/* -- Learning. */
+
+/* Return true if another member issues the dots of a group. */
+static bool has_other_issuer(const struct env *env, const struct attempt_header *header,
+                             const struct attempt_group *group, const uint16_t *issuers,
+                             uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        int index = attempt_voter_index(header, issuers[i]);
+        if (index >= 0 && attempt_group_may_issue(group, (unsigned)index)) {
+            return issuers[i] != env->options.self;
+        }
+    }
+    return false;
+}
+
+static void decide(struct txn_voter *voter, struct entry *entry, enum txn_verdict outcome)
+{
+    if (entry->outcome == TXN_UNDECIDED) {
+        vote_close(voter, entry);
+        entry->outcome = outcome;
+        entry->holder.is_decided = true;
+        entry->holder.is_blocked = false;
+        entry->news_ns = voter->env->now.ns;
+    }
+}
+
+void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict outcome,
+                 const uint16_t *issuers, uint32_t count)
+{
+    decide(voter, entry, outcome);
+    if (entry->outcome == TXN_ABORT || entry->unfinished_count == 0) {
+        return;
+    }
+    const struct attempt_header header = entry_header(&voter->entries, entry);
+    LIST_FOR (link, &entry->parts) {
+        struct entry_part *part = part_at(link);
+        for (struct entry_item *item = part->items; item < part->items + part->count; item++) {
+            if (item->state == ITEM_AWAITS_DOT &&
+                (key_is_job(item->it.key) ||
+                 !has_other_issuer(voter->env, &header, &header.groups[item->it.group], issuers,
+                                   count))) {
+                do_without_issuer(part, item);
+            }
+        }
+    }
+}
+
+void apply_stop_waiting(struct txn_voter *voter, struct entry *entry)
+{
+    apply_learn(voter, entry, entry->outcome, NULL, 0);
+}
+
+/* Return the item of a part that has this index, or NULL. */
+static struct entry_item *find_item(struct entry_part *part, uint32_t index)
+{
+    uint32_t low = 0, high = part->count;
+
+    while (low < high) {
+        uint32_t middle = low + (high - low) / 2;
+        if (part->items[middle].it.index < index) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low < part->count && part->items[low].it.index == index ? &part->items[low] : NULL;
+}
+
+/* A dot is fenced like any write: its issuer must be a replica, and its actor not retired. */
+static void take_dot(struct txn_voter *voter, struct entry_part *part, struct entry_item *item,
+                     uint16_t from, struct dot dot)
+{
+    uint16_t partition = partition_of_key(voter->env, item->it.key);
+
+    item->it.version.dot = dot;
+    if (dot.counter != 0 && !key_is_job(item->it.key) &&
+        replica_index(voter->env, partition, from) >= 0 &&
+        actor_fence_admits(voter->fence, partition,
+                           &(struct object){.versions = &item->it.version, .versions_count = 1})) {
+        set_state(part, item, ITEM_HAS_DOT);
+    } else {
+        do_without_issuer(part, item);
+    }
+}
+
+void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from, struct bytes dots)
+{
+    struct list *link = entry->parts.next;
+    struct attempt_dot dot;
+
+    decide(voter, entry, TXN_COMMIT);
+    entry->news_ns = voter->env->now.ns;
+    for (struct reader in = reader_of(dots);
+         entry->outcome == TXN_COMMIT && reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
+        /* The dots and the parts both ascend. */
+        while (link != &entry->parts &&
+               (part_at(link)->count == 0 ||
+                part_at(link)->items[part_at(link)->count - 1].it.index < dot.index)) {
+            link = link->next;
+        }
+        struct entry_item *item =
+            link != &entry->parts ? find_item(part_at(link), dot.index) : NULL;
+        if (item != NULL && item->state == ITEM_AWAITS_DOT) {
+            take_dot(voter, part_at(link), item, from, dot.dot);
+        }
+    }
+}
+
+/* -- Applying. */
+
+/* A node that has left the partition since, or has copied it, may have missed a delete of the key.
+ * It needs no version from the entry, because the sources of the move have waited for theirs. */
+static bool still_replicates(const struct txn_voter *voter, const struct attempt_group *group)
+{
+    const struct env *env = voter->env;
+    const struct vnodes *vnodes = &voter->layer->vnodes;
+    uint16_t partition = group->partition;
+
+    if (env->replicas[partition].self < 0 ||
+        vnode_transfer_reason(vnodes, partition) == TRANSFER_DROPPING) {
+        return false;
+    }
+    return env->replicas[partition].epoch <= group->epoch || MUTANT(txn_former_replica_issues) ||
+           (replica_set_index(placement_authoritative_set(env, partition), env->options.self) >=
+                0 &&
+            vnodes->handoffs[partition].copied_epoch <= group->epoch);
+}
+
+static void store_version(struct txn_voter *voter, const struct attempt_item *it,
+                          uint16_t partition, const struct object *before)
+{
+    struct vnode_layer *layer = voter->layer;
+    struct arena *step = &voter->env->step;
+    struct object object = object_clone(before, step);
+    uint32_t count = (uint32_t)(it->replaced.size / sizeof(struct dot));
+    struct dot *replaced = count > 0 ? ARENA_ARRAY(step, struct dot, count) : NULL;
+
+    for (uint32_t i = 0; i < count; i++) {
+        replaced[i] = txn_dot_at(it->replaced, i * sizeof(struct dot));
+    }
+    if (!vnode_transfer_covers(&layer->vnodes, partition, it->key, it->version.dot) &&
+        vnode_apply(&layer->vnodes.partitions[partition], &object, &it->version, replaced, count,
+                    step)) {
+        vnode_log(&layer->vnodes, partition, it->version.dot, it->key);
+        store_save_committed(&layer->store, it->key, &object, before);
+    }
+}
+
+/* Return true if the version would change the record, which has not collected any since the lock.
+ */
+static bool is_news(const struct attempt_item *it, const struct object *object)
+{
+    const struct version *top = object_top(object);
+
+    for (size_t at = 0; at < it->replaced.size; at += sizeof(struct dot)) {
+        if (object_find(object, txn_dot_at(it->replaced, at)) != NULL) {
+            return true;
+        }
+    }
+    return top == NULL || rank_compare(rank_of(top), rank_of(&it->version)) < 0 ||
+           MUTANT(txn_outranked_issued);
+}
+
+/* Return false if the item has to wait. A quarantined record serves nobody until it is rebuilt from
+ * the other replicas, so it needs no version. */
+static bool apply_item(struct txn_voter *voter, struct entry *entry,
+                       const struct attempt_group *group, struct entry_item *item)
+{
+    struct attempt_item *it = &item->it;
+    struct object object;
+    uint64_t sequence;
+
+    if (key_is_job(it->key)) {
+        txn_receipts_add(&voter->receipts, it);
+        return true;
+    }
+    bool applies =
+        still_replicates(voter, group) && !store_is_unreadable(&voter->layer->store, it->key);
+    if (applies && voter_load(voter, entry, it->key, &object, &sequence) != VOTER_LOADED) {
+        return false;
+    }
+    if (item->state == ITEM_NEEDS_OWN_DOT) {
+        applies = applies && is_news(it, &object);
+        it->version.dot = applies
+                              ? vnode_next_dot(&voter->layer->vnodes.partitions[group->partition],
+                                               voter->env->options.actor)
+                              : (struct dot){0};
+        attempt_dot_encode((struct attempt_dot){it->index, it->version.dot}, &voter->dots);
+    }
+    if (applies) {
+        store_version(voter, it, group->partition, &object);
+    }
+    return true;
+}
+
+static void prefetch(struct txn_voter *voter, const struct entry_part *part, uint32_t first)
+{
+    for (uint32_t i = first; i < MIN(part->count, first + PREFETCHED_MAX); i++) {
+        if (is_ready(&part->items[i])) {
+            voter_prefetch(voter, part->items[i].it.key);
+        }
+    }
+}
+
+static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
+{
+    const struct attempt_header header = entry_header(&voter->entries, entry);
+    uint64_t cost = 0;
+
+    LIST_FOR (link, &entry->parts) {
+        struct entry_part *part = part_at(link);
+        for (uint32_t i = 0; part->ready_count > 0; i++) {
+            struct entry_item *item = &part->items[i];
+            if (!is_ready(item)) {
+                continue;
+            }
+            if (cost >= RUN_COST_MAX) {
+                voter_run_later(voter, entry);
+                return;
+            }
+            if (!apply_item(voter, entry, &header.groups[item->it.group], item)) {
+                prefetch(voter, part, i + 1);
+                return;
+            }
+            cost += txn_cost(1, item->it.version.payload.size);
+            entry->news_ns = voter->env->now.ns;
+            set_state(part, item, ITEM_FINISHED);
+        }
+    }
+}
+
+/* An entry that has promised nothing needs no record of its end. */
+static void finish(struct txn_voter *voter, struct entry *entry)
+{
+    entry_drop_parts(&voter->entries, entry);
+    entry->is_applied = true;
+    if (entry->slot.segment != NULL) {
+        entry_log(&voter->entries, entry);
+    }
+}
+
+void apply_continue(struct txn_voter *voter, struct entry *entry)
+{
+    struct group_commit *commit = &voter->layer->commit;
+    /* The syncs pace a large attempt, and a node that stops has no later batch to wait for. */
+    bool defers =
+        group_commit_defer(commit, entry->parts_count <= 1 && voter->env->drain_ns == UINT64_MAX);
+
+    ASSERT(entry->outcome != TXN_UNDECIDED);
+    if (entry->outcome == TXN_COMMIT && entry->unfinished_count > 0 && !entry->is_waiting) {
+        apply_ready_items(voter, entry);
+    }
+    if (!entry->is_applied && (entry->outcome == TXN_ABORT || entry->unfinished_count == 0)) {
+        finish(voter, entry);
+    }
+    if (entry->is_applied && entry->ack_request != 0) {
+        uint64_t request = entry->ack_request;
+        entry->ack_request = 0;
+        voter_acknowledge(voter, entry->ack_member, request,
+                          MUTANT(txn_outcome_unsynced) ? 0 : group_commit_newest(commit));
+    }
+    (void)group_commit_defer(commit, defers);
+}

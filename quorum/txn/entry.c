@@ -1,0 +1,316 @@
+/* quorum/txn/entry.c - what a voter knows of each attempt, in memory and in its log. */
+#include "quorum/txn/entry.h"
+
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/txn/receipts.h"
+#include "quorum/vnode/layer.h"
+
+/* The flags of a state. Each verdict takes two bits. */
+enum { HAS_YES = 1, IS_APPLIED = 2, ACCEPTED_SHIFT = 2, OUTCOME_SHIFT = 4, VERDICT_MASK = 3 };
+
+/* A part that the log has before the state of its entry. */
+struct early_part {
+    struct list link;
+    struct txn_log_slot slot;
+    struct attempt_id id;
+    uint32_t number;
+    struct bytes items; /* Follows the struct. */
+};
+
+static void write_state(const struct txn_log_slot *slot, struct buf *out)
+{
+    const struct entry *entry = CONTAINER_OF(slot, const struct entry, slot);
+
+    buf_put_u8(out, TXN_LOG_ENTRY);
+    attempt_id_encode(entry->id, out);
+    buf_put_u8(out,
+               (uint8_t)((entry->has_yes ? HAS_YES : 0) | (entry->is_applied ? IS_APPLIED : 0) |
+                         entry->accepted << ACCEPTED_SHIFT | entry->outcome << OUTCOME_SHIFT));
+    buf_put_varint(out, entry->promised);
+    buf_put_varint(out, entry->accepted_ballot);
+    buf_put_bytes(out, entry->header);
+}
+
+static void write_part(const struct txn_log_slot *slot, struct buf *out)
+{
+    const struct entry_part *part = CONTAINER_OF(slot, const struct entry_part, slot);
+
+    buf_put_u8(out, TXN_LOG_PART);
+    attempt_id_encode(part->entry->id, out);
+    buf_put_varint(out, part->number);
+    buf_put_bytes(out, part->encoded);
+}
+
+/* -- Entries. */
+
+struct entry *entry_find(const struct entries *entries, struct attempt_id id)
+{
+    return map_get(&entries->by_id, attempt_id_key(id));
+}
+
+struct entry *entry_new(struct entries *entries, const struct attempt_header *header,
+                        struct bytes encoded)
+{
+    struct entry *entry = mem_alloc(sizeof(*entry) + encoded.size);
+
+    *entry =
+        (struct entry){.id = header->id,
+                       .slot.write = write_state,
+                       .claim.budget = entries->env->options.budget,
+                       .only_reads = header->only_reads,
+                       .news_ns = entries->env->now.ns,
+                       .header = {memcpy(entry + 1, encoded.data, encoded.size), encoded.size}};
+    budget_force(&entry->claim, sizeof(*entry) + encoded.size);
+    lock_holder_init(&entry->holder, header->id.coordinator, header->is_sole);
+    list_init(&entry->parts);
+    list_init(&entry->runnable);
+    list_push_back(&entries->all, &entry->link);
+    struct entry *other = map_set(&entries->by_id, attempt_id_key(entry->id), entry);
+    ASSERT(other == NULL);
+    return entry;
+}
+
+void entry_free(struct entries *entries, struct entry *entry)
+{
+    uint64_t *floor = &entries->floors[entry->id.coordinator];
+
+    if (!entry->only_reads && !MUTANT(txn_done_id_forgotten)) {
+        *floor = MAX(*floor, entry->id.stamp);
+    }
+    entry_drop_parts(entries, entry);
+    txn_log_drop(&entries->log, &entry->slot);
+    budget_shrink(&entry->claim, 0);
+    (void)map_remove(&entries->by_id, attempt_id_key(entry->id));
+    list_remove(&entry->link);
+    list_remove(&entry->runnable);
+    mem_free(entry);
+}
+
+struct attempt_header entry_header(const struct entries *entries, const struct entry *entry)
+{
+    struct env *env = entries->env;
+    struct attempt_header header;
+    bool is_valid =
+        attempt_header_decode(entry->header, env->options.partitions_count, &env->step, &header);
+
+    ASSERT(is_valid);
+    return header;
+}
+
+void entry_log(struct entries *entries, struct entry *entry)
+{
+    ASSERT(!entry->only_reads);
+    txn_log_put(&entries->log, &entry->slot);
+}
+
+/* -- Parts. */
+
+struct entry_part *entry_part_decode(const struct entries *entries,
+                                     const struct attempt_header *header, struct bytes items)
+{
+    struct reader in = reader_of(items);
+    uint64_t count = reader_varint(&in);
+
+    if (in.failed || count > reader_left(&in) || count > TXN_PART_ITEMS_MAX) {
+        return NULL;
+    }
+    struct entry_part *part =
+        mem_alloc(sizeof(*part) + count * sizeof(part->items[0]) + items.size);
+    *part = (struct entry_part){.slot.write = write_part, .count = (uint32_t)count};
+    part->encoded = (struct bytes){memcpy(part->items + count, items.data, items.size), items.size};
+    in = reader_of(part->encoded);
+    (void)reader_varint(&in);
+    bool is_valid = true;
+    for (uint32_t i = 0; is_valid && i < count; i++) {
+        struct attempt_item *it = &part->items[i].it;
+        is_valid = attempt_item_decode(&in, it) && it->group < header->groups_count &&
+                   header->groups[it->group].partition == partition_of_key(entries->env, it->key) &&
+                   (i == 0 || it->index > part->items[i - 1].it.index) &&
+                   !(it->writes && header->only_reads);
+        part->items[i].state = it->writes ? ITEM_AWAITS_DOT : ITEM_FINISHED;
+    }
+    if (!is_valid || !reader_done(&in)) {
+        mem_free(part);
+        return NULL;
+    }
+    return part;
+}
+
+size_t entry_part_size(const struct entry_part *part)
+{
+    return sizeof(*part) + part->count * sizeof(part->items[0]) + part->encoded.size;
+}
+
+void entry_add_part(struct entry *entry, struct entry_part *part)
+{
+    struct list *next = &entry->parts;
+
+    while (next->prev != &entry->parts &&
+           CONTAINER_OF(next->prev, struct entry_part, link)->number > part->number) {
+        next = next->prev;
+    }
+    part->entry = entry;
+    list_insert_before(next, &part->link);
+    for (uint32_t i = 0; i < part->count; i++) {
+        entry->unfinished_count += part->items[i].state != ITEM_FINISHED;
+    }
+}
+
+void entry_lock_item(struct entries *entries, struct entry *entry, struct entry_item *item)
+{
+    enum lock_mode mode = entry->only_reads       ? LOCK_WATCH
+                          : item->it.writes       ? LOCK_WRITE
+                          : item->it.is_exclusive ? LOCK_EXPIRING
+                                                  : LOCK_SHARED;
+
+    locks_take(&entries->layer->locks, &entry->holder, &item->lock, item->it.key, mode,
+               item->it.read_rank);
+}
+
+void entry_drop_parts(struct entries *entries, struct entry *entry)
+{
+    locks_drop(&entries->layer->locks, &entry->holder, NULL);
+    LIST_FOR_SAFE (link, after, &entry->parts) {
+        struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
+        txn_log_drop(&entries->log, &part->slot);
+        mem_free(part);
+    }
+    list_init(&entry->parts);
+    entry->unfinished_count = 0;
+    budget_shrink(&entry->claim, sizeof(*entry) + entry->header.size);
+}
+
+/* -- Recovery. */
+
+static bool recover_state(struct entries *entries, struct attempt_id id, struct reader *in,
+                          size_t size)
+{
+    struct env *env = entries->env;
+    uint8_t flags = reader_u8(in);
+    uint64_t promised = reader_varint(in), accepted_ballot = reader_varint(in);
+    unsigned accepted = flags >> ACCEPTED_SHIFT & VERDICT_MASK, outcome = flags >> OUTCOME_SHIFT;
+    struct bytes encoded = reader_bytes(in, reader_left(in));
+    struct attempt_header header;
+
+    if (in->failed || accepted > TXN_COMMIT || outcome > TXN_COMMIT ||
+        !attempt_header_decode(encoded, env->options.partitions_count, &env->step, &header) ||
+        attempt_id_key(header.id) != attempt_id_key(id) || header.only_reads) {
+        return false;
+    }
+    struct entry *entry = entry_find(entries, id);
+    entry = entry != NULL ? entry : entry_new(entries, &header, encoded);
+    entry->has_yes = (flags & HAS_YES) != 0;
+    entry->has_no = true;
+    entry->promised = promised;
+    entry->accepted_ballot = accepted_ballot;
+    entry->accepted = (enum txn_verdict)accepted;
+    entry->outcome = (enum txn_verdict)outcome;
+    entry->holder.is_decided = outcome != TXN_UNDECIDED;
+    entry->is_applied = entry->holder.is_decided && (flags & IS_APPLIED) != 0;
+    txn_log_recover_slot(&entries->log, &entry->slot, size);
+    return true;
+}
+
+/* The state of its entry may come later, or may have been deleted, so the part is only kept. */
+static bool recover_part(struct entries *entries, struct attempt_id id, struct reader *in,
+                         size_t size)
+{
+    uint64_t number = reader_varint(in);
+    struct bytes items = reader_bytes(in, reader_left(in));
+
+    if (in->failed || number > UINT32_MAX || items.size == 0) {
+        return false;
+    }
+    struct early_part *early = mem_alloc(sizeof(*early) + items.size);
+    *early = (struct early_part){.id = id,
+                                 .number = (uint32_t)number,
+                                 .items = {memcpy(early + 1, items.data, items.size), items.size}};
+    list_push_front(&entries->early_parts, &early->link);
+    txn_log_recover_slot(&entries->log, &early->slot, size);
+    return true;
+}
+
+bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *in, size_t size)
+{
+    struct attempt_id id = attempt_id_decode(in);
+
+    return !in->failed &&
+           (kind == TXN_LOG_ENTRY ? recover_state(entries, id, in, size)
+                                  : kind == TXN_LOG_PART && recover_part(entries, id, in, size));
+}
+
+static bool has_part(const struct entry *entry, uint32_t number)
+{
+    LIST_FOR (link, &entry->parts) {
+        if (CONTAINER_OF(link, struct entry_part, link)->number == number) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static bool restore_part(struct entries *entries, struct entry *entry, struct early_part *early)
+{
+    const struct attempt_header header = entry_header(entries, entry);
+    struct entry_part *part = entry_part_decode(entries, &header, early->items);
+
+    if (part == NULL) {
+        return false;
+    }
+    part->number = early->number;
+    part->vote = PART_YES;
+    txn_log_move(&part->slot, &early->slot);
+    budget_force(&entry->claim, entry->claim.size + entry_part_size(part));
+    entry_add_part(entry, part);
+    for (uint32_t i = 0; i < part->count && !MUTANT(txn_locks_not_recovered); i++) {
+        entry_lock_item(entries, entry, &part->items[i]);
+    }
+    return true;
+}
+
+/* The newest copy of each part comes first. */
+bool entries_end_recovery(struct entries *entries)
+{
+    bool is_valid = true;
+
+    LIST_FOR_SAFE (link, after, &entries->early_parts) {
+        struct early_part *early = CONTAINER_OF(link, struct early_part, link);
+        struct entry *entry = entry_find(entries, early->id);
+        if (entry != NULL && !entry->is_applied && !has_part(entry, early->number)) {
+            is_valid = restore_part(entries, entry, early) && is_valid;
+        }
+        txn_log_drop(&entries->log, &early->slot);
+        mem_free(early);
+    }
+    list_init(&entries->early_parts);
+    return is_valid;
+}
+
+void entries_init(struct entries *entries, struct vnode_layer *layer)
+{
+    *entries = (struct entries){
+        .env = layer->env,
+        .layer = layer,
+        .floors = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(entries->floors[0]))};
+    txn_log_init(&entries->log, &layer->commit);
+    map_init(&entries->by_id);
+    list_init(&entries->all);
+    list_init(&entries->early_parts);
+}
+
+void entries_release(struct entries *entries)
+{
+    LIST_FOR_SAFE (link, after, &entries->early_parts) {
+        struct early_part *early = CONTAINER_OF(link, struct early_part, link);
+        txn_log_drop(&entries->log, &early->slot);
+        mem_free(early);
+    }
+    while (!list_empty(&entries->all)) {
+        entry_free(entries, CONTAINER_OF(entries->all.next, struct entry, link));
+    }
+    txn_log_release(&entries->log);
+    map_release(&entries->by_id);
+    mem_free(entries->floors);
+}

@@ -1,0 +1,185 @@
+/* quorum/txn/plan.c - turns the accesses of a commit into an attempt. */
+#include "quorum/txn/plan.h"
+
+#include "base/mutant.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/tally.h"
+#include "quorum/txn/protocol.h"
+#include "quorum/vnode/settling.h"
+#include "quorum/vnode/vnodes.h"
+
+/* The protocol's two tables give the position of a member or partition in the header that is being
+ * built. They are never cleared, because a position is checked against the header (Briggs and
+ * Torczon, An Efficient Representation for Sparse Sets, LOPLAS 1993). */
+static uint16_t voter_of(struct txn_protocol *protocol, struct attempt_header *header,
+                         uint16_t member)
+{
+    uint16_t *index = &protocol->voter_positions[member];
+    const struct member *known = &protocol->env->members[member];
+
+    if (*index >= header->voters_count || header->voters[*index].member != member) {
+        *index = header->voters_count++;
+        header->voters[*index] = (struct attempt_voter){
+            .member = member, .store_epoch = known->store_epoch, .admitted = known->admitted};
+    }
+    return *index;
+}
+
+static struct attempt_set set_of(struct txn_protocol *protocol, struct attempt_header *header,
+                                 const struct replica_set *replicas)
+{
+    struct attempt_set set = {.count = replicas->count};
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        set.voters[i] = voter_of(protocol, header, replicas->members[i]);
+        set.quorum =
+            MUTANT(txn_min_quorum) ? MIN(replicas->r, replicas->w) : MAX(replicas->r, replicas->w);
+    }
+    return set;
+}
+
+static uint16_t group_of(struct txn_protocol *protocol, struct attempt_header *header,
+                         uint16_t partition)
+{
+    uint16_t *index = &protocol->group_positions[partition];
+    const struct replica_sets *sets = &protocol->env->replica_sets[partition];
+
+    if (*index >= header->groups_count || header->groups[*index].partition != partition) {
+        struct attempt_group *group = &header->groups[ *index = header->groups_count++];
+        *group = (struct attempt_group){.partition = partition, .epoch = sets->epoch};
+        group->sets[0] = set_of(protocol, header, &sets->new);
+        group->sets[1] = set_of(protocol, header, &sets->old);
+    }
+    return *index;
+}
+
+/* A replica below disk-reserve stores values only if there is no quorum without it. */
+static bool has_space(const struct txn_protocol *protocol, const struct attempt_header *header,
+                      uint16_t member, bool has_values)
+{
+    if (header->only_reads || disk_space_at(protocol->env, member, !has_values)) {
+        return true;
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        if (!vnode_has_space(protocol->vnodes, header->groups[i].partition, DISK_SPACE_OK)) {
+            return disk_space_at(protocol->env, member, true /* deletes */);
+        }
+    }
+    return false;
+}
+
+/* Return OUTCOME_DONE if the voters that are asked can form a quorum of `partition`. */
+static enum outcome admit(const struct txn_protocol *protocol, const struct attempt_header *header,
+                          uint16_t partition)
+{
+    const struct env *env = protocol->env;
+    const struct replica_list *list = &env->replicas[partition];
+    struct tally need = tally_of_r_and_w(list, &env->replica_sets[partition]);
+    uint32_t ready = 0, asked = 0, prompt = 0;
+
+    for (unsigned i = 0; i < list->count; i++) {
+        uint16_t member = list->members[i];
+        ready |= (uint32_t)replica_is_ready(protocol->vnodes, partition, i) << i;
+        asked |= (uint32_t)header->voters[protocol->voter_positions[member]].is_asked << i;
+        prompt |= (uint32_t)!txn_decisions_are_piling_up(&protocol->decisions, member) << i;
+    }
+    if (tally_is_met(need, ready & asked)) {
+        return OUTCOME_DONE;
+    }
+    if (!tally_is_met(need, ready)) {
+        return OUTCOME_NO_QUORUM;
+    }
+    return tally_is_met(need, ready & prompt) ? OUTCOME_DISK_FULL : OUTCOME_BUSY;
+}
+
+enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_access *accesses,
+                             uint32_t count, struct arena *arena, struct attempt_header *header,
+                             uint16_t *groups, uint16_t *partition)
+{
+    struct env *env = protocol->env;
+    uint32_t groups_max = MIN(count, env->options.partitions_count);
+    bool has_values = false;
+
+    header->groups = ARENA_ARRAY(arena, struct attempt_group, groups_max);
+    header->voters = ARENA_ARRAY(arena, struct attempt_voter,
+                                 MIN(groups_max * QUORUM_REPLICAS_MAX, env->options.members_count));
+    for (uint32_t i = 0; i < count; i++) {
+        if (accesses[i].role != TXN_ROLE_DIRECT) {
+            groups[i] = group_of(protocol, header, partition_of_key(env, accesses[i].read.key));
+            has_values |= accesses[i].writes && accesses[i].write.live;
+        }
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        uint16_t member = header->voters[i].member;
+        header->voters[i].is_asked =
+            member_is_live(env, member) && has_space(protocol, header, member, has_values) &&
+            (header->only_reads || !txn_decisions_are_piling_up(&protocol->decisions, member));
+    }
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        enum outcome outcome = admit(protocol, header, *partition = header->groups[i].partition);
+        if (outcome != OUTCOME_DONE) {
+            return outcome;
+        }
+    }
+    return OUTCOME_DONE;
+}
+
+/* No plain write may take effect between a transaction and the version that it has read. */
+static struct rank rank_of_write(struct env *env, const struct txn_access *access)
+{
+    struct rank rank = access->blind || MUTANT(txn_fresh_rank)
+                           ? (struct rank){hlc_next(env, 0), {env->options.actor, 1}, 0}
+                           : rank_max(access->read.rank, settling_gap_end(env));
+
+    rank.revision++;
+    return rank;
+}
+
+struct attempt_item txn_plan_item(struct env *env, const struct txn_access *access, bool has_lead)
+{
+    const struct txn_record *read = &access->read;
+    struct attempt_item item = {
+        .key = read->key, .reads = !access->blind, .writes = access->writes, .job = access->job};
+
+    if (item.reads) {
+        item.was_live = read->live;
+        item.was_latest = read->is_latest;
+        item.stamp = read->stamp;
+        item.read_rank = read->rank;
+        item.expiry_ms = read->live ? read->expiry_ms : 0;
+        item.stale_ms = access->stale_ms;
+        item.is_exclusive =
+            (has_lead || item.expiry_ms != 0 || item.stale_ms != 0) && !MUTANT(txn_ttl_lock_shared);
+    }
+    if (item.writes) {
+        if (access->write.live) {
+            item.version = (struct version){.kind = VERSION_VALUE,
+                                            .type = access->write.type,
+                                            .expiry_ms = access->write.expiry_ms,
+                                            .payload = access->write.value};
+        }
+        rank_assign(&item.version, rank_of_write(env, access));
+        item.replaced = read->siblings;
+        hlc_observe(env, item.version.timestamp);
+    }
+    return item;
+}
+
+/* A committed value held from before the round until it was checked. A key may have become absent
+ * again since, and a plain version may have reached its quorum only during the round. */
+bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
+{
+    uint32_t reads_count = 0;
+    bool are_committed = true;
+
+    for (uint32_t i = 0; i < count; i++) {
+        const struct txn_record *read = &accesses[i].read;
+        if (!accesses[i].blind) {
+            reads_count++;
+            are_committed &= read->live && !rank_is_plain(read->rank) && read->stamp.others == 0;
+        }
+    }
+    return reads_count > 1 && !are_committed && !MUTANT(txn_no_recheck);
+}

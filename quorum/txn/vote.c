@@ -1,0 +1,530 @@
+/* quorum/txn/vote.c - checks the parts of an attempt, locks their keys, and votes.
+ *
+ * Each key is locked as soon as it has been checked, so a record that leaves the cache while the
+ * next one is read need not be checked again. A no releases the locks of its part. */
+#include "quorum/txn/vote.h"
+
+#include "base/mutant.h"
+#include "base/time_units.h"
+#include "quorum/env/backpressure.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/record/key.h"
+#include "quorum/record/message.h"
+#include "quorum/record/tally.h"
+#include "quorum/txn/waiting.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/settling.h"
+
+/* The vote on one part, while its items are being checked. */
+struct check {
+    struct txn_voter *voter;
+    struct entry *entry;
+    struct entry_part *part;
+    struct attempt_header header;
+    struct message_txn_vote no; /* Its outcome is OUTCOME_DONE until there is a reason. */
+    uint32_t *stale;
+};
+
+static struct message_txn_vote no_for(enum outcome reason)
+{
+    return (struct message_txn_vote){.reason = reason, .blocker = QUORUM_MEMBER_NONE};
+}
+
+static void send_no(struct txn_voter *voter, uint16_t to, uint64_t request,
+                    struct message_txn_vote no)
+{
+    ASSERT(no.reason != OUTCOME_DONE);
+    no.wall_ms = wall_clock_reported_ms(voter->env);
+    voter->env->stats.txn_votes_against++;
+    voter_answer(voter, to,
+                 &(struct message){.type = MESSAGE_TXN_VOTE, .request = request, .txn_vote = no},
+                 0 /* sequence */);
+}
+
+/* -- Rule 4a and 4b: the attempt as a whole. */
+
+/* A member that has lost its disk may have been rebuilt from this node without the attempt. */
+static bool names_current_stores(const struct env *env, const struct attempt_header *header)
+{
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        const struct attempt_voter *named = &header->voters[i];
+        if (named->member >= env->options.members_count) {
+            return false;
+        }
+        const struct member *known = &env->members[named->member];
+        if (known->admitted != named->admitted || known->store_epoch != named->store_epoch) {
+            return MUTANT(txn_loss_ignored);
+        }
+    }
+    return true;
+}
+
+static enum outcome check_groups(const struct check *check)
+{
+    struct env *env = check->voter->env;
+    const struct attempt_header *header = &check->header;
+    int self = attempt_voter_index(header, env->options.self);
+
+    for (unsigned i = 0; self >= 0 && i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        uint64_t epoch = env->replicas[group->partition].epoch;
+        if (!attempt_group_has(group, (unsigned)self)) {
+            continue;
+        }
+        if (epoch < group->epoch && header->id.coordinator != env->options.self) {
+            report_newer_epoch(env, header->id.coordinator, group->partition, group->epoch);
+        }
+        if ((epoch != group->epoch && !MUTANT(txn_vote_in_any_epoch)) ||
+            env->replicas[group->partition].self < 0 ||
+            (vnode_is_excluded(&check->voter->layer->vnodes, group->partition) &&
+             !MUTANT(txn_rebuilding_votes))) {
+            return OUTCOME_NO_QUORUM;
+        }
+    }
+    return self >= 0 ? OUTCOME_DONE : OUTCOME_NO_QUORUM;
+}
+
+/* These conditions can change while the part waits, so they are checked on each turn. */
+static enum outcome check_attempt(const struct check *check)
+{
+    struct env *env = check->voter->env;
+
+    (void)hlc_next(env, 0);
+    if (check->entry->has_no || !names_current_stores(env, &check->header) ||
+        (check->part->sent_hlc < settling_horizon(env) && !MUTANT(txn_late_prepare))) {
+        return OUTCOME_NO_QUORUM;
+    }
+    if (!check->entry->only_reads && !disk_space_here(env, true /* deletes */)) {
+        return OUTCOME_DISK_FULL;
+    }
+    if (!check->entry->only_reads && env->write_stall == WRITE_STALL_STOPPED) {
+        return OUTCOME_BUSY;
+    }
+    return check_groups(check);
+}
+
+/* -- Rules 4d and 4e: one record. */
+
+/* Return true if a quorum has durably applied `dot`, as far as the reports show. */
+static bool is_on_quorum(const struct check *check, uint16_t partition, struct dot dot)
+{
+    const struct env *env = check->voter->env;
+    const struct vnode *vnode = &check->voter->layer->vnodes.partitions[partition];
+    const struct replica_list *list = &env->replicas[partition];
+    uint32_t holders = 1U << list->self;
+
+    for (unsigned i = 0; i < list->count; i++) {
+        holders |= (uint32_t)(vnode->report_valid[i] && dotset_has(&vnode->reports[i], dot)) << i;
+    }
+    return tally_is_met(tally_of_r_and_w(list, &env->replica_sets[partition]), holders);
+}
+
+/* A plain version may be on this replica alone, and the absence that it causes then proves nothing.
+ * A committed one is as good as any other absence. The origin of a plain version is its dot. */
+static bool confirms_absence(const struct check *check, const struct attempt_item *it,
+                             const struct object *object)
+{
+    uint16_t partition = check->header.groups[it->group].partition;
+    const struct dotset *applied = &check->voter->layer->vnodes.partitions[partition].vector;
+    struct rank held = rank_to_exceed(object);
+
+    if (rank_compare(held, it->read_rank) == 0) {
+        return true;
+    }
+    bool has_read = !rank_is_plain(it->read_rank) || dotset_has(applied, it->read_rank.origin) ||
+                    MUTANT(txn_plain_read_not_held);
+    return has_read && (!rank_is_plain(held) || is_on_quorum(check, partition, held.origin) ||
+                        MUTANT(txn_plain_expiry_is_absence));
+}
+
+/* Any absence is as good as another for the commit, but WATCH needs the latest delete. A quorum
+ * read has seen all deletes that are old enough to have been collected and forgotten. */
+static bool has_later_delete(const struct check *check, const struct attempt_item *it,
+                             const struct object *object)
+{
+    struct txn_record record = {.key = it->key};
+
+    txn_absences_describe(check->voter->absences, object, &record);
+    bool is_known =
+        it->was_latest && record.stamp.timestamp < settling_collectable(check->part->sent_hlc);
+    return txn_record_has_later_delete(&record, &it->stamp) && !is_known &&
+           !MUTANT(txn_watch_ignored);
+}
+
+static bool shows_what_was_read(const struct check *check, const struct attempt_item *it,
+                                const struct object *object)
+{
+    struct env *env = check->voter->env;
+    bool by_own_time = it->was_live || MUTANT(txn_voter_time_for_absence);
+    struct txn_record record = txn_record_at(
+        env, it->key, object, by_own_time ? env->now.wall_ms : check->header.time_ms, &env->step);
+
+    if (it->stale_ms != 0 && it->stale_ms <= env->now.wall_ms && !check->part->ignores_fields) {
+        return false;
+    }
+    if (!txn_record_same(&record, &(struct txn_record){.live = it->was_live, .stamp = it->stamp})) {
+        return MUTANT(txn_stale_read_accepted);
+    }
+    return it->was_live || (!has_later_delete(check, it, object) &&
+                            (it->writes || confirms_absence(check, it, object)));
+}
+
+static bool names_dot(struct bytes dots, struct dot dot)
+{
+    for (size_t at = 0; at < dots.size; at += sizeof(dot)) {
+        if (dot_equal(txn_dot_at(dots, at), dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Causal versions do not yield to rank, so the item must name them. */
+static bool supersedes(const struct attempt_item *it, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version_is_sibling(version) && !names_dot(it->replaced, version->dot)) {
+            return false;
+        }
+    }
+    return rank_compare(rank_of(&it->version), rank_to_exceed(object)) > 0 ||
+           MUTANT(txn_low_rank_accepted);
+}
+
+/* -- The items of a part. */
+
+static void object_to(struct check *check, enum outcome reason)
+{
+    if (check->no.reason == OUTCOME_DONE || check->no.reason == OUTCOME_CONFLICT) {
+        check->no.reason = reason;
+    }
+}
+
+static void note_stale(struct check *check, const struct attempt_item *it)
+{
+    if (check->stale == NULL) {
+        check->stale = ARENA_ARRAY(&check->voter->env->step, uint32_t, check->part->count);
+    }
+    check->stale[check->no.stale_count++] = it->index;
+    object_to(check, OUTCOME_CONFLICT);
+}
+
+static void note_rival(struct check *check, const struct attempt_item *it,
+                       const struct lock_holder *rival)
+{
+    note_stale(check, it);
+    check->no.blocker = rival->coordinator;
+    if (rival->is_blocked) {
+        check->no.blocking_partition = rival->blocking_partition;
+        object_to(check, OUTCOME_BLOCKED);
+    }
+}
+
+static void check_job(struct check *check, const struct attempt_item *it)
+{
+    const struct bytes *reply;
+
+    if (!txn_receipts_admit(&check->voter->receipts, it, &reply) && !check->no.has_receipt) {
+        object_to(check, OUTCOME_CONFLICT);
+        check->no.refuses_job = true;
+        check->no.job_index = it->index;
+        check->no.has_receipt = reply != NULL;
+        check->no.receipt = reply != NULL ? *reply : (struct bytes){NULL, 0};
+    }
+}
+
+static void check_record(struct check *check, const struct attempt_item *it,
+                         const struct object *object, uint64_t sequence)
+{
+    struct vnode_layer *layer = check->voter->layer;
+
+    if (it->reads &&
+        health_may_lack(&layer->health, check->header.groups[it->group].partition, object)) {
+        object_to(check, OUTCOME_NO_QUORUM);
+    } else if ((it->reads && !shows_what_was_read(check, it, object)) ||
+               (it->writes && !supersedes(it, object))) {
+        note_stale(check, it);
+    }
+    check->part->sequence =
+        MAX(check->part->sequence, store_read_sequence(&layer->store, it->key, sequence));
+}
+
+/* Return false if the item has to wait. After the first objection nothing waits, and the other
+ * items are only checked so that the next attempt reads all that are stale. */
+static bool check_item(struct check *check, struct entry_item *item)
+{
+    struct txn_voter *voter = check->voter;
+    const struct attempt_item *it = &item->it;
+    bool may_wait = check->no.reason == OUTCOME_DONE;
+    bool is_exclusive = it->is_exclusive && !check->entry->only_reads;
+    const struct lock_holder *rival =
+        locks_find_rival(&voter->layer->locks, &check->entry->holder, it->key,
+                         is_exclusive ? LOCK_WRITE : LOCK_SHARED, it->read_rank);
+    struct object object;
+    uint64_t sequence;
+
+    if (rival != NULL && may_wait && voter_awaits_decided(voter, check->entry, it->key)) {
+        return false;
+    }
+    if (rival != NULL) {
+        note_rival(check, it, rival);
+    } else if (key_is_job(it->key)) {
+        check_job(check, it);
+    } else if (store_peek(&voter->layer->store, it->key, &object, &sequence)) {
+        check_record(check, it, &object, sequence);
+    } else if (may_wait) {
+        if (voter_load(voter, check->entry, it->key, &object, &sequence) == VOTER_LOAD_WAITING) {
+            return false;
+        }
+        object_to(check, OUTCOME_UNREADABLE);
+    }
+    return true;
+}
+
+/* Return false if the part has to wait. */
+static bool check_items(struct check *check)
+{
+    struct entry_part *part = check->part;
+    bool takes_locks = !check->entry->only_reads || !part->is_last;
+
+    for (; part->checked < part->count; part->checked++) {
+        struct entry_item *item = &part->items[part->checked];
+        if (!check_item(check, item)) {
+            for (uint32_t i = part->checked + 1; !part->has_prefetched && i < part->count; i++) {
+                voter_prefetch(check->voter, part->items[i].it.key);
+            }
+            part->has_prefetched = true;
+            return false;
+        }
+        if (check->no.reason == OUTCOME_DONE && takes_locks) {
+            entry_lock_item(&check->voter->entries, check->entry, item);
+        }
+    }
+    return true;
+}
+
+/* Rule 16: a further round of an attempt that only reads. */
+static void recheck(struct check *check)
+{
+    const struct entry *entry = check->entry;
+    int64_t now_ms = check->voter->env->now.wall_ms;
+
+    if (entry->holder.is_broken && !MUTANT(txn_no_watch)) {
+        object_to(check, OUTCOME_CONFLICT);
+    }
+    for (const struct lock *watch = entry->holder.first; watch != NULL; watch = watch->next_held) {
+        const struct attempt_item *it = &CONTAINER_OF(watch, const struct entry_item, lock)->it;
+        const struct lock_holder *rival = locks_find_rival(
+            &check->voter->layer->locks, &entry->holder, it->key, LOCK_SHARED, it->read_rank);
+        bool has_expired =
+            (it->expiry_ms != 0 && it->expiry_ms <= now_ms) ||
+            (it->stale_ms != 0 && it->stale_ms <= now_ms && !check->part->ignores_fields);
+        if (rival != NULL || has_expired) {
+            object_to(check, OUTCOME_CONFLICT);
+            check->no.blocker = rival != NULL ? rival->coordinator : check->no.blocker;
+        }
+    }
+}
+
+/* -- The vote. */
+
+static struct entry_part *first_open_part(const struct entry *entry)
+{
+    struct entry_part *first = NULL;
+
+    for (struct list *link = entry->parts.prev; link != &entry->parts; link = link->prev) {
+        struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
+        if (part->vote != PART_OPEN) {
+            break;
+        }
+        first = part;
+    }
+    return first;
+}
+
+static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_part *part,
+                   struct message_txn_vote no)
+{
+    if (part->has_begun) {
+        locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
+    }
+    part->vote = PART_NO;
+    entry->has_no = true;
+    send_no(voter, entry->id.coordinator, part->request, no);
+}
+
+static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
+{
+    struct group_commit *commit = &voter->layer->commit;
+
+    part->vote = PART_YES;
+    if (!entry->only_reads && !entry->has_yes) {
+        entry->has_yes = true;
+        entry_log(&voter->entries, entry);
+    }
+    if (!entry->only_reads && part->count > 0) {
+        txn_log_put(&voter->entries.log, &part->slot);
+    }
+    entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
+                                               ? part->sequence
+                                               : group_commit_newest(commit));
+    voter_acknowledge(voter, entry->id.coordinator, part->request, entry->sequence);
+}
+
+/* Return false if the part has to wait. An answer to this node may free the entry. */
+static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
+{
+    struct check check = {.voter = voter,
+                          .entry = entry,
+                          .part = part,
+                          .header = entry_header(&voter->entries, entry)};
+
+    if (!part->has_begun) {
+        part->has_begun = true;
+        part->earlier = entry->holder.first;
+    }
+    check.no = no_for(check_attempt(&check));
+    if (check.no.reason == OUTCOME_DONE && part->rechecks) {
+        recheck(&check);
+    } else if (check.no.reason == OUTCOME_DONE && !check_items(&check)) {
+        return false;
+    }
+    check.no.stale = check.stale;
+    entry->news_ns = voter->env->now.ns;
+    if (check.no.reason == OUTCOME_DONE) {
+        say_yes(voter, entry, part);
+    } else {
+        say_no(voter, entry, part, check.no);
+    }
+    return true;
+}
+
+void vote_continue(struct txn_voter *voter, struct entry *entry)
+{
+    const struct attempt_id id = entry->id;
+    struct tracer *tracer = &voter->env->tracer;
+
+    for (struct entry_part *part;
+         entry != NULL && !entry->is_waiting && (part = first_open_part(entry)) != NULL;) {
+        bool is_last = entry->only_reads && part->is_last;
+        uint64_t outer = part->span != 0 ? tracer_resume(tracer, part->span) : tracer->current;
+        part->span = 0;
+        bool has_voted = vote_on(voter, entry, part);
+        if (!has_voted) {
+            part->span = tracer_suspend(tracer, "wait to vote");
+        }
+        tracer_leave(tracer, outer);
+        entry = entry_find(&voter->entries, id);
+        if (entry != NULL && has_voted && entry->only_reads && (is_last || entry->has_no)) {
+            entry_free(&voter->entries, entry);
+            return;
+        }
+    }
+}
+
+/* The coordinator has begun the second round, or another node a recovery. Neither waits for these
+ * votes, so they are not sent. */
+void vote_close(struct txn_voter *voter, struct entry *entry)
+{
+    entry->has_no = true;
+    entry->is_waiting = entry->is_waiting && first_open_part(entry) == NULL;
+    for (struct entry_part *part; (part = first_open_part(entry)) != NULL;) {
+        if (part->has_begun) {
+            locks_drop(&voter->layer->locks, &entry->holder, part->earlier);
+        }
+        /* No later part is open any more, and none of them has begun. */
+        for (struct list *link = &part->link; link != &entry->parts; link = link->next) {
+            struct entry_part *later = CONTAINER_OF(link, struct entry_part, link);
+            later->vote = PART_NO;
+            (void)tracer_close(&voter->env->tracer, later->span, NULL);
+        }
+    }
+}
+
+/* -- The arrival of a part. */
+
+/* Return the entry to which the part belongs, or NULL if it cannot get a yes and is of no use. */
+static struct entry *entry_for(struct txn_voter *voter, const struct attempt_header *header,
+                               const struct message_txn_prepare *body)
+{
+    struct entries *entries = &voter->entries;
+    struct entry *entry = entry_find(entries, header->id);
+
+    if (entry != NULL) {
+        bool is_next = entry->parts_count == body->number && entry->outcome == TXN_UNDECIDED &&
+                       bytes_equal(entry->header, body->header);
+        entry->has_no |= !is_next;
+        return is_next ? entry : NULL;
+    }
+    if (body->number > 0) {
+        return NULL;
+    }
+    entry = entry_new(entries, header, body->header);
+    entry->has_no =
+        !header->only_reads && header->id.stamp <= entries->floors[header->id.coordinator];
+    return entry;
+}
+
+/* The coordinator's own job has claimed the memory of what it writes. */
+static enum outcome claim_memory(const struct txn_voter *voter, struct entry *entry,
+                                 const struct entry_part *part)
+{
+    if (entry->id.coordinator == voter->env->options.self) {
+        return OUTCOME_DONE;
+    }
+    enum budget_answer answer =
+        budget_resize(&entry->claim, entry->claim.size + entry_part_size(part));
+    return answer == BUDGET_GRANTED ? OUTCOME_DONE
+           : answer == BUDGET_BUSY  ? OUTCOME_NO_MEMORY
+                                    : OUTCOME_MEMORY_LIMIT;
+}
+
+/* The rank of a new version cannot be ahead of the clock that came with it. */
+static bool has_plausible_ranks(const struct env *env, const struct entry_part *part)
+{
+    for (uint32_t i = 0; i < part->count; i++) {
+        if (part->items[i].it.version.timestamp > env->hlc) {
+            return false;
+        }
+    }
+    return true;
+}
+
+struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    struct env *env = voter->env;
+    const struct message_txn_prepare *body = &message->txn_prepare;
+    struct attempt_header header;
+
+    env_note_request(env);
+    if (!attempt_header_decode(body->header, env->options.partitions_count, &env->step, &header) ||
+        header.id.coordinator != from || message->request == 0 ||
+        (body->rechecks && !header.only_reads)) {
+        return NULL;
+    }
+    struct entry_part *part = entry_part_decode(&voter->entries, &header, body->items);
+    struct entry *entry =
+        part != NULL && has_plausible_ranks(env, part) ? entry_for(voter, &header, body) : NULL;
+    enum outcome refusal = entry != NULL ? claim_memory(voter, entry, part) : OUTCOME_NO_QUORUM;
+    if (refusal != OUTCOME_DONE) {
+        mem_free(part);
+        if (entry != NULL) {
+            entry->has_no = true;
+        }
+        send_no(voter, from, message->request, no_for(refusal));
+        return NULL;
+    }
+    part->number = entry->parts_count++;
+    part->request = message->request;
+    part->sent_hlc = MIN(body->sent_hlc, env->hlc);
+    part->is_last = body->is_last;
+    part->rechecks = body->rechecks;
+    part->ignores_fields = body->ignores_fields;
+    entry_add_part(entry, part);
+    entry->news_ns = env->now.ns;
+    entry->until_ns = env->now.ns + body->left_ms * NS_PER_MS;
+    return entry;
+}

@@ -1,0 +1,539 @@
+/* quorum/txn/voter.c - the voter's messages and timers, and its part in a recovery. */
+#include "quorum/txn/voter.h"
+
+#include "base/mutant.h"
+#include "base/time_units.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/record/message.h"
+#include "quorum/record/meta.h"
+#include "quorum/txn/apply.h"
+#include "quorum/txn/vote.h"
+#include "quorum/txn/waiting.h"
+#include "quorum/vnode/layer.h"
+
+enum {
+    CHECK_MS = 50,
+    STALLED_MS = 250, /* An outcome or a dot normally arrives within a round trip. */
+    /* The notice that an attempt is done waits for a deferred sync on every voter. */
+    UNCONFIRMED_MS = 2000,
+    /* The coordinator may still end a younger attempt without the partition that lacks a quorum.
+     * Replicas that are only silent may be paused, and are given longer. */
+    BLOCKED_AFTER_MS = 500,
+    BLOCKED_BY_SILENT_AFTER_MS = 5000,
+    STALLED_PER_CHECK = 256,
+    RUNS_PER_TURN = 64,
+};
+
+static void watch_entries(struct txn_voter *voter)
+{
+    timer_set_by(voter->env->background, &voter->check, voter->env->now.ns + CHECK_MS * NS_PER_MS);
+}
+
+/* -- Continuing with an entry. */
+
+/* Send the dots that this node has issued to the other voters of its partitions. */
+static void send_dots(struct txn_voter *voter, const struct attempt_header *header)
+{
+    struct env *env = voter->env;
+    uint8_t *shares = arena_alloc_zero(&env->step, header->voters_count);
+    unsigned self = (unsigned)attempt_voter_index(header, env->options.self);
+
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        for (unsigned j = 0; j < ARRAY_COUNT(group->sets) && attempt_group_has(group, self); j++) {
+            for (unsigned k = 0; k < group->sets[j].count; k++) {
+                shares[group->sets[j].voters[k]] = true;
+            }
+        }
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        const struct attempt_voter *other = &header->voters[i];
+        if (shares[i] && i != self && other->is_asked &&
+            other->member < env->options.members_count) {
+            send_message(env, other->member,
+                         &(struct message){.type = MESSAGE_TXN_LEARN,
+                                           .txn_learn = {.coordinator = header->id.coordinator,
+                                                         .stamp = header->id.stamp,
+                                                         .dots = buf_bytes(&voter->dots)}});
+        }
+    }
+}
+
+static void run(struct txn_voter *voter, struct entry *entry)
+{
+    if (entry->outcome == TXN_UNDECIDED) {
+        vote_continue(voter, entry);
+        return;
+    }
+    struct attempt_header header = {0};
+    if (entry->unfinished_count > 0) { /* The entry may be gone afterwards. */
+        header = entry_header(&voter->entries, entry);
+    }
+    buf_clear(&voter->dots);
+    apply_continue(voter, entry);
+    if (voter->dots.size > 0 && header.groups_count > 0) {
+        send_dots(voter, &header);
+    }
+}
+
+static void on_work(void *context, struct timer *timer)
+{
+    struct txn_voter *voter = context;
+    struct list *last = voter->runnable.prev;
+
+    for (unsigned left = RUNS_PER_TURN; left > 0 && !list_empty(&voter->runnable); left--) {
+        struct list *first = voter->runnable.next;
+        left = first == last ? 1 : left; /* What has been queued since waits for the next turn. */
+        list_remove(first);
+        run(voter, CONTAINER_OF(first, struct entry, runnable));
+    }
+    if (!list_empty(&voter->runnable)) {
+        timer_set(voter->env->timers, timer, voter->env->now.ns + 1);
+    }
+}
+
+/* -- Paxos (rules 8, 9, 13 and 14). */
+
+static bool has_lost_log(const struct txn_voter *voter, const struct attempt_voter *named)
+{
+    const struct env *env = voter->env;
+
+    return (named->store_epoch < voter->log_epoch && !MUTANT(txn_lost_voter_votes)) ||
+           named->admitted != env->members[env->options.self].admitted;
+}
+
+/* Return true if this node has copied one of the partitions from replicas that would not let the
+ * attempt commit any more without telling it. `self` is its index among the voters, or -1. */
+static bool is_successor(const struct txn_voter *voter, const struct attempt_header *header,
+                         int self)
+{
+    const struct vnodes *vnodes = &voter->layer->vnodes;
+    bool is_lost = self >= 0 && has_lost_log(voter, &header->voters[self]);
+
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        const struct attempt_group *group = &header->groups[i];
+        uint64_t copied_epoch = vnodes->handoffs[group->partition].copied_epoch;
+        if (copied_epoch > group->epoch ||
+            (copied_epoch == group->epoch && is_lost && attempt_group_has(group, (unsigned)self))) {
+            return !MUTANT(txn_successor_stays_silent);
+        }
+    }
+    return false;
+}
+
+/* Fill in the response to an INQUIRE or ACCEPT, and return the entry if this node is to act as an
+ * acceptor. */
+static struct entry *find_acceptor(struct txn_voter *voter, const struct attempt_header *header,
+                                   struct bytes encoded, struct message_txn_promise *response)
+{
+    struct entry *entry = entry_find(&voter->entries, header->id);
+    int self = attempt_voter_index(header, voter->env->options.self);
+
+    if (entry != NULL && entry->outcome != TXN_UNDECIDED) {
+        response->outcome = entry->outcome;
+        return NULL;
+    }
+    if (is_successor(voter, header, self)) {
+        response->outcome = TXN_ABORT;
+        return NULL;
+    }
+    response->abstains = self < 0 || has_lost_log(voter, &header->voters[self]);
+    if (response->abstains || (entry != NULL && entry->only_reads)) {
+        return NULL;
+    }
+    entry = entry != NULL ? entry : entry_new(&voter->entries, header, encoded);
+    if (!MUTANT(txn_inquiry_leaves_vote_open)) {
+        vote_close(voter, entry);
+    }
+    entry->news_ns = voter->env->now.ns;
+    watch_entries(voter);
+    return entry;
+}
+
+/* A ballot is promised only once, so that a proposer which has crashed cannot use it again. */
+static void on_inquire(struct txn_voter *voter, uint16_t from, const struct message *message,
+                       const struct attempt_header *header)
+{
+    const struct message_txn_inquire *body = &message->txn_inquire;
+    struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
+    struct message_txn_promise *promise = &response.txn_promise;
+    struct entry *entry = find_acceptor(voter, header, body->header, promise);
+
+    promise->is_ahead = voter->env->newest_epoch > body->newest_epoch;
+    promise->wall_ms = wall_clock_reported_ms(voter->env);
+    if (entry != NULL) {
+        promise->is_granted = body->ballot > entry->promised;
+        entry->promised = MAX(entry->promised, body->ballot);
+        promise->promised = entry->promised;
+        promise->has_yes = entry->has_yes;
+        promise->accepted = entry->accepted;
+        promise->accepted_ballot = entry->accepted_ballot;
+        entry_log(&voter->entries, entry);
+    }
+    voter_answer(voter, from, &response,
+                 MUTANT(txn_promise_unsynced) ? 0 : group_commit_newest(&voter->layer->commit));
+}
+
+static void on_accept(struct txn_voter *voter, uint16_t from, const struct message *message,
+                      const struct attempt_header *header)
+{
+    const struct message_txn_accept *body = &message->txn_accept;
+    struct group_commit *commit = &voter->layer->commit;
+    struct message response = {.type = MESSAGE_TXN_PROMISE, .request = message->request};
+    struct entry *entry = find_acceptor(voter, header, body->header, &response.txn_promise);
+
+    if (entry == NULL || (body->ballot < entry->promised && !MUTANT(txn_promise_ignored))) {
+        response.txn_promise.promised = entry != NULL ? entry->promised : 0;
+        response.txn_promise.wall_ms = wall_clock_reported_ms(voter->env);
+        voter_answer(voter, from, &response, group_commit_newest(commit));
+        return;
+    }
+    entry->promised = entry->accepted_ballot = body->ballot;
+    entry->accepted = body->proposal;
+    entry_log(&voter->entries, entry);
+    voter_acknowledge(voter, from, message->request,
+                      MUTANT(txn_accept_unsynced) ? 0 : commit->sequence);
+}
+
+/* -- Outcomes (rules 10 and 11). */
+
+/* Return the entry if it has work to do. */
+static struct entry *learn(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    const struct message_txn_learn *body = &message->txn_learn;
+    const struct attempt_id id = {body->coordinator, body->stamp};
+    struct entry *entry = entry_find(&voter->entries, id);
+    struct group_commit *commit = &voter->layer->commit;
+
+    if (entry != NULL && !entry->only_reads) {
+        if (body->dots.size > 0) {
+            apply_take_dots(voter, entry, from, body->dots);
+        }
+        if (body->outcome != TXN_UNDECIDED) {
+            apply_learn(voter, entry, body->outcome, body->issuers, body->issuers_count);
+            entry->ack_member = from; /* An earlier sender asks again. */
+            entry->ack_request = message->request;
+        }
+        return entry->outcome != TXN_UNDECIDED ? entry : NULL;
+    }
+    if (body->outcome != TXN_UNDECIDED && message->request != 0) {
+        uint64_t *floor = &voter->entries.floors[id.coordinator];
+        bool defers = group_commit_defer(commit, true);
+        *floor =
+            MUTANT(txn_done_id_forgotten) ? *floor : MAX(*floor, MIN(id.stamp, voter->env->hlc));
+        voter_acknowledge(voter, from, message->request, group_commit_newest(commit));
+        (void)group_commit_defer(commit, defers);
+    }
+    return NULL;
+}
+
+struct bytes txn_voter_learn_first(struct txn_voter *voter, const struct message *message)
+{
+    struct entry *entry = learn(voter, voter->env->options.self, message);
+
+    buf_clear(&voter->dots);
+    if (entry != NULL) {
+        apply_continue(voter, entry);
+    }
+    return buf_bytes(&voter->dots);
+}
+
+/* An entry that has locks is never done, whatever a faulty peer says. */
+static void on_done(struct txn_voter *voter, struct bytes ids)
+{
+    for (struct reader in = reader_of(ids); reader_left(&in) > 0;) {
+        struct attempt_id id = attempt_id_decode(&in);
+        if (in.failed) {
+            return;
+        }
+        struct entry *entry = entry_find(&voter->entries, id);
+        if (entry != NULL && (entry->is_applied || !entry->has_yes)) {
+            vote_close(voter, entry);
+            entry_free(&voter->entries, entry);
+        }
+    }
+}
+
+void txn_voter_on_message(struct txn_voter *voter, uint16_t from, const struct message *message)
+{
+    struct env *env = voter->env;
+    struct entry *entry = NULL;
+    struct attempt_header header;
+
+    if (message->type == MESSAGE_TXN_PREPARE) {
+        entry = vote_on_prepare(voter, from, message);
+        watch_entries(voter);
+    } else if (message->type == MESSAGE_TXN_LEARN) {
+        entry = learn(voter, from, message);
+    } else if (message->type == MESSAGE_TXN_DONE) {
+        on_done(voter, message->txn_done.ids);
+    } else {
+        bool inquires = message->type == MESSAGE_TXN_INQUIRE;
+        if (attempt_header_decode(inquires ? message->txn_inquire.header
+                                           : message->txn_accept.header,
+                                  env->options.partitions_count, &env->step, &header) &&
+            !header.only_reads && message->request != 0) {
+            (inquires ? on_inquire : on_accept)(voter, from, message, &header);
+        }
+    }
+    if (entry != NULL) {
+        run(voter, entry);
+    }
+}
+
+/* -- Entries that stand still. */
+
+static bool has_silent_replica(const struct env *env, uint16_t partition)
+{
+    unsigned count;
+    const uint16_t *members = replicas_of(env, partition, &count);
+
+    for (unsigned i = 0; i < count; i++) {
+        if (env->members[members[i]].silent) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* Tell the requests that meet the locks of an undecided entry whether waiting is futile. */
+static void note_blocked(struct txn_voter *voter, struct entry *entry)
+{
+    uint64_t age_ms = (voter->env->now.ns - entry->holder.since_ns) / NS_PER_MS;
+
+    entry->holder.is_blocked = false;
+    if (entry->holder.first == NULL || age_ms < BLOCKED_AFTER_MS) {
+        return;
+    }
+    const struct attempt_header header = entry_header(&voter->entries, entry);
+    for (unsigned i = 0; i < header.groups_count && !entry->holder.is_blocked; i++) {
+        uint16_t partition = entry->holder.blocking_partition = header.groups[i].partition;
+        entry->holder.is_blocked =
+            !vnode_has_quorum(&voter->layer->vnodes, partition) &&
+            (age_ms >= BLOCKED_BY_SILENT_AFTER_MS || !has_silent_replica(voter->env, partition));
+    }
+}
+
+/* Return true if the owner must have the attempt decided, or prove that it is done. */
+static bool check_entry(struct txn_voter *voter, struct entry *entry)
+{
+    struct env *env = voter->env;
+    uint64_t quiet_ms = (env->now.ns - entry->news_ns) / NS_PER_MS;
+    bool has_duties = entry->slot.segment != NULL;
+
+    if (entry->outcome != TXN_UNDECIDED && !entry->is_applied) {
+        if (quiet_ms >= STALLED_MS) {
+            apply_stop_waiting(voter, entry);
+            voter_run_later(voter, entry);
+        }
+        return false;
+    }
+    if (!has_duties) {
+        if (quiet_ms >= UNCONFIRMED_MS && env->now.ns >= entry->until_ns) {
+            vote_close(voter, entry);
+            entry_free(&voter->entries, entry);
+        }
+        return false;
+    }
+    if (entry->is_applied) {
+        return quiet_ms >= UNCONFIRMED_MS;
+    }
+    note_blocked(voter, entry);
+    return quiet_ms >= STALLED_MS || entry->is_recovered ||
+           entry->id.coordinator >= env->options.members_count ||
+           !member_is_live(env, entry->id.coordinator);
+}
+
+static void on_check(void *context, struct timer *timer)
+{
+    struct txn_voter *voter = context;
+    struct env *env = voter->env;
+    unsigned left = STALLED_PER_CHECK;
+
+    (void)timer;
+    LIST_FOR_SAFE (link, after, &voter->entries.all) {
+        struct entry *entry = CONTAINER_OF(link, struct entry, link);
+        if (check_entry(voter, entry) && left > 0 && env->drain_ns == UINT64_MAX) {
+            left -= voter->hooks.on_stalled(voter->hooks.context, entry->id, entry->header,
+                                            entry->outcome);
+        }
+    }
+    if (!list_empty(&voter->entries.all)) {
+        watch_entries(voter);
+    }
+}
+
+/* -- Moves and rebuilds (rule 12). */
+
+static bool has_partition(const struct attempt_header *header, uint16_t partition)
+{
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        if (header->groups[i].partition == partition) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* An entry that is not logged may have a wrong outcome, and is not needed for a quorum. */
+struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partition)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    LIST_FOR (link, &voter->entries.all) {
+        const struct entry *entry = CONTAINER_OF(link, const struct entry, link);
+        if (entry->outcome != TXN_COMMIT || entry->slot.segment == NULL ||
+            MUTANT(txn_commits_not_handed_over)) {
+            continue;
+        }
+        const struct attempt_header header = entry_header(&voter->entries, entry);
+        if (has_partition(&header, partition)) {
+            buf_put_varint(&out, 1 + entry->header.size);
+            buf_put_u8(&out, TXN_LOG_ENTRY);
+            buf_put_bytes(&out, entry->header);
+        }
+    }
+    if (!MUTANT(txn_receipts_not_handed_over)) {
+        txn_receipts_hand_over(&voter->receipts, partition, &out);
+    }
+    struct bytes handed = arena_copy_bytes(&voter->env->step, buf_bytes(&out));
+    buf_release(&out);
+    return handed;
+}
+
+/* This node may have locks of the attempt in another partition. */
+static bool take_over_commit(struct txn_voter *voter, struct bytes encoded)
+{
+    struct env *env = voter->env;
+    struct attempt_header header;
+
+    if (!attempt_header_decode(encoded, env->options.partitions_count, &env->step, &header) ||
+        header.only_reads) {
+        return false;
+    }
+    struct entry *entry = entry_find(&voter->entries, header.id);
+    entry = entry != NULL ? entry : entry_new(&voter->entries, &header, encoded);
+    if (entry->only_reads) {
+        return false;
+    }
+    if (entry->outcome == TXN_UNDECIDED) {
+        apply_learn(voter, entry, TXN_COMMIT, NULL, 0);
+        voter_run_later(voter, entry);
+    }
+    entry_log(&voter->entries, entry);
+    watch_entries(voter);
+    return true;
+}
+
+bool txn_voter_take_over(struct txn_voter *voter, struct bytes handed)
+{
+    struct reader in = reader_of(handed);
+    bool is_valid = true;
+
+    while (is_valid && reader_left(&in) > 0) {
+        struct reader one = reader_of(reader_bytes(&in, reader_varint(&in)));
+        uint8_t kind = reader_u8(&one);
+        is_valid = !in.failed && !one.failed &&
+                   (kind == TXN_LOG_RECEIPT
+                        ? txn_receipts_take(&voter->receipts, &one, 0 /* logged_size */)
+                        : kind == TXN_LOG_ENTRY &&
+                              take_over_commit(voter, reader_bytes(&one, reader_left(&one))));
+    }
+    return is_valid;
+}
+
+/* -- Life cycle. */
+
+enum err txn_voter_recover_segment(struct txn_voter *voter, uint64_t number, struct bytes record)
+{
+    struct reader in = reader_of(record);
+    bool is_valid = txn_log_recover_segment(&voter->entries.log, number, record.size);
+
+    while (is_valid && reader_left(&in) > 0) {
+        size_t left = reader_left(&in);
+        struct reader slot = reader_of(reader_bytes(&in, reader_varint(&in)));
+        uint8_t kind = reader_u8(&slot);
+        size_t size = left - reader_left(&in);
+        is_valid =
+            !in.failed && !slot.failed &&
+            (kind == TXN_LOG_RECEIPT ? txn_receipts_take(&voter->receipts, &slot, size)
+                                     : entries_recover_slot(&voter->entries, kind, &slot, size));
+    }
+    return is_valid ? OK : ERR_MALFORMED;
+}
+
+enum err txn_voter_recover_log_epoch(struct txn_voter *voter, struct bytes record)
+{
+    if (record.size != sizeof(uint32_t)) {
+        return ERR_MALFORMED;
+    }
+    voter->log_epoch = be32_at(record.data);
+    return OK;
+}
+
+enum err txn_voter_end_recovery(struct txn_voter *voter)
+{
+    return entries_end_recovery(&voter->entries) ? OK : ERR_MALFORMED;
+}
+
+void txn_voter_serve(struct txn_voter *voter)
+{
+    struct env *env = voter->env;
+
+    txn_log_serve(&voter->entries.log);
+    txn_receipts_serve(&voter->receipts);
+    LIST_FOR (link, &voter->entries.all) {
+        struct entry *entry = CONTAINER_OF(link, struct entry, link);
+        entry->is_recovered = true;
+        entry->news_ns = entry->holder.since_ns = env->now.ns;
+        if (entry->outcome != TXN_UNDECIDED && !entry->is_applied) {
+            apply_stop_waiting(voter, entry);
+            voter_run_later(voter, entry);
+        }
+        timer_set(env->background, &voter->check, env->now.ns);
+    }
+}
+
+void txn_voter_on_log_loss(struct txn_voter *voter, uint32_t epoch)
+{
+    uint8_t value[sizeof(uint32_t)];
+
+    while (!list_empty(&voter->entries.all)) {
+        struct entry *entry = CONTAINER_OF(voter->entries.all.next, struct entry, link);
+        vote_close(voter, entry);
+        entry_free(&voter->entries, entry);
+    }
+    txn_receipts_clear(&voter->receipts);
+    txn_log_clear(&voter->entries.log);
+    voter->log_epoch = epoch;
+    be32_set(value, epoch);
+    group_commit_set_meta(&voter->layer->commit, BYTES_LITERAL(QUORUM_VOTE_EPOCH_RECORD),
+                          (struct bytes){value, sizeof(value)});
+}
+
+void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_absences *absences,
+                    struct vnode_layer *layer, struct txn_voter_hooks hooks)
+{
+    *voter = (struct txn_voter){
+        .env = layer->env,
+        .layer = layer,
+        .fence = fence,
+        .absences = absences,
+        .hooks = hooks,
+        .work = {.fire = on_work, .context = voter},
+        .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
+    entries_init(&voter->entries, layer);
+    txn_receipts_init(&voter->receipts, &layer->vnodes, &voter->entries.log);
+    list_init(&voter->runnable);
+    buf_init(&voter->dots, SIZE_MAX);
+}
+
+void txn_voter_release(struct txn_voter *voter)
+{
+    txn_receipts_release(&voter->receipts);
+    entries_release(&voter->entries);
+    buf_release(&voter->dots);
+}

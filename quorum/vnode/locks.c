@@ -1,0 +1,410 @@
+/* quorum/vnode/locks.c - the keys that this node has locked for undecided transactions. */
+#include "quorum/vnode/locks.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/key.h"
+#include "quorum/record/message.h"
+#include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/vnodes.h"
+
+/* A wait is attached to one holder at a time. */
+struct wait {
+    struct list link;
+    struct lock_waiter waiter;
+    struct lock_filter filter;
+    uint64_t serial_max;
+    uint64_t span;
+    struct arena arena; /* Holds the struct itself, the key and the message. */
+};
+
+static uint64_t hash_of(const struct locks *locks, struct bytes key)
+{
+    return hash_seeded(key, locks->env->options.hash_seed);
+}
+
+/* Return the first of the locks that may be on `key`. */
+static struct lock *chain_of(const struct locks *locks, struct bytes key)
+{
+    return locks->by_key.count > 0 ? map_get(&locks->by_key, hash_of(locks, key)) : NULL;
+}
+
+/* -- Taking and releasing. */
+
+void lock_holder_init(struct lock_holder *holder, uint16_t coordinator, bool is_sole)
+{
+    *holder = (struct lock_holder){.coordinator = coordinator, .is_sole = is_sole};
+    list_init(&holder->link);
+    list_init(&holder->waits);
+}
+
+void locks_take(struct locks *locks, struct lock_holder *holder, struct lock *lock,
+                struct bytes key, enum lock_mode mode, struct rank read)
+{
+    *lock = (struct lock){.next_held = holder->first,
+                          .holder = holder,
+                          .key = key,
+                          .hash = hash_of(locks, key),
+                          .serial = ++locks->serial,
+                          .read = read,
+                          .partition = partition_of_key(locks->env, key),
+                          .mode = (uint8_t)mode};
+    lock->next = map_set(&locks->by_key, lock->hash, lock);
+    locks->by_partition[lock->partition]++;
+    locks->count += mode != LOCK_WATCH;
+    if (holder->first == NULL) {
+        holder->serial = lock->serial;
+        holder->since_ns = locks->env->now.ns;
+        list_push_back(&locks->holders, &holder->link);
+    }
+    holder->first = lock;
+}
+
+static void unchain(struct locks *locks, const struct lock *lock)
+{
+    struct lock *chain = map_remove(&locks->by_key, lock->hash), **at = &chain;
+
+    while (*at != lock) {
+        ASSERT(*at != NULL);
+        at = &(*at)->next;
+    }
+    *at = lock->next;
+    if (chain != NULL) {
+        (void)map_set(&locks->by_key, lock->hash, chain);
+    }
+    locks->by_partition[lock->partition]--;
+    locks->count -= lock->mode != LOCK_WATCH;
+}
+
+void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lock *kept)
+{
+    for (; holder->first != kept; holder->first = holder->first->next_held) {
+        unchain(locks, holder->first);
+    }
+    if (holder->first == NULL) {
+        list_remove(&holder->link);
+    }
+    LIST_FOR_SAFE (link, after, &holder->waits) {
+        list_remove(link);
+        list_push_back(&locks->ready, link);
+        timer_set(locks->env->timers, &locks->timer, locks->env->now.ns);
+    }
+}
+
+/* -- Searching. */
+
+static bool passes(const struct lock *lock, const struct lock_filter *filter, uint64_t serial_max)
+{
+    return (lock->mode & filter->modes) != 0 && lock->serial <= serial_max &&
+           !(filter->skips_sole && lock->holder->is_sole) &&
+           !(filter->only_decided && !lock->holder->is_decided);
+}
+
+/* Return true if the range of `filter`, whose `partition` is set, includes the key of `lock`. */
+static bool is_in_range(const struct lock *lock, const struct lock_filter *filter)
+{
+    if (filter->position_end != 0) {
+        return key_database(lock->key) == filter->database &&
+               key_position(lock->key) >= filter->position &&
+               key_position(lock->key) < filter->position_end;
+    }
+    if (lock->partition != filter->partition || filter->key.size == 0) {
+        return lock->partition == filter->partition;
+    }
+    return key_database(filter->key) == KEY_DATABASE_ALL
+               ? !key_is_internal(lock->key)
+               : key_database(filter->key) == key_database(lock->key);
+}
+
+/* Return the newest holder that matches, which is likely to be released last. */
+static struct lock_holder *find_in_range(const struct locks *locks, struct lock_filter filter,
+                                         uint64_t serial_max)
+{
+    if (filter.key.size > 0) {
+        filter.partition = partition_of_key(locks->env, filter.key);
+    }
+    if (filter.position_end == 0 && locks->by_partition[filter.partition] == 0) {
+        return NULL;
+    }
+    for (struct list *link = locks->holders.prev; link != &locks->holders; link = link->prev) {
+        struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
+        for (const struct lock *lock = holder->first; lock != NULL; lock = lock->next_held) {
+            if (passes(lock, &filter, serial_max) && is_in_range(lock, &filter)) {
+                return holder;
+            }
+        }
+    }
+    return NULL;
+}
+
+static struct lock_holder *find(const struct locks *locks, const struct lock_filter *filter,
+                                uint64_t serial_max)
+{
+    if (locks->count == 0) {
+        return NULL;
+    }
+    if (filter->key.size == 0 || key_is_range_tombstone(filter->key)) {
+        return find_in_range(locks, *filter, serial_max);
+    }
+    for (const struct lock *lock = chain_of(locks, filter->key); lock != NULL; lock = lock->next) {
+        if (passes(lock, filter, serial_max) && bytes_equal(lock->key, filter->key)) {
+            return lock->holder;
+        }
+    }
+    return NULL;
+}
+
+const struct lock_holder *locks_find(const struct locks *locks, const struct lock_filter *filter)
+{
+    return find(locks, filter, locks->serial);
+}
+
+bool locks_have(const struct locks *locks, struct bytes key, uint8_t modes)
+{
+    return locks_find(locks, &(struct lock_filter){.key = key, .modes = modes}) != NULL;
+}
+
+bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
+                       uint16_t *partition)
+{
+    const struct lock_holder *holder = locks_find(locks, filter);
+
+    if (holder == NULL || !holder->is_blocked) {
+        return false;
+    }
+    *partition = holder->blocking_partition;
+    return true;
+}
+
+static bool conflicts(const struct lock *lock, enum lock_mode mode, struct rank read)
+{
+    if (lock->mode == LOCK_WATCH || MUTANT(txn_no_locks)) {
+        return false;
+    }
+    if (((lock->mode | mode) & LOCKS_EXCLUSIVE) != 0) {
+        return lock->mode != LOCK_SHARED || !MUTANT(txn_reads_not_locked);
+    }
+    return rank_compare(lock->read, read) != 0 && !MUTANT(txn_any_reads_share);
+}
+
+const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
+                                           struct bytes key, enum lock_mode mode, struct rank read)
+{
+    for (const struct lock *lock = chain_of(locks, key); lock != NULL; lock = lock->next) {
+        if (lock->holder != own && conflicts(lock, mode, read) && bytes_equal(lock->key, key)) {
+            return lock->holder;
+        }
+    }
+    return NULL;
+}
+
+bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object)
+{
+    for (const struct lock *lock = chain_of(locks, key); lock != NULL; lock = lock->next) {
+        struct rank rank = rank_to_exceed(object);
+        if (lock->mode != LOCK_WATCH && rank_is_plain(rank) &&
+            rank_compare(lock->read, rank) != 0 && bytes_equal(lock->key, key)) {
+            return !MUTANT(txn_vouches_beside_lock);
+        }
+    }
+    return false;
+}
+
+const struct lock_holder *locks_oldest(const struct locks *locks)
+{
+    LIST_FOR (link, &locks->holders) {
+        const struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
+        if (holder->first->mode != LOCK_WATCH) {
+            return holder;
+        }
+    }
+    return NULL;
+}
+
+uint64_t locks_oldest_ns(const struct locks *locks)
+{
+    const struct lock_holder *oldest = locks_oldest(locks);
+
+    return oldest != NULL ? locks->env->now.ns - oldest->since_ns : 0;
+}
+
+uint64_t locks_count_blocked(const struct locks *locks)
+{
+    uint64_t count = 0;
+
+    LIST_FOR (link, &locks->holders) {
+        const struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
+        for (const struct lock *lock = holder->first; holder->is_blocked && lock != NULL;
+             lock = lock->next_held) {
+            count += !key_is_job(lock->key);
+        }
+    }
+    return count;
+}
+
+/* -- Waiting. */
+
+static void wait_free(struct wait *wait)
+{
+    struct arena arena = wait->arena;
+
+    arena_release(&arena);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct locks *locks = context;
+
+    ASSERT(timer == &locks->timer);
+    while (!list_empty(&locks->ready)) {
+        struct wait *wait = CONTAINER_OF(locks->ready.next, struct wait, link);
+        struct lock_holder *holder = find(locks, &wait->filter, wait->serial_max);
+        list_remove(&wait->link);
+        if (holder != NULL) {
+            list_push_back(&holder->waits, &wait->link);
+            continue;
+        }
+        locks->waits_count--;
+        uint64_t outer = tracer_resume(&locks->env->tracer, wait->span);
+        wait->waiter.on_released(wait->waiter.context, &wait->waiter);
+        tracer_leave(&locks->env->tracer, outer);
+        wait_free(wait);
+    }
+}
+
+bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lock_waiter waiter)
+{
+    struct lock_holder *holder = find(locks, filter, locks->serial);
+    struct arena arena;
+
+    ASSERT(waiter.on_released != NULL);
+    if (holder == NULL || locks->waits_count >= 4 * (size_t)locks->env->config->requests_max) {
+        return holder != NULL;
+    }
+    arena_init(&arena, 960);
+    struct wait *wait = ARENA_ARRAY(&arena, struct wait, 1);
+    *wait = (struct wait){.waiter = waiter,
+                          .filter = *filter,
+                          .serial_max = locks->serial,
+                          .span = tracer_suspend(&locks->env->tracer, "wait for lock"),
+                          .arena = arena};
+    wait->filter.key = arena_copy_bytes(&wait->arena, filter->key);
+    if (waiter.message != NULL) {
+        wait->waiter.message = message_copy(waiter.message, &wait->arena);
+    }
+    list_push_back(&holder->waits, &wait->link);
+    locks->waits_count++;
+    return true;
+}
+
+/* A committed version is ordered by the locks of its own transaction. */
+bool locks_wait_to_acknowledge(struct locks *locks, const struct message *write,
+                               struct lock_waiter waiter)
+{
+    struct lock_filter filter = lock_filter_of_write(write->key);
+    uint32_t count;
+
+    if (locks->count == 0 || MUTANT(txn_write_no_wait)) {
+        return false;
+    }
+    const struct version *versions = message_versions(write, &count);
+    filter.modes = MUTANT(txn_write_passes_shared_lock) ? LOCKS_EXCLUSIVE : filter.modes;
+    return rank_is_plain(rank_highest(versions, count)) && locks_wait(locks, &filter, waiter);
+}
+
+/* -- Changes of records. */
+
+static void break_partition(void *context, uint16_t partition)
+{
+    struct locks *locks = context;
+
+    if (locks->by_partition[partition] == 0) {
+        return;
+    }
+    LIST_FOR (link, &locks->holders) {
+        struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
+        for (const struct lock *lock = holder->first; lock != NULL; lock = lock->next_held) {
+            holder->is_broken |= lock->partition == partition;
+        }
+    }
+}
+
+/* Break the watches of `key` that `object` outranks, or all if it is NULL. Return true if the key
+ * has a lock. */
+static bool break_key(const struct locks *locks, struct bytes key, const struct object *object)
+{
+    bool is_locked = false;
+
+    for (const struct lock *lock = chain_of(locks, key); lock != NULL; lock = lock->next) {
+        if (bytes_equal(lock->key, key)) {
+            lock->holder->is_broken |=
+                object == NULL || rank_compare(rank_to_exceed(object), lock->read) > 0;
+            is_locked |= lock->mode != LOCK_WATCH;
+        }
+    }
+    return is_locked;
+}
+
+/* Return true if `object` has a version of a transaction that `other` lacks. */
+static bool has_more_committed(const struct object *object, const struct object *other)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if ((version->flags & VERSION_TRANSACTIONAL) != 0 &&
+            object_find(other, version->dot) == NULL) {
+            return true;
+        }
+    }
+    return false;
+}
+
+static void on_change(void *context, struct bytes key, const struct object *before,
+                      const struct object *after)
+{
+    struct locks *locks = context;
+    bool is_range = key_is_range_tombstone(key);
+
+    if (is_range && after->versions_count > 0) {
+        break_partition(locks, partition_of_key(locks->env, key));
+    }
+    /* A power failure must not undo any write of a transaction, nor a write that makes a lock
+     * needless (rule 10). Nor may it undo a flush or a plain write that has ended a collection,
+     * because the pages are collected on that evidence. */
+    if (break_key(locks, key, after) || is_range || key_is_page(key) ||
+        has_more_committed(after, before) || has_more_committed(before, after)) {
+        group_commit_require_sync(locks->vnodes->commit);
+    }
+}
+
+static void on_discard(void *context, struct bytes key, const struct object *cached)
+{
+    (void)cached;
+    (void)break_key(context, key, NULL);
+}
+
+void locks_init(struct locks *locks, struct vnodes *vnodes)
+{
+    *locks = (struct locks){
+        .env = vnodes->env, .vnodes = vnodes, .timer = {.fire = on_timer, .context = locks}};
+    map_init(&locks->by_key);
+    list_init(&locks->holders);
+    list_init(&locks->ready);
+    locks->by_partition = mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(uint32_t));
+    vnodes_observe(vnodes, (struct vnode_observer){.context = locks,
+                                                   .on_change = on_change,
+                                                   .on_discard = on_discard,
+                                                   .on_replicas = break_partition,
+                                                   .on_rebuilt = break_partition});
+}
+
+void locks_release(struct locks *locks)
+{
+    ASSERT(list_empty(&locks->holders));
+    LIST_FOR_SAFE (link, after, &locks->ready) {
+        wait_free(CONTAINER_OF(link, struct wait, link));
+    }
+    map_release(&locks->by_key);
+    mem_free(locks->by_partition);
+}

@@ -1,0 +1,149 @@
+/* quorum/vnode/locks.h - the keys that this node has locked for undecided transactions.
+ *
+ * The table is in memory only: the voter (txn/voter.h) takes and releases the locks, and takes them
+ * again from its log at a start. Reads, plain writes, scans and partition transfers wait here for
+ * the locks that exist when they arrive (rules 12, 19 and 21 of model/txn_model.py). Later locks do
+ * not count, so that nothing starves.
+ *
+ * A transaction that only reads *watches* its keys instead (rule 16). A watch is a lock that delays
+ * nobody, and is broken by a newer version. */
+#pragma once
+
+#include "base/list.h"
+#include "base/map.h"
+#include "base/timers.h"
+#include "quorum/record/rank.h"
+
+struct env;
+struct message;
+struct vnodes;
+
+/* Each mode is a bit, so that a filter can name several. */
+enum lock_mode {
+    LOCK_WATCH = 1,
+    LOCK_SHARED = 2,
+    LOCK_EXPIRING = 4, /* An exclusive lock on a key that is only read, whose value expires. */
+    LOCK_WRITE = 8,
+    LOCKS_EXCLUSIVE = LOCK_EXPIRING | LOCK_WRITE,
+    LOCKS_ALL = LOCK_SHARED | LOCKS_EXCLUSIVE,
+};
+
+/* The voter provides the memory of locks and holders. Only locks.c changes a lock. */
+struct lock {
+    struct lock *next;      /* With the same hash. */
+    struct lock *next_held; /* Of the same holder. */
+    struct lock_holder *holder;
+    struct bytes key;
+    uint64_t hash;
+    uint64_t serial;  /* Increases from lock to lock. */
+    struct rank read; /* The rank of the record that the transaction has read; zero if none. */
+    uint16_t partition;
+    uint8_t mode; /* An enum lock_mode. */
+};
+
+/* The locks of one attempt. */
+struct lock_holder {
+    struct list link; /* In `holders` while it has locks. */
+    struct list waits;
+    struct lock *first;       /* The newest lock. */
+    uint64_t serial;          /* Of the oldest lock. */
+    uint64_t since_ns;        /* When that was taken. */
+    bool is_broken;           /* A watched key may have changed. */
+    uint64_t reported_serial; /* notify/feeds.c has reported the locks up to this one. */
+    /* The voter sets the remaining fields. */
+    uint16_t coordinator;
+    bool is_sole;    /* The attempt has one key. */
+    bool is_decided; /* The outcome is known, and is being applied. */
+    bool is_blocked; /* Waiting is futile, because `blocking_partition` has no quorum. */
+    uint16_t blocking_partition;
+};
+
+/* Selects locks. */
+struct lock_filter {
+    /* The key of a range tombstone stands for all keys that it covers. The empty key stands for all
+     * keys of `partition`, or, if `position_end` is not 0, for a range of a scan. */
+    struct bytes key;
+    uint16_t partition;
+    uint8_t database;
+    uint64_t position, position_end;
+    uint8_t modes;
+    bool skips_sole, only_decided;
+};
+
+/* `on_released` is called once, from a timer, with `context` and the waiter itself. */
+struct lock_waiter {
+    void (*on_released)(void *context, const struct lock_waiter *waiter);
+    void *context;
+    uint64_t id, token;
+    uint16_t member, partition;
+    const struct message *message; /* May be NULL. The table copies it if the waiter must wait. */
+};
+
+struct locks {
+    struct env *env;
+    struct vnodes *vnodes;
+    struct map by_key;
+    struct list holders;    /* Oldest first. */
+    uint32_t *by_partition; /* The number of locks in each. */
+    uint64_t count;         /* Of the locks, without the watches. */
+    uint64_t serial;        /* Of the newest lock. */
+    struct list ready;      /* Waits whose holder has gone, and which `timer` will continue. */
+    size_t waits_count;
+    struct timer timer;
+};
+
+/* Initialize an empty table, which observes `vnodes` from now on. */
+void locks_init(struct locks *locks, struct vnodes *vnodes);
+/* Free the table, after all holders have been released. Waiters are dropped without a callback. */
+void locks_release(struct locks *locks);
+
+/* Initialize a holder without locks. */
+void lock_holder_init(struct lock_holder *holder, uint16_t coordinator, bool is_sole);
+/* Lock `key`, which is borrowed until the lock is released. The caller has checked for rivals. */
+void locks_take(struct locks *locks, struct lock_holder *holder, struct lock *lock,
+                struct bytes key, enum lock_mode mode, struct rank read);
+/* Release the locks that `holder` has taken after `kept`, or all of them if that is NULL. */
+void locks_drop(struct locks *locks, struct lock_holder *holder, const struct lock *kept);
+
+/* Rule 4c. Return a holder other than `own` whose lock on `key` conflicts with one of `mode` that
+ * has read `read`, or NULL. */
+const struct lock_holder *locks_find_rival(const struct locks *locks, const struct lock_holder *own,
+                                           struct bytes key, enum lock_mode mode, struct rank read);
+/* Return a holder of a lock that passes `filter`, or NULL. */
+const struct lock_holder *locks_find(const struct locks *locks, const struct lock_filter *filter);
+/* Return true if `key`, or a key that this range tombstone covers, has a lock of one of `modes`. */
+bool locks_have(const struct locks *locks, struct bytes key, uint8_t modes);
+/* Return true if waiting for the locks that pass `filter` is futile. The partition that lacks a
+ * quorum is then stored in `*partition`. */
+bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
+                       uint16_t *partition);
+/* Rule 23. Return true if `object`, the record of `key`, shows a plain version that some lock on
+ * the key has not read. The record then does not count as holding that version. */
+bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object);
+
+/* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. If
+ * too many wait already, the waiter is never called and its request times out. */
+bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lock_waiter waiter);
+/* Rule 21. As locks_wait, for the locks that delay the acknowledgement of `write`, a replicated
+ * write or a read repair. */
+bool locks_wait_to_acknowledge(struct locks *locks, const struct message *write,
+                               struct lock_waiter waiter);
+
+/* Return the filter of the locks for which a read of `key` waits. */
+static inline struct lock_filter lock_filter_of_read(struct bytes key)
+{
+    return (struct lock_filter){.key = key, .modes = LOCKS_EXCLUSIVE};
+}
+
+/* Return the filter of the locks for which a plain write of `key` waits. */
+static inline struct lock_filter lock_filter_of_write(struct bytes key)
+{
+    return (struct lock_filter){.key = key, .modes = LOCKS_ALL, .skips_sole = true};
+}
+
+/* Return the holder of the oldest lock, or NULL. */
+const struct lock_holder *locks_oldest(const struct locks *locks);
+/* Return the age of the oldest lock in ns, or 0 if there is none. */
+uint64_t locks_oldest_ns(const struct locks *locks);
+/* Return the number of locks for which waiting is futile. */
+uint64_t locks_count_blocked(const struct locks *locks);
