@@ -206,12 +206,12 @@ groups:
           runbook: docs/operating/monitor.md#ringfortscruboverdue
 
       - alert: RingfortTransactionStuck
-        expr: ringfort_transaction_oldest_intent_age_seconds > 60
+        expr: ringfort_transaction_oldest_lock_age_seconds > 60
         for: 5m
         labels:
           severity: warning
         annotations:
-          summary: "A write intent on {{ $labels.instance }} has been unresolved for minutes."
+          summary: "A key on {{ $labels.instance }} has been locked for minutes."
           runbook: docs/operating/monitor.md#ringforttransactionstuck
 
       - alert: RingfortClockSkew

@@ -344,7 +344,7 @@ tests:
   - name: RingfortTransactionStuck
     interval: 1m
     input_series:
-      - series: 'ringfort_transaction_oldest_intent_age_seconds{job="ringfort",instance="n1"}'
+      - series: 'ringfort_transaction_oldest_lock_age_seconds{job="ringfort",instance="n1"}'
         values: 1x20 120x80
     alert_rule_test:
       - {alertname: RingfortTransactionStuck, eval_time: 25m, exp_alerts: []}
@@ -353,7 +353,7 @@ tests:
         exp_alerts:
           - exp_labels: {severity: warning, job: ringfort, instance: n1}
             exp_annotations:
-              summary: "A write intent on n1 has been unresolved for minutes."
+              summary: "A key on n1 has been locked for minutes."
               runbook: docs/operating/monitor.md#ringforttransactionstuck
 
   - name: RingfortClockSkew
