@@ -50,7 +50,7 @@ enum {
 static const struct pending_kind COMPARISON;
 
 /* Write one COMPARABLE_* byte for each slot from `first` to before `end`. A slot that has flushed
- * records is not comparable. If the slot holds a decision, only its persistent values are. */
+ * records is not comparable. */
 static void comparable_slots(const struct scrub *scrub, uint32_t first, uint32_t end, uint8_t *out)
 {
     bool swept = sweep_schedule_is_swept(

@@ -28,7 +28,7 @@ static void on_collected(void *context, struct bytes key, const struct version *
     struct txn_absences *absences = context;
     struct rank rank = rank_of(version);
 
-    /* An abort leaves a tombstone of the lowest rank, and a flush changes no absent key. */
+    /* A tombstone of the lowest rank hides nothing, and a flush changes no absent key. */
     if (key_is_internal(key) || key_is_range_tombstone(key) ||
         (version->flags & VERSION_IMPLIED) != 0 || rank_compare(rank, RANK_BOTTOM) <= 0) {
         return;

@@ -98,7 +98,7 @@ static struct bytes read_page(void *state, uint64_t page, uint64_t version)
         }
         txn_view_reload(context->view, key);
         if (!peek_page(context, key, version, &contents)) {
-            /* The head is stale, or the page was not yet resolved. The validation of both then
+            /* The head is stale, or a commit is still in progress. The validation of both then
              * fails, and the transaction is repeated. Only real corruption reaches the client. */
             struct txn_value ignored;
             if (!MUTANT(page_mismatch_trusted)) {

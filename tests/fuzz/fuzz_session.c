@@ -232,7 +232,7 @@ struct probed {
 };
 
 /* Return true if a power failure may change the dots that RF.GET shows: a tombstone can be
- * collected, and recovery commits an intent again with a new dot. */
+ * collected, and a voter applies a commit again with a new dot. */
 static bool dots_may_change(const struct object *object)
 {
     bool may_change = object_has_tombstone(object);
