@@ -12,7 +12,7 @@ A *snapshot quorum* of a partition is N - W + 1 replicas of each replica set, so
    being rebuilt. Other members may be down, or may continue without a barrier.
 3. The reader decides each attempt once, from all copies. The first of these cases applies:
    (a) it has committed if a copy knows that;
-   (b) it has aborted if a copy is a successor (rule 13 of txn_model.py);
+   (b) it has aborted if a copy knows that, or is a successor (rule 13 of txn_model.py);
    (c) the accepted proposal with the highest ballot is the outcome;
    (d) it has committed if it is not two-round, and every copy that counts and is one of its voters has said yes.
 4. Each copy that still has the locks of a committed attempt applies it, by rule 10 of txn_model.py.
@@ -74,7 +74,7 @@ class Snapshot:
         entries = [c.entry(h) for c in self.copies]
         if any(e.outcome == COMMIT for e in entries) and unless("known_commit_ignored"):
             return COMMIT
-        if any(c.is_successor(h) for c in self.copies) and unless("successor_ignored"):
+        if any(e.outcome == ABORT for e in entries) or (any(c.is_successor(h) for c in self.copies) and unless("successor_ignored")):
             return ABORT
         accepted = [e.accepted for e in entries if e.accepted and unless("proposal_ignored")]
         if accepted:

@@ -2,6 +2,7 @@
 
 #include "node/wiring.h"
 #include "quorum/maintenance.h"
+#include "quorum/txn/log.h"
 
 enum {
     LEASE_DIVISOR = 4,
@@ -166,6 +167,7 @@ static void start_read(struct node *node, struct snapshot_slot *snapshot,
         buf_put_bytes(&next, request->key);
         buf_put_u8(&next, 0);
         range.to = buf_bytes(&next);
+        range.family = txn_log_is_name(request->key) ? STORAGE_META : STORAGE_DATA;
     }
     node_env_scan(env, id, &range);
 }

@@ -3,7 +3,7 @@
  *     FREE -> REQUESTED -> HOLDING -> OPEN -> FREE
  *                             \-----> FREE  (the barrier's lease has expired)
  *
- * Rule 1 of model/snapshot_model.py. Every message that reveals a write waits until that write is
+ * Rule 1 of model/snapshot_model.py. Every vote and every acknowledgement waits until its write is
  * durable. A barrier therefore only withholds the news that commits after the snapshot are durable;
  * to the rest of the node, the disk is briefly slow. The lease is a quarter of request-timeout-ms,
  * so a client that stalls or dies makes no request fail.

@@ -69,5 +69,5 @@ void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8
                               struct buf *out)
 {
     env_set_now(&quorum->env, now);
-    snapshot_description_encode(&quorum->vnode, cluster_id, out);
+    snapshot_description_encode(&quorum->txn.voter, cluster_id, out);
 }

@@ -2,12 +2,18 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/txn/voter.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
 
-enum { FORMAT = 1, RANGE_TOMBSTONE_SIZE_MIN = 26 };
+enum {
+    FORMAT = 2,
+    RANGE_TOMBSTONE_SIZE_MIN = 26,
+    ENTRY_SIZE_MIN = 14,
+    ARENA_BLOCK_SIZE = 16 * 1024
+};
 
 static enum snapshot_trust trust_of(const struct vnode_layer *layer, uint16_t partition)
 {
@@ -41,6 +47,7 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
 
     ASSERT(sets->new.count > 0);
     buf_put_varint(out, sets->epoch);
+    buf_put_varint(out, layer->vnodes.handoffs[partition].copied_epoch);
     encode_set(&sets->old, out);
     encode_set(&sets->new, out);
     buf_put_u8(out, (uint8_t)trust);
@@ -54,21 +61,68 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
     }
 }
 
-void snapshot_description_encode(const struct vnode_layer *layer,
+/* The log has the parts that have got a yes, until the outcome is applied. */
+static void encode_entry(const struct entry *entry, struct buf *out)
+{
+    uint32_t count = 0;
+
+    attempt_id_encode(entry->id, out);
+    buf_put_u8(out, entry->has_yes);
+    buf_put_u8(out, (uint8_t)entry->outcome);
+    buf_put_u8(out, (uint8_t)entry->accepted);
+    buf_put_varint(out, entry->accepted_ballot);
+    LIST_FOR (link, &entry->parts) {
+        count += CONTAINER_OF(link, const struct entry_part, link)->slot.segment != NULL;
+    }
+    buf_put_varint(out, count);
+    LIST_FOR (link, &entry->parts) {
+        const struct entry_part *part = CONTAINER_OF(link, const struct entry_part, link);
+        if (part->slot.segment != NULL) {
+            buf_put_be64(out, txn_log_segment_of(&part->slot));
+        }
+    }
+    if (count > 0) {
+        buf_put_varint(out, entry->header.size);
+        buf_put_bytes(out, entry->header);
+    }
+}
+
+/* An entry that is not logged would not survive a power failure, and may have a wrong outcome. */
+static void encode_entries(const struct entries *entries, struct buf *out)
+{
+    size_t count = 0;
+
+    LIST_FOR (link, &entries->all) {
+        count += CONTAINER_OF(link, const struct entry, link)->slot.segment != NULL;
+    }
+    buf_put_varint(out, count);
+    LIST_FOR (link, &entries->all) {
+        const struct entry *entry = CONTAINER_OF(link, const struct entry, link);
+        if (entry->slot.segment != NULL) {
+            encode_entry(entry, out);
+        }
+    }
+}
+
+void snapshot_description_encode(const struct txn_voter *voter,
                                  const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
                                  struct buf *out)
 {
+    const struct vnode_layer *layer = voter->layer;
     const struct env *env = layer->env;
 
     ASSERT(!group_commit_is_open(&layer->commit));
     buf_put_u8(out, FORMAT);
     buf_put(out, cluster_id, SNAPSHOT_CLUSTER_ID_SIZE);
     buf_put_be16(out, env->options.self);
+    buf_put_varint(out, env->members[env->options.self].admitted);
+    buf_put_be32(out, voter->log_epoch);
     buf_put_be64(out, (uint64_t)env->now.wall_ms);
     buf_put_varint(out, env->options.partitions_count);
     for (uint32_t p = 0; p < env->options.partitions_count; p++) {
         encode_partition(layer, (uint16_t)p, out);
     }
+    encode_entries(&voter->entries, out);
 }
 
 static void require(struct reader *in, bool condition)
@@ -91,6 +145,7 @@ static void decode_set(struct reader *in, struct replica_set *set)
 static void decode_partition(struct reader *in, struct snapshot_partition *out)
 {
     out->epoch = reader_varint(in);
+    out->copied_epoch = reader_varint(in);
     decode_set(in, &out->old);
     decode_set(in, &out->new);
     out->trust = (enum snapshot_trust)reader_u8(in);
@@ -111,6 +166,48 @@ static void decode_partition(struct reader *in, struct snapshot_partition *out)
     }
 }
 
+static enum txn_verdict decode_verdict(struct reader *in)
+{
+    uint8_t verdict = reader_u8(in);
+
+    require(in, verdict <= TXN_COMMIT);
+    return in->failed ? TXN_UNDECIDED : (enum txn_verdict)verdict;
+}
+
+static struct snapshot_entry decode_entry(struct reader *in, struct snapshot_description *out)
+{
+    struct snapshot_entry entry = {.id = attempt_id_decode(in)};
+
+    entry.has_yes = reader_u8(in) != 0;
+    entry.outcome = decode_verdict(in);
+    entry.accepted = decode_verdict(in);
+    entry.accepted_ballot = reader_varint(in);
+    uint64_t count = reader_varint(in);
+    require(in, count <= reader_left(in) / sizeof(uint64_t));
+    if (!in->failed && count > 0) {
+        struct attempt_header *header = arena_alloc(&out->arena, sizeof(*header));
+        entry.segments = arena_copy_bytes(&out->arena, reader_bytes(in, count * sizeof(uint64_t)));
+        entry.header = header;
+        require(in, attempt_header_decode(reader_bytes(in, reader_varint(in)),
+                                          out->partitions_count, &out->arena, header));
+    }
+    return entry;
+}
+
+static void decode_entries(struct reader *in, struct snapshot_description *out)
+{
+    uint64_t count = reader_varint(in);
+
+    require(in, count <= reader_left(in) / ENTRY_SIZE_MIN);
+    if (in->failed) {
+        return;
+    }
+    out->entries = ARENA_ARRAY(&out->arena, struct snapshot_entry, count);
+    while (out->entries_count < count && !in->failed) {
+        out->entries[out->entries_count++] = decode_entry(in, out);
+    }
+}
+
 bool snapshot_description_decode(struct bytes bytes, struct snapshot_description *out)
 {
     struct reader in = reader_of(bytes);
@@ -119,6 +216,8 @@ bool snapshot_description_decode(struct bytes bytes, struct snapshot_description
     require(&in, reader_u8(&in) == FORMAT);
     struct bytes cluster_id = reader_bytes(&in, SNAPSHOT_CLUSTER_ID_SIZE);
     out->member = reader_be16(&in);
+    out->admitted = reader_varint(&in);
+    out->log_epoch = reader_be32(&in);
     out->wall_ms = (int64_t)reader_be64(&in);
     uint64_t count = reader_varint(&in);
     require(&in, count <= SLOTS_COUNT && slot_partitions_count_valid((uint32_t)count));
@@ -126,10 +225,12 @@ bool snapshot_description_decode(struct bytes bytes, struct snapshot_description
         memcpy(out->cluster_id, cluster_id.data, cluster_id.size);
         out->partitions_count = (uint32_t)count;
         out->partitions = mem_alloc_zero(count, sizeof(*out->partitions));
+        arena_init(&out->arena, ARENA_BLOCK_SIZE);
     }
     for (uint32_t p = 0; p < out->partitions_count && !in.failed; p++) {
         decode_partition(&in, &out->partitions[p]);
     }
+    decode_entries(&in, out);
     if (!reader_done(&in)) {
         snapshot_description_release(out);
         return false;
@@ -149,5 +250,8 @@ void snapshot_description_release(struct snapshot_description *description)
         dotset_release(&partition->vector);
     }
     mem_free(description->partitions);
+    if (description->partitions_count > 0) {
+        arena_release(&description->arena);
+    }
     *description = (struct snapshot_description){0};
 }

@@ -1,20 +1,28 @@
 /* quorum/snapshot/description.h - the state that a member keeps in memory, and that is needed to
  * interpret the records in its snapshot.
  *
- *     description   format u8 = 1 | cluster id 16 | member u16 | Unix ms u64 | count varint
- *                   | partitions
- *     partition     epoch varint | old set | new set | trust u8
+ *     description   format u8 = 2 | cluster id 16 | member u16 | admitted varint | log epoch u32
+ *                   | Unix ms u64 | count varint | partitions | count varint | entries
+ *     partition     epoch varint | copied epoch varint | old set | new set | trust u8
  *                   | unless the trust is 0: dot set | count varint | range tombstones
  *     set           count u8 | r u8 | w u8 | members, u16 each
  *     range tombstone   dot (u64, u64) | timestamp u64 | database u8 | dot set
+ *     entry         attempt id | has yes u8 | outcome u8 | accepted u8 | its ballot varint
+ *                   | count varint | segments, u64 each | unless the count is 0: size varint |
+ * header
+ *
+ * A description is made while writes wait, so it has no keys or values. An entry only names the
+ * segments of the voter's log (txn/log.h) that have its locked parts. They are in the snapshot of
+ * the store, and SNAPSHOT_GET returns them by their names.
  *
  * Pure. */
 #pragma once
 
+#include "quorum/record/attempt.h"
 #include "quorum/record/replicas.h"
 #include "quorum/vnode/vnode.h"
 
-struct vnode_layer;
+struct txn_voter;
 
 enum { SNAPSHOT_CLUSTER_ID_SIZE = 16 };
 
@@ -28,6 +36,7 @@ enum snapshot_trust {
 
 struct snapshot_partition {
     uint64_t epoch;
+    uint64_t copied_epoch;       /* As in struct handoff_state. */
     struct replica_set old, new; /* As in struct replica_sets. */
     enum snapshot_trust trust;
     struct dotset vector;
@@ -35,17 +44,32 @@ struct snapshot_partition {
     uint32_t range_tombstones_count;
 };
 
+/* What a member has logged about an attempt, as in struct entry. */
+struct snapshot_entry {
+    struct attempt_id id;
+    bool has_yes;
+    enum txn_verdict outcome, accepted;
+    uint64_t accepted_ballot;
+    struct bytes segments;               /* A big-endian u64 for each part that is still locked. */
+    const struct attempt_header *header; /* NULL if no part is. */
+};
+
 struct snapshot_description {
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
     uint16_t member;
-    int64_t wall_ms; /* When the snapshot was taken. */
+    uint64_t admitted;  /* As in struct member. */
+    uint32_t log_epoch; /* As in struct txn_voter. */
+    int64_t wall_ms;    /* When the snapshot was taken. */
     uint32_t partitions_count;
     struct snapshot_partition *partitions;
+    struct snapshot_entry *entries;
+    size_t entries_count;
+    struct arena arena; /* The memory of the entries. */
 };
 
 /* Append the description of this node. The open batch must be empty, so that the description
  * matches the store. */
-void snapshot_description_encode(const struct vnode_layer *layer,
+void snapshot_description_encode(const struct txn_voter *voter,
                                  const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
                                  struct buf *out);
 /* Decode a description, which the caller releases. Return false, with `*out` empty, if it is

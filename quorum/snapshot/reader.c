@@ -5,19 +5,17 @@
 
 enum { ARENA_BLOCK_SIZE = 64 * 1024 };
 
-void snapshot_reader_init(struct snapshot_reader *reader, const struct snapshot_sources *sources,
+void snapshot_reader_init(struct snapshot_reader *reader, struct snapshot_sources *sources,
                           struct snapshot_io io)
 {
     ASSERT(sources->partitions_count > 0);
     *reader = (struct snapshot_reader){.sources = sources, .io = io};
-    map_init(&reader->decisions);
-    arena_init(&reader->arena, ARENA_BLOCK_SIZE);
+    snapshot_commits_load(&reader->commits, sources, io);
 }
 
 void snapshot_reader_release(struct snapshot_reader *reader)
 {
-    map_release(&reader->decisions);
-    arena_release(&reader->arena);
+    snapshot_commits_release(&reader->commits);
 }
 
 /* Record why the copies could not supply something, and return false. */
@@ -58,13 +56,11 @@ static void receive_from_all(struct snapshot_reader *reader, struct snapshot_cop
     }
 }
 
-/* -- Intents: rules 4 and 5. */
-
 /* Set `*object` to the committed versions of the records in `copies`. */
-static bool read_committed(struct snapshot_reader *reader, const struct snapshot_copies *copies,
+static bool read_committed(struct snapshot_reader *reader, struct snapshot_copies *copies,
                            struct bytes key, struct arena *arena, struct object *object)
 {
-
+    snapshot_commits_find(&reader->commits, key, copies);
     if (!snapshot_sources_merge(reader->sources, copies, key, arena, object)) {
         return fail(reader, copies);
     }
@@ -84,7 +80,7 @@ bool snapshot_reader_get(struct snapshot_reader *reader, const struct bytes *key
         send_to_all(reader, &copies[i],
                     &(struct snapshot_request){.action = SNAPSHOT_GET, .key = keys[i]});
     }
-    /* An intent causes another request, so all replies must be received first. */
+    /* All replies are received first, so that a failure leaves none in flight. */
     for (unsigned i = 0; i < count; i++) {
         receive_from_all(reader, &copies[i], arena);
     }
@@ -109,6 +105,8 @@ struct round {
     struct snapshot_copies copies;
     struct cursor cursors[QUORUM_REPLICAS_MAX];
     struct bytes end; /* All batches are complete below this key. */
+    /* A key that a transaction creates may be in no batch. */
+    struct snapshot_commits_cursor locked;
 };
 
 static void cursor_advance(struct cursor *cursor)
@@ -142,12 +140,13 @@ static void round_fetch(struct snapshot_reader *reader, struct round *round, str
             round->end = next;
         }
     }
+    round->locked = snapshot_commits_seek(&reader->commits, from, round->end);
 }
 
 /* Put the records of the least key into the copies. Return that key, or no bytes at the end. */
 static struct bytes round_next(struct round *round)
 {
-    struct bytes least = round->end;
+    struct bytes least = round->locked.key;
 
     for (unsigned i = 0; i < round->copies.count; i++) {
         const struct cursor *cursor = &round->cursors[i];
@@ -159,6 +158,9 @@ static struct bytes round_next(struct round *round)
     }
     if (bytes_equal(least, round->end)) {
         return (struct bytes){NULL, 0};
+    }
+    if (bytes_equal(least, round->locked.key)) {
+        snapshot_commits_advance(&round->locked);
     }
     for (unsigned i = 0; i < round->copies.count; i++) {
         struct cursor *cursor = &round->cursors[i];

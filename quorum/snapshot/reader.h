@@ -1,29 +1,17 @@
 /* quorum/snapshot/reader.h - reads the committed state of a cluster from its members' snapshots.
  *
  * model/snapshot_model.py is the specification. The snapshots are what the disks could hold after a
- * simultaneous power failure, and the reader does what recovery would: it merges the replicas of
- * each key, and resolves each intent by the decision in the same snapshots. A source may fail at
- * any time; the reader continues while the others include a snapshot quorum.
+ * simultaneous power failure, and the reader does what recovery would: it completes the
+ * transactions that have committed (commits.h), and merges the replicas of each key. A source may
+ * fail at any time; the reader continues while the others include a snapshot quorum.
  *
  * The reader runs in a client, where its I/O functions may block. It keeps one batch per replica in
- * memory, and the decisions that intents have named. Pure. */
+ * memory, and the writes of those transactions. Pure. */
 #pragma once
 
-#include "base/map.h"
-#include "quorum/snapshot/request.h"
-#include "quorum/snapshot/sources.h"
+#include "quorum/snapshot/commits.h"
 
 enum { SNAPSHOT_GET_KEYS_MAX = 64 };
-
-/* Pipelined access to the sources. */
-struct snapshot_io {
-    void *context;
-    /* Queue a request, which is borrowed for the call. */
-    void (*send)(void *context, unsigned source, const struct snapshot_request *request);
-    /* Set `*body` to the reply to the source's oldest unanswered request, allocated from `arena`.
-     * Return false if the source has failed, now or earlier. */
-    bool (*receive)(void *context, unsigned source, struct arena *arena, struct bytes *body);
-};
 
 /* Why the reader has stopped. */
 enum snapshot_failure {
@@ -35,8 +23,7 @@ enum snapshot_failure {
 struct snapshot_reader {
     const struct snapshot_sources *sources;
     struct snapshot_io io;
-    struct map decisions; /* By decision_name_hash. */
-    struct arena arena;   /* The memory of `decisions`. */
+    struct snapshot_commits commits;
     enum snapshot_failure failure;
     uint16_t failed_partition;
 };
@@ -48,12 +35,13 @@ struct snapshot_visitor {
     void *context;
 };
 
-/* Initialize a reader. `sources` is borrowed and must have at least one source. */
-void snapshot_reader_init(struct snapshot_reader *reader, const struct snapshot_sources *sources,
+/* Initialize a reader, with snapshot_commits_load. `sources` is borrowed and must have at least one
+ * source. */
+void snapshot_reader_init(struct snapshot_reader *reader, struct snapshot_sources *sources,
                           struct snapshot_io io);
 /* Free the reader's memory. */
 void snapshot_reader_release(struct snapshot_reader *reader);
-/* Visit the keys of a partition in their stored order, except pages, decisions and range
+/* Visit the keys of a partition in their stored order, except pages and range
  * tombstones. Return false if the visitor did, or with reader->failure set. */
 MUST_CHECK bool snapshot_reader_scan(struct snapshot_reader *reader, uint16_t partition,
                                      struct snapshot_visitor visitor);

@@ -2,6 +2,7 @@
 
 #include "quorum/record/key.h"
 #include "quorum/record/merge.h"
+#include "quorum/txn/apply.h"
 #include "quorum/vnode/range_tombstone.h"
 
 void snapshot_sources_init(struct snapshot_sources *sources, unsigned count)
@@ -56,6 +57,15 @@ const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned sour
     sources->wall_ms = MIN(sources->wall_ms, added.wall_ms);
     memcpy(sources->cluster_id, added.cluster_id, sizeof(added.cluster_id));
     return NULL;
+}
+
+void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source)
+{
+    struct snapshot_description *description = &sources->descriptions[source];
+
+    for (uint32_t p = 0; p < description->partitions_count; p++) {
+        description->partitions[p].trust = SNAPSHOT_UNUSABLE;
+    }
 }
 
 /* -- Quorums. */
@@ -120,6 +130,29 @@ struct decoded {
     struct object object;
     const struct snapshot_partition *state;
 };
+
+/* Apply a committed write as its source would, and return true if that changes the record. The
+ * write cannot be added to the merged record instead: a later tombstone may remain only on the
+ * copies that have the lock, and the merge removes it. No dot set has the new dot, because no
+ * member has the number 0 and the last generation is never closed. */
+static bool apply_locked(const struct snapshot_copy *copy, struct object *object,
+                         struct arena *arena)
+{
+    const struct attempt_item *it = copy->locked;
+    const struct dotset none = {0};
+
+    if (it == NULL || !apply_is_news(it, object)) {
+        return false;
+    }
+    struct version version = it->version;
+    version.dot = (struct dot){(uint64_t)ACTOR_GENERATION_MAX << 32, copy->source + 1ULL};
+    *object = object_clone(object, arena);
+    (void)object_insert(object, &none, &version, arena);
+    for (size_t at = 0; at < it->replaced.size; at += sizeof(struct dot)) {
+        object_drop(object, txn_dot_at(it->replaced, at), arena);
+    }
+    return true;
+}
 
 /* Return the response of a replica to a read request that lists the dots of `asked`. */
 static struct response response_of(const struct decoded *copy, const struct dot *asked,
@@ -187,7 +220,7 @@ bool snapshot_sources_merge(const struct snapshot_sources *sources,
 
     for (unsigned i = 0; i < copies->count; i++) {
         struct snapshot_copy *copy = &readable.items[i];
-        bool is_repeated = count > 0 && bytes_equal(copy->record, first);
+        bool is_repeated = count > 0 && are_equal && bytes_equal(copy->record, first);
         struct object object = is_repeated ? decoded[0].object : (struct object){0};
         if (copy->is_failed || (copy->record.size > 0 && !is_repeated &&
                                 object_decode(copy->record, key, arena, &object) != OK)) {
@@ -195,7 +228,7 @@ bool snapshot_sources_merge(const struct snapshot_sources *sources,
             continue;
         }
         first = count == 0 ? copy->record : first;
-        are_equal = are_equal && (count == 0 || is_repeated);
+        are_equal = !apply_locked(copy, &object, arena) && (count == 0 || is_repeated);
         decoded[count++] = (struct decoded){object, state_of(sources, copies, i)};
     }
     if (count == 0 || !snapshot_sources_have_quorum(sources, &readable)) {

@@ -1,13 +1,24 @@
 /* quorum/snapshot/sources.h - the members whose snapshots form a cluster snapshot, and the merge of
  * their records.
  *
- * Rules 2 and 3 of model/snapshot_model.py. A source is one member's snapshot; the caller numbers
+ * Rules 2 and 5 of model/snapshot_model.py. A source is one member's snapshot; the caller numbers
  * the sources from 0. All usable copies are read, not only a quorum, so that writes with a lower W
  * are found too. Pure. */
 #pragma once
 
 #include "quorum/record/object.h"
 #include "quorum/snapshot/description.h"
+#include "quorum/snapshot/request.h"
+
+/* Pipelined access to the sources. */
+struct snapshot_io {
+    void *context;
+    /* Queue a request, which is borrowed for the call. */
+    void (*send)(void *context, unsigned source, const struct snapshot_request *request);
+    /* Set `*body` to the reply to the source's oldest unanswered request, allocated from `arena`.
+     * Return false if the source has failed, now or earlier. */
+    bool (*receive)(void *context, unsigned source, struct arena *arena, struct bytes *body);
+};
 
 struct snapshot_sources {
     struct snapshot_description *descriptions; /* By source; empty if the source is not used. */
@@ -22,6 +33,8 @@ struct snapshot_copy {
     unsigned source;
     bool is_failed;      /* The source has not answered. */
     struct bytes record; /* Empty if the source has none. */
+    /* A committed write of the key that the source still has locked, or NULL. */
+    const struct attempt_item *locked;
 };
 
 /* The usable copies of one partition. */
@@ -39,14 +52,17 @@ void snapshot_sources_release(struct snapshot_sources *sources);
  * description is malformed, is from another cluster, or repeats a member. */
 const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned source,
                                  struct bytes description);
+/* Make all copies of a source unusable. Its epochs still count. */
+void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source);
 /* Return the usable copies of a partition: those of its replicas in the latest epoch. */
 struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *sources,
                                                uint16_t partition);
 /* Return true if the copies that have not failed include a snapshot quorum. */
 bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,
                                   const struct snapshot_copies *copies);
-/* Merge the records of `key` into the versions that count, intents included. `out` points into
- * `arena` and into the records. Return false if the readable records include no snapshot quorum. */
+/* Merge the records of `key` into the versions that count, after applying each locked write to its
+ * own copy. `out` points into `arena`, the records and those writes. Return false if the readable
+ * records include no snapshot quorum. */
 MUST_CHECK bool snapshot_sources_merge(const struct snapshot_sources *sources,
                                        const struct snapshot_copies *copies, struct bytes key,
                                        struct arena *arena, struct object *out);

@@ -190,9 +190,7 @@ static void store_version(struct txn_voter *voter, const struct attempt_item *it
     }
 }
 
-/* Return true if the version would change the record, which has not collected any since the lock.
- */
-static bool is_news(const struct attempt_item *it, const struct object *object)
+bool apply_is_news(const struct attempt_item *it, const struct object *object)
 {
     const struct version *top = object_top(object);
 
@@ -224,7 +222,7 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
         return false;
     }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
-        applies = applies && is_news(it, &object);
+        applies = applies && apply_is_news(it, &object);
         it->version.dot = applies
                               ? vnode_next_dot(&voter->layer->vnodes.partitions[group->partition],
                                                voter->env->options.actor)

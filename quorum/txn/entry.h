@@ -6,7 +6,7 @@
  *     part    TXN_LOG_PART | id | number | items
  *
  * The parts are dropped when the outcome has been applied. Only the files of the voter (vote.c,
- * apply.c and voter.c) use an entry. */
+ * apply.c and voter.c) change an entry. A snapshot reads entries and parts (snapshot/commits.h). */
 #pragma once
 
 #include "base/budget.h"

@@ -44,12 +44,29 @@ static struct txn_log_segment *oldest_of(const struct txn_log *log)
     return oldest != log->open ? oldest : NULL;
 }
 
+uint64_t txn_log_segment_of(const struct txn_log_slot *slot)
+{
+    ASSERT(slot->segment != NULL);
+    return slot->segment->number;
+}
+
+struct bytes txn_log_name(uint64_t number, uint8_t name[TXN_LOG_NAME_SIZE])
+{
+    name[0] = 't';
+    be64_set(name + 1, number);
+    return (struct bytes){name, TXN_LOG_NAME_SIZE};
+}
+
+bool txn_log_is_name(struct bytes name)
+{
+    return name.size == TXN_LOG_NAME_SIZE && name.data[0] == 't';
+}
+
 static void segment_store(struct txn_log *log, uint64_t number, const struct bytes *contents)
 {
-    uint8_t name[9] = {'t'};
+    uint8_t name[TXN_LOG_NAME_SIZE];
 
-    be64_set(name + 1, number);
-    group_commit_put_meta(log->commit, (struct bytes){name, sizeof(name)}, contents);
+    group_commit_put_meta(log->commit, txn_log_name(number, name), contents);
 }
 
 static void attach(struct txn_log *log, struct txn_log_slot *slot, struct txn_log_segment *segment,

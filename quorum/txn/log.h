@@ -19,6 +19,8 @@
 struct group_commit;
 struct txn_log_segment;
 
+enum { TXN_LOG_NAME_SIZE = 9 };
+
 /* The owner embeds the slot, zeroes it and sets `write`. */
 struct txn_log_slot {
     /* Append the present contents. The function must not call the log. */
@@ -51,6 +53,13 @@ void txn_log_drop(struct txn_log *log, struct txn_log_slot *slot);
 void txn_log_clear(struct txn_log *log);
 /* Write the segment of the open batch, which is about to be closed, and delete old ones. */
 void txn_log_on_batch_end(struct txn_log *log);
+
+/* Return the number of the segment that has the current contents of a slot, which is in the log. */
+uint64_t txn_log_segment_of(const struct txn_log_slot *slot);
+/* Return the name of a segment's record, which is written to `name`. */
+struct bytes txn_log_name(uint64_t number, uint8_t name[TXN_LOG_NAME_SIZE]);
+/* Return true for such a name. No key of the data family is one, because it names no slot. */
+bool txn_log_is_name(struct bytes name);
 
 /* Begin to recover the segment `number`, whose record has `size` bytes. Return false if the
  * previous segment is missing. */

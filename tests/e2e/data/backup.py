@@ -17,8 +17,8 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, check, check_equal, exit_of, fields, main, read_text, run, served, spawn,
-                     start_redis, stop, wait_until)
+from cluster import (Cluster, Connection, Error, check, check_equal, encode, exit_of, fields, main, read_text, run, served,
+                     spawn, start_redis, stop, wait_until)
 
 OPTIONS = {"partitions": 32, "request-timeout-ms": 8000}
 ACCOUNTS, TELLERS = 12, 3
@@ -264,6 +264,7 @@ def restore(binary, directory, nodes, check_restored):
         if nodes == 1:  # In a larger cluster, the other replicas would be a quorum.
             a_barrier_delays_writes_until_its_lease_ends(cluster)
             an_interrupted_backup_removes_its_files(binary, cluster)
+            a_transaction_that_is_only_in_the_logs_is_backed_up(binary, cluster)
 
 
 def a_barrier_delays_writes_until_its_lease_ends(cluster):
@@ -271,6 +272,29 @@ def a_barrier_delays_writes_until_its_lease_ends(cluster):
         served(holder, "RF.SNAPSHOT", "CREATE")
         check_equal(writer.call("SET", "after", 1), "OK", "the write succeeds although nobody resumes")
         check_equal(holder.call("RF.SNAPSHOT", "RESUME").word(), "TRYAGAIN", "the write has outlasted the barrier")
+
+
+def a_transaction_that_is_only_in_the_logs_is_backed_up(binary, cluster):
+    """A barrier withholds the vote, so the transaction stays locked. The cluster must have one node."""
+    directory = os.path.join(cluster.root, "locked")
+    items = [b"%d" % i + b"." * 200 for i in range(100)]
+    commands = [["MULTI"], ["SET", "changed", 1], ["DEL", "deleted"], ["SET", "created", 1], ["LSET", "paged", 50, "new"], ["EXEC"]]
+    with cluster[0].connect(60) as holder, cluster[0].connect(60) as writer:
+        served(holder, "CONFIG", "SET", "request-timeout-ms", 60000)
+        for command in ["FLUSHALL"], ["MSET", "changed", 0, "deleted", 0], ["RPUSH", "paged", *items]:
+            served(writer, *command)
+        served(holder, "RF.SNAPSHOT", "CREATE")
+        writer.send(b"".join(encode(*command) for command in commands))
+        wait_until(lambda: int(holder.info("transactions")["txn_locks"]) >= 5, "the keys and a page are locked")
+        process = spawn([binary, "backup", "-p", str(cluster[0].port), directory], directory + ".log")
+        wait_until(lambda: os.path.exists(os.path.join(directory, "MANIFEST")), lambda: read_text(directory + ".log"))
+        holder.call("RF.SNAPSHOT", "RESUME")
+        check_equal(process.wait(120), 0, "the exit status of the backup")
+        check_equal([writer.read() for _ in commands][-1], ["OK", 1, "OK", "OK"], "the reply to EXEC")
+        served(writer, "FLUSHALL")
+        run([binary, "restore", "-p", str(cluster[0].port), directory], 180)
+        check_equal(served(writer, "MGET", "changed", "deleted", "created"), [b"1", None, b"1"], "the restored strings")
+        check_equal(served(writer, "LRANGE", "paged", 0, -1), items[:50] + [b"new"] + items[51:], "the restored list")
 
 
 def a_stale_node_does_not_make_the_cluster_look_empty(binary, cluster, directory):
