@@ -235,11 +235,14 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
     return true;
 }
 
-static void prefetch(struct txn_voter *voter, const struct entry_part *part, uint32_t first)
+static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t first)
 {
-    for (uint32_t i = first; i < MIN(part->count, first + PREFETCHED_MAX); i++) {
-        if (is_ready(&part->items[i])) {
-            voter_prefetch(voter, part->items[i].it.key);
+    uint32_t end = MIN(part->count, first + PREFETCHED_MAX);
+
+    for (part->prefetched = MAX(part->prefetched, first); part->prefetched < end;
+         part->prefetched++) {
+        if (is_ready(&part->items[part->prefetched])) {
+            voter_prefetch(voter, part->items[part->prefetched].it.key);
         }
     }
 }

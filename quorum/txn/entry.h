@@ -50,6 +50,7 @@ struct entry_part {
     uint64_t sequence;          /* The batch that makes the compared records durable. */
     uint64_t span;
 
+    uint32_t prefetched;  /* The loads for applying the items before this one have begun. */
     uint32_t ready_count; /* The items that can be applied now. */
     struct bytes encoded; /* Follows the items. */
     uint32_t count;

@@ -523,6 +523,7 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
         .fence = fence,
         .absences = absences,
         .hooks = hooks,
+        .run = run,
         .work = {.fire = on_work, .context = voter},
         .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
     entries_init(&voter->entries, layer);

@@ -36,6 +36,7 @@ struct txn_voter {
     /* The store epoch in which this node last lost its log. It has not voted for an attempt that
      * names an earlier one (rule 14). */
     uint32_t log_epoch;
+    void (*run)(struct txn_voter *voter, struct entry *entry); /* Continues with an entry. */
     struct list runnable; /* The entries that `work` will continue. */
     struct timer work, check;
     struct buf dots; /* Those that the current run has issued. */

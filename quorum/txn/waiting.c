@@ -14,6 +14,7 @@ void voter_run_later(struct txn_voter *voter, struct entry *entry)
     timer_set_by(voter->env->timers, &voter->work, voter->env->now.ns);
 }
 
+/* This must not be left to a later turn, by which the record could have left the cache again. */
 static void resume(struct txn_voter *voter, uint64_t id, bool has_failed)
 {
     struct entry *entry = map_get(&voter->entries.by_id, id);
@@ -21,7 +22,7 @@ static void resume(struct txn_voter *voter, uint64_t id, bool has_failed)
     if (entry != NULL) {
         entry->is_waiting = false;
         entry->has_failed_read = has_failed;
-        voter_run_later(voter, entry);
+        voter->run(voter, entry);
     }
 }
 
