@@ -171,7 +171,6 @@ static void set_quorum_members(struct topology *topology)
     quorum_set_members(env->quorum, env->now, members->count);
     for (uint16_t i = 0; i < members->count; i++) {
         quorum_set_admitted(env->quorum, env->now, i, members->items[i].admitted);
-        quorum_set_removed(env->quorum, i, member_table_has_left(members, i));
     }
     topology_apply_racks(topology);
 }
@@ -238,6 +237,10 @@ void topology_apply(struct topology *topology)
     quorum_set_replication(env->quorum, largest_set_size(latest));
     quorum_set_handoff_paused(env->quorum, latest->paused);
     topology->events.applying(topology->events.context);
+    /* A recovery of a transaction needs these and the replicas from one configuration. */
+    for (uint16_t i = 0; i < latest->members_count; i++) {
+        quorum_set_removed(env->quorum, i, latest->members[i].status >= MEMBER_REMOVED);
+    }
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         get_replicas(topology, p, &replicas);
         quorum_set_replicas(env->quorum, env->now, (uint16_t)p, &replicas);
