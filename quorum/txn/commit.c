@@ -128,12 +128,14 @@ static void end(struct transaction *txn, enum outcome outcome)
     txn->result.outcome = outcome;
 }
 
-/* A missing quorum is temporary if a partition moves or replicas are only suspect. */
+/* Votes can be missing although the partition has a quorum, as when it moves. A new attempt may
+ * then succeed. Waiting for suspect replicas is left to the caller, which knows the request's
+ * timeout. */
 static enum outcome outcome_of_failure(const struct transaction *txn)
 {
     enum outcome outcome = txn->reason != OUTCOME_DONE ? txn->reason : txn->failure;
     bool may_pass = outcome == OUTCOME_NO_QUORUM && !txn->has_timed_out &&
-                    vnode_may_have_quorum(txn->protocol->vnodes, txn->result.partition);
+                    vnode_has_quorum(txn->protocol->vnodes, txn->result.partition);
 
     return outcome == OUTCOME_DONE || may_pass ? OUTCOME_CONFLICT : outcome;
 }
