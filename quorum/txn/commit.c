@@ -281,11 +281,11 @@ static void send_to_voters(struct transaction *txn, const struct part *part,
             continue;
         }
         message->txn_prepare.items = items_for(txn, part, voter, &items);
+        if (!header->only_reads && !txn->is_bulk) {
+            latency_sent(&env->members[member].latencies[LATENCY_ACK], message->request,
+                         env->now.ns);
+        }
         if (member != env->options.self) {
-            if (!header->only_reads && !txn->is_bulk) {
-                latency_sent(&env->members[member].latencies[LATENCY_ACK], message->request,
-                             env->now.ns);
-            }
             send_message(env, member, message);
             continue;
         }
@@ -425,7 +425,7 @@ static uint64_t late_time_ns(const struct transaction *txn)
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
         uint16_t member = txn->header.voters[i].member;
         const struct latency *latency = &env->members[member].latencies[LATENCY_ACK];
-        if (member != env->options.self && (txn->votes[i] & IS_AWAITED) != 0) {
+        if ((txn->votes[i] & IS_AWAITED) != 0) {
             expected_ns = MAX(expected_ns, latency_expected_ns(latency, env->now.ns));
         } else if (member != env->options.self && (txn->votes[i] & SAID_YES) != 0) {
             usual_ns = MIN(usual_ns, latency->mean_ns);

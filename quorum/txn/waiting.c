@@ -87,8 +87,11 @@ bool voter_awaits_decided(struct txn_voter *voter, struct entry *entry, struct b
     return entry->is_waiting;
 }
 
+/* This node's votes are timed like those of others, even if the coordinator has gone on. */
 static void deliver(struct env *env, const struct message *message)
 {
+    latency_received(&env->members[env->options.self].latencies[LATENCY_ACK], message->request,
+                     env->now.ns);
     (void)pending_on_response(env, env->options.self, message);
 }
 
