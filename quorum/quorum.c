@@ -144,8 +144,13 @@ void quorum_serve(struct quorum *quorum, struct now now)
 
 void quorum_drain(struct quorum *quorum, struct now now, uint64_t until_ns)
 {
+    struct group_commit *commit = &quorum->vnode.commit;
+
     env_enter(&quorum->env, now);
     env_drain(&quorum->env, until_ns);
+    if (group_commit_is_deferred(commit, group_commit_newest(commit))) {
+        group_commit_open(commit); /* The stop would wait for the end of the deferral. */
+    }
     txn_reservations_drain(&quorum->scheduler.reservations);
     env_leave(&quorum->env);
 }
