@@ -165,13 +165,13 @@ struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition)
         names = arena_printf(&clients->arena, "%s%s%s%s", names, i > 0 ? ", " : "", member->name,
                              member->live ? "" : " (down)");
     }
-    return bytes_of(arena_printf(
-        &clients->arena,
-        ERROR_BLOCKED " whose outcome is stored in partition %u (slots %u-%u), which needs %u of "
-                      "%s; nothing was applied",
-        partition, slot_partition_first(partition, place->partitions_count),
-        slot_partition_first(partition + 1U, place->partitions_count) - 1U, MAX(view->r, view->w),
-        names));
+    return bytes_of(
+        arena_printf(&clients->arena,
+                     ERROR_BLOCKED " that also uses partition %u (slots %u-%u), which needs %u of "
+                                   "%s; nothing was applied",
+                     partition, slot_partition_first(partition, place->partitions_count),
+                     slot_partition_first(partition + 1U, place->partitions_count) - 1U,
+                     MAX(view->r, view->w), names));
 }
 
 bool outcome_check(struct reply *reply, const struct op_result *result, bool is_write)
