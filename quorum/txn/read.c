@@ -300,7 +300,8 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                     .vnodes = protocol->vnodes,
                     .plan = {.partition = partition_of_key(env, key),
                              .order = FORWARD_SELF_OR_FIRST,
-                             .fullest = DISK_SPACE_FULL,
+                             /* A replica that is short of space stores no repair. */
+                             .fullest = wants_latest ? DISK_SPACE_OK : DISK_SPACE_FULL,
                              .takes_any = true,
                              .repeatable = true,
                              .patience_ns =
