@@ -38,7 +38,7 @@
       "a delete of nothing leaves a tombstone if a replica is away")                               \
     X(paused_write_applied, 16, "a write is not applied after a long pause")                       \
     X(slow_conflict_moves_cutoff, 16, "a slow conflict extends no job past its cut-off")           \
-    X(reservation_moves_cutoff, 16, "a reservation extends no job past its cut-off")               \
+    X(return_moves_cutoff, 16, "a job that returns from a peer keeps its cut-off")                 \
     X(commit_ignores_cutoff, 16, "a commit is not proposed after the cut-off of a job")            \
     X(hlc_stands_still, 16, "a hybrid clock that is ahead of the wall clock keeps advancing")      \
     X(hlc_not_advanced, 2, "the HLC advances past every timestamp that is applied")                \

@@ -59,11 +59,6 @@ void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, en
     env_leave(&quorum->env);
 }
 
-bool quorum_must_disconnect(const struct quorum *quorum, struct now now, uint16_t member)
-{
-    return txn_abandoned_is_overdue(&quorum->scheduler.abandoned, member, now.ns);
-}
-
 void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_count)
 {
     uint16_t before = quorum->env.options.members_count;

@@ -63,9 +63,6 @@ bool quorum_drained(const struct quorum *quorum, uint16_t partition);
  * over the previous one may be lost. */
 void quorum_on_member(struct quorum *quorum, struct now now, uint16_t member, enum reach reach,
                       bool fresh);
-/* Return true if the connection to a member must be closed, so that the member stops working on a
- * write that this node has reported as uncertain (scheduler/abandoned.h). */
-bool quorum_must_disconnect(const struct quorum *quorum, struct now now, uint16_t member);
 /* Record the free disk space of a member, which may be this node. The default is DISK_SPACE_OK. */
 void quorum_set_disk_space(struct quorum *quorum, uint16_t member, enum disk_space disk_space);
 /* Record that `count` partitions will move to this node, besides those whose joint epoch it has

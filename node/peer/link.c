@@ -706,15 +706,6 @@ static bool tick_connection(struct links *links, struct connection *connection)
     if (connection->state == CONNECTION_HELD) {
         return links->events.tick(links->events.context, connection);
     }
-    if (connection->state == CONNECTION_ESTABLISHED &&
-        quorum_must_disconnect(links->env->quorum, links->env->now, connection->member)) {
-        node_env_log(links->env, LOG_WARNING,
-                     "closed the connection to %s: it has not answered a forwarded transaction",
-                     member_table_name(links->members, connection->member));
-        emit_close(links, connection->id, true /* discard_unsent */);
-        discard(links, connection);
-        return false;
-    }
     if (connection->state == CONNECTION_ESTABLISHED) {
         bool is_open = links->events.tick(links->events.context, connection);
         ASSERT(is_open);

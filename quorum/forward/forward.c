@@ -245,7 +245,8 @@ static void end_suspicion(struct forward *forward)
 {
     if (forward->is_suspect) {
         forward->is_suspect = false;
-        forward_extend(forward, forward->pending.deadline_ns + forward->withheld_ns);
+        pending_set_deadline(forward->vnodes->env, &forward->pending,
+                             forward->pending.deadline_ns + forward->withheld_ns);
     }
 }
 
@@ -406,13 +407,6 @@ void forward_cancel(struct forward *forward)
 {
     if (forward->pending.id != 0) {
         pending_remove(forward->vnodes->env, &forward->pending);
-    }
-}
-
-void forward_extend(struct forward *forward, uint64_t deadline_ns)
-{
-    if (!forward->is_suspect && deadline_ns > forward->pending.deadline_ns) {
-        pending_set_deadline(forward->vnodes->env, &forward->pending, deadline_ns);
     }
 }
 

@@ -117,8 +117,6 @@ MUST_CHECK bool forward_settle(struct forward *forward, uint16_t from, enum forw
 void forward_expire(struct forward *forward);
 /* End the request without a callback. Nothing happens if it has ended. */
 void forward_cancel(struct forward *forward);
-/* Postpone the deadline to `deadline_ns`, unless it is later or the member is suspect. */
-void forward_extend(struct forward *forward, uint64_t deadline_ns);
 /* Return the request of `kind` with this id, or NULL. */
 struct forward *forward_find(const struct env *env, const struct forward_kind *kind, uint64_t id);
 /* Return the next request of `kind` in an iteration over the table of requests, or NULL. */

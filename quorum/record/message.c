@@ -34,6 +34,13 @@ static bool is_txn_key(struct bytes key)
     return key_decode(key, &parts) == OK && (parts.tag == KEY_TAG_STRING || key_is_page(key));
 }
 
+static bool is_job_id(struct bytes id)
+{
+    struct key_parts parts;
+
+    return id.size == 0 || (key_is_job(id) && key_decode(id, &parts) == OK);
+}
+
 static bool counter_leaves_room(uint64_t counter)
 {
     return counter <= DOT_COUNTER_ISSUED_MAX;

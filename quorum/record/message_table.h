@@ -538,11 +538,13 @@ MESSAGE(43, TXN_FORWARD, txn_forward, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(5, uint32_t, left_ms)       /* The time until their deadline. */
     FIELD_NUMBER(6, int64_t, started_ms)     /* Unix ms. */
     FIELD_NUMBER(7, bool, read_only)
-    FIELD_NUMBER(8, bool, from_router)       /* The node of the client cannot commit. */
+    FIELD_NUMBER(8, uint32_t, term_ms)       /* The receiver proposes no commit after this time. */
     FIELD_NUMBER(9, bool, has_script)
     FIELD_NUMBER(10, uint64_t, sent_ms)      /* As in FORWARD. */
-    FIELD_NUMBER(11, bool, has_own_token)    /* The token is from a node, and expires soon. */
-    FIELD_NUMBER(12, bool, is_repeat)        /* The token is stored even if nothing is written. */)
+    FIELD_BYTES(11, id, .is_valid = is_job_id) /* The key of the job, unless it only reads. */
+    FIELD_NUMBER(12, uint64_t, sent_hlc)     /* When its origin has sent it, by the hybrid clock. */
+    FIELD_NUMBER(13, uint64_t, floor_hlc)    /* The origin waits for no job with a lower stamp. */
+    FIELD_NUMBER(14, uint64_t, end_hlc)      /* Nor does it wait for this job beyond this time. */)
 
 /* The results of forwarded transactions, or a refusal to run them. */
 MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,

@@ -39,13 +39,10 @@ struct txn_request {
     uint64_t stream;
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
     bool read_only;      /* The program never writes. */
-    bool local;          /* Run on this node, unless the program writes and it has no partition. */
+    bool local;          /* Run on this node. */
     /* The program runs code from a client. If its node fails, that code may be the cause, so no
-     * other node runs it, and the outcome is UNCERTAIN even if the program is read-only. */
+     * other node runs it. Unless it has committed, the outcome is UNCERTAIN. */
     bool has_script;
-    /* The output holds data that the program has removed. A node that forwards the request gives it
-     * a token, and can thus recover the output if the peer fails. Ignored if `token` is set. */
-    bool needs_output;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
     bool reports_batch;

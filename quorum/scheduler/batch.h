@@ -3,8 +3,8 @@
  *
  * The jobs of a batch run in arrival order and commit as one transaction, so a hot key costs one
  * durable round per batch instead of per job. A batch keeps its place in the queue across
- * conflicts. After each conflict it backs off, gives up the jobs whose keys are busy at another
- * node, and reserves its keys: from the second conflict on, or at once after a slow attempt.
+ * conflicts. After each conflict it gives up the jobs whose keys are busy at another node. A batch
+ * that is slow, or has conflicted twice, also reserves all its keys and backs off.
  *
  *     queued -> ready -> attempt -> finished
  *                 ^         |

@@ -8,25 +8,10 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/page.h"
-#include "quorum/scheduler/route.h"
+#include "quorum/scheduler/constants.h"
 #include "quorum/scheduler/token.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
-
-enum {
-    LOADS_IN_FLIGHT_MAX = 256,
-    LOADS_PER_RUN = 2048,
-    LOAD_BYTES = 512, /* A load counts once more for so many bytes. */
-    PROGRAMS_PER_RUN = 512,
-    VIEW_SIZE_MAX = 8 * 1024 * 1024, /* Further jobs are left to the next batch. */
-    /* The keys and values that an attempt loads on a guess. They must not fill the view. */
-    LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
-    OUTPUT_KEEP_SIZE = 64 * 1024,
-    OWN_TOKEN_MARGIN_MS = 30000, /* How long a node's own token outlives the deadline of its job. */
-    ALLOWANCE_PER_KEY_NS = NS_PER_MS,
-    ALLOWANCE_PER_BYTE_NS = 100, /* For the written keys and values: 10 MB/s. */
-    LEAD_MIN_NS = 2000000,       /* Expiry times and clocks are rounded to milliseconds. */
-};
 
 uint64_t txn_allowance_ns(size_t keys_count)
 {
@@ -229,13 +214,13 @@ static bool is_loading(const struct txn_executor *executor)
 /* -- Waiting. */
 
 /* Return true if the job's deadline has passed. A program that scans cannot declare its keys, so it
- * gets their allowance as it uses them. The sender of a forwarded job would not wait that long. */
+ * gets their allowance as it uses them. */
 static bool is_late(const struct txn_executor *executor, struct txn_job *job)
 {
     if (job->deadline_ns <= executor->env->now.ns) {
         return true;
     }
-    if (job->has_waited && job->hops == 0) {
+    if (job->has_waited) {
         uint32_t count;
         (void)txn_view_used(executor->view, &count);
         if (count > job->keys_count + job->allowed_keys) {
@@ -260,13 +245,9 @@ static enum outcome on_wait(void *context, enum txn_wait_event event)
         end_load(executor, 0 /* disk_us */);
         return OUTCOME_DONE;
     }
-    job->local |= !job->from_router; /* A router cannot commit, so its jobs stay where they are. */
-    if (job->local && job->hops > 0) {
-        /* The job needs its client's node, so it is declined and its sender takes it back. */
+    txn_job_pin(job);
+    if (job->route == TXN_ROUTE_BACK) {
         return OUTCOME_BUSY;
-    }
-    if (job->hops > 0) {
-        txn_view_set_remote(executor->view);
     }
     job->has_waited = true;
     begin_load(executor);
@@ -341,8 +322,7 @@ static enum outcome store_token(struct txn_executor *executor, const struct txn_
     const struct txn_program *program = &job->programs[executor->program];
     struct txn_view *view = executor->view;
     struct bytes output = txn_job_result(job, executor->program).output;
-    int64_t ttl_ms = job->has_own_token ? (int64_t)config->txn_time_max_ms + OWN_TOKEN_MARGIN_MS
-                                        : (int64_t)config->txn_token_ttl_s * 1000;
+    int64_t ttl_ms = (int64_t)config->txn_token_ttl_s * 1000;
 
     ASSERT(!program->replayed);
     if (output.size > config->max_value_bytes) {
@@ -392,9 +372,8 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     if (execution == TXN_EXECUTION_ABORT) {
         txn_view_rollback(executor->view, executor->program_start, true /* keep_reads */);
     }
-    /* The token of a repeat also keeps the first attempt from being applied later. */
     if (program->outcome == OUTCOME_DONE && program->token.id.size > 0 && !program->replayed &&
-        (job->is_repeat || !txn_view_is_provisional(executor->view))) {
+        !txn_view_is_provisional(executor->view)) {
         program->outcome = store_token(executor, job);
     }
     if (program->outcome != OUTCOME_DONE) {
@@ -406,6 +385,16 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
     }
     program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
     program->is_alone = job->programs_count == 1 && executor->jobs->next == executor->jobs->prev;
+}
+
+/* Return true if a job from a peer must run at the node of its client. A large output does not
+ * travel, so no receipt is large either. */
+static bool must_return(struct txn_job *job)
+{
+    if (txn_is_bulk(txn_cost(0, job->output.size))) {
+        txn_job_pin(job);
+    }
+    return job->route == TXN_ROUTE_BACK;
 }
 
 /* Return false if the job, whose current program has just ended, must leave this attempt. */
@@ -422,9 +411,7 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
         job->runs_first = true;
         return stays;
     }
-    if (job->hops > 0 &&
-        (job->local || job->output.size > txn_route_size_max(executor->env, job))) {
-        job->local = true; /* The scheduler declines the job, and its sender takes it back. */
+    if (must_return(job)) {
         return false;
     }
     for (uint32_t i = 0; i < count; i++) {
@@ -454,6 +441,11 @@ static bool execute(struct txn_executor *executor)
         evict_job(executor);
         return true;
     }
+    if (job->route == TXN_ROUTE_INQUIRY) {
+        txn_job_fail(job, OUTCOME_UNCERTAIN, partition_of_key(executor->env, job->id));
+        next_job(executor);
+        return true;
+    }
     if (!executor->resuming) {
         executor->program_start = txn_view_begin(executor->view);
         txn_view_set_splices(executor->view, &program->splices);
@@ -471,10 +463,7 @@ static bool execute(struct txn_executor *executor)
     }
     bool has_failed = txn_view_outcome(executor->view) != OUTCOME_DONE;
     executor->resuming = execution == TXN_EXECUTION_YIELD && !has_failed;
-    if (executor->resuming && job->hops > 0 &&
-        job->output.size > txn_route_size_max(executor->env, job)) {
-        /* The output is too large to send back, so the job is declined and its sender runs it. */
-        job->local = true;
+    if (executor->resuming && must_return(job)) {
         evict_job(executor);
         return true;
     }
@@ -493,28 +482,81 @@ static bool execute(struct txn_executor *executor)
 
 /* -- Committing. */
 
+/* Rule 17 of model/txn_model.py: a repeat commits even if it writes nothing, and so keeps the peer
+ * from committing later. */
+static bool commits_id(const struct txn_job *job)
+{
+    return job->id.size > 0 && (txn_job_is_in_doubt(job) || txn_job_has_written(job));
+}
+
+/* Append the ids of the jobs to the `count` accesses of the keys, and return the new count. */
+static uint32_t add_ids(struct txn_executor *executor, struct txn_access *accesses, uint32_t count)
+{
+    LIST_FOR (item, executor->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (txn_job_is_in_doubt(job)) {
+            job->times.sent = hlc_next(executor->env, 0);
+        }
+        if (commits_id(job)) {
+            accesses[count++] = (struct txn_access){
+                .read.key = job->id,
+                .blind = true,
+                .writes = true,
+                .write = {.live = true,
+                          .value = txn_job_receipt(job, txn_view_arena(executor->view))},
+                .job = job->times};
+        }
+    }
+    return count;
+}
+
+static void note_refusal(struct txn_executor *executor, const struct txn_commit_result *result)
+{
+    uint32_t index = executor->accessed_count;
+
+    LIST_FOR (item, executor->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        if (commits_id(job) && index++ == result->job) {
+            executor->refused = job;
+        }
+    }
+    ASSERT(executor->refused != NULL);
+    executor->has_receipt = result->has_receipt;
+    if (result->has_receipt) {
+        txn_job_take_receipt(executor->refused, result->receipt);
+    }
+}
+
+/* The jobs are tried again together, so the first one can keep the keys of all. */
+static void note_stale_keys(struct txn_executor *executor, const struct txn_commit_result *result)
+{
+    struct txn_job *first = CONTAINER_OF(executor->jobs->next, struct txn_job, link);
+    uint64_t *stale = ARENA_ARRAY(txn_view_arena(executor->view), uint64_t, result->stale_count);
+
+    executor->stale = stale;
+    for (uint32_t i = 0; i < result->stale_count; i++) {
+        if (result->stale[i] < executor->accessed_count) { /* The others are ids. */
+            uint32_t index = executor->accessed[result->stale[i]];
+            stale[executor->stale_count++] =
+                hash_xxh3(txn_view_entry(executor->view, index)->base.key);
+            note_likely_key(executor, first, index, true /* is_stale */);
+        }
+    }
+    for (uint32_t i = 0; i < executor->accessed_count; i++) {
+        note_likely_key(executor, first, executor->accessed[i], false /* is_stale */);
+    }
+}
+
 static void on_commit(void *context, uint64_t token, const struct txn_commit_result *result)
 {
     struct txn_executor *executor = context;
-    uint32_t stale_count = result->outcome == OUTCOME_CONFLICT ? result->stale_count : 0;
-    uint64_t *stale = ARENA_ARRAY(txn_view_arena(executor->view), uint64_t, stale_count);
 
     (void)token;
     ASSERT(executor->phase == TXN_EXECUTOR_COMMITTING);
-    for (uint32_t i = 0; i < stale_count; i++) {
-        ASSERT(result->stale[i] < executor->accessed_count);
-        uint32_t index = executor->accessed[result->stale[i]];
-        stale[i] = hash_xxh3(txn_view_entry(executor->view, index)->base.key);
-    }
     if (result->outcome == OUTCOME_CONFLICT && !list_empty(executor->jobs)) {
-        /* The jobs are tried again together, so the first one can keep the keys of all. */
-        struct txn_job *first = CONTAINER_OF(executor->jobs->next, struct txn_job, link);
-        for (uint32_t i = 0; i < stale_count; i++) {
-            note_likely_key(executor, first, executor->accessed[result->stale[i]],
-                            true /* is_stale */);
-        }
-        for (uint32_t i = 0; i < executor->accessed_count; i++) {
-            note_likely_key(executor, first, executor->accessed[i], false /* is_stale */);
+        note_stale_keys(executor, result);
+        if (result->refuses_job) {
+            note_refusal(executor, result);
         }
     }
     charge_protocol(executor, result->disk_us);
@@ -523,8 +565,6 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     executor->blocker = result->blocker;
     executor->partition = result->partition;
     executor->blocking_partition = result->blocking_partition;
-    executor->stale = stale;
-    executor->stale_count = stale_count;
     if (!executor->running) {
         executor->hooks.wake(executor->hooks.context);
     }
@@ -580,8 +620,12 @@ static void commit(struct txn_executor *executor)
 {
     uint32_t entries_count = txn_view_count(executor->view), count = 0;
     uint64_t written_size = 0;
-    struct txn_access *accesses =
-        ARENA_ARRAY(&executor->env->step, struct txn_access, entries_count);
+    size_t capacity = entries_count;
+
+    LIST_FOR (item, executor->jobs) {
+        capacity += CONTAINER_OF(item, struct txn_job, link)->id.size > 0;
+    }
+    struct txn_access *accesses = ARENA_ARRAY(&executor->env->step, struct txn_access, capacity);
 
     ASSERT(executor->cursor == executor->jobs);
     ASSERT(!is_loading(executor));
@@ -600,6 +644,7 @@ static void commit(struct txn_executor *executor)
         accesses[i].role = role_of(executor, &accesses[i]);
     }
     executor->accessed_count = count;
+    count = add_ids(executor, accesses, count);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
     if (count == 0 && time_ms == 0) {
         executor->phase = TXN_EXECUTOR_DECIDED;

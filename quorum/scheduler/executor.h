@@ -14,6 +14,7 @@
  *
  * All programs share one view. Each has its own savepoint, limits and result, so a program that
  * fails leaves the others intact. A program with a token also reads and writes the token's records.
+ * A job with an id commits its receipt too, if it has written or is in doubt.
  * The attempt makes progress only inside txn_executor_run, and does a bounded number of loads and
  * executions in each call. The growth of the view counts toward the memory claim of the current
  * job. */
@@ -95,6 +96,10 @@ struct txn_executor {
     uint32_t accessed_count;
     const uint64_t *stale; /* OUTCOME_CONFLICT: the hashes of some keys that caused the conflict. */
     uint32_t stale_count;
+    /* OUTCOME_CONFLICT: NULL, or the job whose id a voter has refused. If `has_receipt`, the job
+     * has committed before, and now holds the results of that commit. */
+    struct txn_job *refused;
+    bool has_receipt;
 };
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,

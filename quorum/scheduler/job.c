@@ -23,6 +23,7 @@ struct txn_job *txn_job_new(void)
     buf_init(&job->likely_keys, SIZE_MAX);
     list_init(&job->link);
     list_init(&job->all);
+    list_init(&job->open);
     job->origin.member = QUORUM_MEMBER_NONE;
     job->cutoff_ns = UINT64_MAX;
     return job;
@@ -32,6 +33,7 @@ void txn_job_free(struct txn_job *job)
 {
     ASSERT(list_empty(&job->link));
     ASSERT(list_empty(&job->all));
+    list_remove(&job->open);
     budget_shrink(&job->claim, 0);
     trace_scope_stage(&job->pending.trace, NULL); /* The job may have left the table earlier. */
     for (uint32_t i = 0; i < job->programs_count; i++) {
@@ -128,31 +130,13 @@ void txn_job_append(struct txn_job *job, const struct txn_request *request, stru
     }
     job->read_only = job->read_only && request->read_only && request->token.id.size == 0;
     job->has_script = job->has_script || request->has_script;
-    job->local = job->local || request->local;
-    job->needs_output = request->needs_output && request->token.id.size == 0;
+    job->route = request->local ? TXN_ROUTE_HERE : job->route;
     job->timeout_ms = MAX(job->timeout_ms, request->timeout_ms);
     add_program(job, request->program, request->token, waiter);
     job->programs[job->programs_count - 1].reports_batch = request->reports_batch;
     for (uint32_t i = 0; request->splices != NULL && i < request->splices->count; i++) {
         splices_add(&job->programs[job->programs_count - 1].splices, request->splices->items[i]);
         job->size += request->splices->items[i].bytes.size;
-    }
-}
-
-void txn_job_add_token(struct txn_job *job, uint64_t actor, uint64_t number)
-{
-    ASSERT(job->programs_count == 1 && job->programs[0].token.id.size == 0);
-    job->programs[0].token = txn_token_of_node(&job->arena, actor, number);
-    add_token_keys(job, &job->programs[0].token);
-    job->has_own_token = true;
-}
-
-void txn_job_remove_token(struct txn_job *job)
-{
-    if (job->has_own_token) {
-        job->programs[0].token = (struct txn_token){0};
-        job->keys_count--;
-        job->has_own_token = false;
     }
 }
 
@@ -176,9 +160,40 @@ void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition)
     }
 }
 
-bool txn_job_is_repeatable(const struct txn_job *job)
+bool txn_job_is_bulk(const struct txn_job *job)
 {
-    return job->read_only && !job->has_script;
+    return txn_is_bulk(txn_cost(job->keys_count, job->size));
+}
+
+void txn_job_pin(struct txn_job *job)
+{
+    if (job->route == TXN_ROUTE_ANY) {
+        job->route = job->hops > 0 ? TXN_ROUTE_BACK : TXN_ROUTE_HERE;
+    }
+}
+
+bool txn_job_is_in_doubt(const struct txn_job *job)
+{
+    return job->route == TXN_ROUTE_REPEAT || job->route == TXN_ROUTE_INQUIRY;
+}
+
+void txn_job_settle(struct txn_job *job)
+{
+    if (!list_empty(&job->open)) {
+        list_remove(&job->open);
+        job->id = (struct bytes){NULL, 0};
+        job->route = TXN_ROUTE_HERE;
+    }
+}
+
+bool txn_job_has_written(const struct txn_job *job)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].wrote) {
+            return true;
+        }
+    }
+    return false;
 }
 
 void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns)
@@ -233,7 +248,7 @@ enum outcome txn_job_claim(struct txn_job *job, uint64_t more)
     /* The output is copied to its receiver once the execution's memory has been freed. */
     uint64_t size = own_size(job) + job->output.size + MAX(more, (uint64_t)job->output.size);
 
-    job->is_large = job->is_large || budget_is_large(size);
+    job->has_large_claim = job->has_large_claim || budget_is_large(size);
     return OUTCOMES[budget_resize(&job->claim, size)];
 }
 
@@ -268,7 +283,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 
     if (program->outcome == OUTCOME_DONE) {
         ASSERT(program->output_start + program->output_size <= job->output.size);
-        result.replayed = program->replayed && !job->has_own_token;
+        result.replayed = program->replayed;
         result.is_alone = program->is_alone;
         result.batch = job->batch;
         if (program->output_size > 0) {
@@ -281,14 +296,13 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 
 /* -- Forwarding. */
 
-struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_t left_ms,
-                                              struct arena *arena)
+struct message_txn_forward txn_job_to_message(const struct txn_job *job, struct arena *arena)
 {
     struct message_program *programs =
         ARENA_ARRAY(arena, struct message_program, job->programs_count);
     struct bytes *keys = ARENA_ARRAY(arena, struct bytes, job->keys_count);
 
-    ASSERT(!job->local);
+    ASSERT(job->route == TXN_ROUTE_ANY);
     for (uint32_t i = 0; i < job->programs_count; i++) {
         const struct txn_program *program = &job->programs[i];
         programs[i] =
@@ -304,13 +318,13 @@ struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_
                                         .keys_count = job->keys_count,
                                         .hops = (uint8_t)(job->hops + 1),
                                         .timeout_ms = job->timeout_ms,
-                                        .left_ms = left_ms,
                                         .started_ms = job->started_ms,
                                         .read_only = job->read_only,
-                                        .from_router = job->from_router,
                                         .has_script = job->has_script,
-                                        .has_own_token = job->has_own_token,
-                                        .is_repeat = job->is_repeat};
+                                        .id = job->id,
+                                        .sent_hlc = job->times.sent,
+                                        .floor_hlc = job->times.floor,
+                                        .end_hlc = job->times.end};
 }
 
 struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
@@ -321,10 +335,9 @@ struct txn_job *txn_job_from_message(const struct message_txn_forward *body)
     job->timeout_ms = body->timeout_ms;
     job->started_ms = body->started_ms;
     job->read_only = body->read_only;
-    job->from_router = body->from_router;
     job->has_script = body->has_script;
-    job->has_own_token = body->has_own_token;
-    job->is_repeat = body->is_repeat;
+    job->id = arena_copy_bytes(&job->arena, body->id);
+    job->times = (struct attempt_job){body->sent_hlc, body->floor_hlc, body->end_hlc};
     for (uint32_t i = 0; i < body->keys_count; i++) {
         txn_job_add_key(job, body->keys[i]);
         job->size += body->keys[i].size;
@@ -350,6 +363,19 @@ void txn_job_put_results(const struct txn_job *job, struct arena *arena,
     body->results_count = job->programs_count;
 }
 
+static void take_result(struct txn_job *job, uint32_t index, const struct txn_result *result)
+{
+    struct txn_program *program = &job->programs[index];
+
+    program->outcome = result->outcome;
+    program->replayed = result->replayed;
+    program->is_alone = result->is_alone;
+    program->partition = result->partition;
+    program->output_start = job->output.size;
+    program->output_size = result->output.size;
+    buf_put_bytes(&job->output, result->output);
+}
+
 bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *body)
 {
     ASSERT(job->state == TXN_JOB_FORWARDED);
@@ -359,15 +385,45 @@ bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *
     buf_clear(&job->output);
     job->batch = 0;
     for (uint32_t i = 0; i < body->results_count; i++) {
-        struct txn_program *program = &job->programs[i];
-        const struct txn_result *result = &body->results[i];
-        program->outcome = result->outcome;
-        program->replayed = result->replayed;
-        program->is_alone = result->is_alone;
-        program->partition = result->partition;
-        program->output_start = job->output.size;
-        program->output_size = result->output.size;
-        buf_put_bytes(&job->output, result->output);
+        take_result(job, i, &body->results[i]);
     }
     return true;
+}
+
+struct bytes txn_job_receipt(const struct txn_job *job, struct arena *arena)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    for (uint32_t i = 0; !txn_job_is_in_doubt(job) && i < job->programs_count; i++) {
+        const struct txn_result result = txn_job_result(job, i);
+        buf_put_u8(&out, (uint8_t)result.outcome);
+        buf_put_u8(&out, result.replayed);
+        buf_put_u8(&out, result.is_alone);
+        buf_put_be16(&out, result.partition);
+        buf_put_varint(&out, result.output.size);
+        buf_put_bytes(&out, result.output);
+    }
+    struct bytes receipt = arena_copy_bytes(arena, buf_bytes(&out));
+    buf_release(&out);
+    return receipt;
+}
+
+void txn_job_take_receipt(struct txn_job *job, struct bytes receipt)
+{
+    struct reader in = reader_of(receipt);
+
+    buf_clear(&job->output);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        struct txn_result result = {.outcome = reader_u8(&in)};
+        result.replayed = reader_u8(&in) != 0;
+        result.is_alone = reader_u8(&in) != 0;
+        result.partition = reader_be16(&in);
+        result.output = reader_bytes(&in, reader_varint(&in));
+        in.failed |= result.outcome >= OUTCOME_END;
+        take_result(job, i, &result);
+    }
+    if (in.failed || reader_left(&in) > 0) {
+        txn_job_fail(job, OUTCOME_UNCERTAIN, 0 /* partition */);
+    }
 }

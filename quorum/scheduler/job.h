@@ -2,7 +2,14 @@
  *
  * A job usually holds one program. Pipelined requests of one connection for one key are appended to
  * the same job, which keeps them in order wherever the job runs. The job owns copies of its
- * programs and keys, and holds the results of its latest execution. */
+ * programs and keys, and holds the results of its latest execution.
+ *
+ * A forwarded job that may write has an id (rule 17 of model/txn_model.py). Its *receipt* holds the
+ * results of its programs, each as
+ *
+ *     outcome u8 | replayed u8 | is alone u8 | partition u16 | size varint | output
+ *
+ * The receipt of a repeat is empty, because only its own node could ask for it. */
 #pragma once
 
 #include "base/arena.h"
@@ -10,6 +17,7 @@
 #include "base/callback.h"
 #include "base/list.h"
 #include "quorum/forward/forward.h"
+#include "quorum/record/attempt.h"
 
 struct txn_key {
     struct bytes key;
@@ -40,6 +48,17 @@ enum txn_job_state {
     TXN_JOB_AWAITING_MEMORY, /* Was refused memory, and waits for the end of a large job. */
 };
 
+/* Where a job may run. */
+enum txn_job_route {
+    TXN_ROUTE_ANY,  /* At any node. */
+    TXN_ROUTE_HERE, /* At this node, which is that of its client. */
+    TXN_ROUTE_BACK, /* At the node of its client, so this node declines it. */
+    /* Here, under its id, because a peer may have committed it or may still do so. */
+    TXN_ROUTE_REPEAT,
+    /* Like a repeat, but the programs do not run, because a script may have stopped the peer. */
+    TXN_ROUTE_INQUIRY,
+};
+
 struct txn_job {
     struct arena arena;
     struct txn_program *programs;
@@ -60,11 +79,10 @@ struct txn_job {
     /* A job stays in the table after its deadline, because later events can still cut it off. */
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
-    bool read_only, local, has_script;
-    bool from_router;   /* The node of the client cannot commit, so the job must be forwarded. */
-    bool needs_output;  /* txn_request.needs_output of the last program. */
-    bool has_own_token; /* See txn_job_add_token. */
-    bool is_repeat;     /* A peer may have applied the job under that token, or may still do so. */
+    bool read_only, has_script;
+    enum txn_job_route route;
+    struct bytes id;          /* As key_of_job makes it. Empty if the job has none. */
+    struct attempt_job times; /* With `id`. */
 
     uint64_t batch; /* txn_result.batch. */
     struct forward_origin origin;
@@ -82,11 +100,12 @@ struct txn_job {
     uint8_t requeues;        /* How often the job left a batch because of an undeclared key. */
     bool has_waited;         /* A program has called txn_view_begin_wait on this node. */
     uint32_t allowed_keys;   /* The undeclared keys for which the deadline has been extended. */
-    bool is_large;           /* The job has had a large claim, or has waited for memory. */
+    bool has_large_claim;    /* The job has had a large claim, or has waited for memory. */
     bool has_awaited_memory; /* The job has had its turn after such a wait. */
-    bool was_forwarded;      /* This node has sent the job to a peer before. */
     struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
-    struct forward_origin sent; /* The latest member that was sent the job, and the request's id. */
+    uint64_t forwarded_ns;
+    struct list open;      /* In the list of the jobs to which this node has given an id. */
+    uint64_t replies_cost; /* That of the scheduler when it gave the id. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */
@@ -98,16 +117,22 @@ void txn_job_free(struct txn_job *job);
 void txn_job_append(struct txn_job *job, const struct txn_request *request, struct callback waiter);
 /* Add a copy of `key` to the job's keys. */
 void txn_job_add_key(struct txn_job *job, struct bytes key);
-/* Give the only program of a job the token of txn_token_of_node. The record of such a token
- * expires soon after the job, and its output does not count as replayed, because nobody has seen
- * it. */
-void txn_job_add_token(struct txn_job *job, uint64_t actor, uint64_t number);
-/* Undo txn_job_add_token, if it was called. The job must not have run on this node since. */
-void txn_job_remove_token(struct txn_job *job);
-/* Return true if the job may run at a second node while the first one has it, or after that node
- * has failed. A script may have caused the failure, and would then stop one node after the other.
- */
-bool txn_job_is_repeatable(const struct txn_job *job);
+/* Return true if the job is large (txn_is_bulk), by its programs and declared keys. */
+bool txn_job_is_bulk(const struct txn_job *job);
+/* Keep the job at the node of its client from now on, or have it returned there. */
+void txn_job_pin(struct txn_job *job);
+/* Return true if the route is TXN_ROUTE_REPEAT or TXN_ROUTE_INQUIRY. */
+bool txn_job_is_in_doubt(const struct txn_job *job);
+/* Record that no peer can commit the job any more. At the job's origin, this ends the doubt and
+ * gives up the id. */
+void txn_job_settle(struct txn_job *job);
+/* Return true if a program has written in the latest execution. */
+bool txn_job_has_written(const struct txn_job *job);
+/* Return the receipt of the latest execution, allocated from `arena`. */
+struct bytes txn_job_receipt(const struct txn_job *job, struct arena *arena);
+/* Set the results to copies of those in `receipt`, or to OUTCOME_UNCERTAIN if it is empty or
+ * malformed. */
+void txn_job_take_receipt(struct txn_job *job, struct bytes receipt);
 /* Move the deadline of a job that the scheduler has admitted, even if it has passed. The cut-off
  * and the deadline of a shutdown limit it. */
 void txn_job_set_deadline(struct txn_job *job, struct env *env, uint64_t deadline_ns);
@@ -129,10 +154,9 @@ size_t txn_request_size(const struct txn_request *request);
 void txn_job_fail(struct txn_job *job, enum outcome outcome, uint16_t partition);
 /* Return the result of program `index`. The output is borrowed from the job. */
 struct txn_result txn_job_result(const struct txn_job *job, uint32_t index);
-/* Return the message that forwards a job. `left_ms` is the time until the job's deadline. The body
+/* Return the message that forwards a job, without the fields that depend on the time. The body
  * borrows from the job and from `arena`. */
-struct message_txn_forward txn_job_to_message(const struct txn_job *job, uint32_t left_ms,
-                                              struct arena *arena);
+struct message_txn_forward txn_job_to_message(const struct txn_job *job, struct arena *arena);
 /* Return a new job with copies of the programs and keys of a message. */
 struct txn_job *txn_job_from_message(const struct message_txn_forward *body);
 /* Set the results in `body` to those of the job. They borrow from the job and from `arena`. */

@@ -6,13 +6,10 @@
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/record/key.h"
+#include "quorum/scheduler/constants.h"
 #include "quorum/scheduler/executor.h"
 
 #include <stdlib.h>
-
-enum {
-    ACTIVE_MAX = 256, /* Further reservations are ignored until some have ended. */
-};
 
 struct active {
     struct list link;
@@ -47,14 +44,21 @@ static bool covers(const struct active *active, uint64_t hash)
                    compare_hashes) != NULL;
 }
 
-uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation)
+bool txn_reservation_is_bulk(const struct txn_reservation *reservation)
+{
+    return txn_is_bulk(txn_cost(reservation->keys_count, 0));
+}
+
+/* Return how long a reservation lasts: its `hold_ms`, but at most twice txn-max-time-ms, plus the
+ * time that the keys of a large one add to a commit. */
+static uint64_t duration_ns(const struct env *env, const struct txn_reservation *reservation)
 {
     uint64_t hold_ms =
         MIN((uint64_t)reservation->hold_ms, 2 * (uint64_t)env->config->txn_time_max_ms);
     uint32_t keys_count = MIN(reservation->keys_count, env->config->txn_keys_max);
 
     return hold_ms * NS_PER_MS +
-           (keys_count > TXN_RESERVATION_SMALL_MAX ? txn_allowance_ns(keys_count) : 0);
+           (txn_reservation_is_bulk(reservation) ? txn_allowance_ns(keys_count) : 0);
 }
 
 /* Return true if a reservation whose serial number is at most `serial` covers `hash`. */
@@ -178,14 +182,14 @@ static void apply(struct txn_reservations *reservations, const struct txn_reserv
             wake_at(reservations, now_ns);
         }
     }
-    if (reservation->hold_ms == 0 || size == 0 || reservations->active_count == ACTIVE_MAX) {
+    if (reservation->hold_ms == 0 || size == 0 || reservations->active_count == RESERVATIONS_MAX) {
         return;
     }
     struct active *active = mem_alloc(sizeof(*active) + size);
     active->reservation = *reservation;
     active->reservation.hashes = active->hashes;
     active->serial = serial != 0 ? serial : ++reservations->serial;
-    active->until_ns = now_ns + txn_reservation_ns(reservations->env, reservation);
+    active->until_ns = now_ns + duration_ns(reservations->env, reservation);
     memcpy(active->hashes, reservation->hashes, size);
     qsort(active->hashes, reservation->hashes_count, sizeof(uint64_t), compare_hashes);
     list_push_back(&reservations->active, &active->link);

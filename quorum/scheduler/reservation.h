@@ -15,12 +15,6 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/scheduler/job.h"
 
-enum {
-    TXN_RESERVATION_SMALL_MAX = 256, /* More keys make a reservation large. */
-    /* An attempt that takes this long is too expensive to be repeated without a reservation. */
-    TXN_SLOW_ATTEMPT_MS = 100,
-};
-
 /* A reservation as it is announced. */
 struct txn_reservation {
     uint16_t member;        /* The holder. */
@@ -55,9 +49,8 @@ void txn_reservations_init(struct txn_reservations *reservations, struct env *en
                            struct txn_reservation_hooks hooks);
 /* Free all memory. Delayed writes are dropped without a callback. */
 void txn_reservations_release(struct txn_reservations *reservations);
-/* Return how long a reservation lasts in ns: its `hold_ms`, but at most twice txn-max-time-ms, plus
- * the time that the keys of a large one add to a commit. */
-uint64_t txn_reservation_ns(const struct env *env, const struct txn_reservation *reservation);
+/* Return true if the reservation is large (txn_is_bulk), by the keys of all its parts. */
+bool txn_reservation_is_bulk(const struct txn_reservation *reservation);
 /* End the reservations of a member that is no longer reachable. */
 void txn_reservations_on_lost(struct txn_reservations *reservations, uint16_t member);
 /* Apply a copy of this node's own reservation, and send it to all live members. */

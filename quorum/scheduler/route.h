@@ -1,20 +1,14 @@
 /* quorum/scheduler/route.h - chooses the node that coordinates a job.
  *
- * Any node with a partition can coordinate any job, so routing affects only performance. A job runs
- * where it arrives if that node is a replica of its first key, and otherwise on the replica that
- * the forwarder chooses. When two nodes contend for a key, the node with the higher member index
- * sends its jobs for that key to the other one. The fixed order makes all jobs for a set of hot
- * keys converge on one node. A route to a very slow node (env/snitch.h) is not followed. */
+ * Any node can coordinate any job, so routing affects only performance. A job runs where it
+ * arrives if it is large, or if that node is a replica of its first key and has disk space. It
+ * otherwise runs on the replica that the forwarder chooses. When two nodes contend for a key, the
+ * node with the higher member index sends its jobs for that key to the other one. The fixed order
+ * makes all jobs for a set of hot keys converge on one node. A route to a very slow node
+ * (env/snitch.h) is not followed. */
 #pragma once
 
 #include "quorum/scheduler/job.h"
-
-enum {
-    TXN_ROUTE_HOPS_MAX = 3,
-    TXN_ROUTE_SIZE_MAX = 256 * 1024, /* A larger job or output does not travel between nodes. */
-    TXN_ROUTE_KEYS_MAX = 256,        /* A job with more keys is not forwarded. */
-    TXN_ROUTE_SLOTS = 4096,
-};
 
 /* A recently contended key, and the member that coordinates it. */
 struct txn_route {
@@ -25,7 +19,7 @@ struct txn_route {
 struct txn_routes {
     struct env *env;
     struct vnodes *vnodes;
-    struct txn_route *slots; /* A direct-mapped cache of TXN_ROUTE_SLOTS; NULL until first used. */
+    struct txn_route *slots; /* A direct-mapped cache of ROUTE_SLOTS; NULL until first used. */
     uint64_t until_ns;       /* No route is valid after this time. */
 };
 
@@ -42,15 +36,9 @@ void txn_routes_learn_job(struct txn_routes *routes, const struct txn_job *job, 
 void txn_routes_forget(struct txn_routes *routes, uint16_t member);
 /* Return the live member at which a key is busy, or this node. */
 uint16_t txn_routes_lookup(const struct txn_routes *routes, const struct txn_key *key);
-/* Return the most bytes of programs, or of output, that can travel between nodes for a job. For a
- * router's job that writes, this is what fits in a message. */
-size_t txn_route_size_max(const struct env *env, const struct txn_job *job);
-/* Return true if the job is small enough to be forwarded, and has hops left. */
-bool txn_route_may_forward(const struct env *env, const struct txn_job *job);
-/* Return how `job` is forwarded. `can_commit` is as for txn_routes_choose. */
-struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *job,
-                                   bool can_commit);
-/* Return the member that should coordinate `job`, which may be this node. `can_commit` is false if
- * this node cannot commit writes at present. */
-uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job,
-                           bool can_commit);
+/* Return true if the job is small, has hops left, and is not bound to a node. */
+bool txn_route_may_forward(const struct txn_job *job);
+/* Return how `job` is forwarded. */
+struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *job);
+/* Return the member that should coordinate `job`, which may be this node. */
+uint16_t txn_routes_choose(const struct txn_routes *routes, const struct txn_job *job);

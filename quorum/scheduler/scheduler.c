@@ -13,18 +13,11 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/record/key.h"
+#include "quorum/scheduler/constants.h"
 #include "quorum/scheduler/executor.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
-
-enum {
-    REROUTE_MS = 20,
-    STREAM_JOB_SIZE_MAX = 64 * 1024,
-    STEPS_PER_TURN = 4096,
-    YIELDS_PER_TURN = 4,
-    TRANSFER_BYTES_PER_MS = 10000, /* A large job may take so much longer to arrive, */
-    TRANSFER_MAX_MS = 2000,        /* up to this time. */
-};
 
 static void wake(void *context)
 {
@@ -118,7 +111,7 @@ static void unlink_job(struct txn_scheduler *scheduler, struct txn_job *job)
     pending_remove(scheduler->env, &job->pending);
     list_remove(&job->link);
     list_remove(&job->all);
-    if (job->is_large && job->state != TXN_JOB_AWAITING_MEMORY &&
+    if (job->has_large_claim && job->state != TXN_JOB_AWAITING_MEMORY &&
         !list_empty(&scheduler->awaiting_memory)) {
         resume_awaiting_memory(scheduler);
     }
@@ -133,8 +126,12 @@ static void finish(struct txn_scheduler *scheduler, struct txn_job *job,
                    struct message_txn_result reply)
 {
     ASSERT(job->origin.member != QUORUM_MEMBER_NONE || !reply.declined);
-    if (job->is_repeat && job->needs_output && job->programs[0].outcome != OUTCOME_DONE) {
-        txn_job_fail(job, OUTCOME_UNCERTAIN, job->programs[0].partition);
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        struct txn_program *program = &job->programs[i];
+        program->outcome = txn_job_is_in_doubt(job) ? OUTCOME_UNCERTAIN : program->outcome;
+        if (program->partition >= scheduler->env->options.partitions_count) {
+            program->partition = 0; /* It is from a peer. */
+        }
     }
     txn_job_charge(job, scheduler->env->now.ns);
     reply.waits = job->stopwatch.waits;
@@ -176,7 +173,7 @@ static bool awaits_memory(const struct txn_scheduler *scheduler, const struct tx
     }
     LIST_FOR (item, &scheduler->jobs) {
         const struct txn_job *other = CONTAINER_OF(item, struct txn_job, all);
-        if (other != job && other->is_large && other->state != TXN_JOB_AWAITING_MEMORY &&
+        if (other != job && other->has_large_claim && other->state != TXN_JOB_AWAITING_MEMORY &&
             other->state != TXN_JOB_HELD) {
             return true;
         }
@@ -191,8 +188,9 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
         env->drain_ns != UINT64_MAX || !has_only_outcome(job, OUTCOME_NO_QUORUM)) {
         return false;
     }
+    uint32_t partition = job->programs[0].partition % env->options.partitions_count;
     unsigned count;
-    const uint16_t *members = replicas_of(env, job->programs[0].partition, &count);
+    const uint16_t *members = replicas_of(env, (uint16_t)partition, &count);
     for (unsigned i = 0; i < count; i++) {
         if (env->members[members[i]].silent) {
             return true;
@@ -201,66 +199,12 @@ static bool awaits_suspects(const struct env *env, const struct txn_job *job)
     return false;
 }
 
-/* Return true for a router, and for a member before its first partition or after its last. */
-static bool stores_no_partition(const struct env *env)
-{
-    for (uint32_t i = 0; !env->options.is_router && i < env->options.partitions_count; i++) {
-        if (replica_index(env, (uint16_t)i, env->options.self) >= 0) {
-            return false;
-        }
-    }
-    return true;
-}
-
-/* Let a client's job that writes be forwarded whatever its size, if this node stores nothing: it
- * has no partition, or its disk is too full for a decision. */
-static void forward_as_router(const struct txn_scheduler *scheduler, struct txn_job *job)
-{
-    if (!job->read_only && !job->was_forwarded && job->hops == 0 &&
-        (!disk_space_here(scheduler->env, true /* deletes */) ||
-         stores_no_partition(scheduler->env))) {
-        job->from_router = true;
-        job->local = false;
-    }
-}
-
-/* A node that stores no partition cannot commit. If a job has failed for that reason, here or at a
- * peer, while its partition moved, route the job again after a pause and return true. */
-static bool reroutes(struct txn_scheduler *scheduler, struct txn_job *job)
-{
-    struct env *env = scheduler->env;
-    uint64_t at_ns = env->now.ns + REROUTE_MS * NS_PER_MS;
-
-    if (!has_only_outcome(job, OUTCOME_NO_QUORUM)) {
-        return false;
-    }
-    /* A job that was taken back from a peer may be forwarded again. */
-    if (job->was_forwarded && job->origin.member == QUORUM_MEMBER_NONE &&
-        env->now.ns < job->suspects_until_ns) {
-        job->local = false;
-    }
-    forward_as_router(scheduler, job);
-    if (job->origin.member != QUORUM_MEMBER_NONE || job->read_only ||
-        !txn_route_may_forward(env, job) || at_ns >= job->deadline_ns ||
-        !stores_no_partition(scheduler->env) ||
-        job->programs[0].partition >= env->options.partitions_count ||
-        !vnode_has_quorum(scheduler->routes.vnodes, job->programs[0].partition)) {
-        return false;
-    }
-    txn_job_move(job, TXN_JOB_INCOMING, env->now.ns);
-    pending_wake_at(env, &job->pending, at_ns);
-    return true;
-}
-
 static void on_batch_finish(void *context, struct txn_job *job, bool contended)
 {
     struct txn_scheduler *scheduler = context;
     struct env *env = scheduler->env;
 
     ASSERT(list_empty(&job->link));
-    if (job->is_repeat && job->from_router && reroutes(scheduler, job)) {
-        return; /* The other replicas suffice, so the job does not wait for the silent peer. */
-    }
     if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, job->suspects_until_ns);
@@ -268,9 +212,9 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     } else if (awaits_memory(scheduler, job)) {
         struct list *queue = &scheduler->awaiting_memory;
         txn_job_move(job, TXN_JOB_AWAITING_MEMORY, env->now.ns);
-        job->is_large = true; /* Its end gives the next job its turn. */
+        job->has_large_claim = true; /* Its end gives the next job its turn. */
         list_insert_before(job->has_awaited_memory ? queue->next : queue, &job->link);
-    } else if (!reroutes(scheduler, job)) {
+    } else {
         finish(
             scheduler, job,
             (struct message_txn_result){.contended = contended, .coordinator = env->options.self});
@@ -291,13 +235,23 @@ static void fail(struct txn_scheduler *scheduler, struct txn_job *job, enum outc
     give_up(scheduler, job);
 }
 
-/* Fail a job that has not been applied and whose deadline has passed. */
+static void decline(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    finish(scheduler, job, (struct message_txn_result){.declined = true});
+}
+
+/* End a job that this node has not applied, and whose deadline has passed. A peer's job whose term
+ * has ended first may have time left at its origin. */
 static void expire(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     bool is_stopping = scheduler->env->now.ns >= scheduler->env->drain_ns;
 
     ASSERT(job->state == TXN_JOB_INCOMING || job->state == TXN_JOB_QUEUED);
-    fail(scheduler, job, is_stopping ? OUTCOME_BUSY : OUTCOME_TIME_LIMIT);
+    if (job->hops > 0 && job->deadline_ns == job->cutoff_ns) {
+        decline(scheduler, job);
+    } else {
+        fail(scheduler, job, is_stopping ? OUTCOME_BUSY : OUTCOME_TIME_LIMIT);
+    }
 }
 
 /* -- Forwarding. */
@@ -307,40 +261,76 @@ static struct txn_job *job_of(struct forward *forward)
     return CONTAINER_OF(forward, struct txn_job, forward);
 }
 
-/* Return until when the answer to a job is awaited. A peer may still be committing at the deadline
- * that the job has there. */
-static uint64_t answer_deadline_ns(const struct txn_job *job, uint64_t deadline_ns)
+/* Return the time at which the term of a job ends that is forwarded now. */
+static uint64_t term_end_ns(const struct env *env, const struct txn_job *job)
 {
-    return deadline_ns + txn_allowance_ns(job->keys_count) +
+    return MIN(job->cutoff_ns,
+               env->now.ns + ((uint64_t)FORWARD_TERM_MS + job->timeout_ms) * NS_PER_MS);
+}
+
+/* Return how long a commit can last that has begun in time. */
+static uint64_t commit_ns(const struct txn_job *job)
+{
+    return txn_allowance_ns(job->keys_count) +
            ((uint64_t)job->timeout_ms + TXN_DECIDE_OVERTIME_MS) * NS_PER_MS;
 }
 
-/* Return true if this node has given a forwarded job a token, and has not repeated the job yet. */
-static bool may_repeat(const struct txn_job *job)
+static uint32_t ms_until(const struct env *env, uint64_t at_ns)
 {
-    return job->needs_output && job->has_own_token && !job->is_repeat;
+    return (uint32_t)MIN((at_ns - MIN(at_ns, env->now.ns)) / NS_PER_MS, (uint64_t)UINT32_MAX);
 }
 
-/* Run a job here that no peer has applied, or that is repeated under its token. */
-static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
+static const struct txn_job *oldest_open(const struct txn_scheduler *scheduler)
 {
+    return list_empty(&scheduler->open) ? NULL
+                                        : CONTAINER_OF(scheduler->open.next, struct txn_job, open);
+}
+
+/* The home of a job is the partition of its first key, whose replicas normally vote anyway. Its
+ * life covers the wait for the answer, and a repeat. */
+static void give_id(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t answer_ns)
+{
+    struct env *env = scheduler->env;
+    uint64_t stamp = hlc_next(env, 0);
+    uint64_t life_ms = (uint64_t)ms_until(env, answer_ns) + ms_until(env, job->deadline_ns);
+
+    job->id = key_of_job(&job->arena, key_slot(job->keys[0].key), env->options.self, stamp);
+    job->replies_cost = scheduler->replies_cost;
+    list_push_back(&scheduler->open, &job->open);
+    job->times = (struct attempt_job){.sent = stamp,
+                                      .floor = key_job_stamp(oldest_open(scheduler)->id),
+                                      .end = stamp + (life_ms << 16)};
+}
+
+/* Route a job that has returned from a peer, and give it back the time that it has spent there. */
+static void resubmit(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    struct env *env = scheduler->env;
+    uint64_t away_ns = env->now.ns - job->forwarded_ns;
+
     ASSERT(job->state == TXN_JOB_FORWARDED);
     forward_cancel(&job->forward);
-    if (may_repeat(job)) {
-        txn_job_remove_token(job);
-    }
-    job->local = true;
+    txn_job_set_deadline(job, env, job->deadline_ns + away_ns);
     submit(scheduler, job);
 }
 
-/* Run a job again whose outcome at a peer is unknown. If the peer has committed it, the token
- * yields its output. A router forwards a job again only until suspects_until_ns. The wait for a
- * silent peer has used up that time, so this function extends it. */
+/* Run a job at the node of its client, after no peer has applied it. */
+static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
+{
+    txn_job_pin(job);
+    txn_job_settle(job);
+    resubmit(scheduler, job);
+}
+
+/* Find out what has become of a job whose outcome at a peer is unknown. Only its origin can. */
 static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
 {
-    job->is_repeat = true;
-    job->suspects_until_ns = scheduler->env->now.ns + job->timeout_ms * NS_PER_MS;
-    take_back(scheduler, job);
+    if (list_empty(&job->open)) {
+        fail(scheduler, job, OUTCOME_UNCERTAIN);
+        return;
+    }
+    job->route = job->has_script ? TXN_ROUTE_INQUIRY : TXN_ROUTE_REPEAT;
+    resubmit(scheduler, job);
 }
 
 static void send_job(struct forward *forward, uint16_t member)
@@ -348,41 +338,39 @@ static void send_job(struct forward *forward, uint16_t member)
     struct txn_scheduler *scheduler = forward->owner;
     struct txn_job *job = job_of(forward);
     struct env *env = scheduler->env;
-    uint64_t left_ns = job->deadline_ns - MIN(job->deadline_ns, env->now.ns);
 
-    ASSERT(job->hops < TXN_ROUTE_HOPS_MAX);
+    ASSERT(job->hops < FORWARD_HOPS_MAX);
     if (member == env->options.self) {
         take_back(scheduler, job);
         return;
     }
     env->stats.txn_forwarded += job->programs_count;
-    job->sent = (struct forward_origin){member, forward->pending.id};
-    struct message message = {
-        .type = MESSAGE_TXN_FORWARD,
-        .request = forward->pending.id,
-        .txn_forward = txn_job_to_message(
-            job, (uint32_t)MIN(left_ns / NS_PER_MS, (uint64_t)UINT32_MAX), &env->step),
-    };
+    struct message message = {.type = MESSAGE_TXN_FORWARD,
+                              .request = forward->pending.id,
+                              .txn_forward = txn_job_to_message(job, &env->step)};
     message.txn_forward.sent_ms = env->now.ns / NS_PER_MS;
+    message.txn_forward.left_ms = ms_until(env, job->deadline_ns);
+    message.txn_forward.term_ms = ms_until(env, term_end_ns(env, job));
     send_message(env, member, &message);
 }
 
 static void on_forward_end(struct forward *forward, enum forward_end end)
 {
-    struct txn_scheduler *scheduler = forward->owner;
-    struct txn_job *job = job_of(forward);
-
-    if (end == FORWARD_LOST && !job->read_only) {
-        txn_abandoned_add(&scheduler->abandoned, job->sent.member, job->sent.id,
-                          scheduler->env->now.ns);
-    }
-    if (end == FORWARD_LOST && may_repeat(job)) {
-        repeat(scheduler, job);
-    } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
-        fail(scheduler, job, OUTCOME_UNCERTAIN);
+    if (end == FORWARD_LOST && !forward->plan.repeatable) {
+        repeat(forward->owner, job_of(forward));
     } else {
-        take_back(scheduler, job);
+        take_back(forward->owner, job_of(forward));
     }
+}
+
+static bool has_uncertain_result(const struct txn_job *job)
+{
+    for (uint32_t i = 0; i < job->programs_count; i++) {
+        if (job->programs[i].outcome == OUTCOME_UNCERTAIN) {
+            return true;
+        }
+    }
+    return false;
 }
 
 /* Return true if the peer applied no program, for a reason that may not hold at this node. */
@@ -418,23 +406,15 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
         return;
     }
     stopwatch_charge_parts(&job->stopwatch, scheduler->env->now.ns, &reply.waits, WAIT_REPLICA);
-    if (may_repeat(job) && !reply.declined) {
-        if (job->programs[0].outcome == OUTCOME_UNCERTAIN) {
-            repeat(scheduler, job);
-            return;
-        }
-        txn_job_remove_token(job);
-        reply.declined = job->programs[0].outcome != OUTCOME_DONE; /* Perhaps due to the token. */
-    }
     if (reply.declined || was_unable) {
-        if (reply.declined || !reroutes(scheduler, job)) {
-            take_back(scheduler, job);
-        }
+        take_back(scheduler, job);
         return;
     }
-    for (uint32_t i = 0; i < job->programs_count; i++) {
-        if (job->programs[i].partition >= scheduler->env->options.partitions_count) {
-            job->programs[i].partition = 0;
+    if (!list_empty(&job->open)) {
+        scheduler->replies_cost += txn_cost(1, job->output.size);
+        if (has_uncertain_result(job)) {
+            repeat(scheduler, job);
+            return;
         }
     }
     if (reply.contended) {
@@ -446,20 +426,23 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
 static const struct forward_kind FORWARDED_JOB = {MESSAGE_TXN_RESULT, send_job, on_result,
                                                   on_forward_end};
 
-static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target,
-                        bool can_commit)
+static void forward_job(struct txn_scheduler *scheduler, struct txn_job *job, uint16_t target)
 {
-    if (job->needs_output && job->programs_count == 1 && !job->was_forwarded) {
-        txn_job_add_token(job, scheduler->env->options.actor, env_next_id(scheduler->env));
+    struct env *env = scheduler->env;
+    uint64_t answer_ns = term_end_ns(env, job) + commit_ns(job);
+
+    if (job->hops == 0 && !job->read_only) {
+        give_id(scheduler, job, answer_ns);
     }
-    txn_job_move(job, TXN_JOB_FORWARDED, scheduler->env->now.ns);
-    job->sealed = job->was_forwarded = true;
+    txn_job_move(job, TXN_JOB_FORWARDED, env->now.ns);
+    job->sealed = true;
+    job->forwarded_ns = env->now.ns;
     job->forward = (struct forward){.kind = &FORWARDED_JOB,
                                     .owner = scheduler,
                                     .vnodes = scheduler->routes.vnodes,
-                                    .plan = txn_route_plan(scheduler->env, job, can_commit)};
+                                    .plan = txn_route_plan(env, job)};
     uint64_t outer = tracer_enter(&scheduler->env->tracer, job->pending.trace.span);
-    forward_start(&job->forward, target, answer_deadline_ns(job, job->deadline_ns));
+    forward_start(&job->forward, target, answer_ns);
     tracer_leave(&scheduler->env->tracer, outer);
 }
 
@@ -471,19 +454,22 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
 
     ASSERT(job->state == TXN_JOB_INCOMING);
     list_remove(&job->link);
-    if (job->origin.member != QUORUM_MEMBER_NONE && job->local) {
-        finish(scheduler, job, (struct message_txn_result){.declined = true});
+    if (job->route == TXN_ROUTE_BACK) {
+        decline(scheduler, job);
         return;
     }
     if (job->deadline_ns <= env->now.ns) {
         expire(scheduler, job);
         return;
     }
-    bool can_commit = !stores_no_partition(scheduler->env);
-    forward_as_router(scheduler, job);
-    uint16_t target = txn_routes_choose(&scheduler->routes, job, can_commit);
+    const struct txn_job *oldest = oldest_open(scheduler);
+    if (job->hops == 0 && !job->read_only && oldest != NULL &&
+        scheduler->replies_cost - oldest->replies_cost > RECEIPTS_COST_MAX) {
+        txn_job_pin(job);
+    }
+    uint16_t target = txn_routes_choose(&scheduler->routes, job);
     if (target != env->options.self) {
-        forward_job(scheduler, job, target, can_commit);
+        forward_job(scheduler, job, target);
         return;
     }
     txn_batches_add(&scheduler->batches, job);
@@ -519,15 +505,13 @@ static void on_turn(void *context, struct timer *timer)
 
 /* -- Events of a job. */
 
-/* End the pause of a job that waits for suspect replicas, or for its partition to move. */
+/* End the pause of a job that waits for suspect replicas, or for memory. */
 static void on_job_wake(struct pending_request *request)
 {
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
 
     if (job->state == TXN_JOB_SUSPENDED || job->state == TXN_JOB_AWAITING_MEMORY) {
         give_up(request->context, job);
-    } else if (job->state == TXN_JOB_INCOMING && list_empty(&job->link)) {
-        submit(request->context, job);
     }
 }
 
@@ -549,25 +533,13 @@ static void on_job_timeout(struct pending_request *request)
     }
 }
 
-/* A member that has lost touch with this node soon reports its jobs as uncertain. They must not be
- * applied long after that, over the later writes of their clients. */
-static void on_origin_lost(struct env *env, struct txn_job *job)
-{
-    txn_job_cut_off(job, env, env->now.ns + job->timeout_ms * NS_PER_MS);
-}
-
 static void on_job_member(struct pending_request *request, struct member_change change)
 {
-    struct txn_scheduler *scheduler = request->context;
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
-    struct env *env = scheduler->env;
 
-    if (job->origin.member == change.member &&
-        (!member_is_live(env, change.member) || change.reconnected)) {
-        on_origin_lost(env, job);
-    }
+    (void)change;
     if (job->state == TXN_JOB_SUSPENDED) {
-        submit(scheduler, job);
+        submit(request->context, job);
     }
 }
 
@@ -580,8 +552,6 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
     if (job->origin.member == QUORUM_MEMBER_NONE) { /* The time of a sender has run on. */
         deadline_ns += paused_ns;
         job->suspects_until_ns += paused_ns;
-    } else if (paused_ns >= job->timeout_ms * NS_PER_MS) {
-        on_origin_lost(env, job); /* The sender waits no longer than that for a suspect member. */
     }
     if (job->state == TXN_JOB_SUSPENDED) {
         pending_wake_at(env, request, job->suspects_until_ns);
@@ -659,13 +629,10 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
     ASSERT(job->next_in_stream == NULL);
     return !job->sealed && !txn_job_has_cutoff(job) &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
-           (!job->read_only ||
-            job->has_script == request->has_script) && /* See txn_job_is_repeatable. */
-           job->programs_count < TXN_JOB_PROGRAMS_MAX &&
-           request->token.id.size == 0 &&
-           (request->local || !(job->needs_output || request->needs_output)) &&
-           job->size + txn_request_size(request) <= STREAM_JOB_SIZE_MAX &&
-           job->keys_count + request->keys_count <= TXN_ROUTE_KEYS_MAX;
+           (!job->read_only || job->has_script == request->has_script) && /* See txn_route_plan. */
+           job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.id.size == 0 &&
+           !txn_is_bulk(txn_cost((uint64_t)job->keys_count + request->keys_count,
+                                 job->size + txn_request_size(request)));
 }
 
 void txn_scheduler_start(struct txn_scheduler *scheduler, const struct txn_request *request,
@@ -721,13 +688,10 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     struct forward_origin origin = {from, message->request};
     const struct message_txn_forward *body = &message->txn_forward;
     struct txn_job *job = txn_job_from_message(body);
-    uint64_t transfer_ns =
-        MIN(job->size / TRANSFER_BYTES_PER_MS, (size_t)TRANSFER_MAX_MS) * NS_PER_MS;
 
     env_note_request(env);
-    /* The sender of an old job may have reported it as uncertain. Otherwise it takes it back. */
-    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) +
-                          transfer_ns ||
+    /* The sender of an old job has probably repeated it. Otherwise it takes it back. */
+    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) ||
         env->drain_ns != UINT64_MAX || !has_capacity(scheduler, job->programs_count) ||
         claim_memory(env, job) != OUTCOME_DONE) {
         send_reply(env, origin, NULL, (struct message_txn_result){.declined = true});
@@ -736,41 +700,18 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     }
     job->origin = origin;
     job->sealed = true;
-    adopt(scheduler, job, forward_start_by_ns(env, from, message, body->sent_ms, body->left_ms));
-    if (!member_is_live(env, from)) {
-        on_origin_lost(env, job);
-    }
+    job->cutoff_ns = forward_start_by_ns(env, from, message, body->sent_ms, body->term_ms);
+    uint64_t deadline_ns = forward_start_by_ns(env, from, message, body->sent_ms, body->left_ms);
+    adopt(scheduler, job, MIN(deadline_ns, job->cutoff_ns));
     submit(scheduler, job);
 }
 
 /* -- Other events. */
 
-/* A peer that repeats a slow attempt has extended the deadlines of its jobs. Go on waiting for the
- * forwarded jobs that may be among them. */
-static void await_reservation(struct txn_scheduler *scheduler,
-                              const struct txn_reservation *reservation)
-{
-    struct env *env = scheduler->env;
-    uint64_t until_ns = env->now.ns + txn_reservation_ns(env, reservation);
-
-    LIST_FOR (item, &scheduler->jobs) {
-        struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
-        if (job->state == TXN_JOB_FORWARDED && job->started_ms >= reservation->started_ms &&
-            job->deadline_ns < until_ns) {
-            txn_job_set_deadline(job, env, until_ns);
-            forward_extend(&job->forward, answer_deadline_ns(job, until_ns));
-        }
-    }
-}
-
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected)
 {
     if (!member_is_live(scheduler->env, member) || reconnected) {
         txn_reservations_on_lost(&scheduler->reservations, member);
-    }
-    if (reconnected ||
-        (!member_is_live(scheduler->env, member) && !scheduler->env->members[member].silent)) {
-        txn_abandoned_clear(&scheduler->abandoned, member);
     }
 }
 
@@ -781,17 +722,12 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
     if (message->type == MESSAGE_TXN_FORWARD) {
         on_forward(scheduler, from, message);
     } else if (message->type == MESSAGE_TXN_RESULT) {
-        if (!pending_on_response(scheduler->env, from, message)) {
-            txn_abandoned_remove(&scheduler->abandoned, from, message->request);
-        }
+        (void)pending_on_response(scheduler->env, from, message);
     } else {
         struct txn_reservation reservation =
             txn_reservations_on_message(&scheduler->reservations, from, message);
-        if (reservation.hashes_count > 0 && reservation.hold_ms >= TXN_SLOW_ATTEMPT_MS) {
-            await_reservation(scheduler, &reservation);
-        }
         /* The keys of a large reservation would displace all other routes. */
-        bool is_small = reservation.keys_count <= TXN_RESERVATION_SMALL_MAX;
+        bool is_small = !txn_reservation_is_bulk(&reservation);
         for (uint32_t i = 0; is_small && i < reservation.hashes_count; i++) {
             txn_routes_learn(&scheduler->routes, reservation.hashes[i], from);
         }
@@ -845,7 +781,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
     txn_reservations_init(&scheduler->reservations, env,
                           (struct txn_reservation_hooks){start_op, on_reservation_end, scheduler});
     txn_batches_init(&scheduler->batches);
-    txn_abandoned_init(&scheduler->abandoned);
+    list_init(&scheduler->open);
     list_init(&scheduler->jobs);
     list_init(&scheduler->incoming);
     list_init(&scheduler->awaiting_memory);
@@ -865,7 +801,6 @@ void txn_scheduler_release(struct txn_scheduler *scheduler)
     }
     timer_cancel(scheduler->env->timers, &scheduler->turn);
     map_release(&scheduler->streams);
-    txn_abandoned_release(&scheduler->abandoned);
     txn_reservations_release(&scheduler->reservations);
     txn_routes_release(&scheduler->routes);
 }

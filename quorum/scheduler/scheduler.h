@@ -4,15 +4,14 @@
  * (batch.h) or forwards it to another node (route.h). Conflicts are retried, so a caller never sees
  * one. docs/internals/scheduling.md describes the design.
  *
- * A job is applied at most once. It is in one place at a time, and a node takes a forwarded job
- * back only if the peer has answered that nothing was applied, if the job cannot write, or if the
- * node has given it a token.
+ * A job is applied at most once. A peer that is sent a job has it for a fixed term, and then
+ * returns it. If the peer is lost or its commit is uncertain, the node of the client repeats the
+ * job under its id, and so either commits it or gets its receipt (rule 17 of model/txn_model.py).
  *
  * Events only record their work, and a timer that is due at once performs it. All requests of one
  * turn of the event loop can thus share a batch, and no callback re-enters the scheduler. */
 #pragma once
 
-#include "quorum/scheduler/abandoned.h"
 #include "quorum/scheduler/batch.h"
 #include "quorum/scheduler/reservation.h"
 #include "quorum/scheduler/route.h"
@@ -26,11 +25,12 @@ struct txn_scheduler {
     struct txn_routes routes;
     struct txn_reservations reservations;
     struct txn_batches batches;
-    struct txn_abandoned abandoned;
 
     struct list jobs;            /* All jobs, oldest first. */
     struct list incoming;        /* Jobs to be routed. */
     struct list awaiting_memory; /* The jobs in that state, in the order of their turns. */
+    struct list open;            /* The jobs to which this node has given an id, oldest first. */
+    uint64_t replies_cost;       /* Of all such jobs that have ended. */
     struct map streams;          /* The last job of each stream and key. */
     size_t programs_count;       /* Of all jobs. */
     struct timer turn;

@@ -3,24 +3,10 @@
 
 #include "quorum/record/key.h"
 
-/* The ids of txn_token_of_node begin with these bytes. */
-static const uint8_t NODE_PREFIX[] = {0xff, 0, 'n', 'o', 'd', 'e', 0, 0xff};
-
 /* The keys of a token. A key is empty if the token does not use that record. */
 struct records {
     struct bytes first, label, further;
 };
-
-struct txn_token txn_token_of_node(struct arena *arena, uint64_t actor, uint64_t number)
-{
-    size_t size = sizeof(NODE_PREFIX) + sizeof(actor) + sizeof(number);
-    uint8_t *id = arena_alloc(arena, size);
-
-    memcpy(id, NODE_PREFIX, sizeof(NODE_PREFIX));
-    be64_set(id + sizeof(NODE_PREFIX), actor);
-    be64_set(id + sizeof(NODE_PREFIX) + sizeof(actor), number);
-    return (struct txn_token){.id = {id, size}};
-}
 
 static struct bytes further_key(const struct txn_token *token, struct arena *arena)
 {
@@ -39,17 +25,11 @@ static struct bytes further_key(const struct txn_token *token, struct arena *are
 
 static struct records records_of(const struct txn_token *token, struct arena *arena)
 {
-    struct records records = {0};
-
     ASSERT(token->id.size > 0);
-    if (token->owner.size == 0) {
-        records.first = key_encode(arena, KEY_DATABASE_TOKENS, token->id);
-        return records;
-    }
-    records.further = further_key(token, arena);
-    if (token->id.size < sizeof(NODE_PREFIX) ||
-        memcmp(token->id.data, NODE_PREFIX, sizeof(NODE_PREFIX)) != 0) {
-        records.first = key_encode(arena, KEY_DATABASE_TOKENS, token->id);
+    struct records records = {.first = key_encode(arena, KEY_DATABASE_TOKENS, token->id)};
+
+    if (token->owner.size > 0) {
+        records.further = further_key(token, arena);
         records.label = key_encode(arena, KEY_DATABASE_TOKEN_LABELS, token->id);
     }
     return records;
@@ -106,7 +86,7 @@ void txn_token_store(const struct txn_token *token, struct txn_view *view, struc
     struct bytes owner = token->owner;
 
     (void)get(view, records.label, &owner);
-    bool is_first = records.first.size > 0 && bytes_equal(owner, token->owner);
+    bool is_first = bytes_equal(owner, token->owner);
     (void)txn_view_put(view, is_first ? records.first : records.further,
                        &(struct txn_value){.bytes = output, .expiry_ms = expiry_ms});
     if (is_first && records.label.size > 0) {

@@ -10,7 +10,7 @@
  *     further   KEY_DATABASE_FURTHER_TOKENS  id | "{" id "}" | owner the output of another owner
  *
  * A first record without a label is from 1.0 and counts for every owner. A token without an owner
- * is from 1.0 or from txn_token_of_node, and has only the first record. The records of a token
+ * is from 1.0, and has only the first record. The records of a token
  * share a slot, unless its id has braces that form no hash tag. Pure. */
 #pragma once
 
@@ -18,9 +18,6 @@
 
 enum { TXN_TOKEN_KEYS_MAX = 3 };
 
-/* Return a token that no owner can reach, allocated from `arena`. The pair of `actor` and `number`
- * must be unique in the cluster. */
-struct txn_token txn_token_of_node(struct arena *arena, uint64_t actor, uint64_t number);
 /* Set `keys` to the keys of the token's records, allocated from `arena`. Return their number. */
 uint32_t txn_token_keys(const struct txn_token *token, struct arena *arena,
                         struct bytes keys[TXN_TOKEN_KEYS_MAX]);

@@ -50,7 +50,7 @@ struct txn_view {
     uint64_t bytes, held;
     uint32_t flushed; /* A bit for each database. */
     enum outcome outcome;
-    bool must_defer, is_provisional, is_remote;
+    bool must_defer, is_provisional;
     struct txn_continuation continuation;
 };
 
@@ -623,11 +623,6 @@ bool txn_view_begin_wait(struct txn_view *view)
     return view->outcome == OUTCOME_DONE && report_wait(view, TXN_WAIT_BEGIN);
 }
 
-bool txn_view_is_remote(const struct txn_view *view)
-{
-    return view->is_remote;
-}
-
 bool txn_view_continue_wait(struct txn_view *view)
 {
     return view->outcome == OUTCOME_DONE && report_wait(view, TXN_WAIT_CONTINUE);
@@ -672,7 +667,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->flushed = 0;
     view->outcome = OUTCOME_DONE;
     view->must_defer = false;
-    view->is_provisional = view->is_remote = false;
+    view->is_provisional = false;
     return (struct txn_savepoint){view->changes_count, view->largest_size};
 }
 
@@ -719,11 +714,6 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 void txn_view_set_provisional(struct txn_view *view)
 {
     view->is_provisional = true;
-}
-
-void txn_view_set_remote(struct txn_view *view)
-{
-    view->is_remote = true;
 }
 
 bool txn_view_is_provisional(const struct txn_view *view)

@@ -131,9 +131,6 @@ bool txn_view_hold(struct txn_view *view, uint64_t size);
  * stays usable meanwhile. Return false, and begin nothing, if the transaction has failed here and
  * will be executed on that node. */
 bool txn_view_begin_wait(struct txn_view *view);
-/* Return true if a wait has begun here although another node started the transaction, because that
- * node stores no partition and cannot commit. */
-bool txn_view_is_remote(const struct txn_view *view);
 /* Return false if the transaction has failed during a wait, for example at its deadline. Work that
  * can take long calls this from time to time, and then ends early. */
 bool txn_view_continue_wait(struct txn_view *view);
@@ -221,8 +218,6 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
 /* Return true if the running program asked for the stamp of a key that an earlier program has
  * written. That stamp exists only after the commit, so the program must run in a later view. */
 bool txn_view_must_defer(const struct txn_view *view);
-/* Make txn_view_is_remote true for the running program. */
-void txn_view_set_remote(struct txn_view *view);
 /* Return true if the running program has called txn_view_set_provisional. */
 bool txn_view_is_provisional(const struct txn_view *view);
 /* As txn_view_prefetch, but from a quorum, unless the owner has begun to load the record. */

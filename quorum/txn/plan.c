@@ -5,6 +5,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/record/key.h"
 #include "quorum/record/tally.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/settling.h"
@@ -108,7 +109,8 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
     for (uint32_t i = 0; i < count; i++) {
         if (accesses[i].role != TXN_ROLE_DIRECT) {
             groups[i] = group_of(protocol, header, partition_of_key(env, accesses[i].read.key));
-            has_values |= accesses[i].writes && accesses[i].write.live;
+            has_values |=
+                accesses[i].writes && accesses[i].write.live && !key_is_job(accesses[i].read.key);
         }
     }
     for (unsigned i = 0; i < header->voters_count; i++) {

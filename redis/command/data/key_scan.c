@@ -49,9 +49,6 @@ static bool covers_partition(const struct call *call, uint32_t partition)
 {
     const struct key_scan *scan = call->state;
 
-    if (nested_of(call) != NULL && txn_view_is_remote(nested_of(call)->overlay.view)) {
-        return false; /* The slots of the client's node count, and it has none. */
-    }
     return slot_map_is_local(clients_view(call->clients), partition) ||
            ((scan->kind == KEY_SCAN_PAGE || scan->kind == KEY_SCAN_FLUSH) &&
             routing_was_local(call->session, partition));

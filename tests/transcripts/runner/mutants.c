@@ -13,7 +13,7 @@ __attribute__((constructor)) static void mutant_choose(void)
 {
     static const char *const NAMES[] = {
 #define X(name, guarantee, guard) [MUTANT_##name] = #name,
-        MUTANT_LIST(X) MUTANT_DISK_LIST(X) MUTANT_CONVERGENT_LIST(X)
+        MUTANT_LIST(X) MUTANT_DISK_LIST(X) MUTANT_TXN_LIST(X) MUTANT_CONVERGENT_LIST(X)
 #undef X
     };
     const char *wanted = getenv("RINGFORT_MUTANT");

@@ -1,15 +1,17 @@
 /* tests/unit/quorum/scheduler/scheduler_world.h - three schedulers in virtual time, above a fake
  * commit protocol.
  *
- * This file defines txn_read, txn_commit, txn_can_coordinate and coordinator_start, so the linker
- * takes none of them from the libraries. The fake has one store of counters. A commit holds intents
- * for COMMIT_MS, and conflicts with an intent or with a change of a key that it has read.
+ * This file defines txn_read, txn_commit and coordinator_start, so the linker takes none of them
+ * from the libraries. The fake has one store of counters and receipts. A commit holds locks for
+ * COMMIT_MS, and conflicts with a lock, with a receipt, or with a change of a key that it has read.
  *
  * A program is a verb and one letter per key:
  *
  *     i  increment the keys, and output the last value     g  read the keys
  *     a  increment the keys, then abort                    w  read the stamps of the keys
- *     y  yield for ever                                    m  read WIDE_KEYS numbered keys */
+ *     y  yield for ever                                    m  read WIDE_KEYS numbered keys
+ *
+ * Each output is followed by `output_padding` zero bytes. */
 #pragma once
 
 #include "base/hash.h"
@@ -42,7 +44,7 @@ struct cell {
     uint64_t version;
     struct bytes bytes;
     int64_t expiry_ms;
-    uint16_t intent; /* 1 + the coordinator; 0: none. */
+    uint16_t lock; /* 1 + the coordinator; 0: none. */
 };
 
 /* A message, a read or a commit that is in flight. */
@@ -84,6 +86,7 @@ static struct {
     unsigned executions, commits, commits_in_flight, reads, reads_in_flight, reads_in_flight_max;
     unsigned wide_keys, commit_ms; /* WIDE_KEYS and COMMIT_MS unless a test changes them. */
     size_t key_padding;            /* The zero bytes that follow the letter of a key. */
+    size_t output_padding;
     struct bytes letter_keys[256];
     bool slow_reads, loses_results;
     enum outcome failure; /* Of every commit that touches `failing_key`. */
@@ -116,7 +119,7 @@ static inline struct cell *cell_of(struct bytes key)
 
 static inline uint64_t counter_in(struct bytes bytes)
 {
-    return bytes.size == 8 ? be64_at(bytes.data) : 0;
+    return bytes.size >= 8 ? be64_at(bytes.data) : 0;
 }
 
 static inline uint64_t stored(char letter)
@@ -187,12 +190,11 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     event->committer = waiter;
     event->blocker = QUORUM_MEMBER_NONE;
     for (uint32_t i = 0; i < count; i++) {
-        uint16_t intent = cell_of(accesses[i].read.key)->intent;
-        event->blocker = intent != 0 ? (uint16_t)(intent - 1) : event->blocker;
+        uint16_t lock = cell_of(accesses[i].read.key)->lock;
+        event->blocker = lock != 0 ? (uint16_t)(lock - 1) : event->blocker;
     }
     for (uint32_t i = 0; event->blocker == QUORUM_MEMBER_NONE && i < count; i++) {
-        cell_of(accesses[i].read.key)->intent =
-            accesses[i].writes ? (uint16_t)(event->from + 1) : 0;
+        cell_of(accesses[i].read.key)->lock = accesses[i].writes ? (uint16_t)(event->from + 1) : 0;
     }
 }
 
@@ -209,7 +211,13 @@ static inline void end_commit(const struct event *event)
             result.outcome = OUTCOME_CONFLICT;
             stale[result.stale_count++] = i;
         }
-        cell->intent = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->intent;
+        if (key_is_job(access->read.key) && cell->version != 0) {
+            result.outcome = OUTCOME_CONFLICT;
+            result.refuses_job = result.has_receipt = true;
+            result.job = i;
+            result.receipt = cell->bytes;
+        }
+        cell->lock = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->lock;
         if (world.failing_key != 0 &&
             bytes_equal(access->read.key, letter_key(world.failing_key))) {
             result.outcome = world.failure;
@@ -228,12 +236,6 @@ static inline void end_commit(const struct event *event)
     world.commits_in_flight--;
     world.commits += result.outcome == OUTCOME_DONE;
     event->committer.on_done(event->committer.context, event->committer.token, &result);
-}
-
-bool txn_can_coordinate(const struct txn_protocol *protocol)
-{
-    (void)protocol;
-    return true;
 }
 
 /* A plain write changes the key's version at once. */
@@ -278,6 +280,8 @@ static inline enum txn_execution execute(void *context, struct bytes program, st
         }
     }
     buf_put(output, number, verb == 'y' ? 0 : 8);
+    buf_put(output, arena_alloc_zero(txn_view_arena(view), world.output_padding),
+            world.output_padding);
     return verb == 'y'   ? TXN_EXECUTION_YIELD
            : verb == 'a' ? TXN_EXECUTION_ABORT
                          : TXN_EXECUTION_DONE;

@@ -67,22 +67,6 @@ TEST(version_1_0_and_this_version_find_the_tokens_of_each_other)
 }
 END_TEST
 
-TEST(no_owner_reaches_the_token_of_a_node)
-{
-    struct txn_view *view = txn_view_new(&(struct txn_view_options){0});
-    struct txn_token used = txn_token_of_node(txn_view_arena(view), 7, 1);
-    struct txn_token next = txn_token_of_node(txn_view_arena(view), 7, 2);
-
-    ck_assert(gets(view, used, "1", "1"));
-    ck_assert(gets(view, (struct txn_token){used.id, bytes_of(ANN)}, "2", "2"));
-    ck_assert(gets(view, (struct txn_token){next.id, bytes_of(ANN)}, "3", "3"));
-    ck_assert(gets(view, next, "4", "4"));
-    ck_assert(gets(view, used, "5", "1"));
-    ck_assert(gets(view, (struct txn_token){next.id, bytes_of(ANN)}, "6", "3"));
-    txn_view_free(view);
-}
-END_TEST
-
 TEST(the_records_of_a_token_share_a_slot_and_outlast_a_jump_of_the_clocks)
 {
     static const char *const IDS[] = {"order-4711", "order-{shop}-4711"};
@@ -104,5 +88,4 @@ END_TEST
 
 UNIT_MAIN(each_owner_of_an_id_gets_its_own_output,
           version_1_0_and_this_version_find_the_tokens_of_each_other,
-          no_owner_reaches_the_token_of_a_node,
           the_records_of_a_token_share_a_slot_and_outlast_a_jump_of_the_clocks)

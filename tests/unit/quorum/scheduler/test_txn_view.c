@@ -228,8 +228,6 @@ TEST(the_same_bytes_need_more_memory_as_one_record_than_as_many)
     view = txn_view_new(&(struct txn_view_options){.claim = claim_within_limit, .context = &view});
     ck_assert_int_eq(write_records(view, 1, 4, (size_t)8 * MB), OUTCOME_MEMORY_LIMIT);
     ck_assert_uint_lt(txn_view_size(view), MB); /* The refused value was not copied. */
-    /* The names of these keys form one decision of 8 MB. */
-    ck_assert_int_eq(write_records(view, 256, MB / 32, 0), OUTCOME_MEMORY_LIMIT);
     ck_assert_int_eq(write_records(view, 256, 4, MB / 32), OUTCOME_DONE);
     txn_view_free(view);
 }

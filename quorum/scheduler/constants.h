@@ -1,0 +1,81 @@
+/* quorum/scheduler/constants.h - the numbers that the scheduler's rules use, each with its reason.
+ *
+ * What counts as large is defined by txn_is_bulk (record/txn_step.h). Only FORWARD_TERM_MS affects
+ * a guarantee. */
+#pragma once
+
+/* -- Forwarding. */
+enum {
+    /* One hop reaches a replica, and the others follow the routes of contended keys. */
+    FORWARD_HOPS_MAX = 3,
+    /* A peer has a job for so long beyond its timeout, and then returns it. Guarantee 16 allows
+     * five seconds, of which the rest covers the differences between clocks. */
+    FORWARD_TERM_MS = 3000,
+    /* Voters keep a receipt while an older job of its origin is open. A node therefore forwards no
+     * further writes once it has got replies of this cost since its oldest open job. */
+    RECEIPTS_COST_MAX = 16 * 1024 * 1024,
+    /* A route outlives the pauses of a busy key, and is soon forgotten when the key is idle. */
+    ROUTE_TTL_MS = 1000,
+    /* The keys of one small job or reservation displace at most a quarter of the routes. */
+    ROUTE_SLOTS = 4096,
+};
+
+/* -- Contention. */
+enum {
+    /* A first conflict usually means a stale copy, which the next attempt reads again. */
+    RESERVE_AFTER_CONFLICTS = 2,
+    /* An attempt that takes this long is too expensive to be repeated without a reservation. */
+    SLOW_ATTEMPT_MS = 100,
+    /* So many slow attempts do not count toward the deadlines: one before the reservation, and two
+     * that meet the writes or the older reservation of another node. */
+    SLOW_CONFLICTS_MAX = 3,
+    /* The plain writes that began before a reservation have ended by then, even across regions. */
+    SLOW_BACKOFF_MAX_MS = 250,
+    /* The backoff begins at about one round trip, and ends at about one sync of a slow disk. */
+    BACKOFF_UNIT_NS = 250000,
+    BACKOFF_DOUBLINGS_MAX = 6,
+    /* A reservation covers an attempt that is so many times slower than the last, and some noise.
+     */
+    RESERVATION_FACTOR = 4,
+    RESERVATION_MIN_MS = 20,
+    /* A reservation that has not helped for so many attempts, and for so long, lets the waiting
+     * writes pass. The conflicts then have another cause. */
+    RESERVATION_ATTEMPTS_MAX = 3,
+    RESERVATION_PATIENCE_MS = 250,
+    /* Each plain write searches all reservations, so further ones are ignored. */
+    RESERVATIONS_MAX = 256,
+    /* A single field that expires needs only a second attempt. */
+    LEAD_AFTER_EXPIRIES = 2,
+    /* Expiry times and clocks are rounded to milliseconds. */
+    LEAD_MIN_NS = 2000000,
+    /* A job may find other undeclared keys in each execution, so it leaves only so many batches. */
+    REQUEUES_MAX = 3,
+    /* A few of the busy keys suffice to queue and route such a job. */
+    LEARNED_KEYS_MAX = 16,
+};
+
+/* -- The time that a transaction gains by its size. Both rates are those of a slow, busy disk. */
+enum { ALLOWANCE_PER_KEY_NS = 1000000, ALLOWANCE_PER_BYTE_NS = 100 };
+
+/* -- The memory of an attempt. */
+enum {
+    /* Small jobs can read large values, so a view of this size leaves further jobs to the next
+     * batch. */
+    VIEW_SIZE_MAX = 8 * 1024 * 1024,
+    /* The keys and values that an attempt loads on a guess must not fill the view. */
+    LIKELY_SIZE_MAX = VIEW_SIZE_MAX / 2,
+    /* Up to this size, the output of a failed program is not worth the copy that frees it. */
+    OUTPUT_KEEP_SIZE = 64 * 1024,
+    /* These reads fill a disk's queue, and leave room in the links for other requests. */
+    LOADS_IN_FLIGHT_MAX = 256,
+};
+
+/* -- The work of one turn of the event loop, for which the other clients wait. */
+enum {
+    STEPS_PER_TURN = 4096,  /* Jobs that are routed, and batches that advance. */
+    YIELDS_PER_TURN = 4,    /* Batches that use up their share. */
+    RESUMED_PER_TURN = 2,   /* Fewer than that, so that long programs leave room for new ones. */
+    PROGRAMS_PER_RUN = 512, /* The share of one batch: so many programs, */
+    LOADS_PER_RUN = 2048,   /* and so many loads, */
+    LOAD_BYTES = 512,       /* each of which counts once more for so many bytes. */
+};
