@@ -2,7 +2,8 @@
 """Model of the cluster snapshot that a backup reads. Read txn_model.py first.
 
 Claim: a snapshot is a state of a strictly serializable history. It holds every request that was acknowledged before its
-barriers ended, and each other request completely or not at all.
+barriers ended, and each other request completely or not at all. That history can differ from the cluster's after the barriers:
+an attempt that commits in the snapshot by rule 3c or 3d can still abort in the cluster.
 
 A *snapshot quorum* of a partition is N - W + 1 replicas of each replica set, so that it meets every write quorum.
 

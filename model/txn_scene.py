@@ -198,9 +198,9 @@ class Scene(World):
         for node in self[names]:
             node.enter(p, len(self.sets[p]) - 1)
 
-    def begin(self, new, told="", p=0):
+    def begin(self, new, told="", p=0, R=None, W=None):
         old = self.sets[p][-1][0]
-        self.begin_move(p, replica_set(numbers(new), old.R, old.W))
+        self.begin_move(p, replica_set(numbers(new), R or old.R, W or old.W))
         self.tell(told, p)
 
     def replace(self, new, told="", p=0, timeout=4):

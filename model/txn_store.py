@@ -398,7 +398,8 @@ class Store(Records):
     def join(self, p):
         epoch = self.disk.epoch[p]
         if p not in self.disk.rebuilding and (yield from self.transfer(p, self.sets(p)[:1])):
-            self.disk.joined[p] = epoch
+            if self.name not in self.sets(p)[0].names or unless("resize_is_no_join"):
+                self.disk.joined[p] = epoch
             yield from self.synced()
             self.world.has_joined(p, epoch, self.name)
 
