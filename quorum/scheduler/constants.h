@@ -14,6 +14,8 @@ enum {
     /* Voters keep a receipt while an older job of its origin is open. A node therefore forwards no
      * further writes once it has got replies of this cost since its oldest open job. */
     RECEIPTS_COST_MAX = 16 * 1024 * 1024,
+    /* A repeat that has failed is tried again after a pause that is short beside its timeout. */
+    REPEAT_PAUSE_MS = 50,
     /* A route outlives the pauses of a busy key, and is soon forgotten when the key is idle. */
     ROUTE_TTL_MS = 1000,
     /* The keys of one small job or reservation displace at most a quarter of the routes. */

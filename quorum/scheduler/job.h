@@ -44,7 +44,7 @@ enum txn_job_state {
     TXN_JOB_QUEUED,          /* In a batch, outside an attempt. */
     TXN_JOB_RUNNING,         /* In an attempt. */
     TXN_JOB_FORWARDED,       /* Sent to another node. */
-    TXN_JOB_SUSPENDED,       /* Found no quorum, and waits for suspect replicas to respond. */
+    TXN_JOB_SUSPENDED,       /* Waits for suspect replicas, or is in doubt and has failed. */
     TXN_JOB_AWAITING_MEMORY, /* Was refused memory, and waits for the end of a large job. */
 };
 
@@ -78,7 +78,7 @@ struct txn_job {
     uint64_t deadline_ns, cutoff_ns;
     /* A job stays in the table after its deadline, because later events can still cut it off. */
     struct pending_request pending;
-    uint64_t suspects_until_ns; /* The job waits for suspect replicas until this time. */
+    uint64_t suspects_until_ns; /* The job may be suspended until this time. */
     bool read_only, has_script;
     enum txn_job_route route;
     struct bytes id;          /* As key_of_job makes it. Empty if the job has none. */

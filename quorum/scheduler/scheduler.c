@@ -181,11 +181,16 @@ static bool awaits_memory(const struct txn_scheduler *scheduler, const struct tx
     return false;
 }
 
+static bool may_be_suspended(const struct env *env, const struct txn_job *job)
+{
+    return env->now.ns < MIN(job->suspects_until_ns, job->deadline_ns) &&
+           env->drain_ns == UINT64_MAX;
+}
+
 /* Return true if no program found a quorum, and a replica that was missing may return soon. */
 static bool awaits_suspects(const struct env *env, const struct txn_job *job)
 {
-    if (env->now.ns >= MIN(job->suspects_until_ns, job->deadline_ns) ||
-        env->drain_ns != UINT64_MAX || !has_only_outcome(job, OUTCOME_NO_QUORUM)) {
+    if (!may_be_suspended(env, job) || !has_only_outcome(job, OUTCOME_NO_QUORUM)) {
         return false;
     }
     uint32_t partition = job->programs[0].partition % env->options.partitions_count;
@@ -205,7 +210,11 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     struct env *env = scheduler->env;
 
     ASSERT(list_empty(&job->link));
-    if (awaits_suspects(env, job)) {
+    if (txn_job_is_in_doubt(job) && may_be_suspended(env, job)) {
+        /* Its client could not act on a failure, so the job uses all its time. */
+        txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
+        pending_wake_at(env, &job->pending, env->now.ns + REPEAT_PAUSE_MS * NS_PER_MS);
+    } else if (awaits_suspects(env, job)) {
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);
         pending_wake_at(env, &job->pending, job->suspects_until_ns);
         env->stats.suspect_replica_waits++;
@@ -330,6 +339,7 @@ static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
         return;
     }
     job->route = job->has_script ? TXN_ROUTE_INQUIRY : TXN_ROUTE_REPEAT;
+    job->suspects_until_ns = scheduler->env->now.ns + job->timeout_ms * NS_PER_MS;
     resubmit(scheduler, job);
 }
 
@@ -505,13 +515,16 @@ static void on_turn(void *context, struct timer *timer)
 
 /* -- Events of a job. */
 
-/* End the pause of a job that waits for suspect replicas, or for memory. */
+/* End the pause of a job that is suspended, or that waits for memory. */
 static void on_job_wake(struct pending_request *request)
 {
+    struct txn_scheduler *scheduler = request->context;
     struct txn_job *job = CONTAINER_OF(request, struct txn_job, pending);
 
-    if (job->state == TXN_JOB_SUSPENDED || job->state == TXN_JOB_AWAITING_MEMORY) {
-        give_up(request->context, job);
+    if (job->state == TXN_JOB_SUSPENDED && may_be_suspended(scheduler->env, job)) {
+        submit(scheduler, job);
+    } else if (job->state == TXN_JOB_SUSPENDED || job->state == TXN_JOB_AWAITING_MEMORY) {
+        give_up(scheduler, job);
     }
 }
 
