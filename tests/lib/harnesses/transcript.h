@@ -67,7 +67,8 @@
  *     show hint acks            print the messages with these names in message_table.h
  *     show messages             print all of those, except the periodic `report`
  *     show control              print handshakes, and the refusals of connections and message types
- *     show syncs                print the keys that each sync makes durable
+ *     show syncs                print the keys that each sync makes durable, and <votes> for
+ *                               the log of votes
  *     show milliseconds         print exact times
  *     show outcomes             print the lines of the audit log that have an outcome
  *     hide connections          print no log lines about members that connect or go down

@@ -206,6 +206,7 @@ static const char *format_outcome(enum outcome outcome)
         [OUTCOME_NOT_FINITE] = "not finite",
         [OUTCOME_WRONG_TYPE] = "wrong type",
         [OUTCOME_BLOCKED] = "blocked",
+        [OUTCOME_CONFLICT] = "conflict",
     };
 
     return text[outcome] != NULL ? text[outcome] : "failed";
@@ -355,10 +356,53 @@ static void format_prepare(struct world *world, struct buf *out,
     }
 }
 
+static const char *format_verdict(enum txn_verdict verdict)
+{
+    return verdict == TXN_COMMIT ? "commit" : "abort";
+}
+
+static void format_no(struct world *world, struct buf *out, const struct message_txn_vote *vote)
+{
+    buf_printf(out, "transaction: no, ");
+    if (vote->refuses_job) {
+        buf_printf(out, vote->has_receipt ? "the job has committed" : "the job is too old");
+    } else if (vote->blocker < world->nodes_count) {
+        buf_printf(out, "%s has a lock", world->nodes[vote->blocker].name);
+    } else {
+        buf_printf(out, "%s", format_outcome(vote->reason));
+    }
+}
+
+static void format_learn(struct buf *out, const struct message_txn_learn *learn)
+{
+    if (learn->outcome == TXN_UNDECIDED) {
+        buf_printf(out, "transaction: my dots");
+        return;
+    }
+    buf_printf(out, "transaction: the outcome is %s%s", format_verdict(learn->outcome),
+               learn->dots.size > 0 ? ", with my dots" : "");
+}
+
+static void format_promise(struct buf *out, const struct message_txn_promise *promise)
+{
+    if (promise->outcome != TXN_UNDECIDED) {
+        buf_printf(out, "transaction: I know the outcome, %s", format_verdict(promise->outcome));
+    } else if (promise->is_granted) {
+        buf_printf(out, "transaction: promised; my vote is %s", promise->has_yes ? "yes" : "no");
+        if (promise->accepted != TXN_UNDECIDED) {
+            buf_printf(out, ", and I have accepted %s", format_verdict(promise->accepted));
+        }
+    } else {
+        buf_printf(out, "transaction: %s",
+                   promise->abstains       ? "I abstain"
+                   : promise->is_working   ? "I am working on it"
+                   : promise->promised > 0 ? "I have promised a higher ballot"
+                                           : "I am not working on it");
+    }
+}
+
 static void format_txn(struct world *world, struct buf *out, const struct message *message)
 {
-    static const char *const VERDICTS[] = {"undecided", "abort", "commit"};
-
     switch (message->type) {
     case MESSAGE_TXN_FORWARD:
         buf_printf(out, "coordinate a transaction");
@@ -386,26 +430,23 @@ static void format_txn(struct world *world, struct buf *out, const struct messag
         format_prepare(world, out, &message->txn_prepare);
         return;
     case MESSAGE_TXN_VOTE:
-        buf_printf(out, "transaction: no");
+        format_no(world, out, &message->txn_vote);
         return;
     case MESSAGE_TXN_LEARN:
-        buf_printf(out, "transaction: %s%s",
-                   message->txn_learn.outcome == TXN_ABORT ? "aborted" : "committed",
-                   message->txn_learn.dots.size > 0 ? ", with dots" : "");
+        format_learn(out, &message->txn_learn);
         return;
     case MESSAGE_TXN_DONE:
-        buf_printf(out, "transaction: done");
+        buf_printf(out, "transaction: done, forget it");
         return;
     case MESSAGE_TXN_INQUIRE:
-        buf_printf(out, message->txn_inquire.ballot == 0 ? "transaction: ask the coordinator"
+        buf_printf(out, message->txn_inquire.ballot == 0 ? "transaction: are you working on it?"
                                                          : "transaction: inquire");
         return;
     case MESSAGE_TXN_PROMISE:
-        buf_printf(out, "transaction: %s%s", VERDICTS[message->txn_promise.outcome],
-                   message->txn_promise.has_yes ? ", voted yes" : "");
+        format_promise(out, &message->txn_promise);
         return;
     case MESSAGE_TXN_ACCEPT:
-        buf_printf(out, "transaction: propose %s", VERDICTS[message->txn_accept.proposal]);
+        buf_printf(out, "transaction: accept %s", format_verdict(message->txn_accept.proposal));
         return;
     case MESSAGE_TXN_READ:
         buf_printf(out, "transaction: %s %s", message->txn_read.wants_latest ? "refresh" : "read",

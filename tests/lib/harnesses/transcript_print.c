@@ -189,6 +189,17 @@ static void print_record(void *context, struct bytes key, struct bytes value)
     buf_release(&text);
 }
 
+bool is_vote_segment(struct bytes name)
+{
+    return name.size == 1 + sizeof(uint64_t) && name.data[0] == 't';
+}
+
+static void note_votes(void *has_votes, struct bytes name, struct bytes value)
+{
+    (void)value;
+    *(bool *)has_votes |= is_vote_segment(name);
+}
+
 void print_disks(struct world *world)
 {
     for (unsigned i = 0; i < world->nodes_count; i++) {
@@ -202,6 +213,11 @@ void print_disks(struct world *world)
         if (segments > 0) {
             print_line(world, "%s keeps %llu segment%s of its log", printer.name,
                        (unsigned long long)segments, segments > 1 ? "s" : "");
+        }
+        bool has_votes = false;
+        memory_for_each(storage, STORAGE_META, note_votes, &has_votes);
+        if (has_votes) {
+            print_line(world, "%s keeps a log of votes", printer.name);
         }
     }
 }

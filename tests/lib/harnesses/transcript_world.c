@@ -231,6 +231,15 @@ static void note_write(struct world *world, unsigned index, enum storage_family 
     }
 }
 
+static void note_put(struct world *world, unsigned index, enum storage_family family,
+                     struct bytes key)
+{
+    note_write(world, index, family, "", key);
+    if (family == STORAGE_META && is_vote_segment(key)) {
+        buf_printf(&world->nodes[index].written, " <votes>");
+    }
+}
+
 /* Later writes belong to the next sync. */
 static void note_sync_begun(struct world_node *node)
 {
@@ -358,14 +367,14 @@ static bool on_effect(struct cluster *cluster, unsigned index, struct effect *ef
         on_send(world, index, effect->peer_send.id, &effect->peer_send.bytes);
         return true;
     case EFFECT_DISK_PUT:
-        note_write(world, index, effect->disk_put.family, "", effect->disk_put.key);
+        note_put(world, index, effect->disk_put.family, effect->disk_put.key);
         return true;
     case EFFECT_DISK_DELETE:
         note_write(world, index, effect->disk_delete.family, "nothing of ",
                    effect->disk_delete.key);
         return true;
     case EFFECT_DISK_COMMIT:
-        if (cluster->hosts[index].syncing == 0) {
+        if (cluster->hosts[index].syncing == 0 && !effect->disk_commit.is_deferred) {
             note_sync_begun(node);
         }
         return true;

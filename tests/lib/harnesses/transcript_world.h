@@ -119,7 +119,9 @@ void print_line(struct world *world, const char *format, ...) PRINTF_LIKE(2, 3);
 /* Print a reply to `client`, and remember any context in it. */
 void print_reply(struct world *world, const char *client, const struct resp_value *reply);
 
-/* Print the records and the log size of every node. */
+/* Return true if `name`, a key of the meta family, is that of a segment of quorum/txn/log.h. */
+bool is_vote_segment(struct bytes name);
+/* Print the records and the log size of every node, and whether it has a log of votes. */
 void print_disks(struct world *world);
 /* Print each node's number of reads and scans since the last call. */
 void print_reads(struct world *world);
