@@ -701,10 +701,13 @@ static void on_forward(struct txn_scheduler *scheduler, uint16_t from,
     struct forward_origin origin = {from, message->request};
     const struct message_txn_forward *body = &message->txn_forward;
     struct txn_job *job = txn_job_from_message(body);
+    /* An id excludes only other attempts, so the job must not share a batch with its repeat. */
+    bool is_own = job->id.size > 0 && key_job_origin(job->id) == env->options.self;
 
     env_note_request(env);
     /* The sender of an old job has probably repeated it. Otherwise it takes it back. */
-    if (env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) ||
+    if (is_own ||
+        env->now.ns > forward_start_by_ns(env, from, message, body->sent_ms, body->timeout_ms) ||
         env->drain_ns != UINT64_MAX || !has_capacity(scheduler, job->programs_count) ||
         claim_memory(env, job) != OUTCOME_DONE) {
         send_reply(env, origin, NULL, (struct message_txn_result){.declined = true});
