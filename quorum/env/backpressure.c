@@ -4,6 +4,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/record/convergent.h"
+#include "quorum/record/key.h"
 #include "quorum/record/message.h"
 
 enum {
@@ -36,7 +37,7 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
             return !disk_space_here(env, false) && !disk_space_here(env, !convergent_adds(written));
         }
         /* The coordinator of a transaction has checked its commands, and a TTL adds no data. */
-        bool small = written->kind != VERSION_VALUE ||
+        bool small = written->kind != VERSION_VALUE || key_is_page(message->key) ||
                      (written->flags & (VERSION_TRANSACTIONAL | VERSION_TTL_UPDATE)) != 0;
         return !disk_space_here(env, small);
     }

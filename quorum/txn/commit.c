@@ -372,7 +372,11 @@ static bool write_directly(struct transaction *txn)
            txn->writing_cost < cost_max && started_cost < cost_max) {
         uint32_t index = txn->order[txn->next++];
         const struct txn_access *access = &txn->accesses[index];
+        /* The caller has admitted the transaction, so a quorum may use the disk's reserve. */
+        bool needs_reserve = !vnode_has_space(
+            txn->protocol->vnodes, partition_of_key(env, access->read.key), DISK_SPACE_OK);
         const struct op op = {.kind = access->write.live ? OP_SET : OP_DEL,
+                              .removes = needs_reserve,
                               .one_round = true,
                               .timeout_ms =
                                   MAX(env->config->request_timeout_ms, (uint32_t)PROGRESS_MS),
