@@ -529,13 +529,18 @@ static void ask_or_inquire(struct txn_decision *decision)
     wake_in(decision, PATIENCE_MIN_MS * NS_PER_MS);
 }
 
-/* Let another proposer finish. It takes about as long as a round of this one may. */
+/* Let a live proposer with a higher ballot finish. That takes as long as a round of this one may.
+ * The random part keeps the proposers from beginning together. */
 static void back_off(struct txn_decision *decision)
 {
+    struct env *env = decision->all->env;
+    uint16_t rival = (uint16_t)decision->highest_ballot;
+    bool yields = decision->highest_ballot > decision->ballot && rival != env->options.self &&
+                  is_live(env, rival);
     uint64_t most_ns = patience_ns(decision) / PATIENCE_MIN_MS * BACKOFF_MS;
 
     enter(decision, PAUSED, 0);
-    wake_in(decision, 1 + prng_below(&decision->all->env->prng, most_ns));
+    wake_in(decision, (yields ? patience_ns(decision) : 1) + prng_below(&env->prng, most_ns));
 }
 
 static void evaluate(struct txn_decision *decision)
