@@ -6,6 +6,8 @@
 #include "quorum/dispatch.h"
 #include "quorum/membership.h"
 #include "quorum/quorum.h"
+#include "quorum/record/meta.h"
+#include "quorum/recovery.h"
 
 enum { RECORDS_MAX = 4096, TIMEOUT_MS = 60000 };
 
@@ -22,6 +24,13 @@ struct now txn_cluster_now(const struct txn_cluster *cluster)
 {
     return (struct now){cluster->now_ns, 1750000000000 + cluster->wall_offset_ms +
                                              (int64_t)(cluster->now_ns / NS_PER_MS)};
+}
+
+static struct now now_of(const struct txn_cluster_node *node)
+{
+    struct now now = txn_cluster_now(node->cluster);
+
+    return (struct now){now.ns, now.wall_ms + node->wall_offset_ms};
 }
 
 static void push(struct txn_cluster *cluster, struct txn_cluster_event event)
@@ -108,24 +117,48 @@ static size_t lower_bound(struct table table, struct bytes key)
     return low;
 }
 
+static void table_apply(struct table table, const struct txn_cluster_write *write)
+{
+    size_t at = lower_bound(table, write->key), size = sizeof(table.entries[0]);
+
+    if (at < *table.count && bytes_equal(table.entries[at].key, write->key)) {
+        memmove(&table.entries[at], &table.entries[at + 1], (--*table.count - at) * size);
+    }
+    if (!write->deletes) {
+        ASSERT(*table.count < RECORDS_MAX);
+        memmove(&table.entries[at + 1], &table.entries[at], ((*table.count)++ - at) * size);
+        table.entries[at] = (struct quorum_scanned){write->key, write->value};
+    }
+}
+
+/* Return a family as all of a node's writes leave it. The caller frees the entries. */
+static struct table table_replay(const struct txn_cluster_node *node, int family, size_t *count)
+{
+    const struct txn_cluster_write *writes = (const void *)node->writes.data;
+    struct table table = {mem_alloc(RECORDS_MAX * sizeof(table.entries[0])), count};
+
+    *count = 0;
+    for (size_t i = 0; i < node->writes.size / sizeof(*writes); i++) {
+        if (writes[i].family == family) {
+            table_apply(table, &writes[i]);
+        }
+    }
+    return table;
+}
+
 static void on_put(void *context, int family, struct bytes key, const struct bytes *value)
 {
     struct txn_cluster_node *node = context;
     struct arena *arena = &node->cluster->arena;
+    const struct txn_cluster_write write = {.family = family,
+                                            .deletes = value == NULL,
+                                            .key = arena_copy_bytes(arena, key),
+                                            .value = value != NULL ? arena_copy_bytes(arena, *value)
+                                                                   : (struct bytes){NULL, 0}};
 
-    if (family != QUORUM_FAMILY_DATA && family != QUORUM_FAMILY_DUE) {
-        return;
-    }
-    struct table table = table_of(node, family);
-    size_t at = lower_bound(table, key), size = sizeof(table.entries[0]);
-    if (at < *table.count && bytes_equal(table.entries[at].key, key)) {
-        memmove(&table.entries[at], &table.entries[at + 1], (--*table.count - at) * size);
-    }
-    if (value != NULL) {
-        ASSERT(*table.count < RECORDS_MAX);
-        memmove(&table.entries[at + 1], &table.entries[at], ((*table.count)++ - at) * size);
-        table.entries[at] =
-            (struct quorum_scanned){arena_copy_bytes(arena, key), arena_copy_bytes(arena, *value)};
+    buf_put(&node->writes, &write, sizeof(write));
+    if (family == QUORUM_FAMILY_DATA || family == QUORUM_FAMILY_DUE) {
+        table_apply(table_of(node, family), &write);
     }
 }
 
@@ -158,72 +191,172 @@ static void on_done(void *context, uint64_t token, const void *answer)
     outcome->record.value = arena_copy_bytes(&node->cluster->arena, result->value);
 }
 
-struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_t w)
+static enum err recover_meta(struct quorum *quorum, struct bytes name, struct bytes value)
+{
+    uint16_t number = name.size >= 3 ? be16_at(name.data + 1) : 0;
+
+    if (bytes_equal(name, BYTES_LITERAL(QUORUM_VOTE_EPOCH_RECORD))) {
+        return quorum_recover_vote_epoch(quorum, value);
+    }
+    if (name.size == 9 && name.data[0] == 't') {
+        return quorum_recover_votes(quorum, be64_at(name.data + 1), value);
+    }
+    if (name.size == 4 && name.data[0] == 'f') {
+        return quorum_recover_range_tombstone(quorum, number, name.data[3], value);
+    }
+    switch (name.size == 3 ? name.data[0] : 0) {
+    case 'a':
+        return quorum_recover_log_archive(quorum, number, value);
+    case 'c':
+        return quorum_recover_checkpoint(quorum, number, value);
+    case 'e':
+        return quorum_recover_store_epoch(quorum, number, value);
+    case 'i':
+        return quorum_recover_summary(quorum, value);
+    case 'j':
+        return quorum_recover_journal(quorum, number, value);
+    case 'l':
+        return quorum_recover_health(quorum, number, value);
+    case 'o':
+        return quorum_recover_handoff(quorum, number, value);
+    case 'q':
+        quorum_recover_due(quorum, number, value);
+        return OK;
+    case 's':
+        return quorum_recover_transfer(quorum, number, value);
+    default:
+        return OK;
+    }
+}
+
+/* Restore a node from its writes, as node/startup.c does. */
+static void recover(struct txn_cluster_node *node)
+{
+    static const int FAMILIES[] = {QUORUM_FAMILY_DATA, QUORUM_FAMILY_DUE, QUORUM_FAMILY_META,
+                                   QUORUM_FAMILY_LOG};
+    enum err err = OK;
+
+    node->records_count = node->due_count = 0;
+    for (const int *family = FAMILIES; family < FAMILIES + ARRAY_COUNT(FAMILIES); family++) {
+        size_t count;
+        struct quorum_scanned *all = table_replay(node, *family, &count).entries;
+        for (const struct quorum_scanned *it = all; err == OK && it < all + count; it++) {
+            if (*family == QUORUM_FAMILY_META) {
+                err = recover_meta(node->quorum, it->key, it->value);
+            } else if (*family != QUORUM_FAMILY_LOG) {
+                table_apply(table_of(node, *family),
+                            &(struct txn_cluster_write){.key = it->key, .value = it->value});
+            } else if (bytes_compare(it->key, quorum_log_tail_end()) < 0) {
+                err = quorum_recover_log(node->quorum, it->key, it->value);
+            }
+        }
+        mem_free(all);
+    }
+    err = err != OK ? err : quorum_recover_locks(node->quorum);
+    ASSERT(err == OK);
+    quorum_recover_sequence(node->quorum, node->synced);
+}
+
+/* A `lost_epoch` other than 0 is the store epoch that the node takes after the loss of its disk. */
+static void start_node(struct txn_cluster_node *node, uint32_t lost_epoch)
+{
+    struct txn_cluster *cluster = node->cluster;
+    const struct quorum_options options = {
+        .timers = node->timers = timers_new((struct timers_options){0}),
+        .self = node->index,
+        .members_count = cluster->count,
+        .partitions_count = TXN_CLUSTER_PARTITIONS,
+        .actor = (node->index + 1ULL) << 44 | (7 + node->starts_count),
+        .hash_seed = node->index + 1U,
+        .place = &cluster->place,
+        .io = {.context = node,
+               .send = on_send,
+               .read = on_read,
+               .scan = on_scan,
+               .scan_family = on_scan_family,
+               .put = on_put,
+               .log = on_log,
+               .key_changed = on_key_changed,
+               .expired = on_expired},
+    };
+
+    node->quorum = quorum_new(&cluster->config, &options);
+    for (uint16_t i = 0; cluster->initial != NULL && i < TXN_CLUSTER_PARTITIONS; i++) {
+        quorum_set_initial_replicas(node->quorum, i, &cluster->initial[i]);
+    }
+    if (node->starts_count++ > 0) {
+        recover(node);
+        if (lost_epoch != 0) {
+            quorum_on_data_loss(node->quorum, now_of(node), lost_epoch);
+        }
+        quorum_set_identity(node->quorum, options.actor, node->hlc + 1);
+    }
+    quorum_start_wall_clock(node->quorum, now_of(node), now_of(node).wall_ms);
+    quorum_serve(node->quorum, now_of(node));
+    for (uint16_t i = 0; i < cluster->count; i++) {
+        if (i != node->index && (node->starts_count == 1 || cluster->nodes[i].quorum != NULL)) {
+            quorum_on_member(node->quorum, now_of(node), i, REACH_LIVE, true);
+        }
+    }
+}
+
+static struct txn_cluster *cluster_new(uint16_t count, struct replica_set shape,
+                                       const struct replica_sets *initial)
 {
     static const struct ring_member MEMBERS[TXN_CLUSTER_MAX] = {
         {.name = "a", .weight = 1}, {.name = "b", .weight = 1}, {.name = "c", .weight = 1},
-        {.name = "d", .weight = 1}, {.name = "e", .weight = 1}, {.name = "f", .weight = 1}};
+        {.name = "d", .weight = 1}, {.name = "e", .weight = 1}, {.name = "f", .weight = 1},
+        {.name = "g", .weight = 1}};
     struct txn_cluster *cluster = mem_alloc_zero(1, sizeof(*cluster));
 
     arena_init(&cluster->arena, 1 << 16);
-    place_init(&cluster->place, MEMBERS, count, TXN_CLUSTER_PARTITIONS, n, NULL);
+    place_init(&cluster->place, MEMBERS, count, TXN_CLUSTER_PARTITIONS, shape.count, NULL);
     cluster->count = count;
     cluster->now_ns = 1000 * NS_PER_MS;
     cluster->timeout_ms = TIMEOUT_MS;
     cluster->queue = ARENA_ARRAY(&cluster->arena, struct txn_cluster_event, TXN_CLUSTER_QUEUE_MAX);
     cluster->parked = ARENA_ARRAY(&cluster->arena, struct envelope, TXN_CLUSTER_QUEUE_MAX);
+    if (initial != NULL) {
+        cluster->initial =
+            arena_copy(&cluster->arena, initial, TXN_CLUSTER_PARTITIONS * sizeof(*initial));
+    }
+    cluster->config = (struct options){
+        .n = shape.count,
+        .r = shape.r,
+        .w = shape.w,
+        .cache_bytes = 2 << 20,
+        .log_tail_bytes = 1 << 24,
+        .transfer_chunk_keys = 64,
+        .transfer_bytes_per_second = 1 << 24,
+        .max_value_bytes = 1 << 20,
+        .scrub_bytes_per_second = 1 << 20,
+        .scrub_period_s = 86400,
+        .max_clock_drift_ms = 100,
+        .hedge_ms = 10,
+        .requests_max = 1024,
+        .siblings_max = 8,
+        .anti_entropy_interval_ms = 200,
+    };
     for (uint16_t i = 0; i < count; i++) {
         struct txn_cluster_node *node = &cluster->nodes[i];
-        cluster->config = (struct options){
-            .n = n,
-            .r = r,
-            .w = w,
-            .cache_bytes = 2 << 20,
-            .log_tail_bytes = 1 << 24,
-            .transfer_chunk_keys = 64,
-            .transfer_bytes_per_second = 1 << 24,
-            .max_value_bytes = 1 << 20,
-            .scrub_bytes_per_second = 1 << 20,
-            .scrub_period_s = 86400,
-            .max_clock_drift_ms = 100,
-            .hedge_ms = 10,
-            .requests_max = 1024,
-            .siblings_max = 8,
-            .anti_entropy_interval_ms = 200,
-        };
-        const struct quorum_options options = {
-            .timers = timers_new((struct timers_options){0}),
-            .self = i,
-            .members_count = count,
-            .partitions_count = TXN_CLUSTER_PARTITIONS,
-            .actor = (i + 1ULL) << 44 | 7,
-            .hash_seed = i + 1U,
-            .place = &cluster->place,
-            .io = {.context = node,
-                   .send = on_send,
-                   .read = on_read,
-                   .scan = on_scan,
-                   .scan_family = on_scan_family,
-                   .put = on_put,
-                   .log = on_log,
-                   .key_changed = on_key_changed,
-                   .expired = on_expired},
-        };
-        *node = (struct txn_cluster_node){.cluster = cluster, .index = i, .timers = options.timers};
+        *node = (struct txn_cluster_node){.cluster = cluster, .index = i};
         node->records = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
         node->due = ARENA_ARRAY(&cluster->arena, struct quorum_scanned, RECORDS_MAX);
-        node->quorum = quorum_new(&cluster->config, &options);
-        quorum_start_wall_clock(node->quorum, txn_cluster_now(cluster),
-                                txn_cluster_now(cluster).wall_ms);
-        quorum_serve(node->quorum, txn_cluster_now(cluster));
-        for (uint16_t j = 0; j < count; j++) {
-            if (j != i) {
-                quorum_on_member(node->quorum, txn_cluster_now(cluster), j, REACH_LIVE, true);
-            }
-        }
+        buf_init(&node->writes, SIZE_MAX);
+        start_node(node, 0 /* lost_epoch */);
     }
     txn_cluster_run(cluster, 500);
     return cluster;
+}
+
+struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_t w)
+{
+    return cluster_new(count, (struct replica_set){.count = n, .r = r, .w = w}, NULL);
+}
+
+struct txn_cluster *txn_cluster_new_placed(uint16_t count, const struct replica_sets *initial)
+{
+    return cluster_new(count, initial->new, initial);
 }
 
 void txn_cluster_free(struct txn_cluster *cluster)
@@ -233,6 +366,7 @@ void txn_cluster_free(struct txn_cluster *cluster)
             quorum_free(cluster->nodes[i].quorum);
         }
         timers_free(cluster->nodes[i].timers);
+        buf_release(&cluster->nodes[i].writes);
     }
     place_release(&cluster->place);
     arena_release(&cluster->arena);
@@ -241,7 +375,7 @@ void txn_cluster_free(struct txn_cluster *cluster)
 
 static void read_disk(struct txn_cluster_node *node, const struct txn_cluster_event *event)
 {
-    struct now now = txn_cluster_now(node->cluster);
+    struct now now = now_of(node);
     struct table table = table_of(node, event->family);
     size_t first = lower_bound(table, event->from);
     size_t end = event->to.size > 0 ? lower_bound(table, event->to) : *table.count;
@@ -272,38 +406,48 @@ static void handle(struct txn_cluster *cluster, struct txn_cluster_event event)
     }
     enum fate fate = cluster->filter != NULL ? cluster->filter(cluster, envelope) : FATE_DELIVER;
     if (fate == FATE_DELIVER) {
-        quorum_on_message(node->quorum, txn_cluster_now(cluster), envelope->from,
-                          envelope->message);
+        quorum_on_message(node->quorum, now_of(node), envelope->from, envelope->message);
     } else if (fate == FATE_PARK) {
         ASSERT(cluster->parked_count < TXN_CLUSTER_QUEUE_MAX);
         cluster->parked[cluster->parked_count++] = *envelope;
     }
 }
 
+static void sync_disk(struct txn_cluster_node *node)
+{
+    (void)quorum_close_batch(node->quorum, now_of(node));
+    uint64_t sequence = quorum_sequence(node->quorum) - 1;
+
+    if (sequence > node->synced) {
+        node->synced = sequence;
+        node->synced_size = node->writes.size;
+        quorum_on_durable(node->quorum, now_of(node), sequence);
+    }
+}
+
 /* Sync the disks and run the due timers. Return the time of the next event. */
 static uint64_t step_nodes(struct txn_cluster *cluster)
 {
-    struct now now = txn_cluster_now(cluster);
     uint64_t next_ns = UINT64_MAX;
 
     for (uint16_t i = 0; i < cluster->count; i++) {
-        struct quorum *quorum = cluster->nodes[i].quorum;
-        if (quorum == NULL) {
+        struct txn_cluster_node *node = &cluster->nodes[i];
+        if (node->quorum == NULL) {
             continue;
         }
-        uint64_t sequence = quorum_close_batch(quorum, now);
-        if (sequence != 0) {
-            quorum_on_durable(quorum, now, sequence);
+        if (node->stalled) {
+            (void)quorum_close_batch(node->quorum, now_of(node));
+        } else {
+            sync_disk(node);
         }
-        if (!cluster->nodes[i].paused) {
-            timers_run(cluster->nodes[i].timers, now);
+        if (!node->paused) {
+            timers_run(node->timers, now_of(node));
+            next_ns = MIN(next_ns, timers_deadline_ns(node->timers));
         }
-        next_ns =
-            MIN(next_ns, cluster->nodes[i].paused ? UINT64_MAX
-                                                  : timers_deadline_ns(cluster->nodes[i].timers));
-        next_ns = quorum_batch_is_open(quorum) ? now.ns : next_ns;
+        next_ns = quorum_batch_is_open(node->quorum) ? cluster->now_ns : next_ns;
     }
-    return cluster->queue_first < cluster->queue_end ? now.ns : MAX(next_ns, now.ns);
+    return cluster->queue_first < cluster->queue_end ? cluster->now_ns
+                                                     : MAX(next_ns, cluster->now_ns);
 }
 
 void txn_cluster_run(struct txn_cluster *cluster, uint32_t ms)
@@ -336,7 +480,8 @@ void txn_cluster_deliver_parked(struct txn_cluster *cluster)
         const struct envelope *envelope = &cluster->parked[i];
         struct quorum *quorum = cluster->nodes[envelope->to].quorum;
         if (quorum != NULL) {
-            quorum_on_message(quorum, txn_cluster_now(cluster), envelope->from, envelope->message);
+            quorum_on_message(quorum, now_of(&cluster->nodes[envelope->to]), envelope->from,
+                              envelope->message);
         }
     }
     cluster->parked_count = 0;
@@ -347,7 +492,7 @@ void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reac
 {
     for (uint16_t i = 0; i < cluster->count; i++) {
         if (i != node && cluster->nodes[i].quorum != NULL) {
-            quorum_on_member(cluster->nodes[i].quorum, txn_cluster_now(cluster), node, reach,
+            quorum_on_member(cluster->nodes[i].quorum, now_of(&cluster->nodes[i]), node, reach,
                              false);
         }
     }
@@ -355,11 +500,58 @@ void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reac
 
 void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed)
 {
+    cluster->nodes[node].hlc = quorum_hlc(cluster->nodes[node].quorum);
     quorum_free(cluster->nodes[node].quorum);
     cluster->nodes[node].quorum = NULL;
     if (noticed) {
         txn_cluster_set_reach(cluster, node, REACH_DOWN);
     }
+}
+
+void txn_cluster_sync(struct txn_cluster *cluster, uint16_t node)
+{
+    sync_disk(&cluster->nodes[node]);
+}
+
+static void restart(struct txn_cluster_node *node, uint32_t lost_epoch)
+{
+    struct txn_cluster *cluster = node->cluster;
+    size_t kept_count = 0;
+
+    if (node->quorum != NULL) {
+        txn_cluster_kill(cluster, node->index, false /* noticed */);
+    }
+    txn_cluster_set_reach(cluster, node->index, REACH_DOWN);
+    while (cluster->queue_first < cluster->queue_end) {
+        handle(cluster, cluster->queue[cluster->queue_first++ % TXN_CLUSTER_QUEUE_MAX]);
+    }
+    for (size_t i = 0; i < cluster->parked_count; i++) {
+        if (cluster->parked[i].to != node->index) {
+            cluster->parked[kept_count++] = cluster->parked[i];
+        }
+    }
+    cluster->parked_count = kept_count;
+    node->writes.size = node->synced_size = lost_epoch != 0 ? 0 : node->synced_size;
+    node->stalled = false;
+    timers_free(node->timers);
+    start_node(node, lost_epoch);
+    for (uint16_t i = 0; i < cluster->count; i++) {
+        struct txn_cluster_node *other = &cluster->nodes[i];
+        if (other != node && other->quorum != NULL) {
+            quorum_on_member(other->quorum, now_of(other), node->index, REACH_LIVE, true);
+        }
+    }
+    txn_cluster_run(cluster, 0);
+}
+
+void txn_cluster_restart(struct txn_cluster *cluster, uint16_t node)
+{
+    restart(&cluster->nodes[node], 0 /* lost_epoch */);
+}
+
+void txn_cluster_wipe(struct txn_cluster *cluster, uint16_t node)
+{
+    restart(&cluster->nodes[node], cluster->nodes[node].starts_count);
 }
 
 struct bytes txn_cluster_key(struct txn_cluster *cluster, const char *name)
@@ -374,7 +566,7 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
     op.timeout_ms = TIMEOUT_MS;
     struct cluster_query query = {CLUSTER_QUERY_OPERATION, .op = &op,
                                   .waiter = {on_done, &cluster->nodes[node], (uintptr_t)outcome}};
-    quorum_query(cluster->nodes[node].quorum, txn_cluster_now(cluster), &query);
+    quorum_query(cluster->nodes[node].quorum, now_of(&cluster->nodes[node]), &query);
     txn_cluster_run(cluster, 0);
     return outcome;
 }
@@ -384,38 +576,58 @@ static void on_txn_read(void *context, uint64_t token, const struct txn_read_res
     struct txn_cluster *cluster = context;
     struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
-    *outcome = (struct outcome_of){true, result->outcome == OUTCOME_DONE, result->outcome,
-                                   result->record, QUORUM_MEMBER_NONE};
+    *outcome = (struct outcome_of){.done = true,
+                                   .ok = result->outcome == OUTCOME_DONE,
+                                   .outcome = result->outcome,
+                                   .record = result->record,
+                                   .blocker = QUORUM_MEMBER_NONE};
     outcome->record.key = arena_copy_bytes(&cluster->arena, result->record.key);
     outcome->record.siblings = arena_copy_bytes(&cluster->arena, result->record.siblings);
     outcome->record.value = arena_copy_bytes(&cluster->arena, result->record.value);
 }
 
-const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
-                                          struct bytes key)
+static const struct outcome_of *read_record(struct txn_cluster *cluster, uint16_t node,
+                                            struct bytes key, bool wants_latest)
 {
     struct outcome_of *outcome = arena_alloc_zero(&cluster->arena, sizeof(*outcome));
     struct quorum *quorum = cluster->nodes[node].quorum;
 
-    env_enter(&quorum->env, txn_cluster_now(cluster));
-    txn_read(&quorum->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
-             (struct txn_read_waiter){
-                 .on_read = on_txn_read, .context = cluster, .token = (uintptr_t)outcome});
+    env_enter(&quorum->env, now_of(&cluster->nodes[node]));
+    (wants_latest ? txn_read_latest : txn_read)(
+        &quorum->txn, key, cluster->now_ns + TIMEOUT_MS * NS_PER_MS,
+        (struct txn_read_waiter){
+            .on_read = on_txn_read, .context = cluster, .token = (uintptr_t)outcome});
     env_leave(&quorum->env);
     txn_cluster_run(cluster, 0);
     return outcome;
 }
 
+const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
+                                          struct bytes key)
+{
+    return read_record(cluster, node, key, false /* wants_latest */);
+}
+
+const struct outcome_of *txn_cluster_read_latest(struct txn_cluster *cluster, uint16_t node,
+                                                 struct bytes key)
+{
+    return read_record(cluster, node, key, true /* wants_latest */);
+}
+
 static void on_txn_done(void *context, uint64_t token, const struct txn_commit_result *result)
 {
-    struct outcome_of *outcome = context;
+    struct txn_cluster *cluster = context;
+    struct outcome_of *outcome = (struct outcome_of *)(uintptr_t)token;
 
-    (void)token;
     ASSERT(!outcome->done);
     *outcome = (struct outcome_of){.done = true,
                                    .ok = result->outcome == OUTCOME_DONE,
                                    .outcome = result->outcome,
-                                   .blocker = result->blocker};
+                                   .blocker = result->blocker,
+                                   .stale_count = result->stale_count,
+                                   .refuses_job = result->refuses_job,
+                                   .has_receipt = result->has_receipt,
+                                   .receipt = arena_copy_bytes(&cluster->arena, result->receipt)};
 }
 
 const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
@@ -429,9 +641,10 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
         copies[i].read.key = arena_copy_bytes(&cluster->arena, accesses[i].read.key);
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);
     }
-    env_enter(&quorum->env, txn_cluster_now(cluster));
+    env_enter(&quorum->env, now_of(&cluster->nodes[node]));
     txn_commit(&quorum->txn, copies, count, cluster->now_ns + cluster->timeout_ms * NS_PER_MS,
-               (struct txn_commit_waiter){.on_done = on_txn_done, .context = outcome});
+               (struct txn_commit_waiter){
+                   .on_done = on_txn_done, .context = cluster, .token = (uintptr_t)outcome});
     env_leave(&quorum->env);
     return outcome;
 }
@@ -445,6 +658,18 @@ const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_
     return outcome;
 }
 
+static size_t count_vote_segments(const struct txn_cluster_node *node)
+{
+    size_t count, segments_count = 0;
+    struct quorum_scanned *all = table_replay(node, QUORUM_FAMILY_META, &count).entries;
+
+    for (size_t i = 0; i < count; i++) {
+        segments_count += all[i].key.size == 9 && all[i].key.data[0] == 't';
+    }
+    mem_free(all);
+    return segments_count;
+}
+
 size_t txn_cluster_leftovers(struct txn_cluster *cluster)
 {
     size_t count = 0;
@@ -453,7 +678,8 @@ size_t txn_cluster_leftovers(struct txn_cluster *cluster)
         const struct txn_cluster_node *node = &cluster->nodes[i];
         if (node->quorum != NULL) {
             count += node->quorum->txn.voter.entries.by_id.count +
-                     node->quorum->txn.decisions.by_id.count;
+                     node->quorum->txn.decisions.by_id.count +
+                     node->quorum->vnode.locks.by_key.count + count_vote_segments(node);
         }
         for (size_t j = 0; j < node->records_count && node->quorum != NULL; j++) {
             const struct quorum_scanned *record = &node->records[j];

@@ -1,8 +1,8 @@
 /* tests/lib/harnesses/txn_cluster.h - a few quorums in virtual time, for tests of the commit
  * protocol.
  *
- * Messages and disks take no time. A test decides the fate of each message with a filter, so it can
- * script schedules that random runs rarely reach. */
+ * Messages and disks take no time. A test decides the fate of each message with a filter, and can
+ * stall disks and restart nodes, so it can script schedules that random runs rarely reach. */
 #pragma once
 
 #include "base/arena.h"
@@ -10,7 +10,7 @@
 #include "quorum/txn/commit.h"
 #include "ring/place.h"
 
-enum { TXN_CLUSTER_MAX = 6, TXN_CLUSTER_PARTITIONS = 4, TXN_CLUSTER_QUEUE_MAX = 1 << 16 };
+enum { TXN_CLUSTER_MAX = 7, TXN_CLUSTER_PARTITIONS = 4, TXN_CLUSTER_QUEUE_MAX = 1 << 16 };
 
 enum fate { FATE_DELIVER, FATE_DROP, FATE_PARK };
 
@@ -19,6 +19,12 @@ struct txn_cluster;
 struct envelope {
     uint16_t from, to;
     const struct message *message;
+};
+
+struct txn_cluster_write {
+    int family;
+    bool deletes;
+    struct bytes key, value;
 };
 
 struct txn_cluster_node {
@@ -32,6 +38,13 @@ struct txn_cluster_node {
     struct quorum_scanned *due; /* The due index, sorted. */
     size_t due_count;
     unsigned changes_count; /* Calls of io.key_changed. */
+    int64_t wall_offset_ms; /* Added to its wall clock. */
+    bool stalled;           /* Its disk syncs only in txn_cluster_sync. */
+    struct buf writes;      /* All that it has written: an array of struct txn_cluster_write. */
+    size_t synced_size;     /* The bytes of `writes` that survive a restart. */
+    uint64_t synced;        /* The sequence of the last batch among them. */
+    uint64_t hlc;           /* When it was killed. */
+    unsigned starts_count;
 };
 
 /* The result of an operation or a transaction. It lives as long as the cluster. */
@@ -40,12 +53,16 @@ struct outcome_of {
     enum outcome outcome;     /* Transactions only. */
     struct txn_record record; /* Reads only. */
     uint16_t blocker;
+    uint32_t stale_count; /* This and the rest: as in struct txn_commit_result. */
+    bool refuses_job, has_receipt;
+    struct bytes receipt;
 };
 
 struct txn_cluster {
     struct arena arena;
     struct options config;
     struct place place;
+    const struct replica_sets *initial; /* By partition, or NULL for those of `place`. */
     struct txn_cluster_node nodes[TXN_CLUSTER_MAX];
     uint16_t count;
     uint64_t now_ns;
@@ -61,6 +78,8 @@ struct txn_cluster {
 
 /* Start `count` connected nodes with the given N, R and W. */
 struct txn_cluster *txn_cluster_new(uint16_t count, uint8_t n, uint8_t r, uint8_t w);
+/* Start `count` connected nodes with the given replicas of each partition, which are copied. */
+struct txn_cluster *txn_cluster_new_placed(uint16_t count, const struct replica_sets *initial);
 /* Free the cluster and all results. */
 void txn_cluster_free(struct txn_cluster *cluster);
 /* Return the current time. */
@@ -72,7 +91,14 @@ void txn_cluster_filter(struct txn_cluster *cluster,
                         enum fate (*filter)(const struct txn_cluster *, const struct envelope *));
 /* Deliver the parked messages without the filter, which still applies to later ones. */
 void txn_cluster_deliver_parked(struct txn_cluster *cluster);
-/* Stop a node for good. The others notice that at once if `noticed`, and else never. */
+/* Make all that a node has written durable, even if its disk is stalled. */
+void txn_cluster_sync(struct txn_cluster *cluster, uint16_t node);
+/* Start a node again from what it has synced, after killing it if it runs. The messages that were
+ * sent to the earlier process are lost. */
+void txn_cluster_restart(struct txn_cluster *cluster, uint16_t node);
+/* As txn_cluster_restart, with an empty disk and the next store epoch. */
+void txn_cluster_wipe(struct txn_cluster *cluster, uint16_t node);
+/* Stop a node. The others notice that at once if `noticed`, and else never. */
 void txn_cluster_kill(struct txn_cluster *cluster, uint16_t node, bool noticed);
 /* Tell all other nodes how `node` can be reached. */
 void txn_cluster_set_reach(struct txn_cluster *cluster, uint16_t node, enum reach reach);
@@ -84,6 +110,9 @@ const struct outcome_of *txn_cluster_start(struct txn_cluster *cluster, uint16_t
 /* Call txn_read, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_read(struct txn_cluster *cluster, uint16_t node,
                                           struct bytes key);
+/* The same with txn_read_latest. */
+const struct outcome_of *txn_cluster_read_latest(struct txn_cluster *cluster, uint16_t node,
+                                                 struct bytes key);
 /* Call txn_commit with a timeout of a minute, and deliver nothing yet. */
 const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
                                                   const struct txn_access *accesses,
@@ -91,5 +120,6 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
 /* Call txn_commit, and run until nothing happens at the current time. */
 const struct outcome_of *txn_cluster_commit(struct txn_cluster *cluster, uint16_t node,
                                             const struct txn_access *accesses, uint32_t count);
-/* Return the number of attempts and tombstones of the live nodes. */
+/* Return the number of entries, locks, decisions, segments of the log of votes, and tombstones of
+ * the live nodes. */
 size_t txn_cluster_leftovers(struct txn_cluster *cluster);
