@@ -4,7 +4,9 @@
 #include "quorum/record/key.h"
 #include "tests/lib/harnesses/txn_cluster.h"
 
-enum { A, B, C };
+enum { A, B, C, D, E, F, G };
+
+enum { TOMBSTONE_MS = 2 * RANK_GAP_MS }; /* The age at which a tombstone can be collected. */
 
 /* SET, or DEL if `value` is NULL. */
 static inline const struct outcome_of *set(struct txn_cluster *cluster, uint16_t node,
@@ -72,39 +74,42 @@ static inline const struct outcome_of *commit_two(struct txn_cluster *cluster, u
     return txn_cluster_commit(cluster, node, (const struct txn_access[]){first, second}, 2);
 }
 
+/* Give an operation the few ms that a second round or a hedged read waits, and return it. */
+static inline const struct outcome_of *await(struct txn_cluster *cluster,
+                                             const struct outcome_of *outcome)
+{
+    for (unsigned ms = 0; ms < 50 && !outcome->done; ms++) {
+        txn_cluster_run(cluster, 1);
+    }
+    return outcome;
+}
+
 /* -- Filters. */
 
-static inline bool is_about_decision(const struct envelope *envelope)
-{
-    return key_is_decision(envelope->message->key);
-}
-
-/* Return true for the replicated write that commits or aborts an intent. */
-static inline bool is_resolution(const struct envelope *envelope)
+/* Return true if the key of a message, or that of an item of a PREPARE, passes `matches`. */
+static inline bool mentions(const struct envelope *envelope, bool (*matches)(struct bytes key))
 {
     const struct message *message = envelope->message;
+    struct attempt_item item;
 
-    return message->type == MESSAGE_WRITE && message->write.replaced_count > 0 &&
-           (message->write.versions[0].flags & VERSION_TRANSACTIONAL) != 0;
+    if (message->type != MESSAGE_TXN_PREPARE) {
+        return message->key.size > 0 && matches(message->key);
+    }
+    struct reader in = reader_of(message->txn_prepare.items);
+    for (uint64_t left = reader_varint(&in); left > 0 && attempt_item_decode(&in, &item); left--) {
+        if (matches(item.key)) {
+            return true;
+        }
+    }
+    return false;
 }
 
-static inline enum fate park_decisions(const struct txn_cluster *cluster,
-                                       const struct envelope *envelope)
+/* The voters keep their locks, because they neither hear an outcome nor can find it. */
+static inline enum fate park_outcomes(const struct txn_cluster *cluster,
+                                      const struct envelope *envelope)
 {
-    (void)cluster;
-    return is_about_decision(envelope) ? FATE_PARK : FATE_DELIVER;
-}
+    enum message_type type = envelope->message->type;
 
-static inline enum fate drop_resolutions(const struct txn_cluster *cluster,
-                                         const struct envelope *envelope)
-{
     (void)cluster;
-    return is_resolution(envelope) ? FATE_DROP : FATE_DELIVER;
-}
-
-static inline enum fate drop_decisions_of_a(const struct txn_cluster *cluster,
-                                            const struct envelope *envelope)
-{
-    (void)cluster;
-    return is_about_decision(envelope) && envelope->from == A ? FATE_DROP : FATE_DELIVER;
+    return type == MESSAGE_TXN_LEARN || type == MESSAGE_TXN_INQUIRE ? FATE_PARK : FATE_DELIVER;
 }
