@@ -198,7 +198,7 @@ TEST(scripts_and_exec_show_their_attempts_and_phases)
         "RF.WITH TRACE EVAL \"redis.call('set',KEYS[1],1) redis.call('set',KEYS[2],1)\" 2 a b"));
     EXPECT(lines, "n1 attempt\n");
     EXPECT(lines, "n1 run script\n");
-    EXPECT(lines, "n1 prepare\n");
+    EXPECT(lines, "n1 vote\n");
     EXPECT(lines, "n2 fsync\n");
     EXPECT_NO(lines, "[");
     EXPECT(lines_of(call("RF.WITH TRACE EVAL \"return redis.call('keys','*')\" 0")), "disk scan\n");
@@ -231,7 +231,7 @@ TEST(a_conflict_shows_as_a_further_attempt)
     stop();
 }
 
-TEST(a_trace_does_not_wait_for_a_deferred_resolution)
+TEST(a_trace_does_not_wait_for_the_confirmations_of_an_outcome)
 {
     for (int has_router = 0; has_router <= 1; has_router++) {
         start(has_router);
@@ -240,16 +240,15 @@ TEST(a_trace_does_not_wait_for_a_deferred_resolution)
         uint64_t began_ns = cluster.now_ns;
         const char *lines = lines_of(call("RF.WITH TRACE INCR k"));
         ck_assert_uint_lt(cluster.now_ns - began_ns, 20 * NS_PER_MS);
-        EXPECT(lines, "resolve later\n");
+        EXPECT(lines, "vote\n");
+        EXPECT_NO(lines, "second round");
         EXPECT_NO(lines, "[");
         stop();
     }
 }
 
-TEST(a_follower_shows_its_wait_and_its_own_rounds)
+TEST(a_command_that_waits_for_another_one_shows_its_own_round)
 {
-    bool has_followed = false;
-
     start(false);
     uint64_t rival = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
     for (unsigned i = 1; i < 8; i++) {
@@ -257,26 +256,22 @@ TEST(a_follower_shows_its_wait_and_its_own_rounds)
         cluster_run(&cluster, i * NS_PER_MS / 2);
         const char *lines = lines_of(call(i % 2 ? "RF.WITH TRACE INCR k" : "RF.WITH TRACE TYPE k"));
         EXPECT_NO(lines, "[");
-        has_followed |= strstr(lines, "wait for predecessor\n") != NULL;
         if (i % 2 != 0) {
-            EXPECT(lines, "n1 decide\n");
-            EXPECT(strstr(lines, "n1 decide\n"), "n2 fsync\n");
+            EXPECT(lines, "n1 vote\n");
+            EXPECT(strstr(lines, "n1 vote\n"), "n2 fsync\n");
         }
     }
-    ck_assert(has_followed);
     stop();
 }
 
-TEST(a_requested_trace_gets_the_rounds_of_a_shared_decision)
+TEST(a_slow_replica_shows_as_a_second_round)
 {
     start(false);
-    ck_assert(call("CONFIG SET trace-one-in 1").type == RESP_SIMPLE);
-    uint64_t other = cluster_connect(&cluster, 0, LISTENER_STANDALONE);
-    cluster_send(&cluster, 0, other, BYTES_LITERAL("INCR {k}1\r\n"));
-    const char *lines = lines_of(call("RF.WITH TRACE INCR {k}2"));
+    cluster.hosts[2].sync_ns = 30 * NS_PER_MS;
+    const char *lines = lines_of(call("RF.WITH TRACE INCR k"));
 
-    EXPECT(lines, "n1 decide\n");
-    EXPECT(strstr(lines, "n1 decide\n"), "n2 fsync\n");
+    EXPECT(lines, "n1 second round\n");
+    EXPECT(strstr(lines, "n1 second round\n"), "n2 fsync\n");
     stop();
 }
 
@@ -449,7 +444,7 @@ TEST(a_large_trace_is_cut)
 {
     start(false);
     struct resp_value reply =
-        call("RF.WITH TRACE EVAL \"for i=1,500 do redis.call('set',i,i) end return 1\" 0");
+        call("RF.WITH TRACE EVAL \"for i=1,1000 do redis.call('incr',i) end return 1\" 0");
 
     ck_assert_int_eq(reply.items[0].integer, 1);
     ck_assert_uint_le(reply.items[1].items_count, 2 + TRACE_SPANS_MAX);
@@ -511,9 +506,9 @@ TEST(sampled_traces_leave_room_for_requested_ones_and_age_out)
 UNIT_MAIN(a_set_shows_each_round_disk_read_and_fsync_on_one_clock,
           a_router_shows_the_rounds_of_the_coordinator,
           scripts_and_exec_show_their_attempts_and_phases, a_conflict_shows_as_a_further_attempt,
-          a_trace_does_not_wait_for_a_deferred_resolution,
-          a_follower_shows_its_wait_and_its_own_rounds,
-          a_requested_trace_gets_the_rounds_of_a_shared_decision,
+          a_trace_does_not_wait_for_the_confirmations_of_an_outcome,
+          a_command_that_waits_for_another_one_shows_its_own_round,
+          a_slow_replica_shows_as_a_second_round,
           a_scan_shows_its_own_pages_and_not_the_reads_for_the_next,
           a_pop_that_joins_the_batch_of_its_push_has_a_complete_trace,
           a_blocked_command_shows_its_wait_and_the_pop,

@@ -17,6 +17,7 @@
 enum mutant mutant_on;
 
 enum {
+    STALL_MS = RANK_GAP_MS - 100, /* A replica still accepts a write or PREPARE of this age. */
     PROMPT_MS = 3000,
     LATE_MS = 15000, /* Enough for recovery, anti-entropy and the turns of all replicas. */
 };
@@ -78,11 +79,7 @@ static const struct outcome_of *put_pages(struct txn_cluster *cluster, uint16_t 
     for (uint32_t i = 0; i < count; i++) {
         accesses[i] = put(page_key(&cluster->arena, id, i + 1), VALUE_STRING, bytes_of("page"));
     }
-    const struct outcome_of *outcome = txn_cluster_commit(cluster, node, accesses, count);
-    for (unsigned ms = 0; ms < 100 && !outcome->done; ms++) {
-        txn_cluster_run(cluster, 1);
-    }
-    return outcome;
+    return await(cluster, txn_cluster_commit(cluster, node, accesses, count));
 }
 
 /* Create a collection through the second replica of "a". A `ttl_ms` of 0 means none. */
@@ -93,7 +90,8 @@ static struct collection_id create(struct txn_cluster *cluster, const char *name
     struct txn_access head = put_head(cluster, &id, name);
 
     head.write.expiry_ms = ttl_ms > 0 ? txn_cluster_now(cluster).wall_ms + ttl_ms : 0;
-    ck_assert(commit_two(cluster, second, head, put_descriptor(cluster, &id, name))->ok);
+    ck_assert(
+        await(cluster, commit_two(cluster, second, head, put_descriptor(cluster, &id, name)))->ok);
     ck_assert(put_pages(cluster, second, &id, pages_count)->ok);
     return id;
 }
@@ -105,7 +103,7 @@ static void move(struct txn_cluster *cluster, const struct collection_id *id, co
                                           put_head(cluster, id, to),
                                           put_descriptor(cluster, id, to)};
 
-    ck_assert(txn_cluster_commit(cluster, second, accesses, ARRAY_COUNT(accesses))->ok);
+    ck_assert(await(cluster, txn_cluster_commit(cluster, second, accesses, 3))->ok);
 }
 
 /* Return the number of pages and descriptors that a node stores, without tombstones. */
@@ -316,20 +314,29 @@ TEST(the_index_is_empty_after_the_last_page)
 
 /* -- No order of events leaves garbage to the scrub. */
 
-static bool is_about_a(const struct envelope *envelope)
+static bool is_a(struct bytes key)
 {
     struct key_parts parts;
 
-    return key_decode(envelope->message->key, &parts) == OK &&
-           bytes_equal(parts.user, bytes_of("a"));
+    return key_decode(key, &parts) == OK && bytes_equal(parts.user, bytes_of("a"));
 }
 
-static bool is_about_descriptor(const struct envelope *envelope)
+static bool is_descriptor(struct bytes key)
 {
     struct collection_id id;
     uint64_t number;
 
-    return page_key_parse(envelope->message->key, &id, &number) && number == PAGE_DESCRIPTOR;
+    return page_key_parse(key, &id, &number) && number == PAGE_DESCRIPTOR;
+}
+
+static bool is_about_a(const struct envelope *envelope)
+{
+    return mentions(envelope, is_a);
+}
+
+static bool is_about_descriptor(const struct envelope *envelope)
+{
+    return mentions(envelope, is_descriptor);
 }
 
 static const struct replica_list *replicas_of_name(struct txn_cluster *cluster, const char *name)
@@ -375,10 +382,7 @@ TEST(pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected)
     const struct collection_id id = create(cluster, "a", 2, 0);
 
     txn_cluster_filter(cluster, first_hears_nothing);
-    ck_assert(commit_two(cluster, second,
-                         put(page_key(&cluster->arena, &id, 3), VALUE_STRING, bytes_of("page")),
-                         put(page_key(&cluster->arena, &id, 4), VALUE_STRING, bytes_of("page")))
-                  ->ok);
+    ck_assert(put_pages(cluster, second, &id, 4)->ok);
     txn_cluster_filter(cluster, drop_reports);
     ck_assert(set(cluster, third, "a", NULL)->ok);
     txn_cluster_run(cluster, LATE_MS);
@@ -387,22 +391,28 @@ TEST(pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected)
     expect_no_pages(cluster);
 }
 
-static enum fate first_keeps_page_intents(const struct txn_cluster *cluster,
-                                          const struct envelope *e)
-{
-    bool is_hidden = key_is_page(e->message->key) && !is_about_descriptor(e) &&
-                     (e->from == first || (e->to == first && is_resolution(e)));
-    bool inquires = e->from == first && e->message->type == MESSAGE_TXN_CALL;
+static uint64_t hidden_stamp; /* Of the attempt whose outcome `first` does not learn. */
 
-    return is_hidden || inquires ? FATE_PARK : drop_reports(cluster, e);
+static enum fate first_keeps_its_locks(const struct txn_cluster *cluster, const struct envelope *e)
+{
+    const struct message *message = e->message;
+
+    if (message->type == MESSAGE_TXN_PREPARE && hidden_stamp == 0) {
+        struct reader in = reader_of(message->txn_prepare.header);
+        hidden_stamp = attempt_id_decode(&in).stamp;
+    }
+    bool learns = e->to == first && message->type == MESSAGE_TXN_LEARN &&
+                  message->txn_learn.stamp == hidden_stamp;
+    return learns || message->type == MESSAGE_TXN_INQUIRE ? FATE_PARK : drop_reports(cluster, e);
 }
 
-TEST(pages_that_were_only_intents_during_the_reclaim_are_collected)
+TEST(pages_that_were_only_locked_during_the_reclaim_are_collected)
 {
     struct txn_cluster *cluster = cluster_of(3);
+    const struct collection_id id = create(cluster, "a", 0, 0);
 
-    txn_cluster_filter(cluster, first_keeps_page_intents);
-    create(cluster, "a", 2, 0);
+    txn_cluster_filter(cluster, first_keeps_its_locks);
+    ck_assert(put_pages(cluster, second, &id, 2)->ok);
     ck_assert(set(cluster, third, "a", NULL)->ok);
     txn_cluster_run(cluster, PROMPT_MS);
     ck_assert_uint_eq(stats_of(cluster, first)->page_gc_collections_ended, 1);
@@ -452,7 +462,7 @@ static struct collection_id create_elsewhere(struct txn_cluster *cluster, char n
 static enum fate park_replies_to_first(const struct txn_cluster *cluster, const struct envelope *e)
 {
     (void)cluster;
-    return e->to == first && e->message->type == MESSAGE_TXN_REPLY ? FATE_PARK : FATE_DELIVER;
+    return e->to == first && e->message->type == MESSAGE_TXN_RECORD ? FATE_PARK : FATE_DELIVER;
 }
 
 TEST(a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages)
@@ -473,7 +483,7 @@ TEST(a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pa
 static enum fate drop_descriptor(const struct txn_cluster *cluster, const struct envelope *e)
 {
     (void)cluster;
-    return is_about_descriptor(e) || e->message->type == MESSAGE_TXN_CALL ? FATE_DROP
+    return is_about_descriptor(e) || e->message->type == MESSAGE_TXN_READ ? FATE_DROP
                                                                           : FATE_DELIVER;
 }
 
@@ -536,10 +546,9 @@ TEST(new_pages_of_a_live_collection_cause_no_check)
 /* -- Direct writes. */
 
 /* Begin to create the collection "a", with direct writes of its pages. */
-static const struct outcome_of *upload(struct txn_cluster *cluster, uint16_t node,
-                                       uint32_t pages_count)
+static const struct outcome_of *upload_as(struct txn_cluster *cluster, uint16_t node,
+                                          struct collection_id id, uint32_t pages_count)
 {
-    const struct collection_id id = new_id(cluster, "a");
     struct txn_access *accesses = ARENA_ARRAY(&cluster->arena, struct txn_access, pages_count + 2);
 
     for (uint32_t i = 0; i < pages_count; i++) {
@@ -550,6 +559,12 @@ static const struct outcome_of *upload(struct txn_cluster *cluster, uint16_t nod
     accesses[pages_count + 1] = put_descriptor(cluster, &id, "a");
     accesses[pages_count + 1].role = TXN_ROLE_GUARD;
     return txn_cluster_commit(cluster, node, accesses, pages_count + 2);
+}
+
+static const struct outcome_of *upload(struct txn_cluster *cluster, uint16_t node,
+                                       uint32_t pages_count)
+{
+    return upload_as(cluster, node, new_id(cluster, "a"), pages_count);
 }
 
 static bool is_about_page(const struct envelope *e)
@@ -595,7 +610,7 @@ TEST(a_head_is_not_committed_before_its_pages_are_on_a_quorum)
 
     txn_cluster_filter(cluster, park_pages);
     const struct outcome_of *outcome = upload(cluster, first, 3);
-    txn_cluster_run(cluster, LATE_MS);
+    txn_cluster_run(cluster, STALL_MS);
     ck_assert(!outcome->done);
     ck_assert(!peek(cluster, third, "a")->record.live);
 
@@ -654,7 +669,6 @@ TEST(active_expiry_skips_the_pages_of_its_slot)
     struct txn_cluster *cluster = cluster_of(3);
 
     create(cluster, "a", 1000, 0);
-    txn_cluster_run(cluster, 12000); /* The tombstones of the transaction are collected. */
     uint64_t scanned = stats_of(cluster, first)->records_scanned;
     ck_assert(txn_cluster_start(cluster, first,
                                 (struct op){.kind = OP_SET,
@@ -684,28 +698,6 @@ TEST(more_page_tombstones_than_the_queue_holds_are_collected)
     txn_cluster_free(cluster);
 }
 
-static enum fate third_misses_writes(const struct txn_cluster *cluster, const struct envelope *e)
-{
-    (void)cluster;
-    bool responds = e->message->type == MESSAGE_READ_RESPONSE || e->message->type == MESSAGE_ACKS;
-    return e->to == third && !responds ? FATE_DROP : FATE_DELIVER;
-}
-
-TEST(a_replica_that_missed_many_pages_needs_one_more_attempt)
-{
-    struct txn_cluster *cluster = cluster_of(3);
-    const struct collection_id id = new_id(cluster, "a");
-
-    txn_cluster_filter(cluster, third_misses_writes);
-    ck_assert(put_pages(cluster, second, &id, 800)->ok);
-
-    ck_assert_int_eq(put_pages(cluster, third, &id, 800)->outcome, OUTCOME_CONFLICT);
-    const struct outcome_of *again = put_pages(cluster, third, &id, 800);
-    ck_assert(again->done);
-    ck_assert_int_eq(again->outcome, OUTCOME_DONE);
-    txn_cluster_free(cluster);
-}
-
 /* -- Scenarios. */
 
 static enum fate park_reads_of_a(const struct txn_cluster *cluster, const struct envelope *e)
@@ -715,23 +707,34 @@ static enum fate park_reads_of_a(const struct txn_cluster *cluster, const struct
                                                                                  : FATE_DELIVER;
 }
 
-/* Only the second replica learns that the intents about a key have committed. */
-static bool hides_commit(const struct envelope *e)
+/* `third` misses the head, and the write-back of the collector's read is slow. Nothing else that
+ * `first` writes leaves it. */
+static enum fate first_repairs_slowly(const struct txn_cluster *cluster, const struct envelope *e)
 {
-    return is_resolution(e) || (e->to == second && e->message->type == MESSAGE_READ);
+    enum message_type type = e->message->type;
+
+    (void)cluster;
+    if (is_about_a(e) && ((e->from == second && e->to == third) ||
+                          (e->from == first && e->to == second && type == MESSAGE_READ))) {
+        return FATE_DROP;
+    }
+    bool is_slow = type == MESSAGE_REPORT || (is_about_a(e) && type == MESSAGE_REPAIR);
+    return type == MESSAGE_WRITE && is_about_a(e) ? FATE_DROP : is_slow ? FATE_PARK : FATE_DELIVER;
 }
 
-static enum fate hide_commit_of_a(const struct txn_cluster *cluster, const struct envelope *e)
+static enum fate first_is_gone(const struct txn_cluster *cluster, const struct envelope *e)
 {
     (void)cluster;
-    return is_about_a(e) && hides_commit(e) ? FATE_DROP : FATE_DELIVER;
+    return e->from == first ? FATE_DROP : FATE_DELIVER;
 }
 
-static enum fate hide_commit_of_descriptor(const struct txn_cluster *cluster,
-                                           const struct envelope *e)
+static enum fate first_misses_votes(const struct txn_cluster *cluster, const struct envelope *e)
 {
-    (void)cluster;
-    return is_about_descriptor(e) && hides_commit(e) ? FATE_DROP : FATE_DELIVER;
+    if (e->to == first && e->message->type == MESSAGE_READ_RESPONSE) {
+        return FATE_PARK;
+    }
+    return e->to == first && e->message->type == MESSAGE_TXN_PREPARE ? FATE_DROP
+                                                                     : drop_reports(cluster, e);
 }
 
 /* Return true if a collection of two pages is still whole after all messages flow again. */
@@ -752,25 +755,44 @@ static bool a_rename_overtakes_the_collector(struct txn_cluster *cluster)
     return stays_whole(cluster);
 }
 
-static bool the_head_is_not_yet_resolved(struct txn_cluster *cluster)
+/* The collector has read the head through a quorum. Before it looks at its own copy, it alone
+ * stores a write of the key, which is then lost with it. */
+static bool a_lone_write_hides_the_head(struct txn_cluster *cluster, enum op_kind kind)
 {
-    txn_cluster_filter(cluster, hide_commit_of_a);
+    txn_cluster_filter(cluster, first_repairs_slowly);
     const struct collection_id id = create(cluster, "a", 2, 0);
     start_reclaim(cluster, &id);
+    txn_cluster_run(cluster, 20);
+    (void)txn_cluster_start(
+        cluster, first,
+        (struct op){.kind = kind, .one_round = true, .key = txn_cluster_key(cluster, "a")});
+    txn_cluster_deliver_parked(cluster);
+    txn_cluster_run(cluster, 20);
+    txn_cluster_kill(cluster, first, true /* noticed */);
+    txn_cluster_filter(cluster, first_is_gone);
     return stays_whole(cluster);
 }
 
-static bool the_head_has_not_yet_replaced_a_string(struct txn_cluster *cluster)
+static bool a_lone_delete_hides_the_head(struct txn_cluster *cluster)
 {
-    ck_assert(set(cluster, A, "a", "old")->ok);
-    return the_head_is_not_yet_resolved(cluster);
+    return a_lone_write_hides_the_head(cluster, OP_DEL);
 }
 
-static bool the_descriptor_is_not_yet_resolved(struct txn_cluster *cluster)
+static bool a_lone_string_hides_the_head(struct txn_cluster *cluster)
 {
-    txn_cluster_filter(cluster, hide_commit_of_descriptor);
-    const struct collection_id id = create(cluster, "a", 2, 0);
+    return a_lone_write_hides_the_head(cluster, OP_SET);
+}
+
+/* The collector gets the direct writes of the pages, but not the descriptor. */
+static bool a_collection_begins_after_its_descriptor_was_read(struct txn_cluster *cluster)
+{
+    const struct collection_id id = new_id(cluster, "a");
+
+    txn_cluster_filter(cluster, first_misses_votes);
     start_reclaim(cluster, &id);
+    ck_assert(await(cluster, upload_as(cluster, second, id, 2))->ok);
+    txn_cluster_filter(cluster, drop_reports);
+    txn_cluster_run(cluster, 10);
     return stays_whole(cluster);
 }
 
@@ -781,11 +803,11 @@ static enum fate park_descriptor_of_second(const struct txn_cluster *cluster,
     return is_hidden ? FATE_PARK : drop_reports(cluster, e);
 }
 
-static bool the_intent_of_a_new_descriptor_is_slow(struct txn_cluster *cluster)
+static bool the_vote_on_a_new_descriptor_is_slow(struct txn_cluster *cluster)
 {
     txn_cluster_filter(cluster, park_descriptor_of_second);
     const struct outcome_of *outcome = upload(cluster, second, 2);
-    txn_cluster_run(cluster, PROMPT_MS);
+    txn_cluster_run(cluster, STALL_MS);
     bool is_whole = stays_whole(cluster);
     ck_assert(outcome->ok);
     return is_whole;
@@ -829,10 +851,10 @@ static const struct {
     enum mutant mutant;
 } SCENARIOS[] = {
     {a_rename_overtakes_the_collector, MUTANT_page_gc_descriptor_unvalidated},
-    {the_head_is_not_yet_resolved, MUTANT_page_gc_head_unvalidated},
-    {the_head_has_not_yet_replaced_a_string, MUTANT_page_gc_head_not_confirmed},
-    {the_descriptor_is_not_yet_resolved, MUTANT_page_gc_absence_unvalidated},
-    {the_intent_of_a_new_descriptor_is_slow, MUTANT_page_upload_unguarded},
+    {a_lone_delete_hides_the_head, MUTANT_page_gc_head_unvalidated},
+    {a_lone_string_hides_the_head, MUTANT_page_gc_head_not_confirmed},
+    {a_collection_begins_after_its_descriptor_was_read, MUTANT_page_gc_absence_unvalidated},
+    {the_vote_on_a_new_descriptor_is_slow, MUTANT_page_upload_unguarded},
     {a_replica_is_late_to_expire_the_head, MUTANT_page_gc_expired_head_kept},
     {the_clocks_jump_and_are_corrected, MUTANT_page_gc_jump_ignored},
     {the_first_attempt_of_every_replica_fails, MUTANT_page_gc_no_retry},
@@ -865,7 +887,7 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           live_collections_are_read_only_by_the_scrub_which_finds_stray_pages,
           the_index_is_empty_after_the_last_page,
           pages_that_reach_the_responsible_replica_after_its_reclaim_are_collected,
-          pages_that_were_only_intents_during_the_reclaim_are_collected,
+          pages_that_were_only_locked_during_the_reclaim_are_collected,
           a_head_that_the_responsible_replica_never_stored_leads_to_its_pages,
           a_descriptor_that_is_deleted_while_a_reclaim_finds_the_head_leads_to_its_pages,
           a_failed_reclaim_is_repeated_by_a_node_that_stores_only_the_head,
@@ -876,5 +898,4 @@ UNIT_MAIN(one_replica_deletes_the_pages_soon_after_the_head_has_gone,
           the_pages_of_a_coordinator_that_dies_before_its_decision_are_collected,
           new_pages_use_the_disk_reserve_only_if_a_quorum_needs_it,
           more_page_tombstones_than_the_queue_holds_are_collected,
-          a_replica_that_missed_many_pages_needs_one_more_attempt,
           each_scenario_passes_and_fails_with_its_mutant)

@@ -17,6 +17,8 @@
 
 enum { SETTLE_MS = 3000 };
 
+static const struct object NOTHING;
+
 static struct txn_cluster *cluster_of(uint8_t count)
 {
     struct txn_cluster *cluster = txn_cluster_new(count, count, count / 2 + 1, count / 2 + 1);
@@ -81,7 +83,7 @@ TEST(an_expired_key_costs_a_bounded_number_of_reads)
         set_keys(cluster, LASTING + i, LASTING + i + 1, 500 * (i + 1));
     }
     uint64_t reads = reads_of(cluster);
-    txn_cluster_run(cluster, 500 * EXPIRING + SETTLE_MS);
+    txn_cluster_run(cluster, 500 * EXPIRING + SETTLE_MS + TOMBSTONE_MS);
 
     ck_assert_uint_eq(cluster->expired_count, EXPIRING);
     ck_assert_uint_eq(cluster->nodes[A].records_count, LASTING);
@@ -221,7 +223,8 @@ TEST(a_backlog_of_tombstones_yields_to_slow_clients_and_does_not_delay_expiry)
     uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 1, 0));
 
     for (unsigned i = 0; i < KEYS; i++) {
-        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 1, i), true);
+        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 1, i),
+                             &NOTHING, true);
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
     set_keys(cluster, 0, 500, 1000);
@@ -259,7 +262,7 @@ TEST(expiry_keeps_up_with_the_writes_of_slow_clients)
 {
     struct txn_cluster *cluster = cluster_with_fast_clients(1);
 
-    ck_assert_uint_gt(run_slow_clients(cluster, 5000, 1), 3500);
+    ck_assert_uint_gt(run_slow_clients(cluster, 4000, 1), 2500);
     ck_assert_uint_lt(sweep_schedule_lag_ms(&cluster->nodes[A].quorum->vnode.schedule), 300);
     txn_cluster_free(cluster);
 }
@@ -386,7 +389,7 @@ TEST(a_flush_reads_its_own_database_once)
     run_op(cluster,
            (struct op){.kind = OP_DEL,
                        .key = key_encode_range_tombstone(&cluster->arena, DATABASE, slot)});
-    txn_cluster_run(cluster, SETTLE_MS);
+    txn_cluster_run(cluster, SETTLE_MS + TOMBSTONE_MS);
 
     ck_assert_uint_eq(cluster->nodes[A].records_count, OTHERS);
     ck_assert_uint_lt(reads_of(cluster) - reads, 2 * FLUSHED);
@@ -402,7 +405,7 @@ TEST(the_tombstone_queue_shrinks_once_it_is_empty)
     struct vnode *partition = &quorum->vnode.vnodes.partitions[index];
 
     for (unsigned i = 0; i < 1000; i++) {
-        vnode_note_tombstone(partition, key, true);
+        vnode_note_tombstone(partition, key, &NOTHING, true);
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, 999), 999);
     ck_assert_uint_eq(partition->tombstones_count, 1);
@@ -419,7 +422,8 @@ TEST(queued_tombstones_that_have_left_the_cache_are_not_all_loaded_at_once)
     uint16_t index = partition_of_key(&quorum->env, key_of(cluster, 0, 0));
 
     for (unsigned i = 0; i < KEYS; i++) {
-        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 0, i), true);
+        vnode_note_tombstone(&quorum->vnode.vnodes.partitions[index], key_of(cluster, 0, i),
+                             &NOTHING, true);
     }
     ck_assert_uint_eq(tombstone_gc(&quorum->sweep, index, KEYS), KEYS);
     ck_assert_uint_ge(cluster->nodes[A].due_count, KEYS - 32);

@@ -42,7 +42,7 @@ FILTER(drop_unsubscribe, e->message->type == MESSAGE_UNSUBSCRIBE, FATE_DROP)
 FILTER(drop_notify, e->message->type == MESSAGE_NOTIFY, FATE_DROP)
 FILTER(park_notify, e->message->type == MESSAGE_NOTIFY, FATE_PARK)
 FILTER(park_subscribe, e->message->type == MESSAGE_SUBSCRIBE, FATE_PARK)
-FILTER(drop_writes_of_resolutions, is_resolution(e), FATE_DROP)
+FILTER(drop_outcomes, e->message->type == MESSAGE_TXN_LEARN, FATE_DROP)
 
 static struct world world_new(void)
 {
@@ -282,7 +282,7 @@ TEST(a_commit_is_reported_although_its_coordinator_dies)
     struct world world = world_new();
 
     (void)subscribe(&world);
-    txn_cluster_filter(world.cluster, drop_writes_of_resolutions);
+    txn_cluster_filter(world.cluster, drop_outcomes);
     (void)push(&world);
     txn_cluster_kill(world.cluster, world.replicas[0], true);
     txn_cluster_filter(world.cluster, count_messages);

@@ -88,7 +88,7 @@ TEST(the_counter_of_a_dot_is_in_range)
     ck_assert(!ACCEPTS(READ, .read = {&(struct dot){0, 0}, 1}));
     ck_assert(!ACCEPTS(READ, .read = {&(struct dot){5, UINT64_MAX}, 1}));
     ck_assert(!accepts_version(&(struct version){0}));
-    ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.dot = {5, UINT64_MAX}));
+    ck_assert(!ACCEPTS(TXN_RECORD, .txn_record.record.rank.origin = {5, UINT64_MAX}));
 }
 
 TEST(a_version_is_consistent)
@@ -99,8 +99,10 @@ TEST(a_version_is_consistent)
     ck_assert(
         !accepts_version(VERSION(.payload_absent = true, .payload_size = 3, .payload = TEXT)));
     ck_assert(!accepts_version(VERSION(.payload_size = 4, .payload = TEXT)));
-    ck_assert(!accepts_version(VERSION(.kind = VERSION_PROMISE + 1)));
-    ck_assert(!accepts_version(VERSION(.kind = VERSION_INTENT)));
+    for (uint8_t kind = VERSION_COUNTER_TTL + 1; kind < VERSION_CONVERGENT; kind++) {
+        ck_assert(!accepts_version(VERSION(.kind = kind))); /* Release 1.0 used these. */
+    }
+    ck_assert(!accepts_version(VERSION(.kind = VERSION_RANGE_TOMBSTONE + 1)));
     ck_assert(!accepts_version(VERSION(.flags = 0x20)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .flags = 4)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
@@ -168,28 +170,24 @@ TEST(an_operation_and_its_result_are_within_their_limits)
                        .scan_page.listed_count = 1));
 }
 
-TEST(a_step_of_a_transaction_has_the_arguments_of_its_kind)
+TEST(the_messages_of_the_commit_protocol_have_their_arguments)
 {
-    const struct decision_name name = {.sequence = 1};
-    struct message_txn_call intend = {.kind = TXN_CALL_INTEND, .decision = name};
-
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call = intend));
-    intend.versions_count = 1;
-    intend.versions = VALUE;
-    ck_assert(ACCEPTS(TXN_CALL, .txn_call = intend));
-    intend.versions = NO_PAYLOAD;
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call = intend));
-    intend.versions = VERSION(.kind = VERSION_COUNTER);
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call = intend));
-    ck_assert(ACCEPTS(TXN_CALL, .txn_call = {.kind = TXN_CALL_DECIDE, .decision = name}));
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call.kind = TXN_CALL_DECIDE));
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call.decision = {.slot = SLOTS_COUNT, .sequence = 1}));
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call.decision.sequence = DECISION_SEQUENCE_MAX + 1));
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call.kind = TXN_CALL_COMMIT));
-    ck_assert(!ACCEPTS(TXN_CALL, .txn_call.kind = TXN_CALL_KINDS));
-    ck_assert(ACCEPTS(TXN_REPLY, .txn_reply.outcome = OUTCOME_CONFLICT));
-    ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.outcome = OUTCOME_UNCERTAIN));
-    ck_assert(!ACCEPTS(TXN_REPLY, .txn_reply.record.type = VALUE_TYPES_COUNT));
+    ck_assert(ACCEPTS(TXN_PREPARE, .txn_prepare = {.header = TEXT, .items = TEXT}));
+    ck_assert(!ACCEPTS(TXN_PREPARE, .txn_prepare.header = TEXT));
+    ck_assert(!ACCEPTS(TXN_PREPARE, .txn_prepare.items = TEXT));
+    ck_assert(ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_CONFLICT));
+    ck_assert(!ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_DONE));
+    ck_assert(!ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_UNCERTAIN));
+    ck_assert(ACCEPTS(TXN_ACCEPT, .txn_accept = {.header = TEXT, .proposal = TXN_ABORT}));
+    ck_assert(!ACCEPTS(TXN_ACCEPT, .txn_accept = {.header = TEXT, .proposal = TXN_UNDECIDED}));
+    ck_assert(!ACCEPTS(TXN_INQUIRE, .txn_inquire = {.header = TEXT, .ballot = UINT64_MAX}));
+    ck_assert(!ACCEPTS(TXN_PROMISE, .txn_promise.promised = UINT64_MAX));
+    ck_assert(ACCEPTS(TXN_LEARN, .txn_learn.outcome = TXN_COMMIT));
+    ck_assert(!ACCEPTS(TXN_LEARN, .txn_learn.outcome = TXN_COMMIT + 1));
+    ck_assert(!ACCEPTS(TXN_LEARN, .txn_learn.coordinator = UINT16_MAX));
+    ck_assert(ACCEPTS(TXN_RECORD, .txn_record.outcome = OUTCOME_BLOCKED));
+    ck_assert(!ACCEPTS(TXN_RECORD, .txn_record.record.type = VALUE_TYPES_COUNT));
+    ck_assert(!ACCEPTS(TXN_RECORD, .txn_record.record.siblings = TEXT));
 }
 
 TEST(forwarded_transactions_are_within_their_limits)
@@ -224,7 +222,7 @@ TEST(the_decoder_finds_the_highest_timestamp)
     ck_assert_uint_eq(timestamp_max, 8);
     ck_assert(ACCEPTS(RESULT, .result.timestamp = 9));
     ck_assert_uint_eq(timestamp_max, 9);
-    ck_assert(ACCEPTS(CHUNK, .chunk = {.watermark.timestamp = 10, .vector = CLOCK}));
+    ck_assert(ACCEPTS(TXN_PREPARE, .txn_prepare = {.header = TEXT, .items = TEXT, .sent_hlc = 10}));
     ck_assert_uint_eq(timestamp_max, 10);
 }
 
@@ -232,5 +230,5 @@ UNIT_MAIN(a_key_must_match_its_slot_and_hash, the_counter_of_a_dot_is_in_range,
           a_version_is_consistent, a_version_that_is_stored_has_its_payload,
           only_the_first_version_of_a_ttl_update_may_omit_its_payload, a_required_field_is_present,
           an_operation_and_its_result_are_within_their_limits,
-          a_step_of_a_transaction_has_the_arguments_of_its_kind,
+          the_messages_of_the_commit_protocol_have_their_arguments,
           forwarded_transactions_are_within_their_limits, the_decoder_finds_the_highest_timestamp)

@@ -3,7 +3,6 @@
 #include "quorum/replica/replica.h"
 
 #include "quorum/env/backpressure.h"
-#include "quorum/record/intent.h"
 #include "quorum/record/rank.h"
 #include "quorum/vnode/vnodes.h"
 
@@ -194,31 +193,6 @@ TEST(a_ttl_update_without_payload_needs_the_value)
     fixture_release(&fixture);
 }
 
-TEST(a_commit_without_payload_takes_the_value_of_its_intent_and_no_other)
-{
-    struct version intent = peer_write(2, ""), commit = peer_write(3, "");
-    const struct rank rank = {peer_write(1, "old").timestamp, {PEER_ACTOR, 1}, 1 /* revision */};
-
-    begin();
-    intent.kind = VERSION_INTENT;
-    intent.payload = intent_encode(
-        &(struct intent){.decision.sequence = 1, .live = true, .value = BYTES_LITERAL("new")},
-        &fixture.env.step);
-    intent.payload_size = intent.payload.size;
-    commit.payload_absent = true;
-    commit.payload_size = 3;
-    rank_assign(&intent, rank);
-    rank_assign(&commit, rank);
-    receive_write(peer_write(1, "old"), NULL);
-    receive_write(commit, &intent.dot);
-    must_have_refused(REFUSE_VALUE);
-    ck_assert(!has_applied(3));
-    receive_write(intent, NULL);
-    receive_write(commit, &intent.dot);
-    must_hold_only("new");
-    fixture_release(&fixture);
-}
-
 TEST(an_unreadable_record_is_refused_and_not_reported_as_absent)
 {
     begin_cold();
@@ -270,7 +244,6 @@ UNIT_MAIN(a_write_waits_for_its_record_and_is_acknowledged_after_the_sync,
           a_read_returns_the_difference_once_it_is_durable,
           read_repair_stores_a_version_without_adding_its_dot,
           a_ttl_update_without_payload_needs_the_value,
-          a_commit_without_payload_takes_the_value_of_its_intent_and_no_other,
           an_unreadable_record_is_refused_and_not_reported_as_absent,
           a_vnode_that_is_catching_up_applies_writes_and_counts_toward_no_quorum,
           low_disk_space_admits_only_deletes_and_a_write_stall_only_reads)

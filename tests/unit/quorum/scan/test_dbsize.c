@@ -138,30 +138,33 @@ TEST(a_count_without_a_response_fails_at_its_deadline)
     fixture_release(&f);
 }
 
-TEST(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one)
+TEST(a_count_waits_for_an_earlier_lock_but_not_for_a_later_one)
 {
     struct fixture f;
-    struct intent_index *index = &f.layer.intents;
-    struct intent_entry entry = {0};
+    struct lock_holder holder;
+    struct lock lock;
+    struct arena arena;
 
     fixture_init(&f);
+    arena_init(&arena, 256);
+    const struct bytes key = key_encode(&arena, 0, bytes_of("key"));
     respond(&f, f.request, 0, 0);
-    entry.serial = ++index->serial;
-    list_push_back(&index->intents, &entry.link);
-    index->intents_count++;
+    lock_holder_init(&holder, PEER, true /* is_sole */);
+    locks_take(&f.layer.locks, &holder, &lock, key, LOCK_WRITE, RANK_BOTTOM);
     f.request = 0;
     dbsize_start(&f.dbsize, (struct count_query){.timeout_ms = TIMEOUT_MS},
                  (struct callback){on_counted, &f, 2});
     run_next_timer(&f);
     ck_assert_uint_eq(f.request, 0);
-    entry.serial = ++index->serial; /* The first intent is resolved, and another one arrives. */
+    locks_drop(&f.layer.locks, &holder, NULL);
+    locks_take(&f.layer.locks, &holder, &lock, key, LOCK_WRITE, RANK_BOTTOM);
     run_next_timer(&f);
     ck_assert_uint_ne(f.request, 0);
-    list_remove(&entry.link);
-    index->intents_count--;
+    locks_drop(&f.layer.locks, &holder, NULL);
+    arena_release(&arena);
     fixture_release(&f);
 }
 
-UNIT_MAIN(a_count_waits_for_an_earlier_intent_but_not_for_a_later_one,
+UNIT_MAIN(a_count_waits_for_an_earlier_lock_but_not_for_a_later_one,
           a_refused_count_is_retried_and_ignores_responses_to_the_first_attempt,
           a_count_without_a_response_fails_at_its_deadline)

@@ -4,6 +4,7 @@
 #include "quorum/env/env.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
+#include "quorum/vnode/locks.h"
 #include "tests/lib/unit.h"
 
 /* Return whether a replica that holds an old value and a newer tombstone refuses to acknowledge a
@@ -21,8 +22,8 @@ static bool refuses_value_below_tombstone(uint8_t flags)
     const struct message repair = {.type = MESSAGE_REPAIR,
                                    .key = key_encode(&arena, 0, BYTES_LITERAL("k")),
                                    .repair = {.versions = held, .versions_count = 1}};
-    bool refuses =
-        settling_refuses(&env, &repair, &(struct object){.versions = held, .versions_count = 2});
+    bool refuses = settling_refuses(&(struct locks){.env = &env}, &repair,
+                                    &(struct object){.versions = held, .versions_count = 2});
     arena_release(&arena);
     return refuses;
 }

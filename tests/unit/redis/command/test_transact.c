@@ -71,7 +71,6 @@ TEST(each_outcome_has_an_error_that_names_its_cause)
         [OUTCOME_KEYS_LIMIT] = {"-ERR ", "txn-max-keys"},
         [OUTCOME_SIZE_LIMIT] = {"-ERR ", "txn-max-bytes"},
         [OUTCOME_TIME_LIMIT] = {"-TRYAGAIN ", "txn-max-time-ms"},
-        [OUTCOME_DECISION_LIMIT] = {"-ERR ", "max-value-bytes"},
         [OUTCOME_NO_MEMORY] = {"-BUSY ", "maxmemory-clients"},
         [OUTCOME_MEMORY_LIMIT] = {"-ERR ", "maxmemory-clients"},
         [OUTCOME_BLOCKED] = {"-TRYAGAIN ", "unfinished transaction"},
