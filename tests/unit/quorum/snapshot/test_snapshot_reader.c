@@ -3,6 +3,7 @@
 #include "quorum/snapshot/reader.h"
 
 #include "quorum/record/counter.h"
+#include "quorum/record/page.h"
 #include "ring/slot.h"
 #include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
@@ -10,36 +11,67 @@
 
 enum { REPLIES_MAX = 8 };
 
+/* The values of the keys x, y and z before and after change_all; '-' if absent. */
+static const char BEFORE[] = "00-", AFTER[] = "1-1";
+
+/* The nodes are given as bit masks. */
+struct plan {
+    unsigned absent;  /* These nodes make no copy. */
+    unsigned failing; /* These fail after `lifetime` replies. */
+    unsigned lifetime;
+    unsigned logless; /* These have no segments. */
+    void (*edit)(struct snapshot_description *description);
+};
+
 /* Serves the stores of a stopped cluster, in batches of one record. */
 struct backup {
     struct txn_cluster *cluster;
+    struct plan plan;
     struct snapshot_sources sources;
     struct snapshot_reader reader;
     struct {
         struct bytes replies[REPLIES_MAX];
         unsigned sent, received;
-        unsigned lifetime; /* The source fails after this many replies. */
     } nodes[TXN_CLUSTER_MAX];
-    char values[2]; /* The values of the keys x and y; '-' if absent. */
+    struct bytes last_key;
+    char values[3];        /* '+' stands for several siblings. */
+    unsigned others_count; /* The other keys that were visited. */
 };
+
+static struct bytes segment_of(const struct txn_cluster_node *node, struct bytes name)
+{
+    const struct txn_cluster_write *writes = (const void *)node->writes.data;
+
+    for (size_t i = node->writes.size / sizeof(*writes); i > 0; i--) {
+        if (writes[i - 1].family == QUORUM_FAMILY_META && bytes_equal(writes[i - 1].key, name)) {
+            return writes[i - 1].value;
+        }
+    }
+    return (struct bytes){NULL, 0};
+}
 
 static void on_send(void *context, unsigned source, const struct snapshot_request *request)
 {
     struct backup *backup = context;
     const struct txn_cluster_node *node = &backup->cluster->nodes[source];
     const struct quorum_scanned *at = node->records, *end = at + node->records_count;
-    struct buf reply = arena_buf(&backup->cluster->arena, 4096);
+    struct bytes reply = {NULL, 0};
 
     while (at < end && bytes_compare(at->key, request->key) < 0) {
         at++;
     }
     if (request->action == SNAPSHOT_SCAN) {
         bool is_found = at < end && bytes_compare(at->key, request->end) < 0;
-        snapshot_batch_encode(at, is_found, is_found, &reply);
+        struct buf batch =
+            arena_buf(&backup->cluster->arena, 128 + (is_found ? at->value.size : 0));
+        snapshot_batch_encode(at, is_found, is_found, &batch);
+        reply = buf_bytes(&batch);
+    } else if (txn_log_is_name(request->key) && (backup->plan.logless >> source & 1) == 0) {
+        reply = segment_of(node, request->key);
     } else if (at < end && bytes_equal(at->key, request->key)) {
-        buf_put_bytes(&reply, at->value);
+        reply = at->value;
     }
-    backup->nodes[source].replies[backup->nodes[source].sent++ % REPLIES_MAX] = buf_bytes(&reply);
+    backup->nodes[source].replies[backup->nodes[source].sent++ % REPLIES_MAX] = reply;
 }
 
 static bool on_receive(void *context, unsigned source, struct arena *arena, struct bytes *body)
@@ -48,22 +80,37 @@ static bool on_receive(void *context, unsigned source, struct arena *arena, stru
     unsigned index = backup->nodes[source].received++;
 
     ck_assert_uint_lt(index, backup->nodes[source].sent);
-    if (index >= backup->nodes[source].lifetime) {
+    if ((backup->plan.failing >> source & 1) != 0 && index >= backup->plan.lifetime) {
         return false;
     }
     *body = arena_copy_bytes(arena, backup->nodes[source].replies[index % REPLIES_MAX]);
     return true;
 }
 
+static char value_of(struct backup *backup, const struct object *object)
+{
+    struct version shown;
+
+    if (!object_visible_value(object, backup->sources.wall_ms, &backup->cluster->arena, &shown)) {
+        return '-';
+    }
+    return (char)(object->versions_count > 1 ? '+' : shown.payload.data[0]);
+}
+
 static bool visit(void *context, struct bytes key, const struct object *object)
 {
     struct backup *backup = context;
     struct key_parts parts;
-    struct version shown;
 
     ck_assert_int_eq(key_decode(key, &parts), OK);
-    if (object_visible_value(object, backup->sources.wall_ms, &backup->cluster->arena, &shown)) {
-        backup->values[parts.user.data[0] - 'x'] = (char)shown.payload.data[0];
+    ck_assert_uint_eq(parts.tag, KEY_TAG_STRING);
+    ck_assert_int_lt(bytes_compare(backup->last_key, key), 0);
+    backup->last_key = arena_copy_bytes(&backup->cluster->arena, key);
+    if (parts.user.size == 1) {
+        backup->values[parts.user.data[0] - 'x'] = value_of(backup, object);
+    } else {
+        ck_assert_int_eq(value_of(backup, object), '1');
+        backup->others_count++;
     }
     return true;
 }
@@ -73,32 +120,71 @@ static struct bytes describe(struct txn_cluster *cluster, unsigned node)
     static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
     struct buf description = arena_buf(&cluster->arena, 4096);
 
-    snapshot_description_encode(&cluster->nodes[node].quorum->vnode, CLUSTER_ID, &description);
+    snapshot_description_encode(&cluster->nodes[node].quorum->txn.voter, CLUSTER_ID, &description);
     return buf_bytes(&description);
 }
 
-/* Return the values of x and y as a string, or "quorum" or "corrupt" after that failure. The nodes
- * in the bit mask `failing` fail after `lifetime` replies. */
-static const char *back_up(struct txn_cluster *cluster, unsigned failing, unsigned lifetime)
+static void backup_init(struct backup *backup, struct txn_cluster *cluster, struct plan plan)
 {
-    struct backup backup = {.cluster = cluster, .values = {'-', '-'}};
+    *backup = (struct backup){.cluster = cluster, .plan = plan, .values = {'-', '-', '-'}};
+    snapshot_sources_init(&backup->sources, cluster->count);
+    for (unsigned i = 0; i < cluster->count; i++) {
+        if ((plan.absent >> i & 1) != 0) {
+            continue;
+        }
+        ck_assert_ptr_null(snapshot_sources_add(&backup->sources, i, describe(cluster, i)));
+        if (plan.edit != NULL) {
+            plan.edit(&backup->sources.descriptions[i]);
+        }
+    }
+    snapshot_reader_init(&backup->reader, &backup->sources,
+                         (struct snapshot_io){backup, on_send, on_receive});
+}
+
+static void backup_release(struct backup *backup)
+{
+    snapshot_reader_release(&backup->reader);
+    snapshot_sources_release(&backup->sources);
+}
+
+static bool backup_scan(struct backup *backup)
+{
     bool is_ok = true;
 
-    snapshot_sources_init(&backup.sources, cluster->count);
-    for (unsigned i = 0; i < cluster->count; i++) {
-        backup.nodes[i].lifetime = (failing >> i & 1) != 0 ? lifetime : UINT32_MAX;
-        ck_assert_ptr_null(snapshot_sources_add(&backup.sources, i, describe(cluster, i)));
-    }
-    snapshot_reader_init(&backup.reader, &backup.sources,
-                         (struct snapshot_io){&backup, on_send, on_receive});
     for (uint16_t p = 0; p < TXN_CLUSTER_PARTITIONS && is_ok; p++) {
-        is_ok = snapshot_reader_scan(&backup.reader, p, (struct snapshot_visitor){visit, &backup});
+        is_ok = snapshot_reader_scan(&backup->reader, p, (struct snapshot_visitor){visit, backup});
     }
-    snapshot_reader_release(&backup.reader);
-    snapshot_sources_release(&backup.sources);
-    return is_ok ? arena_printf(&cluster->arena, "%.2s", backup.values)
+    return is_ok;
+}
+
+static char backup_get(struct backup *backup, struct bytes key)
+{
+    struct object object;
+
+    ck_assert(snapshot_reader_get(&backup->reader, &key, 1, &backup->cluster->arena, &object));
+    return value_of(backup, &object);
+}
+
+/* Return the values of x, y and z as a string, or "quorum" or "corrupt" after that failure. */
+static const char *back_up(struct txn_cluster *cluster, struct plan plan)
+{
+    struct backup backup;
+
+    backup_init(&backup, cluster, plan);
+    bool is_ok = backup_scan(&backup);
+    for (char name[] = "x"; is_ok && name[0] <= 'z'; name[0]++) {
+        ck_assert_int_eq(backup_get(&backup, txn_cluster_key(cluster, name)),
+                         backup.values[name[0] - 'x']);
+    }
+    backup_release(&backup);
+    return is_ok ? arena_printf(&cluster->arena, "%.3s", backup.values)
            : backup.reader.failure == SNAPSHOT_FAILURE_QUORUM ? "quorum"
                                                               : "corrupt";
+}
+
+static const char *back_up_without(struct txn_cluster *cluster, unsigned absent)
+{
+    return back_up(cluster, (struct plan){.absent = absent});
 }
 
 static struct txn_cluster *cluster_with_x_and_y(uint16_t nodes)
@@ -110,17 +196,50 @@ static struct txn_cluster *cluster_with_x_and_y(uint16_t nodes)
     return cluster;
 }
 
-static unsigned messages_left;
-
-static enum fate stop_after_some(const struct txn_cluster *cluster, const struct envelope *envelope)
+/* Overwrite x, delete y and create z through A. Return true if that is acknowledged. */
+static bool change_all(struct txn_cluster *cluster,
+                       enum fate (*filter)(const struct txn_cluster *, const struct envelope *))
 {
-    (void)cluster, (void)envelope;
-    if (messages_left == 0) {
-        return FATE_DROP;
-    }
-    messages_left--;
-    return FATE_DELIVER;
+    const struct txn_access accesses[] = {
+        writes(cluster, A, "x", "1"), writes(cluster, A, "y", NULL), writes(cluster, A, "z", "1")};
+
+    txn_cluster_filter(cluster, filter);
+    return await(cluster, txn_cluster_commit(cluster, A, accesses, ARRAY_COUNT(accesses)))->ok;
 }
+
+static struct entry *first_entry(struct txn_cluster *cluster, unsigned node)
+{
+    const struct list *all = &cluster->nodes[node].quorum->txn.voter.entries.all;
+
+    ck_assert(!list_empty(all));
+    return CONTAINER_OF(all->next, struct entry, link);
+}
+
+/* Let a node have copied all partitions, so many epochs after the present one. */
+static void set_copied(struct txn_cluster *cluster, unsigned node, uint64_t epochs)
+{
+    struct quorum *quorum = cluster->nodes[node].quorum;
+
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        quorum->vnode.vnodes.handoffs[p].copied_epoch = quorum->env.replicas[p].epoch + epochs;
+    }
+}
+
+/* Remove the record of a key from a node's disk, as the collection of its tombstone does. */
+static void collect(struct txn_cluster *cluster, unsigned index, const char *name)
+{
+    struct txn_cluster_node *node = &cluster->nodes[index];
+    size_t kept = 0;
+
+    for (size_t i = 0; i < node->records_count; i++) {
+        if (!bytes_equal(node->records[i].key, txn_cluster_key(cluster, name))) {
+            node->records[kept++] = node->records[i];
+        }
+    }
+    ck_assert_uint_eq(kept + 1, node->records_count--);
+}
+
+/* -- Filters. */
 
 static enum fate isolate_c(const struct txn_cluster *cluster, const struct envelope *envelope)
 {
@@ -128,28 +247,341 @@ static enum fate isolate_c(const struct txn_cluster *cluster, const struct envel
     return envelope->to == C || envelope->from == C ? FATE_DROP : FATE_DELIVER;
 }
 
+static enum fate drop_votes(const struct txn_cluster *cluster, const struct envelope *envelope)
+{
+    (void)cluster;
+    return envelope->to == A ? FATE_DROP : FATE_DELIVER;
+}
+
+static enum fate drop_votes_and_isolate_c(const struct txn_cluster *cluster,
+                                          const struct envelope *envelope)
+{
+    return envelope->to == A ? FATE_DROP : isolate_c(cluster, envelope);
+}
+
+static enum fate park_outcomes_and_isolate_c(const struct txn_cluster *cluster,
+                                             const struct envelope *envelope)
+{
+    return isolate_c(cluster, envelope) == FATE_DROP ? FATE_DROP : park_outcomes(cluster, envelope);
+}
+
+static enum fate park_outcomes_for_c(const struct txn_cluster *cluster,
+                                     const struct envelope *envelope)
+{
+    return envelope->to == C ? park_outcomes(cluster, envelope) : FATE_DELIVER;
+}
+
+static unsigned messages_left;
+static bool is_c_silent;
+
+static enum fate stop_after_some(const struct txn_cluster *cluster, const struct envelope *envelope)
+{
+    (void)cluster;
+    if (messages_left == 0 ||
+        (is_c_silent && envelope->to == C && envelope->message->type == MESSAGE_TXN_PREPARE)) {
+        return FATE_DROP;
+    }
+    messages_left--;
+    return FATE_DELIVER;
+}
+
+/* -- Transactions. */
+
+static void check_all_backups(struct txn_cluster *cluster, bool is_acknowledged)
+{
+    for (unsigned node = 0; node < cluster->count; node++) {
+        for (unsigned lifetime = 0; lifetime <= 10; lifetime++) {
+            const char *found =
+                lifetime == 10
+                    ? back_up_without(cluster, 1U << node)
+                    : back_up(cluster, (struct plan){.failing = 1U << node, .lifetime = lifetime});
+            ck_assert_msg(strcmp(found, AFTER) == 0 ||
+                              (strcmp(found, BEFORE) == 0 && !is_acknowledged),
+                          "%s if node %u fails after %u replies", found, node, lifetime);
+        }
+    }
+}
+
 TEST(a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_source)
 {
-    for (uint16_t nodes = 3; nodes <= 4; nodes++) {
+    enum { HEALTHY, C_IS_SILENT, C_IS_DOWN, CASES };
+
+    for (unsigned i = 0; i < 2 * CASES; i++) {
         bool is_finished = false;
         for (unsigned messages = 0; !is_finished; messages++) {
-            struct txn_cluster *cluster = cluster_with_x_and_y(nodes);
-            struct txn_access x = writes(cluster, A, "x", "1"), y = writes(cluster, A, "y", NULL);
+            struct txn_cluster *cluster = cluster_with_x_and_y(i < CASES ? 3 : 5);
+            if (i % CASES == C_IS_DOWN) {
+                txn_cluster_set_reach(cluster, C, REACH_DOWN);
+            }
+            is_c_silent = i % CASES == C_IS_SILENT;
             messages_left = messages;
-            txn_cluster_filter(cluster, stop_after_some);
-            bool is_acknowledged = commit_two(cluster, A, x, y)->ok;
+            bool is_acknowledged = change_all(cluster, stop_after_some);
             is_finished = messages_left > 0;
             ck_assert(is_acknowledged || !is_finished);
-            for (unsigned i = 0; i < nodes * 10U; i++) {
-                const char *found = back_up(cluster, 1U << i % nodes, i / nodes);
-                ck_assert_msg(strcmp(found, "1-") == 0 ||
-                                  (strcmp(found, "00") == 0 && !is_acknowledged),
-                              "%s after %u messages, case %u", found, messages, i);
-            }
+            check_all_backups(cluster, is_acknowledged);
             txn_cluster_free(cluster);
         }
     }
 }
+
+TEST(an_attempt_has_committed_if_all_copies_have_said_yes)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(change_all(cluster, park_outcomes));
+    ck_assert_str_eq(back_up_without(cluster, 1U << A), AFTER);
+    txn_cluster_free(cluster);
+}
+
+static void rebuild_c(struct snapshot_description *description)
+{
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS && description->member == C; p++) {
+        description->partitions[p].trust = SNAPSHOT_UNUSABLE;
+    }
+}
+
+/* A move to A, B and C has begun, and C was no replica before. */
+static void add_c(struct snapshot_description *description)
+{
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        struct snapshot_partition *state = &description->partitions[p];
+        state->epoch++;
+        state->old = state->new;
+        state->new = (struct replica_set){3, 2, 2, {A, B, C}};
+        state->trust = SNAPSHOT_INTACT;
+    }
+}
+
+TEST(a_missing_yes_aborts_only_if_it_is_that_of_a_voter_whose_copy_counts)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct replica_sets sets[TXN_CLUSTER_PARTITIONS];
+
+    ck_assert(!change_all(cluster, drop_votes_and_isolate_c));
+    ck_assert_str_eq(back_up_without(cluster, 0), BEFORE);
+    ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << C}), BEFORE);
+    ck_assert_str_eq(back_up(cluster, (struct plan){.edit = rebuild_c}), AFTER);
+    first_entry(cluster, B)->has_yes = false; /* It has only promised. */
+    ck_assert_str_eq(back_up_without(cluster, 1U << C), BEFORE);
+    txn_cluster_free(cluster);
+
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        sets[p] = (struct replica_sets){.epoch = 1, .new = {2, 1, 2, {A, B}}};
+    }
+    cluster = txn_cluster_new_placed(3, sets);
+    ck_assert(change_all(cluster, park_outcomes));
+    ck_assert_str_eq(back_up(cluster, (struct plan){.absent = 1U << A, .edit = add_c}), AFTER);
+    txn_cluster_free(cluster);
+}
+
+TEST(votes_do_not_commit_a_two_round_attempt)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    txn_cluster_set_reach(cluster, C, REACH_DOWN);
+    ck_assert(!change_all(cluster, drop_votes_and_isolate_c));
+    ck_assert(first_entry(cluster, A)->has_yes && first_entry(cluster, B)->has_yes);
+    ck_assert_str_eq(back_up_without(cluster, 1U << C), BEFORE);
+    txn_cluster_free(cluster);
+}
+
+TEST(an_accepted_commit_outweighs_a_missing_yes)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(change_all(cluster, park_outcomes_and_isolate_c));
+    ck_assert_str_eq(back_up_without(cluster, 1U << A), AFTER);
+    txn_cluster_free(cluster);
+}
+
+TEST(the_proposal_with_the_highest_ballot_is_the_outcome)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(!change_all(cluster, drop_votes));
+    for (unsigned highest = A; highest <= C; highest++) {
+        for (unsigned commits = 0; commits <= 1; commits++) {
+            for (unsigned node = A; node <= C; node++) {
+                struct entry *entry = first_entry(cluster, node);
+                entry->accepted = (node == highest) == commits ? TXN_COMMIT : TXN_ABORT;
+                entry->accepted_ballot = node == highest ? 9 : node;
+            }
+            ck_assert_str_eq(back_up_without(cluster, 0), commits ? AFTER : BEFORE);
+        }
+    }
+    txn_cluster_free(cluster);
+}
+
+TEST(a_known_outcome_outweighs_everything_else)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(change_all(cluster, park_outcomes));
+    set_copied(cluster, C, 1 /* epochs */);
+    ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << A}), AFTER);
+    txn_cluster_free(cluster);
+
+    cluster = cluster_with_x_and_y(3);
+    ck_assert(!change_all(cluster, drop_votes));
+    first_entry(cluster, B)->accepted = TXN_COMMIT;
+    first_entry(cluster, C)->outcome = TXN_ABORT;
+    ck_assert_str_eq(back_up_without(cluster, 0), BEFORE);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_successor_that_knows_of_no_commit_aborts_the_attempt)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct quorum *c = cluster->nodes[C].quorum;
+
+    ck_assert(!change_all(cluster, drop_votes));
+    first_entry(cluster, B)->accepted = TXN_COMMIT;
+    c->txn.voter.log_epoch++;
+    ck_assert_str_eq(back_up_without(cluster, 0), AFTER); /* It has yet to be rebuilt. */
+    set_copied(cluster, C, 0 /* epochs */);
+    ck_assert_str_eq(back_up_without(cluster, 0), BEFORE);
+    c->txn.voter.log_epoch--;
+    ck_assert_str_eq(back_up_without(cluster, 0), AFTER); /* It has voted after its copy. */
+    c->env.members[C].admitted++;
+    ck_assert_str_eq(back_up_without(cluster, 0), BEFORE);
+    c->env.members[C].admitted--;
+    set_copied(cluster, C, 1 /* epochs */);
+    ck_assert_str_eq(back_up_without(cluster, 0), BEFORE);
+    txn_cluster_free(cluster);
+}
+
+static void end_a_move(struct snapshot_description *description)
+{
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        description->partitions[p].epoch += 2;
+    }
+}
+
+/* C has left, and is joining again. */
+static void rejoin_c(struct snapshot_description *description)
+{
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        description->partitions[p].epoch += 3;
+        description->partitions[p].old = (struct replica_set){2, 1, 2, {A, B}};
+    }
+}
+
+TEST(a_locked_write_does_not_revive_a_key_that_was_deleted_since)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(change_all(cluster, park_outcomes_for_c));
+    ck_assert(await(cluster, set(cluster, A, "x", NULL))->ok);
+    collect(cluster, A, "x");
+    collect(cluster, B, "x");
+    ck_assert_str_eq(back_up_without(cluster, 0), "--1");
+
+    collect(cluster, C, "x"); /* C loses the tombstone only if it leaves the partition. */
+    ck_assert_str_eq(back_up(cluster, (struct plan){.edit = rejoin_c}), "--1");
+    set_copied(cluster, C, 1 /* epochs */);
+    ck_assert_str_eq(back_up(cluster, (struct plan){.edit = end_a_move}), "--1");
+    txn_cluster_free(cluster);
+}
+
+TEST(a_replica_that_stays_through_a_move_applies_its_locked_writes)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(change_all(cluster, park_outcomes));
+    ck_assert_str_eq(back_up(cluster, (struct plan){.absent = 1U << A, .edit = end_a_move}), AFTER);
+    txn_cluster_free(cluster);
+}
+
+/* B does not hear the outcome of the first attempt, nor C that of the second. */
+static enum fate park_one_outcome_each(const struct txn_cluster *cluster,
+                                       const struct envelope *envelope)
+{
+    const struct list *all = &cluster->nodes[A].quorum->txn.voter.entries.all;
+
+    if (envelope->message->type != MESSAGE_TXN_LEARN) {
+        return FATE_DELIVER;
+    }
+    bool is_first = envelope->message->txn_learn.stamp ==
+                    CONTAINER_OF(all->next, const struct entry, link)->id.stamp;
+    return envelope->to == (is_first ? B : C) ? FATE_PARK : FATE_DELIVER;
+}
+
+TEST(a_part_that_was_applied_is_ignored_although_its_segment_remains)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    const struct txn_access x = writes(cluster, A, "x", "1"), y = writes(cluster, A, "y", "1");
+
+    txn_cluster_filter(cluster, park_one_outcome_each);
+    const struct outcome_of *first = txn_cluster_begin_commit(cluster, A, &x, 1);
+    ck_assert(txn_cluster_commit(cluster, A, &y, 1)->ok && first->ok);
+    ck_assert(await(cluster, set(cluster, A, "x", NULL))->ok);
+    collect(cluster, A, "x");
+    collect(cluster, C, "x");
+    ck_assert_str_eq(back_up_without(cluster, 0), "-1-");
+    txn_cluster_free(cluster);
+}
+
+TEST(a_locked_write_replaces_the_siblings_that_it_names)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    const struct op op = {
+        .kind = OP_CAUSAL_SET, .key = txn_cluster_key(cluster, "z"), .value = BYTES_LITERAL("0")};
+
+    ck_assert(txn_cluster_start(cluster, A, op)->ok && txn_cluster_start(cluster, B, op)->ok);
+    ck_assert_str_eq(back_up_without(cluster, 0), "00+");
+    ck_assert(change_all(cluster, park_outcomes));
+    ck_assert_str_eq(back_up_without(cluster, 1U << A), AFTER);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_large_attempt_is_read_from_all_its_parts_and_is_in_memory_once)
+{
+    enum { KEYS = 24, VALUE_SIZE = 32 * 1024 };
+    static const uint8_t VALUE[VALUE_SIZE] = {'1'};
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    const struct bytes page = page_key(&cluster->arena, &(struct collection_id){{1}}, 1);
+    struct txn_access accesses[KEYS + 3];
+    struct backup backup;
+
+    for (unsigned i = 0; i <= KEYS; i++) {
+        const char *name = arena_printf(&cluster->arena, "key %u", i);
+        accesses[i] =
+            (struct txn_access){.read.key = i < KEYS ? txn_cluster_key(cluster, name) : page,
+                                .blind = true,
+                                .writes = true,
+                                .write = {.live = true, .value = {VALUE, VALUE_SIZE}}};
+    }
+    accesses[KEYS + 1] = reads(cluster, A, "only read");
+    uint64_t hlc = hlc_next(&cluster->nodes[A].quorum->env, 0);
+    accesses[KEYS + 2] = (struct txn_access){.read.key = key_of_job(&cluster->arena, 0, A, hlc),
+                                             .blind = true,
+                                             .writes = true,
+                                             .write = {.live = true, .value = BYTES_LITERAL("+OK")},
+                                             .job = {.sent = hlc, .end = hlc + (10000ULL << 16)}};
+    txn_cluster_filter(cluster, park_outcomes);
+    ck_assert(await(cluster, txn_cluster_commit(cluster, A, accesses, KEYS + 3))->ok);
+    ck_assert_uint_gt(first_entry(cluster, B)->parts_count, 2);
+    backup_init(&backup, cluster, (struct plan){.absent = 1U << A});
+    ck_assert(backup_scan(&backup));
+    ck_assert_uint_eq(backup.others_count, KEYS);
+    ck_assert_mem_eq(backup.values, BEFORE, sizeof(backup.values));
+    ck_assert_int_eq(backup_get(&backup, page), '1');
+    ck_assert_uint_lt(backup.reader.commits.arena.used, (KEYS + 2) * VALUE_SIZE);
+    backup_release(&backup);
+    txn_cluster_free(cluster);
+}
+
+TEST(a_copy_without_its_log_counts_toward_no_quorum)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+
+    ck_assert(!change_all(cluster, drop_votes));
+    ck_assert_str_eq(back_up(cluster, (struct plan){.logless = 1U << B}), AFTER);
+    ck_assert_str_eq(back_up(cluster, (struct plan){.logless = 1U << B | 1U << C}), "quorum");
+    txn_cluster_free(cluster);
+}
+
+/* -- Records and descriptions. */
 
 TEST(a_stale_replica_hides_no_write_and_revives_no_key)
 {
@@ -160,10 +592,11 @@ TEST(a_stale_replica_hides_no_write_and_revives_no_key)
     ck_assert(set(cluster, A, "x", "1")->ok);
     ck_assert(set(cluster, A, "y", NULL)->ok);
     for (unsigned node = A; node <= C; node++) {
-        ck_assert_str_eq(back_up(cluster, 1U << node, 0), "1-");
+        ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << node}), "1--");
     }
-    ck_assert_str_eq(back_up(cluster, 1U << A | 1U << B, 0), "quorum");
-    ck_assert_str_eq(back_up(cluster, 1U << A | 1U << B, 3), "quorum");
+    ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << A | 1U << B}), "quorum");
+    ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << A | 1U << B, .lifetime = 3}),
+                     "quorum");
     txn_cluster_free(cluster);
 }
 
@@ -180,7 +613,7 @@ TEST(a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it)
     }
     ck_assert(set(cluster, A, "y", "2")->ok);
     for (unsigned node = A; node <= C; node++) {
-        ck_assert_str_eq(back_up(cluster, 1U << node, 0), "-2");
+        ck_assert_str_eq(back_up(cluster, (struct plan){.failing = 1U << node}), "-2-");
     }
     txn_cluster_free(cluster);
 }
@@ -192,7 +625,7 @@ TEST(a_corrupt_record_counts_toward_no_quorum)
     for (unsigned node = A; node <= B; node++) {
         struct bytes record = cluster->nodes[node].records[0].value;
         ((uint8_t *)(uintptr_t)record.data)[record.size - 2] ^= 1;
-        ck_assert_str_eq(back_up(cluster, 0, 0), node == A ? "00" : "corrupt");
+        ck_assert_str_eq(back_up_without(cluster, 0), node == A ? "00-" : "corrupt");
     }
     txn_cluster_free(cluster);
 }
@@ -200,9 +633,10 @@ TEST(a_corrupt_record_counts_toward_no_quorum)
 TEST(a_malformed_repeated_or_foreign_description_is_refused)
 {
     struct txn_cluster *cluster = cluster_with_x_and_y(3);
-    struct bytes first = describe(cluster, A), foreign = describe(cluster, B);
     struct snapshot_sources sources;
 
+    ck_assert(!change_all(cluster, drop_votes));
+    struct bytes first = describe(cluster, A), foreign = describe(cluster, B);
     snapshot_sources_init(&sources, 2);
     for (size_t size = 0; size < first.size; size++) {
         ck_assert_ptr_nonnull(snapshot_sources_add(&sources, 0, (struct bytes){first.data, size}));
@@ -241,6 +675,18 @@ TEST(a_handoff_needs_both_sets_in_the_latest_epoch)
 }
 
 UNIT_MAIN(a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_source,
+          an_attempt_has_committed_if_all_copies_have_said_yes,
+          a_missing_yes_aborts_only_if_it_is_that_of_a_voter_whose_copy_counts,
+          votes_do_not_commit_a_two_round_attempt, an_accepted_commit_outweighs_a_missing_yes,
+          the_proposal_with_the_highest_ballot_is_the_outcome,
+          a_known_outcome_outweighs_everything_else,
+          a_successor_that_knows_of_no_commit_aborts_the_attempt,
+          a_locked_write_does_not_revive_a_key_that_was_deleted_since,
+          a_replica_that_stays_through_a_move_applies_its_locked_writes,
+          a_part_that_was_applied_is_ignored_although_its_segment_remains,
+          a_locked_write_replaces_the_siblings_that_it_names,
+          a_large_attempt_is_read_from_all_its_parts_and_is_in_memory_once,
+          a_copy_without_its_log_counts_toward_no_quorum,
           a_stale_replica_hides_no_write_and_revives_no_key,
           a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it,
           a_corrupt_record_counts_toward_no_quorum,
