@@ -26,7 +26,8 @@ enum {
     WINDOW_QUEUE_DIVISOR = 64, /* See window_cost. */
     WINDOW_YIELD_DIVISOR = 8,
     WINDOW_COST_MIN = 128 * 1024,
-    PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
+    SHARE_COST_MIN = 16 * 1024, /* Each part carries the whole header. */
+    PROGRESS_MS = 2000,         /* A bulk commit fails if it stands still for so long. */
     OVERTIME_STEP_MS = 100,
     LATE_SLACK_MS = 1,
 };
@@ -94,7 +95,8 @@ static uint64_t window_cost(const struct txn_protocol *protocol)
                         txn_cost(TXN_PART_ITEMS_MAX, 0));
 
     cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
-    return MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count;
+    return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
+               (uint64_t)SHARE_COST_MIN);
 }
 
 /* The speed of a bulk commit depends on all others, so it fails only if it stands still. */
@@ -103,7 +105,7 @@ static void note_progress(struct transaction *txn)
     struct env *env = txn->protocol->env;
     uint64_t deadline_ns = env->now.ns + PROGRESS_MS * NS_PER_MS;
 
-    if (txn->is_bulk && deadline_ns > txn->pending.deadline_ns) {
+    if (txn->is_bulk && txn->phase != ENDED && deadline_ns > txn->pending.deadline_ns) {
         pending_set_deadline(env, &txn->pending, deadline_ns);
     }
 }
@@ -315,7 +317,9 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     txn->has_sent_last = (txn->next == txn->count || txn->direct_end == txn->count) &&
                          !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
-        bool is_out = (txn->votes[i] & IS_OUT) != 0 || !txn->header.voters[i].is_asked;
+        /* A voter that is still awaited has not watched the keys for the whole time. */
+        bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
+                      !txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
     txn->phase = VOTING;

@@ -227,7 +227,7 @@ static bool recover_part(struct entries *entries, struct attempt_id id, struct r
     *early = (struct early_part){.id = id,
                                  .number = (uint32_t)number,
                                  .items = {memcpy(early + 1, items.data, items.size), items.size}};
-    list_push_front(&entries->early_parts, &early->link);
+    list_push_back(&entries->early_parts, &early->link);
     txn_log_recover_slot(&entries->log, &early->slot, size);
     return true;
 }
@@ -241,21 +241,29 @@ bool entries_recover_slot(struct entries *entries, uint8_t kind, struct reader *
                                   : kind == TXN_LOG_PART && recover_part(entries, id, in, size));
 }
 
-static bool has_part(const struct entry *entry, uint32_t number)
+/* The log has the parts of an entry in order, unless it has written some of them again. */
+static struct entry_part *find_part(const struct entry *entry, uint32_t number)
 {
-    LIST_FOR (link, &entry->parts) {
-        if (CONTAINER_OF(link, struct entry_part, link)->number == number) {
-            return true;
+    for (struct list *link = entry->parts.prev; link != &entry->parts; link = link->prev) {
+        struct entry_part *part = CONTAINER_OF(link, struct entry_part, link);
+        if (part->number <= number) {
+            return part->number == number ? part : NULL;
         }
     }
-    return false;
+    return NULL;
 }
 
 static bool restore_part(struct entries *entries, struct entry *entry, struct early_part *early)
 {
-    const struct attempt_header header = entry_header(entries, entry);
-    struct entry_part *part = entry_part_decode(entries, &header, early->items);
+    struct entry_part *part = find_part(entry, early->number);
 
+    if (part != NULL) { /* This is a newer copy. */
+        txn_log_drop(&entries->log, &part->slot);
+        txn_log_move(&part->slot, &early->slot);
+        return true;
+    }
+    const struct attempt_header header = entry_header(entries, entry);
+    part = entry_part_decode(entries, &header, early->items);
     if (part == NULL) {
         return false;
     }
@@ -270,7 +278,8 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
     return true;
 }
 
-/* The newest copy of each part comes first. */
+/* A late message can create an entry for an attempt that is done, whose parts the log may still
+ * hold. Such an entry has no yes. */
 bool entries_end_recovery(struct entries *entries)
 {
     bool is_valid = true;
@@ -278,7 +287,7 @@ bool entries_end_recovery(struct entries *entries)
     LIST_FOR_SAFE (link, after, &entries->early_parts) {
         struct early_part *early = CONTAINER_OF(link, struct early_part, link);
         struct entry *entry = entry_find(entries, early->id);
-        if (entry != NULL && !entry->is_applied && !has_part(entry, early->number)) {
+        if (entry != NULL && entry->has_yes && !entry->is_applied) {
             is_valid = restore_part(entries, entry, early) && is_valid;
         }
         txn_log_drop(&entries->log, &early->slot);
