@@ -77,7 +77,7 @@ void entry_free(struct entries *entries, struct entry *entry)
     uint64_t *floor = &entries->floors[entry->id.coordinator];
 
     if (!entry->only_reads && !MUTANT(txn_done_id_forgotten)) {
-        *floor = MAX(*floor, entry->id.stamp);
+        *floor = MAX(*floor, MIN(entry->id.stamp, entries->env->hlc));
     }
     entry_drop_parts(entries, entry);
     txn_log_drop(&entries->log, &entry->slot);
@@ -122,10 +122,12 @@ struct entry_part *entry_part_decode(const struct entries *entries,
     part->encoded = (struct bytes){memcpy(part->items + count, items.data, items.size), items.size};
     in = reader_of(part->encoded);
     (void)reader_varint(&in);
+    int self = attempt_voter_index(header, entries->env->options.self);
     bool is_valid = true;
     for (uint32_t i = 0; is_valid && i < count; i++) {
         struct attempt_item *it = &part->items[i].it;
         is_valid = attempt_item_decode(&in, it) && it->group < header->groups_count &&
+                   attempt_group_has(&header->groups[it->group], (unsigned)self) &&
                    header->groups[it->group].partition == partition_of_key(entries->env, it->key) &&
                    (i == 0 || it->index > part->items[i - 1].it.index) &&
                    !(it->writes && header->only_reads);

@@ -117,7 +117,8 @@ struct attempt_header entry_header(const struct entries *entries, const struct e
 void entry_log(struct entries *entries, struct entry *entry);
 
 /* Return a part with an open vote and a copy of `items`, which belongs to no entry yet. Return NULL
- * if an item is malformed, or is not in a partition of its group. Free it with mem_free. */
+ * if an item is malformed, or is not in the partition of its group, or that group lacks this node.
+ * Free it with mem_free. */
 struct entry_part *entry_part_decode(const struct entries *entries,
                                      const struct attempt_header *header, struct bytes items);
 /* Return the bytes of memory that a part takes. */

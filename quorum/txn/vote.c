@@ -17,6 +17,8 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/settling.h"
 
+enum { WATCH_MAX_MS = 3600 * 1000 }; /* No request has a longer timeout. */
+
 /* The vote on one part, while its items are being checked. */
 struct check {
     struct txn_voter *voter;
@@ -525,6 +527,6 @@ struct entry *vote_on_prepare(struct txn_voter *voter, uint16_t from, const stru
     part->ignores_fields = body->ignores_fields;
     entry_add_part(entry, part);
     entry->news_ns = env->now.ns;
-    entry->until_ns = env->now.ns + body->left_ms * NS_PER_MS;
+    entry->until_ns = env->now.ns + MIN(body->left_ms, (uint32_t)WATCH_MAX_MS) * NS_PER_MS;
     return entry;
 }
