@@ -87,10 +87,11 @@ void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member,
     store_epoch_forget(&quorum->store_epochs, member);
 }
 
-void quorum_set_removed(struct quorum *quorum, uint16_t member, bool is_removed)
+void quorum_set_removed(struct quorum *quorum, uint16_t member, bool is_removed, bool is_gone)
 {
     ASSERT(member < quorum->env.options.members_count);
     quorum->env.members[member].is_removed = is_removed;
+    quorum->env.members[member].is_gone = is_gone;
 }
 
 void quorum_set_racks(struct quorum *quorum, const char *const *racks)

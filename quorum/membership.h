@@ -43,8 +43,9 @@ void quorum_set_members(struct quorum *quorum, struct now now, uint16_t members_
  * another member, which must be down, that member's store epoch and acknowledgements are discarded.
  * Hints for it remain valid, because a hint may go to any replica of its key. */
 void quorum_set_admitted(struct quorum *quorum, struct now now, uint16_t member, uint64_t admitted);
-/* Record whether a member has left the cluster for good, so that no transaction waits for it. */
-void quorum_set_removed(struct quorum *quorum, uint16_t member, bool is_removed);
+/* Record whether the operator has given up the data of a member, and whether the member has left.
+ * Transactions then no longer wait for it. */
+void quorum_set_removed(struct quorum *quorum, uint16_t member, bool is_removed, bool is_gone);
 /* Record the rack, and so the region, of each member. `racks` has an entry for every member and is
  * not retained. Until the first call, all members are in one region. */
 void quorum_set_racks(struct quorum *quorum, const char *const *racks);

@@ -239,7 +239,8 @@ void topology_apply(struct topology *topology)
     topology->events.applying(topology->events.context);
     /* A recovery of a transaction needs these and the replicas from one configuration. */
     for (uint16_t i = 0; i < latest->members_count; i++) {
-        quorum_set_removed(env->quorum, i, latest->members[i].status >= MEMBER_REMOVED);
+        quorum_set_removed(env->quorum, i, latest->members[i].status >= MEMBER_REMOVED,
+                           latest->members[i].status == MEMBER_GONE);
     }
     for (uint32_t p = 0; p < latest->partitions_count; p++) {
         get_replicas(topology, p, &replicas);

@@ -19,7 +19,8 @@ struct clock_offset {
 struct member {
     uint64_t admitted; /* Tells apart the successive members of an index (ring/configuration.h). */
     uint32_t store_epoch;  /* The highest one learned from any node: transfer/store_epoch.h. */
-    bool is_removed;       /* The member has left the cluster for good. */
+    bool is_removed;       /* The operator has given up the member's data. */
+    bool is_gone;          /* The member has left, and its connections are refused. */
     bool shares_partition; /* The member and this node are replicas of a common partition. */
     bool is_remote;        /* The member is in another region than this node. */
     bool live;

@@ -390,6 +390,7 @@ static void catchup_on_replicas(struct transfers *transfers, uint16_t index)
         transfers->env->replicas[index].self >= 0) {
         receiver_restart(transfer->receiver);
         transfer->merged_count = 0;
+        transfer->lock_serial = 0;
         transfer->refused = transfer->rebuilding = transfer->waiting = 0;
         transfer_save(transfers, transfer);
         return;
@@ -451,23 +452,36 @@ static void cleanup_on_done(void *context, uint16_t partition)
  * durable with the batch that is open when it is applied, and so before any response given under
  * it. */
 
-/* Record that a transfer has completed. In a joint epoch, the vnode may then count as joined. */
+/* Return true if the vnode counts as joined when the transfer ends. */
+static bool transfer_joins(const struct transfers *transfers, const struct transfer *transfer)
+{
+    return transfers->env->replica_sets[transfer->partition].old.count > 0 &&
+           !transfer->merges_all && !transfer_fetches_missed_writes(transfer->progress.reason) &&
+           transfer->progress.reason != TRANSFER_DRAINING;
+}
+
+/* Rule 13 of model/txn_model.py. Return true if the vnode then answers for the voters of earlier
+ * attempts. In all other cases, this node has been a voter itself and has its log. */
+static bool transfer_succeeds_voters(const struct transfers *transfers,
+                                     const struct transfer *transfer)
+{
+    return (transfer->progress.reason == TRANSFER_DATA_LOSS && !transfer->is_unsynced) ||
+           (transfer_joins(transfers, transfer) &&
+            handoff_joins_needed(transfers->vnodes, transfer->partition) > 0);
+}
+
+/* Record that a transfer has completed. */
 static void handoff_on_transfer_done(struct transfers *transfers, const struct transfer *transfer)
 {
-    enum transfer_reason reason = transfer->progress.reason;
+    uint16_t partition = transfer->partition;
 
-    ASSERT(reason != TRANSFER_DROPPING);
-    /* In all other cases, this node has been a voter and has its log. */
-    if ((reason == TRANSFER_DATA_LOSS && !transfer->is_unsynced) ||
-        (reason == TRANSFER_JOINING &&
-         !placement_is_old_replica(transfers->env, transfer->partition))) {
-        handoff_state_set_copied(transfers->vnodes, transfer->partition,
-                                 transfers->env->replicas[transfer->partition].epoch);
+    ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
+    if (transfer_succeeds_voters(transfers, transfer)) {
+        handoff_state_set_copied(transfers->vnodes, partition,
+                                 transfers->env->replicas[partition].epoch);
     }
-    if (transfers->env->replica_sets[transfer->partition].old.count > 0 && !transfer->merges_all &&
-        !transfer_fetches_missed_writes(transfer->progress.reason) &&
-        transfer->progress.reason != TRANSFER_DRAINING) {
-        handoff_state_set_joined(transfers->vnodes, transfer->partition);
+    if (transfer_joins(transfers, transfer)) {
+        handoff_state_set_joined(transfers->vnodes, partition);
     }
 }
 
@@ -952,14 +966,17 @@ enum {
 };
 
 /* Return how many sources a transfer must merge. After data loss, that is enough to intersect every
- * past read and write quorum. 0 means that there is no other replica. */
+ * past read and write quorum, and a quorum of voters if so many are left. 0 means that there is no
+ * other replica. */
 static unsigned transfer_sources_needed(const struct transfers *transfers,
                                         const struct transfer *transfer)
 {
     const struct env *env = transfers->env;
     const struct replica_set *set = placement_authoritative_set(env, transfer->partition);
     unsigned self = replica_set_index(set, env->options.self) >= 0, others = set->count - self;
-    unsigned intersecting = MAX(set->count - set->w, set->count - set->r) + 1U;
+    unsigned voting =
+        MIN((unsigned)MAX(set->r, set->w), placement_other_copies(env, transfer->partition));
+    unsigned intersecting = MAX(MAX(set->count - set->w, set->count - set->r) + 1U, voting);
 
     ASSERT(transfer->progress.reason != TRANSFER_DROPPING);
     if (transfer->progress.reason == TRANSFER_JOINING) {
@@ -1431,11 +1448,27 @@ static bool has_enough(const struct transfers *transfers, struct transfer *trans
            transfer->merged_count >= needed && regional_sources(transfers->env, transfer) == 0;
 }
 
+/* An old replica that joins counts as one of its own sources, so it waits like them. */
+static bool awaits_own_locks(const struct transfers *transfers, struct transfer *transfer)
+{
+    const struct locks *locks = &transfers->layer->locks;
+
+    if (transfer->lock_serial == 0) {
+        transfer->lock_serial = locks->serial + 1;
+    }
+    return transfer->progress.reason == TRANSFER_JOINING &&
+           placement_is_old_replica(transfers->env, transfer->partition) &&
+           locks_have_older(locks, transfer->partition, transfer->lock_serial);
+}
+
 /* End a transfer and free it, once its keys are durable. */
 static void finish(struct transfers *transfers, struct transfer *transfer)
 {
     uint16_t partition = transfer->partition;
 
+    if (awaits_own_locks(transfers, transfer)) {
+        return;
+    }
     if (receiver_has_unsynced_keys(transfer->receiver)) {
         transfer_schedule_after_sync(&transfers->schedule);
         return;

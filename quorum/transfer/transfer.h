@@ -66,6 +66,7 @@ struct transfer {
     struct dotset interrupted_goal; /* That of the catch-up which the phase has interrupted. */
 
     uint64_t absent_at_ns;   /* If is_accepted: from then on, a source that is down is left out. */
+    uint64_t lock_serial;    /* When it had enough sources: 1 + the serial of the newest lock. */
     uint64_t sender_down_ns; /* When the sender became unavailable; 0: it is available. */
     uint32_t refused;        /* Bit i: source i has refused recently. */
     uint32_t rebuilding;     /* Bit i: replica i has refused, because it has lost data too. */

@@ -68,11 +68,20 @@ static bool is_live(const struct env *env, uint16_t member)
     return member < env->options.members_count && member_is_live(env, member);
 }
 
-static bool is_removed(const struct env *env, const struct attempt_voter *voter)
+/* Return true if the voter can never again take part in anything. */
+static bool is_gone(const struct env *env, const struct attempt_voter *voter)
 {
     return voter->member < env->options.members_count && !MUTANT(txn_removed_is_awaited) &&
-           (env->members[voter->member].is_removed ||
+           (env->members[voter->member].is_gone ||
             env->members[voter->member].admitted > voter->admitted);
+}
+
+/* Return true if a quorum need not include the voter. It may still return with its locks. */
+static bool is_removed(const struct env *env, const struct attempt_voter *voter)
+{
+    return is_gone(env, voter) ||
+           (voter->member < env->options.members_count && env->members[voter->member].is_removed &&
+            !MUTANT(txn_removed_is_awaited));
 }
 
 static void send_to(struct txn_decisions *decisions, uint16_t member, struct message message)
@@ -192,12 +201,11 @@ static bool is_done(struct txn_decision *decision)
     const struct env *env = decision->all->env;
     const struct attempt_header *header = &decision->header;
     uint16_t coordinator = header->id.coordinator;
-    bool awaits =
-        decision->awaits_coordinator && !MUTANT(txn_coordinator_not_awaited) &&
-        !(coordinator < env->options.members_count && env->members[coordinator].is_removed);
+    bool awaits = decision->awaits_coordinator && !MUTANT(txn_coordinator_not_awaited) &&
+                  !(coordinator < env->options.members_count && env->members[coordinator].is_gone);
 
     for (unsigned i = 0; i < header->voters_count; i++) {
-        if (is_awaited(decision, i) && is_removed(env, &header->voters[i])) {
+        if (is_awaited(decision, i) && is_gone(env, &header->voters[i])) {
             note_acknowledged(decision, i);
         }
         awaits |= is_awaited(decision, i);
@@ -324,11 +332,13 @@ static const struct attempt_group *groups_of(const struct txn_decision *decision
 }
 
 /* Return true if no move or rebuild of the partition can have ended since the attempt. */
-static bool has_no_successor(const struct txn_decision *decision, uint16_t partition)
+static bool has_no_successor(const struct txn_decision *decision, const struct attempt_group *group)
 {
     const struct env *env = decision->all->env;
-    const struct replica_set *set = placement_authoritative_set(env, partition);
-    bool is_certain = decision->ballot > 0 && decision->recovery->newest_epoch == env->newest_epoch;
+    const struct replica_set *set = placement_authoritative_set(env, group->partition);
+    bool is_certain = decision->ballot > 0 &&
+                      env->replicas[group->partition].epoch >= group->epoch &&
+                      decision->recovery->newest_epoch == env->newest_epoch;
 
     for (unsigned i = 0; is_certain && i < set->count; i++) {
         uint16_t member = set->members[i];
@@ -346,7 +356,7 @@ static bool has_quorum(const struct txn_decision *decision, const struct attempt
         const struct attempt_set *set = &group->sets[i];
         if (attempt_set_count(set, decision->flags, mask) < set->quorum &&
             (attempt_set_count(set, decision->flags, mask | IS_ABSENT) < set->count ||
-             !has_no_successor(decision, group->partition))) {
+             !has_no_successor(decision, group))) {
             return false;
         }
     }
@@ -398,7 +408,7 @@ static struct attempt_group current_group(const struct txn_decision *decision,
     const struct attempt_header *header = &decision->header;
     const struct replica_sets *sets = &env->replica_sets[named->partition];
     const struct replica_set *left = replica_sets_authoritative(sets);
-    struct attempt_group group = {.partition = named->partition};
+    struct attempt_group group = {.partition = named->partition, .epoch = named->epoch};
 
     if (named->sets[1].count == 0 || sets->epoch <= named->epoch || MUTANT(txn_move_never_ends) ||
         (is_same_set(header, &named->sets[0], &sets->new) &&

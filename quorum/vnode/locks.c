@@ -166,6 +166,12 @@ bool locks_have(const struct locks *locks, struct bytes key, uint8_t modes)
     return locks_find(locks, &(struct lock_filter){.key = key, .modes = modes}) != NULL;
 }
 
+bool locks_have_older(const struct locks *locks, uint16_t partition, uint64_t serial)
+{
+    return find(locks, &(struct lock_filter){.partition = partition, .modes = LOCKS_ALL},
+                serial - 1) != NULL;
+}
+
 bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
                        uint16_t *partition)
 {

@@ -113,6 +113,8 @@ const struct lock_holder *locks_find_rival(const struct locks *locks, const stru
 const struct lock_holder *locks_find(const struct locks *locks, const struct lock_filter *filter);
 /* Return true if `key`, or a key that this range tombstone covers, has a lock of one of `modes`. */
 bool locks_have(const struct locks *locks, struct bytes key, uint8_t modes);
+/* Return true if `partition` has a lock whose serial number is below `serial`. */
+bool locks_have_older(const struct locks *locks, uint16_t partition, uint64_t serial);
 /* Return true if waiting for the locks that pass `filter` is futile. The partition that lacks a
  * quorum is then stored in `*partition`. */
 bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filter,
