@@ -3,16 +3,23 @@
 
 #include "base/hash.h"
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/record/key.h"
 #include "quorum/record/message.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/slot.h"
+
+/* The longest timeout that no option sets, which is that of a partition transfer. */
+enum { WAIT_MIN_MS = 10000 };
 
 /* A wait is attached to one holder at a time. */
 struct wait {
-    struct list link;
+    struct list link; /* In the `waits` of a holder, or in `ready`. */
+    struct list all;
+    uint64_t since_ns;
     struct lock_waiter waiter;
     struct lock_filter filter;
     uint64_t serial_max;
@@ -52,7 +59,7 @@ void locks_take(struct locks *locks, struct lock_holder *holder, struct lock *lo
                           .partition = partition_of_key(locks->env, key),
                           .mode = (uint8_t)mode};
     lock->next = map_set(&locks->by_key, lock->hash, lock);
-    locks->by_partition[lock->partition]++;
+    list_push_back(&locks->by_partition[lock->partition], &lock->link);
     locks->count += mode != LOCK_WATCH;
     if (holder->first == NULL) {
         holder->serial = lock->serial;
@@ -62,7 +69,7 @@ void locks_take(struct locks *locks, struct lock_holder *holder, struct lock *lo
     holder->first = lock;
 }
 
-static void unchain(struct locks *locks, const struct lock *lock)
+static void unchain(struct locks *locks, struct lock *lock)
 {
     struct lock *chain = map_remove(&locks->by_key, lock->hash), **at = &chain;
 
@@ -74,7 +81,7 @@ static void unchain(struct locks *locks, const struct lock *lock)
     if (chain != NULL) {
         (void)map_set(&locks->by_key, lock->hash, chain);
     }
-    locks->by_partition[lock->partition]--;
+    list_remove(&lock->link);
     locks->count -= lock->mode != LOCK_WATCH;
 }
 
@@ -102,7 +109,8 @@ static bool passes(const struct lock *lock, const struct lock_filter *filter, ui
            !(filter->only_decided && !lock->holder->is_decided);
 }
 
-/* Return true if the range of `filter`, whose `partition` is set, includes the key of `lock`. */
+/* Return true if the range of `filter` includes the key of `lock`, which is in one of its
+ * partitions. */
 static bool is_in_range(const struct lock *lock, const struct lock_filter *filter)
 {
     if (filter->position_end != 0) {
@@ -110,29 +118,31 @@ static bool is_in_range(const struct lock *lock, const struct lock_filter *filte
                key_position(lock->key) >= filter->position &&
                key_position(lock->key) < filter->position_end;
     }
-    if (lock->partition != filter->partition || filter->key.size == 0) {
-        return lock->partition == filter->partition;
-    }
-    return key_database(filter->key) == KEY_DATABASE_ALL
-               ? !key_is_internal(lock->key)
-               : key_database(filter->key) == key_database(lock->key);
+    return filter->key.size == 0 || (key_database(filter->key) == KEY_DATABASE_ALL
+                                         ? !key_is_internal(lock->key)
+                                         : key_database(filter->key) == key_database(lock->key));
 }
 
-/* Return the newest holder that matches, which is likely to be released last. */
-static struct lock_holder *find_in_range(const struct locks *locks, struct lock_filter filter,
-                                         uint64_t serial_max)
+static struct lock_holder *find_in_range(const struct locks *locks,
+                                         const struct lock_filter *filter, uint64_t serial_max)
 {
-    if (filter.key.size > 0) {
-        filter.partition = partition_of_key(locks->env, filter.key);
+    uint32_t count = locks->env->options.partitions_count;
+    uint32_t first =
+        filter->key.size > 0 ? partition_of_key(locks->env, filter->key) : filter->partition;
+    uint32_t last = first;
+
+    if (filter->position_end != 0) {
+        first = slot_partition((uint16_t)(filter->position >> 32), count);
+        last = slot_partition((uint16_t)((filter->position_end - 1) >> 32), count);
     }
-    if (filter.position_end == 0 && locks->by_partition[filter.partition] == 0) {
-        return NULL;
-    }
-    for (struct list *link = locks->holders.prev; link != &locks->holders; link = link->prev) {
-        struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
-        for (const struct lock *lock = holder->first; lock != NULL; lock = lock->next_held) {
-            if (passes(lock, &filter, serial_max) && is_in_range(lock, &filter)) {
-                return holder;
+    for (uint32_t partition = first; partition <= last; partition++) {
+        LIST_FOR (link, &locks->by_partition[partition]) {
+            const struct lock *lock = CONTAINER_OF(link, struct lock, link);
+            if (lock->serial > serial_max) {
+                break;
+            }
+            if (passes(lock, filter, serial_max) && is_in_range(lock, filter)) {
+                return lock->holder;
             }
         }
     }
@@ -146,7 +156,7 @@ static struct lock_holder *find(const struct locks *locks, const struct lock_fil
         return NULL;
     }
     if (filter->key.size == 0 || key_is_range_tombstone(filter->key)) {
-        return find_in_range(locks, *filter, serial_max);
+        return find_in_range(locks, filter, serial_max);
     }
     for (const struct lock *lock = chain_of(locks, filter->key); lock != NULL; lock = lock->next) {
         if (passes(lock, filter, serial_max) && bytes_equal(lock->key, filter->key)) {
@@ -252,6 +262,13 @@ uint64_t locks_count_blocked(const struct locks *locks)
 
 /* -- Waiting. */
 
+static void wait_unlink(struct locks *locks, struct wait *wait)
+{
+    list_remove(&wait->link);
+    list_remove(&wait->all);
+    locks->waits_count--;
+}
+
 static void wait_free(struct wait *wait)
 {
     struct arena arena = wait->arena;
@@ -272,11 +289,31 @@ static void on_timer(void *context, struct timer *timer)
             list_push_back(&holder->waits, &wait->link);
             continue;
         }
-        locks->waits_count--;
+        wait_unlink(locks, wait);
         uint64_t outer = tracer_resume(&locks->env->tracer, wait->span);
         wait->waiter.on_released(wait->waiter.context, &wait->waiter);
         tracer_leave(&locks->env->tracer, outer);
         wait_free(wait);
+    }
+}
+
+/* A lock can last for hours while its transaction lacks a quorum. The requests that have timed out
+ * behind it must not crowd out those that wait for other locks. */
+static void drop_old_waits(struct locks *locks)
+{
+    const struct options *config = locks->env->config;
+    uint64_t age_max_ms =
+        MAX(MAX(config->request_timeout_ms, config->txn_time_max_ms), (uint32_t)WAIT_MIN_MS);
+
+    while (!list_empty(&locks->waits)) {
+        struct wait *oldest = CONTAINER_OF(locks->waits.next, struct wait, all);
+        if (locks->waits_count < 4 * (size_t)config->requests_max &&
+            locks->env->now.ns - oldest->since_ns <= age_max_ms * NS_PER_MS) {
+            return;
+        }
+        wait_unlink(locks, oldest);
+        (void)tracer_close(&locks->env->tracer, oldest->span, NULL);
+        wait_free(oldest);
     }
 }
 
@@ -286,12 +323,14 @@ bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lo
     struct arena arena;
 
     ASSERT(waiter.on_released != NULL);
-    if (holder == NULL || locks->waits_count >= 4 * (size_t)locks->env->config->requests_max) {
-        return holder != NULL;
+    if (holder == NULL) {
+        return false;
     }
+    drop_old_waits(locks);
     arena_init(&arena, 960);
     struct wait *wait = ARENA_ARRAY(&arena, struct wait, 1);
-    *wait = (struct wait){.waiter = waiter,
+    *wait = (struct wait){.since_ns = locks->env->now.ns,
+                          .waiter = waiter,
                           .filter = *filter,
                           .serial_max = locks->serial,
                           .span = tracer_suspend(&locks->env->tracer, "wait for lock"),
@@ -301,6 +340,7 @@ bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lo
         wait->waiter.message = message_copy(waiter.message, &wait->arena);
     }
     list_push_back(&holder->waits, &wait->link);
+    list_push_back(&locks->waits, &wait->all);
     locks->waits_count++;
     return true;
 }
@@ -326,14 +366,8 @@ static void break_partition(void *context, uint16_t partition)
 {
     struct locks *locks = context;
 
-    if (locks->by_partition[partition] == 0) {
-        return;
-    }
-    LIST_FOR (link, &locks->holders) {
-        struct lock_holder *holder = CONTAINER_OF(link, struct lock_holder, link);
-        for (const struct lock *lock = holder->first; lock != NULL; lock = lock->next_held) {
-            holder->is_broken |= lock->partition == partition;
-        }
+    LIST_FOR (link, &locks->by_partition[partition]) {
+        CONTAINER_OF(link, struct lock, link)->holder->is_broken = true;
     }
 }
 
@@ -397,7 +431,12 @@ void locks_init(struct locks *locks, struct vnodes *vnodes)
     map_init(&locks->by_key);
     list_init(&locks->holders);
     list_init(&locks->ready);
-    locks->by_partition = mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(uint32_t));
+    list_init(&locks->waits);
+    locks->by_partition =
+        mem_alloc_zero(vnodes->env->options.partitions_count, sizeof(struct list));
+    for (uint32_t i = 0; i < vnodes->env->options.partitions_count; i++) {
+        list_init(&locks->by_partition[i]);
+    }
     vnodes_observe(vnodes, (struct vnode_observer){.context = locks,
                                                    .on_change = on_change,
                                                    .on_discard = on_discard,

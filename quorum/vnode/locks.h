@@ -32,6 +32,7 @@ enum lock_mode {
 struct lock {
     struct lock *next;      /* With the same hash. */
     struct lock *next_held; /* Of the same holder. */
+    struct list link;       /* In the list of its partition. */
     struct lock_holder *holder;
     struct bytes key;
     uint64_t hash;
@@ -83,11 +84,12 @@ struct locks {
     struct env *env;
     struct vnodes *vnodes;
     struct map by_key;
-    struct list holders;    /* Oldest first. */
-    uint32_t *by_partition; /* The number of locks in each. */
-    uint64_t count;         /* Of the locks, without the watches. */
-    uint64_t serial;        /* Of the newest lock. */
-    struct list ready;      /* Waits whose holder has gone, and which `timer` will continue. */
+    struct list holders;       /* Oldest first. */
+    struct list *by_partition; /* The locks of each, oldest first. */
+    uint64_t count;            /* Of the locks, without the watches. */
+    uint64_t serial;           /* Of the newest lock. */
+    struct list ready;         /* Waits whose holder has gone, and which `timer` will continue. */
+    struct list waits;         /* All of them, oldest first. */
     size_t waits_count;
     struct timer timer;
 };
@@ -123,8 +125,9 @@ bool locks_are_blocked(const struct locks *locks, const struct lock_filter *filt
  * the key has not read. The record then does not count as holding that version. */
 bool locks_contest(const struct locks *locks, struct bytes key, const struct object *object);
 
-/* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. If
- * too many wait already, the waiter is never called and its request times out. */
+/* Return false if no lock passes `filter`. Otherwise call `waiter` once those locks are gone. A
+ * waiter is dropped without a call when every request would have timed out, or when too many
+ * younger ones wait. */
 bool locks_wait(struct locks *locks, const struct lock_filter *filter, struct lock_waiter waiter);
 /* Rule 21. As locks_wait, for the locks that delay the acknowledgement of `write`, a replicated
  * write or a read repair. */
