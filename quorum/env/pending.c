@@ -22,7 +22,7 @@ void pending_release(struct env *env)
 
 static bool listens(const struct pending_kind *kind)
 {
-    return kind->on_member != NULL || kind->on_epoch != NULL;
+    return kind->on_epoch != NULL;
 }
 
 static void arm(struct env *env, struct pending_request *request)
@@ -230,7 +230,7 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
 
 void pending_on_member(struct env *env, struct member_change change)
 {
-    struct pending_iterator all = iterate_list(env, &env->pending.listening, NULL);
+    struct pending_iterator all = pending_iterate(env, NULL);
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_member != NULL) {

@@ -72,7 +72,7 @@ struct pending_request {
  * epochs come in bursts, so they must not visit the watches, of which there may be a million. */
 struct pending_table {
     struct map by_id;
-    struct list listening; /* The kinds with on_member or on_epoch. */
+    struct list listening; /* The kinds with on_epoch, which is called for each partition. */
     struct list others;
 };
 

@@ -16,6 +16,7 @@ enum {
     PATIENCE_MAX_MS = 4000,
     BACKOFF_MS = 20, /* Proposers that compete pause for a random part of a multiple of this. */
     RESEND_MS = 1000,
+    ABSENT_MS = 10000, /* A member that returns wakes the decision, but one that leaves does not. */
     DONE_DELAY_MS = 50,
     UNACKNOWLEDGED_MAX = 16384,
     BALLOT_MEMBER_BITS = 16,
@@ -262,6 +263,8 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
     uint16_t self = decisions->env->options.self;
     int own = attempt_voter_index(header, self);
     struct message learn = learn_message(decision);
+    bool awaits_live =
+        decision->awaits_coordinator && is_live(decisions->env, header->id.coordinator);
 
     decision->is_sending = true;
     if (only == QUORUM_MEMBER_NONE && (own < 0 || (decision->flags[own] & HAS_ACKNOWLEDGED) == 0)) {
@@ -273,6 +276,7 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
         uint16_t member = header->voters[i].member;
         bool is_wanted = is_awaited(decision, i) || (decision->recovery != NULL &&
                                                      (decision->flags[i] & HAS_ACKNOWLEDGED) == 0);
+        awaits_live |= is_awaited(decision, i) && is_live(decisions->env, member);
         if (is_wanted && member != self && (only == QUORUM_MEMBER_NONE || member == only)) {
             send_to(decisions, member, learn);
         }
@@ -282,7 +286,7 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
         send_to(decisions, header->id.coordinator, learn);
     }
     decision->is_sending = false;
-    wake_in(decision, RESEND_MS * NS_PER_MS);
+    wake_in(decision, (awaits_live ? RESEND_MS : ABSENT_MS) * NS_PER_MS);
     evaluate(decision);
 }
 

@@ -67,6 +67,7 @@ struct entry *entry_new(struct entries *entries, const struct attempt_header *he
     list_init(&entry->parts);
     list_init(&entry->runnable);
     list_push_back(&entries->all, &entry->link);
+    list_push_back(&entries->open, &entry->checked);
     struct entry *other = map_set(&entries->by_id, attempt_id_key(entry->id), entry);
     ASSERT(other == NULL);
     return entry;
@@ -84,6 +85,7 @@ void entry_free(struct entries *entries, struct entry *entry)
     budget_shrink(&entry->claim, 0);
     (void)map_remove(&entries->by_id, attempt_id_key(entry->id));
     list_remove(&entry->link);
+    list_remove(&entry->checked);
     list_remove(&entry->runnable);
     mem_free(entry);
 }
@@ -308,6 +310,8 @@ void entries_init(struct entries *entries, struct vnode_layer *layer)
     txn_log_init(&entries->log, &layer->commit);
     map_init(&entries->by_id);
     list_init(&entries->all);
+    list_init(&entries->open);
+    list_init(&entries->applied);
     list_init(&entries->early_parts);
 }
 

@@ -58,7 +58,8 @@ struct entry_part {
 };
 
 struct entry {
-    struct list link; /* Oldest first. */
+    struct list link;    /* Oldest first. */
+    struct list checked; /* In `open` or `applied`. */
     struct attempt_id id;
     struct txn_log_slot slot;
     struct budget_claim claim;
@@ -94,6 +95,8 @@ struct entries {
     struct txn_log log;
     struct map by_id;
     struct list all;
+    /* The same entries. Those that only wait to be done are in `applied`, by their `news_ns`. */
+    struct list open, applied;
     struct list early_parts; /* Only during the recovery. */
     /* By coordinator: a first PREPARE with a stamp up to this one gets a no (rule 5). */
     uint64_t *floors;

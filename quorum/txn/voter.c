@@ -316,7 +316,49 @@ static void note_blocked(struct txn_voter *voter, struct entry *entry)
     }
 }
 
-/* Return true if the owner must have the attempt decided, or prove that it is done. */
+static void await_done(struct txn_voter *voter, struct entry *entry)
+{
+    entry->news_ns = voter->env->now.ns;
+    list_remove(&entry->checked);
+    list_push_back(&voter->entries.applied, &entry->checked);
+}
+
+/* Return false if a voter cannot confirm the outcome now, and has not left. */
+static bool can_be_done(const struct txn_voter *voter, const struct entry *entry)
+{
+    const struct env *env = voter->env;
+    const struct attempt_header header = entry_header(&voter->entries, entry);
+
+    for (const struct attempt_voter *named = header.voters;
+         named < header.voters + header.voters_count; named++) {
+        if (named->is_asked && named->member < env->options.members_count &&
+            !member_is_live(env, named->member) && !env->members[named->member].is_gone &&
+            env->members[named->member].admitted == named->admitted) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Very many entries can wait for a member that is down, so each check looks at only a few. */
+static void check_applied(struct txn_voter *voter)
+{
+    struct list *applied = &voter->entries.applied;
+
+    for (unsigned left = STALLED_PER_CHECK; left > 0 && !list_empty(applied); left--) {
+        struct entry *entry = CONTAINER_OF(applied->next, struct entry, checked);
+        if (voter->env->now.ns - entry->news_ns < UNCONFIRMED_MS * NS_PER_MS) {
+            return;
+        }
+        await_done(voter, entry);
+        if (can_be_done(voter, entry)) {
+            (void)voter->hooks.on_stalled(voter->hooks.context, entry->id, entry->header,
+                                          entry->outcome);
+        }
+    }
+}
+
+/* Return true if the owner must have the attempt decided. */
 static bool check_entry(struct txn_voter *voter, struct entry *entry)
 {
     struct env *env = voter->env;
@@ -338,7 +380,8 @@ static bool check_entry(struct txn_voter *voter, struct entry *entry)
         return false;
     }
     if (entry->is_applied) {
-        return quiet_ms >= UNCONFIRMED_MS;
+        await_done(voter, entry);
+        return false;
     }
     note_blocked(voter, entry);
     return quiet_ms >= STALLED_MS || entry->is_recovered ||
@@ -353,8 +396,11 @@ static void on_check(void *context, struct timer *timer)
     unsigned left = STALLED_PER_CHECK;
 
     (void)timer;
-    LIST_FOR_SAFE (link, after, &voter->entries.all) {
-        struct entry *entry = CONTAINER_OF(link, struct entry, link);
+    if (env->drain_ns == UINT64_MAX) {
+        check_applied(voter);
+    }
+    LIST_FOR_SAFE (link, after, &voter->entries.open) {
+        struct entry *entry = CONTAINER_OF(link, struct entry, checked);
         if (check_entry(voter, entry) && left > 0 && env->drain_ns == UINT64_MAX) {
             left -= voter->hooks.on_stalled(voter->hooks.context, entry->id, entry->header,
                                             entry->outcome);
