@@ -171,11 +171,11 @@ static uint8_t flags_of(const struct attempt_item *item)
 {
     bool has_stamp = item->reads && rank_compare(rank_in(&item->stamp), item->read_rank) != 0;
 
-    return (uint8_t)((item->reads ? ITEM_READS : 0) | (item->writes ? ITEM_WRITES : 0) |
-                     (item->is_exclusive ? ITEM_EXCLUSIVE : 0) |
-                     (item->was_live ? ITEM_WAS_LIVE : 0) |
-                     (item->was_latest ? ITEM_WAS_LATEST : 0) | (has_stamp ? ITEM_HAS_STAMP : 0) |
-                     (item->version.kind == VERSION_VALUE ? ITEM_HAS_VALUE : 0));
+    return (
+        uint8_t)((item->reads ? ITEM_READS : 0) | (item->writes ? ITEM_WRITES : 0) |
+                 (item->is_exclusive ? ITEM_EXCLUSIVE : 0) | (item->was_live ? ITEM_WAS_LIVE : 0) |
+                 (item->latest_hlc != 0 ? ITEM_WAS_LATEST : 0) | (has_stamp ? ITEM_HAS_STAMP : 0) |
+                 (item->version.kind == VERSION_VALUE ? ITEM_HAS_VALUE : 0));
 }
 
 void attempt_item_encode(const struct attempt_item *item, struct buf *out)
@@ -195,6 +195,9 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
         buf_put_varint(out, item->stamp.others);
         buf_put_varint(out, (uint64_t)item->expiry_ms);
         buf_put_varint(out, (uint64_t)item->stale_ms);
+        if ((flags & ITEM_WAS_LATEST) != 0) {
+            buf_put_be64(out, item->latest_hlc);
+        }
     }
     if (item->writes) {
         put_rank(out, rank_of(&item->version));
@@ -219,6 +222,7 @@ static void read_what_was_read(struct reader *in, uint64_t flags, struct attempt
     item->stamp = (struct txn_stamp){rank.timestamp, rank.origin, rank.revision, reader_varint(in)};
     item->expiry_ms = (int64_t)read_up_to(in, INT64_MAX);
     item->stale_ms = (int64_t)read_up_to(in, INT64_MAX);
+    item->latest_hlc = (flags & ITEM_WAS_LATEST) != 0 ? reader_be64(in) : 0;
 }
 
 static void read_what_is_written(struct reader *in, uint64_t flags, struct attempt_item *item)
@@ -258,7 +262,6 @@ bool attempt_item_decode(struct reader *in, struct attempt_item *out)
     out->writes = (flags & ITEM_WRITES) != 0;
     out->is_exclusive = (flags & (ITEM_EXCLUSIVE | ITEM_WRITES)) != 0;
     out->was_live = (flags & ITEM_WAS_LIVE) != 0;
-    out->was_latest = (flags & ITEM_WAS_LATEST) != 0;
     out->key = read_sized(in, SIZE_MAX);
     if (in->failed || key_decode(out->key, &parts) != OK || key_is_range_tombstone(out->key)) {
         return false;

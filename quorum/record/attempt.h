@@ -70,7 +70,8 @@ struct attempt_item {
     bool is_exclusive; /* Rule 4c. */
 
     /* What was read, as in struct txn_record. */
-    bool was_live, was_latest;
+    bool was_live;
+    uint64_t latest_hlc;
     struct txn_stamp stamp;
     struct rank read_rank;
     int64_t expiry_ms; /* Of a value that was live, in Unix ms; 0: never. */

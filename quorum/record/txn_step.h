@@ -62,7 +62,7 @@ struct txn_record {
     int64_t collected_ms;
     struct rank rank;      /* A new version must rank above this one: rank_to_exceed. */
     struct bytes siblings; /* The dots of the causal values, which a new version must name. */
-    bool is_latest;        /* The record was read through a quorum. */
+    uint64_t latest_hlc;   /* The hybrid clock before the key was read through a quorum, or 0. */
 };
 
 /* The new state of a key. */

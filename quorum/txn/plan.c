@@ -147,7 +147,7 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
 
     if (item.reads) {
         item.was_live = read->live;
-        item.was_latest = read->is_latest;
+        item.latest_hlc = read->latest_hlc;
         item.stamp = read->stamp;
         item.read_rank = read->rank;
         item.expiry_ms = read->live ? read->expiry_ms : 0;

@@ -24,7 +24,7 @@ enum {
 struct read {
     struct forward forward;
     struct bytes key;
-    bool wants_latest;
+    uint64_t latest_hlc; /* 0 unless the key is read through a quorum. */
     struct txn_read_waiter waiter;
 };
 
@@ -70,7 +70,7 @@ static void finish(struct forward *forward, const struct message_txn_record *rep
         return;
     }
     result.record.key = read->key;
-    result.record.is_latest = read->wants_latest;
+    result.record.latest_hlc = read->latest_hlc;
     protocol->reads_count--;
     read->waiter.on_read(read->waiter.context, read->waiter.token, &result);
     mem_free(read);
@@ -103,7 +103,7 @@ static void send_read(struct forward *forward, uint16_t member)
         .partition = forward->plan.partition,
         .request = forward->pending.id,
         .key = read_of(forward)->key,
-        .txn_read = {.wants_latest = read_of(forward)->wants_latest,
+        .txn_read = {.wants_latest = read_of(forward)->latest_hlc != 0,
                      .left_ms = (uint32_t)MIN(left_ns / NS_PER_MS + 1, (uint64_t)UINT32_MAX),
                      .wall_ms = wall_clock_reported_ms(env)}};
 
@@ -308,7 +308,7 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                                  (deadline_ns - MIN(deadline_ns, env->now.ns)) / PATIENCE_SHARES},
                     .name = wants_latest ? "refresh key" : "read key"},
         .key = {memcpy(read + 1, key.data, key.size), key.size},
-        .wants_latest = wants_latest,
+        .latest_hlc = wants_latest ? hlc_next(env, 0) : 0,
         .waiter = waiter};
     protocol->reads_count++;
     forward_start(&read->forward, QUORUM_MEMBER_NONE, deadline_ns);

@@ -142,15 +142,14 @@ static bool confirms_absence(const struct check *check, const struct attempt_ite
 }
 
 /* Any absence is as good as another for the commit, but WATCH needs the latest delete. A quorum
- * read has seen all deletes that are old enough to have been collected and forgotten. */
+ * read has seen all deletes that were then old enough to have been collected and forgotten. */
 static bool has_later_delete(const struct check *check, const struct attempt_item *it,
                              const struct object *object)
 {
     struct txn_record record = {.key = it->key};
 
     txn_absences_describe(check->voter->absences, object, &record);
-    bool is_known =
-        it->was_latest && record.stamp.timestamp < settling_collectable(check->part->sent_hlc);
+    bool is_known = record.stamp.timestamp < settling_collectable(it->latest_hlc);
     return txn_record_has_later_delete(&record, &it->stamp) && !is_known &&
            !MUTANT(txn_watch_ignored);
 }
