@@ -26,6 +26,9 @@ enum {
 enum {
     /* A first conflict usually means a stale copy, which the next attempt reads again. */
     RESERVE_AFTER_CONFLICTS = 2,
+    /* A conflict names only some of the stale keys. If reading those again has not helped, this
+     * node's copies are behind, and all keys are read through a quorum. */
+    LATEST_AFTER_CONFLICTS = 2,
     /* An attempt that takes this long is too expensive to be repeated without a reservation. */
     SLOW_ATTEMPT_MS = 100,
     /* So many slow attempts do not count toward the deadlines: one before the reservation, and two

@@ -159,7 +159,7 @@ static void start_load(struct txn_executor *executor, uint32_t index)
         look_up(executor, index, entry->base.key);
         return;
     }
-    (entry->wants_latest ? txn_read_latest : txn_read)(
+    (entry->wants_latest || executor->reads_latest ? txn_read_latest : txn_read)(
         executor->protocol, entry->base.key, deadline_ns(executor, 0),
         (struct txn_read_waiter){.on_read = on_read, .context = executor, .token = index});
 }

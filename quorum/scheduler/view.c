@@ -19,7 +19,6 @@ enum {
      * measured copies are those of its log entry and its version in the cache, the write batch, the
      * memtable and the messages. */
     RECORD_COPIES = 10,
-    COMMIT_ENTRY_SIZE = 256,      /* The state of a commit for each key. */
     SHARED_KEYS_SIZE = 64 * 1024, /* A larger view reuses the encoded keys of its entries. */
 };
 
@@ -806,6 +805,6 @@ uint64_t txn_view_memory(const struct txn_view *view)
     return view->arena.used + view->held +
            RECORD_COPIES * (record_size - MIN(record_size, (uint64_t)TXN_BULK_SIZE)) +
            COMMIT_COPIES * MIN(view->written_size, (uint64_t)COMMIT_COPIED_MAX) +
-           (uint64_t)view->count * (sizeof(struct txn_view_entry) + COMMIT_ENTRY_SIZE) +
+           (uint64_t)view->count * (sizeof(struct txn_view_entry) + txn_commit_size_per_key()) +
            view->changes_count * sizeof(struct change);
 }

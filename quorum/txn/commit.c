@@ -866,6 +866,12 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     advance(txn);
 }
 
+/* The caller's array of accesses counts too. */
+size_t txn_commit_size_per_key(void)
+{
+    return 2 * sizeof(struct txn_access) + sizeof(struct entry_item);
+}
+
 void txn_commit_release(struct txn_protocol *protocol)
 {
     while (!list_empty(&protocol->commits)) {

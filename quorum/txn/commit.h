@@ -110,5 +110,7 @@ void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t d
  * outcome is then OUTCOME_UNCERTAIN. A pause of this process extends both limits. */
 void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses, uint32_t count,
                 uint64_t deadline_ns, struct txn_commit_waiter waiter);
+/* Return the bytes that a commit and this node's voter hold for each key, besides its value. */
+size_t txn_commit_size_per_key(void);
 /* Free the commits in flight, without a callback. */
 void txn_commit_release(struct txn_protocol *protocol);
