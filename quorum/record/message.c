@@ -10,11 +10,13 @@
 /* -- The checks that the table names. */
 
 /* The slot and the hash of a stored key must match its name. */
+/* Release 1.0 stored its decisions under the keys that now name jobs. Their tombstones and log
+ * entries can outlive an upgrade, and replicate like any others. */
 static bool is_key(struct bytes key)
 {
     struct key_parts parts;
 
-    return key_decode(key, &parts) == OK && !key_is_job(key);
+    return key_decode(key, &parts) == OK;
 }
 
 static bool is_dot_list(struct bytes dots)
