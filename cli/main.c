@@ -6,6 +6,7 @@
 #include "cli/demo.h"
 #include "cli/import.h"
 #include "cli/members.h"
+#include "cli/prepare_upgrade.h"
 #include "cli/recover.h"
 #include "cli/repair.h"
 #include "cli/server.h"
@@ -206,6 +207,16 @@ static const struct subcommand SUBCOMMANDS[] = {
      "--source-sni NAME and --source-insecure. --temp-dir DIR (default TMPDIR or /tmp) needs space "
      "for its snapshot, and for sorting the keys of any source.\n"
      "Anything that cannot be imported is listed by key, and the exit status is then 3."},
+    {"prepare-upgrade", prepare_upgrade_main,
+     "prepare-upgrade [-h HOST] [-p PORT] [--nodes LIST] [--wait SECONDS]",
+     "Stop a cluster of version 1.0 so that this version can open its data.",
+     "Pauses the writes of every member of the cluster of the node at HOST (default 127.0.0.1) and "
+     "PORT (default 6379), waits until no transaction is open, and stops all members. Every member "
+     "must be ready, and no membership change may be in progress. After --wait SECONDS (default "
+     "120), or on Ctrl-C, the writes resume and no member is stopped. --nodes "
+     "HOST:PORT,HOST:PORT... replaces the addresses of the members.\n"
+     "Then start all members with this version. They serve once all of them run, and until then "
+     "version 1.0 can still open their data directories."},
     {"recover", recover_main,
      "recover [-h HOST] [-p PORT] | --data-dir DIR [--plan | --i-accept-data-loss]",
      "Accept a loss of nodes or data that cannot be repaired.",

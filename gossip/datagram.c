@@ -5,7 +5,7 @@
 
 #include <string.h>
 
-static const uint8_t MAGIC[4] = {'R', 'F', 'G', '1'};
+static const uint8_t MAGIC[4] = {'R', 'F', 'G', '2'};
 
 void datagram_begin(struct buf *out, const struct datagram_key *key,
                     const struct datagram *datagram)

@@ -1,7 +1,7 @@
 /* gossip/datagram.h - the UDP wire format of the failure detector.
  *
  *     offset  field                 bytes
- *          0  "RFG1"                    4
+ *          0  "RFG2"                    4
  *          4  cluster id               16
  *         20  sender's node id         16
  *         36  sender's incarnation      8

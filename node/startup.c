@@ -219,6 +219,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         return;
     } else if (is_named(name, NODE_CONFIGURATION_RECORD)) {
         load_configuration(node, value);
+    } else if (is_named(name, "format")) {
+        bootstrap_load_format(&node->bootstrap, value);
     } else if (is_named(name, "consistency")) {
         load_consistency(node, value);
     } else if (is_named(name, PAXOS_RECORD)) {
@@ -282,12 +284,11 @@ static void choose_node_id(struct node *node)
 
 static void store_identity(struct node *node)
 {
-    static const uint8_t format[1] = {NODE_FORMAT_VERSION};
     struct node_env *env = &node->env;
     uint8_t consistency[2];
 
     be16_set(consistency, node->topology.latest.quorum_databases);
-    node_env_put_meta(env, BYTES_LITERAL("format"), format, sizeof(format));
+    bootstrap_store_format(&node->bootstrap);
     node_env_put_meta(env, BYTES_LITERAL("consistency"), consistency, sizeof(consistency));
     identity_store_node_id(&node->identity);
     node_env_put_meta(env, BYTES_LITERAL("name"), env->options.node_name,

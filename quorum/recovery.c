@@ -121,11 +121,6 @@ enum err quorum_recover_locks(struct quorum *quorum)
     return txn_voter_end_recovery(&quorum->txn.voter);
 }
 
-uint64_t quorum_count_unresolved(const struct quorum *quorum)
-{
-    return checkpoint_count_unresolved(&quorum->vnode.checkpoint);
-}
-
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc)
 {
     vnodes_set_identity(&quorum->vnode.vnodes, actor, hlc);

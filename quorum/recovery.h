@@ -59,8 +59,6 @@ MUST_CHECK enum err quorum_recover_votes(struct quorum *quorum, uint64_t number,
 MUST_CHECK enum err quorum_recover_vote_epoch(struct quorum *quorum, struct bytes value);
 /* After all meta records, lock the keys of the undecided transactions again. */
 MUST_CHECK enum err quorum_recover_locks(struct quorum *quorum);
-/* After the journal, return the number of keys on which release 1.0 has left open transactions. */
-uint64_t quorum_count_unresolved(const struct quorum *quorum);
 /* Set the actor that issues dots, and an HLC timestamp at or above all earlier ones. The actor must
  * be durable before the first operation. */
 void quorum_set_identity(struct quorum *quorum, uint64_t actor, uint64_t hlc);

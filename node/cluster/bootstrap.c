@@ -1,7 +1,10 @@
 #include "node/cluster/bootstrap.h"
 
 #include "base/mutant.h"
+#include "quorum/maintenance.h"
 #include "quorum/membership.h"
+#include "quorum/record/rank.h"
+#include "quorum/recovery.h"
 #include "ring/change.h"
 
 #include <stdio.h>
@@ -145,6 +148,48 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
     }
 }
 
+/* -- The format of the store. */
+
+void bootstrap_load_format(struct bootstrap *bootstrap, struct bytes value)
+{
+    bootstrap->is_upgrading = value.size > 0 && value.data[0] == NODE_FORMAT_PREVIOUS;
+}
+
+void bootstrap_store_format(struct bootstrap *bootstrap)
+{
+    static const uint8_t format[1] = {NODE_FORMAT_VERSION};
+    const struct actor *actor = bootstrap->actor;
+    struct node_env *env = bootstrap->env;
+
+    if (!bootstrap->is_upgrading) {
+        node_env_put_meta(env, BYTES_LITERAL("format"), format, sizeof(format));
+        return;
+    }
+    /* Release 1.0 collected tombstones at any age. This makes them as old as rule 24 of
+     * model/txn_model.py requires, even after a very short stop. */
+    quorum_set_identity(env->quorum, actor->id,
+                        actor->hlc_bound + ((uint64_t)2 * RANK_GAP_MS << 16));
+    node_env_put_meta_u64(env, BYTES_LITERAL(NODE_UPGRADE_RECORD), bootstrap->identity->boot);
+    node_env_log(env, LOG_INFO,
+                 "the data directory is from version 1.0: it is upgraded, and this node serves, "
+                 "once all members run this version");
+}
+
+static void finish_upgrade(struct bootstrap *bootstrap)
+{
+    struct node_env *env = bootstrap->env;
+
+    bootstrap->is_upgrading = false;
+    bootstrap_store_format(bootstrap);
+    quorum_put_meta(env->quorum, BYTES_LITERAL(NODE_UPGRADE_RECORD), NULL);
+    for (uint32_t p = 0; p < env->options.partitions; p++) {
+        uint8_t watermark[3] = {'w'}; /* The highest rank of the collected tombstones. */
+        be16_set(watermark + 1, (uint16_t)p);
+        quorum_put_meta(env->quorum, (struct bytes){watermark, sizeof(watermark)}, NULL);
+    }
+    node_env_log(env, LOG_INFO, "upgraded the data directory: version 1.0 can no longer open it");
+}
+
 /* -- The phases. */
 
 /* Return the number of connected members whose phase is between `least` and `most`. */
@@ -227,6 +272,12 @@ static void serve_if_safe(struct bootstrap *bootstrap)
     }
     if (!MUTANT(split_returned_starts) && split_stop_if_returned(bootstrap->split)) {
         return;
+    }
+    if (bootstrap->is_upgrading) {
+        if (!all) {
+            return;
+        }
+        finish_upgrade(bootstrap);
     }
     if (actor->is_reused && actor->stopped_cleanly && !all && !MUTANT(actor_kept_without_peers)) {
         actor_replace(actor); /* An absent member may know dots that this directory does not. */

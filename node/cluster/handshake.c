@@ -152,7 +152,8 @@ void handshake_on_other_version(struct handshake *handshake, struct connection *
     refuse(handshake, connection,
            arena_printf(&handshake->env->step,
                         "version %u of the peer protocol is not supported, only version %d; run "
-                        "the same release of Ringfort on all members",
+                        "the same major version of Ringfort on all members, which needs a stop of "
+                        "the whole cluster; see docs/operating/upgrade.md",
                         version, WIRE_VERSION));
 }
 

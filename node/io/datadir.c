@@ -1,6 +1,7 @@
 #include "node/io/datadir.h"
 
 #include "node/io/ballast.h"
+#include "node/io/previous_store.h"
 #include "storage/directory.h"
 #include "storage/rocks.h"
 #include "storage/rocks_manifest.h"
@@ -156,6 +157,22 @@ static void read_corrupt_mark(const char *data_dir, char why[256])
     }
 }
 
+static enum err check_previous(struct storage *storage, const char *data_dir,
+                               struct buf *error_text)
+{
+    const char *problem = previous_store_problem(storage);
+
+    if (problem == NULL) {
+        return OK;
+    }
+    buf_printf(error_text,
+               "the data directory %s is from version 1.0 and cannot be upgraded, because %s. Its "
+               "data is unchanged: start all members with version 1.0, and stop them with "
+               "`ringfort prepare-upgrade` of this version; see docs/operating/upgrade.md",
+               data_dir, problem);
+    return ERR_UNSUPPORTED;
+}
+
 enum err datadir_check_format(struct storage *storage, const char *data_dir, struct buf *error_text)
 {
     struct buf value;
@@ -167,6 +184,9 @@ enum err datadir_check_format(struct storage *storage, const char *data_dir, str
     buf_release(&value);
     if (err != OK || format == NODE_FORMAT_VERSION) {
         return OK;
+    }
+    if (format == NODE_FORMAT_PREVIOUS) {
+        return check_previous(storage, data_dir, error_text);
     }
     buf_printf(error_text,
                "the data directory %s has a format that this version (format %d) cannot read: use "

@@ -46,8 +46,9 @@ void datadir_check(const struct datadir *datadir);
 /* Mark the store as corrupt, so that the next start replaces it if the node has peers. Return 0 or
  * an errno value. */
 int datadir_mark_corrupt(const char *data_dir, const char *why);
-/* Check that this version can read the store. Call this before anything is read or deleted. Return
- * ERR_UNSUPPORTED with a message in `error`, or else OK, even for an empty or corrupt store. */
+/* Check that this version can read the store, which may be one of release 1.0 (previous_store.h).
+ * Call this before anything is read or deleted. Return ERR_UNSUPPORTED with a message in `error`,
+ * or else OK, even for an empty or corrupt store. */
 MUST_CHECK enum err datadir_check_format(struct storage *storage, const char *data_dir,
                                          struct buf *error);
 /* Move the closed store aside and open an empty one; `why` goes to the log. Return false after

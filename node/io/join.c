@@ -62,30 +62,39 @@ static void sign_join(const struct options *options, const char *address,
     secret_sign_join(options, SECRET_OWN, &join, proof);
 }
 
-/* Send the `count` strings of RF.JOIN, with the common options before the one at `position`. A
- * member of version 1.0 does not know that argument, and is asked again without it. */
+/* Send the `count` strings of RF.JOIN, with the common options and this node's version before the
+ * one at `position`. */
 static redisReply *send_with_options(struct redis_client *redis, const struct options *options,
                                      const char *const *command, int count, int position)
 {
-    struct bytes arguments[JOIN_ARGUMENTS_MAX + 2];
+    enum { ADDED = 4 };
+    struct bytes arguments[JOIN_ARGUMENTS_MAX + ADDED];
     struct buf list;
 
     buf_init(&list, SIZE_MAX);
     common_options_describe(options, &list);
     for (int i = 0; i < count; i++) {
-        arguments[i < position ? i : i + 2] = bytes_of(command[i]);
+        arguments[i < position ? i : i + ADDED] = bytes_of(command[i]);
     }
     arguments[position] = BYTES_LITERAL("OPTIONS");
     arguments[position + 1] = buf_bytes(&list);
-    redis_client_append(redis, (size_t)count + 2, arguments);
+    arguments[position + 2] = BYTES_LITERAL("VERSION");
+    arguments[position + 3] = BYTES_LITERAL(RINGFORT_VERSION);
+    redis_client_append(redis, (size_t)count + ADDED, arguments);
     buf_release(&list);
-    redisReply *reply = redis_client_read_reply(redis);
-    if (reply == NULL || reply->type != REDIS_REPLY_ERROR ||
-        strcmp(reply->str, "ERR syntax error") != 0) {
-        return reply;
+    return redis_client_read_reply(redis);
+}
+
+/* Return the text of a reply to RF.JOIN. A member of version 1.0 does not know VERSION. */
+static const char *text_of(const redisReply *reply)
+{
+    if (reply->str == NULL) {
+        return "an unexpected reply";
     }
-    freeReplyObject(reply);
-    return redis_client_command_argv(redis, count, command);
+    return strcmp(reply->str, "ERR syntax error") != 0
+               ? reply->str
+               : "the cluster runs version 1.0: join with that version, or upgrade the cluster "
+                 "first; see docs/operating/upgrade.md";
 }
 
 static redisReply *send_join(struct redis_client *redis, const struct options *options,
@@ -245,8 +254,7 @@ bool join_cluster(struct log *log, const struct options *options,
         } else if (contacts.is_other_cluster) {
             log_line(log, LOG_ERROR, "%s: %s", address, error);
         } else if (!again) {
-            log_line(log, LOG_ERROR, "%s refused to admit this node: %s", address,
-                     reply->str == NULL ? "unexpected reply" : reply->str);
+            log_line(log, LOG_ERROR, "%s refused to admit this node: %s", address, text_of(reply));
         } else if (should_log || (reply == NULL && tries + 1 == contacts.count)) {
             log_line(log, LOG_WARNING, "still waiting for %s to admit this node: %s", address,
                      waiting_reason(reply, error));
@@ -276,10 +284,9 @@ bool join_plan(const struct options *options, const struct redis_client_options 
     redisReply *reply = send_join(redis, options, NULL, true /* plan_only */);
     bool is_plan = reply != NULL && reply->type == REDIS_REPLY_STRING;
     buf_printf(text, "%s",
-               reply != NULL && reply->str != NULL ? reply->str
-               : redis == NULL                     ? error
-               : reply != NULL                     ? "an unexpected reply"
-                                                   : redis_client_error(redis));
+               reply != NULL   ? text_of(reply)
+               : redis == NULL ? error
+                               : redis_client_error(redis));
     freeReplyObject(reply);
     redis_client_free(redis);
     return is_plan;

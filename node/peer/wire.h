@@ -12,7 +12,7 @@
 #include "quorum/record/message.h"
 
 enum {
-    WIRE_VERSION = 5,
+    WIRE_VERSION = 6,
     WIRE_HEADER_SIZE = 42,
 };
 

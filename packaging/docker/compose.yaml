@@ -2,7 +2,7 @@
 name: ringfort
 
 x-node: &node
-  image: ringfort:1.0.0
+  image: ringfort:2.0.0-dev
   pull_policy: never
   depends_on:
     secrets: {condition: service_completed_successfully}
@@ -30,7 +30,7 @@ x-node: &node
 services:
   # This service builds the image, and creates the cluster secret and the client password on the first start.
   secrets:
-    image: ringfort:1.0.0
+    image: ringfort:2.0.0-dev
     build: {context: ../.., dockerfile: packaging/docker/Dockerfile}
     entrypoint: [sh, -ec]
     command:

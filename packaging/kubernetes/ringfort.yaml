@@ -68,7 +68,7 @@ spec:
                 matchLabels: {app.kubernetes.io/name: ringfort}
       containers:
         - name: ringfort
-          image: ringfort:1.0.0 # Push the image to your registry, and put its name here.
+          image: ringfort:2.0.0-dev # Push the image to your registry, and put its name here.
           env:
             - name: POD
               valueFrom: {fieldRef: {fieldPath: metadata.name}}

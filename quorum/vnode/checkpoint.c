@@ -188,16 +188,6 @@ enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t inde
     return err != OK ? err : replay(checkpoint, entries, false /* is_page */);
 }
 
-uint64_t checkpoint_count_unresolved(const struct checkpoint *checkpoint)
-{
-    uint64_t count = 0;
-
-    LIST_FOR (link, &checkpoint->keys) {
-        count += CONTAINER_OF(link, struct recovered_key, link)->kind == JOURNAL_TRANSACTION;
-    }
-    return count;
-}
-
 void checkpoint_serve(struct checkpoint *checkpoint)
 {
     struct vnode_layer *layer = checkpoint->layer;

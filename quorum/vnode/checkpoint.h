@@ -46,7 +46,5 @@ MUST_CHECK enum err checkpoint_recover_page(struct checkpoint *checkpoint, struc
  * earlier one is missing. */
 MUST_CHECK enum err checkpoint_recover_journal(struct checkpoint *checkpoint, uint16_t index,
                                                struct bytes record);
-/* After the journal, return the number of keys on which release 1.0 has left open transactions. */
-uint64_t checkpoint_count_unresolved(const struct checkpoint *checkpoint);
 /* End the recovery: add the recovered keys to the due index, in the open batch. */
 void checkpoint_serve(struct checkpoint *checkpoint);

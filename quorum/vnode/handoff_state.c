@@ -30,7 +30,7 @@ static void put_set(struct buf *out, const struct replica_set *set)
 
 /* The key is "o" and the partition (be16). The value is: format u8, epoch u64, the old and the new
  * set (r u8, w u8, members), leaving members, joined epoch u64, drained members, keeps u8, log
- * floor u64, the last issued dot (u64, u64), and the copied epoch u64, which release 1.0 omits. A
+ * floor u64, the last issued dot (u64, u64), and the copied epoch u64, unless it is 0. A
  * list of members is a count u8 and u16 indexes. */
 void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
 {
@@ -54,7 +54,9 @@ void handoff_state_save(struct vnodes *vnodes, uint16_t partition)
     buf_put_be64(&value, state->log_floor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.actor);
     buf_put_be64(&value, vnodes->partitions[partition].issued.counter);
-    buf_put_be64(&value, state->copied_epoch);
+    if (state->copied_epoch != 0) { /* Release 1.0 may open the store until the node has served. */
+        buf_put_be64(&value, state->copied_epoch);
+    }
     group_commit_set_meta(vnodes->commit, (struct bytes){name, sizeof(name)}, buf_bytes(&value));
     buf_release(&value);
 }

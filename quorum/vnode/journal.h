@@ -74,7 +74,7 @@ void journal_init(struct journal *journal, struct group_commit *commit);
 /* Free all memory. */
 void journal_release(struct journal *journal);
 
-/* Return JOURNAL_TRANSACTION, JOURNAL_TOMBSTONE or JOURNAL_SETTLED for a record. */
+/* Return JOURNAL_TOMBSTONE or JOURNAL_SETTLED for a record. */
 enum journal_kind journal_kind_of(const struct object *object);
 
 /* Each of these functions adds an entry to the open batch, unless the entry changes nothing. */

@@ -79,7 +79,7 @@
      "Adds a node to the cluster. Returns null until the change is agreed; retry then.",
      "node:string address:string rack:string weight:integer [REPLACE=other-node:string] "
      "[INSTANCES=count:integer] [PROOF=proof:string] [DIRECTORY=ids:string] "
-     "[OPTIONS=list:string] [=plan:PLAN]",
+     "[OPTIONS=list:string] [VERSION=version:string] [=plan:PLAN]",
      PATH_HANDLER, run_rf_join, 0},
     {"rf.leave", -2, {EXCLUSIVE}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "1.0.0",
      "module",

@@ -227,7 +227,7 @@ BODIES = [b"", b"\x80", b"\x80\x00", b"\x81", b"\x81\x01", b"\x81\x01\xc1", b"\x
           *(b"\x81\x7c" * depth + b"\x00" for depth in (16, 17, 600)), b"\x81\x7d" + b"\x91" * 600, pack({1: [{}] * 1000})]
 
 
-def frame(kind, body, wire_version=5, length=None, checksum=b"\x00" * 8):
+def frame(kind, body, wire_version=6, length=None, checksum=b"\x00" * 8):
     rest = bytes([kind, wire_version]) + b"\x00\x01" + b"\x00" * 7 + b"\x09" + b"\x00\x03" + b"\x00" * 8
     rest += (1 << 56).to_bytes(8, "big") + checksum + body
     return (len(rest) if length is None else length).to_bytes(4, "big") + rest
@@ -245,7 +245,7 @@ def seeds_wire():
         seed("wire", 1, frame(17, body))
     for length in [0, 1, 37, 38, 39, 40, 4051, 4052, 4092, 4093, 65535, 2 ** 31, 2 ** 32 - 1]:
         seed("wire", 1, frame(4, b"", length=length), frame(4, b""))
-    for wire_version in [0, 4, 6, 255]:
+    for wire_version in [0, 5, 7, 255]:
         seed("wire", 1, frame(4, b""), frame(4, b"", wire_version), frame(4, b""))
     seed("wire", 1, frame(4, b"a" * 4050), frame(4, b"a" * 4051), frame(4, b"a" * 4052))
     seed("wire", 0, frame(4, b"", checksum=b"\x01" * 8))
@@ -600,7 +600,7 @@ def rumor(state, member, incarnation, *accusers):
 
 def gossip_text(kind, about=1, life=1, to_run_id=77, address=b""):
     """Return a datagram from the second member, without its MAC."""
-    return (b"RFG1" + b"cluster of fuzz\x00" + bytes([2]) + bytes(15) + (1 << 28).to_bytes(8, "big") +
+    return (b"RFG2" + b"cluster of fuzz\x00" + bytes([2]) + bytes(15) + (1 << 28).to_bytes(8, "big") +
             life.to_bytes(8, "big") + to_run_id.to_bytes(8, "big") + (1).to_bytes(8, "big") + bytes([kind]) +
             (1).to_bytes(4, "big") + bytes([about]) + bytes(15) + bytes([len(address)]) + address)
 

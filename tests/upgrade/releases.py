@@ -1,5 +1,6 @@
 #!/usr/bin/python3 -B
-"""Checks that the recordings of each release are unchanged, and that the peer protocol still has all its numbers.
+"""Checks that the recordings of each release are unchanged, and that the peer protocol still has the numbers of
+this major version.
 
     releases.py [--record RINGFORT TEST_RELEASED_FORMATS]
 
@@ -68,7 +69,9 @@ def write_lines(path, lines):
 
 
 def record(ringfort, unit_test):
-    release = run([ringfort, "--version"]).split()[1].rpartition(".")[0]
+    version = run([ringfort, "--version"]).split()[1]
+    check("-" not in version, f"{version} is not a release: remove the suffix in CMakeLists.txt")
+    release = version.rpartition(".")[0]
     check(release not in frozen(), f"the formats of {release} are frozen, and only a new release can be recorded; {ADVICE}")
     directory = HERE / "golden" / release
     shutil.rmtree(directory, ignore_errors=True)  # An earlier attempt has failed.
@@ -82,12 +85,14 @@ def record(ringfort, unit_test):
 
 
 def verify():
-    release = re.search(r"project\(ringfort VERSION (\d+\.\d+)", (ROOT / "CMakeLists.txt").read_text())[1]
-    check(f"{release.split('.')[0]}.0" in frozen(), f"{RELEASES} lacks the first release of this major version")
+    project = (ROOT / "CMakeLists.txt").read_text()
+    major, minor = re.search(r"project\(ringfort VERSION (\d+)\.(\d+)", project).groups()
+    is_unreleased = minor == "0" and '"${PROJECT_VERSION}-dev"' in project
+    check(is_unreleased or f"{major}.0" in frozen(), f"{RELEASES} lacks the first release of this major version")
     check_equal({directory.name: digest(directory) for directory in (HERE / "golden").iterdir()}, frozen(),
                 f"the digests of the recordings, which must never change ({ADVICE})")
     current = set(protocol_lines())
-    for name in frozen():
+    for name in (name for name in frozen() if name.startswith(f"{major}.")):
         lost = [line for line in (HERE / "golden" / name / "protocol.txt").read_text().splitlines() if line not in current]
         check(not lost, "\n".join([f"the peer protocol of {name} has these numbers, and this build does not; {ADVICE}", *lost]))
 

@@ -1,7 +1,8 @@
 #!/usr/bin/python3 -B
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The newer program is this build with newer.patch, which adds fields to messages and records.
+The newer program is this build with newer.patch, which adds fields to messages and records. If the older one is of
+release 1.0, which needs a stop of the whole cluster, from_1_0.py runs instead.
 """
 
 import argparse
@@ -16,6 +17,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/chaos"))
 
+import from_1_0  # noqa: E402
 from base import check, count, read_text, wait_until  # noqa: E402
 from cluster import check_equal, main, run  # noqa: E402
 from lab import enter_user_namespace  # noqa: E402
@@ -59,7 +61,8 @@ def built(revision):
 
 def baseline(ringfort):
     """Return the program of the commit that recorded the latest release. It is `ringfort` if the sources are the same."""
-    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "--", "tests/upgrade/releases"]).strip()
+    latest = [line for line in read_text(ROOT / "tests/upgrade/releases").splitlines() if re.match(r"[\d.]+ ", line)][-1]
+    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", latest, "--", "tests/upgrade/releases"]).strip()
     changes = run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model", ":!*.md"])
     print(f"The baseline is {commit}{'' if changes else ', which has the sources of this build'}", flush=True)
     return built(commit) if changes else ringfort
@@ -134,6 +137,9 @@ def body():
         old, again = os.path.realpath(given.old) if os.path.isfile(given.old) else built(given.old), f"--from {given.old} "
     else:
         old, again = (given.ringfort, "--quick ") if given.quick else (baseline(given.ringfort), "")
+    if run([old, "--version"]).split()[1].startswith("1."):
+        from_1_0.test_program(given.ringfort, old, given.checker, given.seed, f"./dev upgrade {again}--seed {given.seed}")
+        return
     with Cluster(old, NODES, {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}) as cluster:
         result = run_script(rolling_script(old, given.newer, not given.quick), cluster, given.seed,
                             0.2 if given.quick else 3, given.checker, f"from {old} to {given.newer}",

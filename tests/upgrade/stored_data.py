@@ -161,19 +161,24 @@ def check_replies(node, recording, source):
     count("upgrade_golden_replies", len(expected))
 
 
-def verify(binary, recording):
-    with RegionalCluster(binary, recording) as cluster:
+def verify(binary, recording, directories=None):
+    """`directories` is another recording that has the same data."""
+    with RegionalCluster(binary, directories or recording) as cluster:
         first = cluster.nodes[0]
         cluster.wait_ready()
         check_equal([member["weight"] for member in first.status()["members"]], [1, 2, 1, 1], "the stored weights")
         wait_until(lambda: hints_pending(cluster.nodes) == 0, "the recorded hints are delivered")
         for node in cluster.nodes:
             check_replies(node, recording, "data directories")
-        cluster.subcommand("repair")  # It computes the stored checksums again, and compares them with those of the peers.
+        for index in range(len(cluster.nodes)):
+            cluster.subcommand("repair", index=index)  # It computes the stored checksums again, and compares them with the peers.
 
         tokens = json.loads((recording / "tokens.json").read_text())
         call_all(first, [("RF.SESSION", tokens["session"]), ("RF.SET", "causal", "b", "CONTEXT", tokens["context"])])
         check_equal(siblings(first, "causal"), ["b"], "the value after a write with the recorded context")
+
+        check_equal(call_all(first, [("INCR", "counter"), ("SETNX", "deleted", 1), ("RPUSH", "list", "last")]),
+                    [42, 1, len(ELEMENTS) + 1], "transactions on the recorded keys")
 
         call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app")])
         cluster.subcommand("restore", "backup")
@@ -181,7 +186,7 @@ def verify(binary, recording):
         for node in cluster.nodes:
             node.terminate()
             node.check_log()
-            check(not re.search(r"corrupt|damaged|unreadable|cannot be read|lost data", log := read_text(node.log)), log)
+            check(not re.search(r"corrupt|malformed|damaged|unreadable|cannot be read|lost data", log := read_text(node.log)), log)
 
 
 def body():
@@ -189,7 +194,8 @@ def body():
     if sys.argv[2:3] == ["--record"]:
         record(binary, pathlib.Path(sys.argv[3]))
         return
-    for recording in sorted(GOLDEN.iterdir()):
+    verify(binary, GOLDEN / "1.0", GOLDEN / "1.0-stopped")  # The cluster of 1.0 itself has crashed; see from_1_0.py.
+    for recording in sorted(GOLDEN.glob("[!1]*")):
         verify(binary, recording)
 
 

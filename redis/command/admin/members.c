@@ -133,6 +133,18 @@ static const char *directory_problem(const struct cluster_view *view, struct byt
            "another, empty data-dir";
 }
 
+/* Return why a node of `version` may not join, or NULL. The members would refuse its connections.
+ */
+static const char *version_problem(struct bytes version)
+{
+    size_t major_size = strcspn(RINGFORT_VERSION, ".") + 1;
+
+    return version.size >= major_size && memcmp(version.data, RINGFORT_VERSION, major_size) == 0
+               ? NULL
+               : "the cluster runs version " RINGFORT_VERSION ", and the joining node has another "
+                 "major version: install the cluster's version on it";
+}
+
 /* Parse the name, address, rack and weight of RF.JOIN. Return false after replying with an error.
  */
 static bool parse_joiner(struct invocation *in, struct configured_member *member)
@@ -262,11 +274,18 @@ enum run run_rf_join(struct invocation *in)
     struct bytes proof = parse_option(in, &args_count, "proof");
     struct bytes ids = parse_option(in, &args_count, "directory");
     struct bytes options = parse_option(in, &args_count, "options");
+    struct bytes version = parse_option(in, &args_count, "version");
     if (ids.data != NULL &&
         reply_if_error(in, &request, directory_problem(clients_view(in->clients), ids))) {
         return RUN_REPLIED;
     }
     bool plan_only = in->argc > args_count && bytes_equal_nocase(in->argv[args_count], "plan");
+    if (!plan_only && proof.data != NULL && version.data == NULL) {
+        version = BYTES_LITERAL("1.0"); /* It is the only version that does not name itself. */
+    }
+    if (version.data != NULL && reply_if_error(in, &request, version_problem(version))) {
+        return RUN_REPLIED;
+    }
     if (!plan_only && !secret_verify_join(in->clients->options, &request, proof)) {
         reply_error(&in->reply, "ERR the joining node does not know the cluster's secret: start "
                                 "'ringfort join' with the same secret-file as the members");

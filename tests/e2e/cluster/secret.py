@@ -205,7 +205,7 @@ def a_wiretap_learns_nothing_and_its_bytes_only_close_the_link(cluster):
             gossip.bind(("127.0.0.1", base + 1002))
             gossip.settimeout(60)
             wait_until(writes, lambda: f"the tapped cluster serves:\n{tail(log)}")
-            check(b"RFG1" not in gossip.recv(2048), "gossip is encrypted")
+            check(b"RFG2" not in gossip.recv(2048), "gossip is encrypted")
         wait_until(notices_injection, lambda: f"a node notices the injected bytes:\n{tail(log)}")
         wait_until(writes, lambda: f"the nodes reconnect:\n{tail(log)}")
         check(not re.search(b"private|-member", tap.recorded), "names and data are encrypted")

@@ -53,7 +53,7 @@ def client_hello():
     return outgoing.read()
 
 
-def frame(kind, body, version=5, size=None):
+def frame(kind, body, version=6, size=None):
     """A peer frame whose checksum is wrong."""
     rest = struct.pack(">BBHQHQQQ", kind, version, 0, 0, 0, 0, 0, 0x0123456789abcdef) + body
     return struct.pack(">I", len(rest) if size is None else size) + rest

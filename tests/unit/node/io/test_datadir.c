@@ -119,7 +119,7 @@ static void set_format(uint8_t format)
 
 TEST(a_store_of_another_format_does_not_open)
 {
-    for (uint8_t format = NODE_FORMAT_VERSION - 1; format <= NODE_FORMAT_VERSION + 1; format++) {
+    for (uint8_t format = NODE_FORMAT_PREVIOUS - 1; format <= NODE_FORMAT_VERSION + 1; format++) {
         begin("MANIFEST-000001\n");
         set_format(format);
         if (format == NODE_FORMAT_VERSION) {

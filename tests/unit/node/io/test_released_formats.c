@@ -1,6 +1,7 @@
 /* tests/unit/node/io/test_released_formats.c - this build keeps the formats of every release.
  *
- * Each has a directory in tests/upgrade/golden. With RECORD_RELEASE=DIRECTORY, the program
+ * Of an earlier major version it keeps only the stored formats, and refuses the traffic.
+ * Each release has a directory in tests/upgrade/golden. With RECORD_RELEASE=DIRECTORY, the program
  * instead records this build, for tests/upgrade/releases.py. It overwrites no file. */
 #include "base/hash.h"
 #include "gossip/datagram.h"
@@ -20,6 +21,7 @@
 
 #include <glob.h>
 
+#define GOLDEN "tests/upgrade/golden/"
 #define ADVICE "see docs/internals/format-changes.md"
 
 static struct arena arena = {.block_size = 1 << 14};
@@ -51,7 +53,7 @@ static void put_line(FILE *file, const char *name, struct bytes bytes)
 
 static glob_t recordings(const char *name)
 {
-    const char *pattern = arena_printf(&arena, "tests/upgrade/golden/*/%s", name);
+    const char *pattern = arena_printf(&arena, GOLDEN "*/%s", name);
     glob_t found;
 
     ck_assert_msg(glob(pattern, 0, NULL, &found) == 0, "there is no %s", pattern);
@@ -69,14 +71,24 @@ static struct bytes from_hex(const char *hex)
     return (struct bytes){data, size};
 }
 
-/* Require that `holds` accepts every line of the file `name` of every release. */
-static void check_recordings(const char *name, bool (*holds)(const char *name, struct bytes bytes))
+typedef bool line_check(const char *name, struct bytes bytes);
+
+static bool is_of_this_major_version(const char *path)
+{
+    return strncmp(path + strlen(GOLDEN), RINGFORT_VERSION, strcspn(RINGFORT_VERSION, ".") + 1) ==
+           0;
+}
+
+/* Require that every line of the file `name` of every release passes a check: `own` for this major
+ * version, and `earlier` for the others. */
+static void check_recordings(const char *name, line_check *own, line_check *earlier)
 {
     glob_t found = recordings(name);
     char *line = NULL;
     size_t capacity = 0;
 
     for (size_t i = 0; i < found.gl_pathc; i++) {
+        line_check *holds = is_of_this_major_version(found.gl_pathv[i]) ? own : earlier;
         FILE *file = fopen(found.gl_pathv[i], "r");
         ck_assert_ptr_nonnull(file);
         for (int number = 1; getline(&line, &capacity, file) > 0; number++) {
@@ -141,12 +153,21 @@ static bool frame_survives(const char *name, struct bytes recorded)
     return bytes_equal(buf_bytes(&again), recorded);
 }
 
-TEST(every_recorded_frame_is_decoded_and_encoded_again_without_a_change)
+static bool frame_is_refused(const char *name, struct bytes recorded)
+{
+    struct frame frame;
+    size_t used = 0;
+
+    (void)name;
+    return wire_next(recorded, recorded.size, &frame, &used) == ERR_UNSUPPORTED;
+}
+
+TEST(every_recorded_frame_is_kept_or_is_refused_for_its_version)
 {
     FILE *file = create_recording("frames.txt");
 
     if (file == NULL) {
-        check_recordings("frames.txt", frame_survives);
+        check_recordings("frames.txt", frame_survives, frame_is_refused);
         return;
     }
     record_frames(file);
@@ -159,7 +180,6 @@ TEST(every_recorded_frame_is_decoded_and_encoded_again_without_a_change)
  * encoder writes. A function must not change once it is recorded: add another one. */
 
 static const struct dot DOTS[] = {{0x101, 1}, {0x202, 300}, {0x303, 70000}};
-static const struct decision_name DECISION = {.slot = 1, .member = 2, .sequence = 3, .id = 4};
 static const uint8_t FIRST_ID[16] = "first node's id", SECOND_ID[16] = "other node's id";
 
 static struct bytes user_key(void)
@@ -188,8 +208,8 @@ static void put_record(struct buf *out)
         version_of(3, VERSION_VALUE, VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL),
         version_of(4, VERSION_COUNTER, VERSION_COMPACTED),
         version_of(5, VERSION_COUNTER_TTL, VERSION_TTL_UPDATE),
-        version_of(6, VERSION_INTENT, 0),
-        version_of(7, VERSION_PROMISE, 0),
+        version_of(6, 4, 0), /* Release 1.0 had these two kinds. */
+        version_of(7, 5, 0),
         version_of(8, VERSION_CONVERGENT, 0),
         version_of(9, VERSION_RANGE_TOMBSTONE, 0),
     };
@@ -201,25 +221,6 @@ static void put_record(struct buf *out)
                                    .residual = &residual,
                                    .residual_count = 1},
                   user_key(), out);
-}
-
-static void put_intent(struct buf *out)
-{
-    struct intent intent = {.decision = DECISION,
-                            .live = true,
-                            .expiry_ms = 5,
-                            .replaced = BYTES_LITERAL("an actor\0\0\0\0\0\0\0\6"),
-                            .value = BYTES_LITERAL("value"),
-                            .type = VALUE_LIST};
-
-    buf_put_bytes(out, intent_encode(&intent, &arena));
-    buf_put_bytes(out, intent_encode(&(struct intent){.decision = DECISION, .sole = true}, &arena));
-}
-
-static void put_decision(struct buf *out)
-{
-    buf_put_bytes(out, decision_key(&DECISION, &arena));
-    buf_put_be64(out, decision_ballot(&DECISION, 5));
 }
 
 static void put_hint(struct buf *out)
@@ -441,8 +442,6 @@ static const struct {
     void (*put)(struct buf *out);
 } ENCODINGS[] = {
     {"record", put_record},
-    {"intent", put_intent},
-    {"decision", put_decision},
     {"hint", put_hint},
     {"dot-sets", put_dot_sets},
     {"bulk-entry", put_bulk_entry},
@@ -484,13 +483,44 @@ static bool encoding_is_unchanged(const char *name, struct bytes recorded)
     return bytes_equal(psk_open_datagram(with_secret(), recorded, opened), bytes_of(name));
 }
 
+/* Return whether the first of the recorded datagrams is accepted, at any length. */
+static bool gossip_is_accepted(struct bytes recorded)
+{
+    const struct datagram_key key = {"the cluster id"};
+    struct datagram datagram;
+    bool is_accepted = false;
+
+    for (size_t size = 0; size <= recorded.size && !is_accepted; size++) {
+        is_accepted = datagram_get((struct bytes){recorded.data, size}, &key, &datagram) == OK;
+    }
+    return is_accepted;
+}
+
+static bool stored_encoding_is_unchanged(const char *name, struct bytes recorded)
+{
+    /* These are only in frames, or in a store with an open transaction. */
+    static const char *const TRANSIENT[] = {"intent", "decision", "programs", "program-output"};
+
+    if (strcmp(name, "gossip") == 0) {
+        struct buf own = arena_buf(&arena, 1 << 14);
+        put_gossip(&own);
+        return gossip_is_accepted(buf_bytes(&own)) && !gossip_is_accepted(recorded);
+    }
+    for (size_t i = 0; i < ARRAY_COUNT(TRANSIENT); i++) {
+        if (strcmp(name, TRANSIENT[i]) == 0) {
+            return true;
+        }
+    }
+    return encoding_is_unchanged(name, recorded);
+}
+
 TEST(every_recorded_encoding_is_unchanged)
 {
     FILE *file = create_recording("encodings.txt");
     uint8_t sealed[sizeof(SEALED) + PSK_DATAGRAM_OVERHEAD];
 
     if (file == NULL) {
-        check_recordings("encodings.txt", encoding_is_unchanged);
+        check_recordings("encodings.txt", encoding_is_unchanged, stored_encoding_is_unchanged);
         return;
     }
     for (size_t i = 0; i < ARRAY_COUNT(ENCODINGS); i++) {
@@ -513,6 +543,6 @@ TEST(every_line_of_a_recorded_configuration_file_is_accepted)
     globfree(&found);
 }
 
-UNIT_MAIN(every_recorded_frame_is_decoded_and_encoded_again_without_a_change,
+UNIT_MAIN(every_recorded_frame_is_kept_or_is_refused_for_its_version,
           every_recorded_encoding_is_unchanged,
           every_line_of_a_recorded_configuration_file_is_accepted)

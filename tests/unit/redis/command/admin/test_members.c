@@ -44,6 +44,19 @@ TEST(a_joining_node_receives_the_configuration)
     fake_free(fake);
 }
 
+TEST(a_node_of_another_major_version_may_not_join)
+{
+    struct fake *fake = fake_ready(LISTENER_STANDALONE);
+    const char *refusal = "-ERR n4: the cluster runs version " RINGFORT_VERSION ", and the joining "
+                          "node has another major version: install the cluster's version on it\r\n";
+
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd", refusal); /* Version 1.0. */
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 PROOF 0123abcd VERSION 20.0.0", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 3.0.0 PLAN", refusal);
+    expect(fake, "RF.JOIN n4 127.0.0.1:8004 r1 2 VERSION 2.9.1", "$-1\r\n");
+    fake_free(fake);
+}
+
 TEST(the_slow_log_hides_the_proof_of_a_join)
 {
     struct fake *fake = fake_ready(LISTENER_STANDALONE);
@@ -240,7 +253,7 @@ UNIT_MAIN(fewer_racks_than_replicas_raise_an_alert, follow_does_not_propose_a_ch
           recover_requires_accepting_data_loss,
           a_change_in_progress_can_be_paused_resumed_and_cancelled,
           members_are_given_weights_by_name, setn_defaults_r_and_w_to_majorities,
-          the_slow_log_hides_the_proof_of_a_join, a_plan_changes_nothing,
-          a_change_reports_null_then_progress_then_ok, a_joining_node_receives_the_configuration,
-          a_removed_member_is_not_shown, a_removed_node_redirects_its_cluster_clients,
-          a_member_is_shown_with_its_hostname)
+          a_node_of_another_major_version_may_not_join, the_slow_log_hides_the_proof_of_a_join,
+          a_plan_changes_nothing, a_change_reports_null_then_progress_then_ok,
+          a_joining_node_receives_the_configuration, a_removed_member_is_not_shown,
+          a_removed_node_redirects_its_cluster_clients, a_member_is_shown_with_its_hostname)
