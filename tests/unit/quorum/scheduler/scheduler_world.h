@@ -238,6 +238,11 @@ static inline void end_commit(const struct event *event)
     event->committer.on_done(event->committer.context, event->committer.token, &result);
 }
 
+size_t txn_commit_size_per_key(void)
+{
+    return sizeof(struct txn_access);
+}
+
 /* A plain write changes the key's version at once. */
 void coordinator_start(struct coordinator *coordinator, const struct op *op, struct callback waiter)
 {
