@@ -212,7 +212,7 @@ static inline void add_access(struct command *c, char use, char name)
         const struct outcome_of *read =
             await(cluster, (c->options.by_quorum ? txn_cluster_read_latest : txn_cluster_read)(
                                cluster, c->node, access->read.key));
-        ASSERT(read->ok);
+        c->options.is_postponed |= !read->ok;
         access->read = read->record;
         c->reads[name - 'w'] = value_of(&read->record);
     }
@@ -275,7 +275,7 @@ static inline struct command *start(uint16_t node, const char *text,
     }
     if (c->accesses_count == 0) {
         start_plain(c, names[0]);
-    } else if (!options.is_postponed) {
+    } else if (!c->options.is_postponed) {
         commit(c);
     }
     return c;
@@ -310,7 +310,8 @@ static inline void remove_members(const char *names)
         scene.is_removed[member] = true;
         for (uint16_t node = 0; node < cluster->count; node++) {
             if (quorum_of(node) != NULL) {
-                quorum_set_removed(quorum_of(node), member, true);
+                quorum_set_removed(quorum_of(node), member, true /* is_removed */,
+                                   true /* is_gone */);
             }
         }
     }

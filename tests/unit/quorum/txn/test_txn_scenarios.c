@@ -1,7 +1,7 @@
 /* tests/unit/quorum/txn/test_txn_scenarios.c - the rare schedules of the commit protocol.
  *
  * Most are those of model/txn_scenarios.py. Each must pass the checks of scene.h, and must fail
- * them with the mutant whose guard it needs. */
+ * them with the mutant whose guard it needs, if it has one. */
 #include "base/mutant.h"
 #include "quorum/recovery.h"
 
@@ -121,16 +121,21 @@ static void a_key_comes_and_goes(void)
     expect(exec->outcome->outcome == OUTCOME_CONFLICT);
 }
 
-/* D has read x before it existed. A has missed x, and only for B has it expired. */
+/* D has read a value of x that then expires. A has missed the next one, which has expired only for
+ * B. */
 static void one_clock_is_ahead(void)
 {
     cast_one_set(4);
-    struct command *copy = run_with(D, "copy x z", .is_postponed = true, .by_quorum = true);
-    run_with(B, "put x", .skips = "A", .ttl_ms = TOMBSTONE_MS + 1000);
+    run_with(A, "put x", .ttl_ms = 50);
+    struct command *copy = run_with(D, "copy x z", .is_postponed = true);
+    run_with(B, "put x", .skips = "A", .ttl_ms = 1000);
     run(B, "get z");
-    pass(TOMBSTONE_MS + 100);
+    pass(50);
+    copy->accesses[0].read.live = false;
+    copy->reads['x' - 'w'] = ABSENT;
     set_paused("B", true);
     cluster->nodes[B].wall_offset_ms = 1000;
+    hold(M(TXN_VOTE), "C", ALL);
     hold(M(TXN_ACCEPT), ALL, "B");
     commit(copy);
     cut("B");
@@ -389,14 +394,29 @@ static void a_voter_is_removed(void)
 }
 
 /* C keeps the lock of a commit while the key is deleted, and the others collect the tombstone. */
-static void a_delete_overtakes_a_lock(void)
+static void overtake_a_lock(const char *command, int64_t ttl_ms)
 {
     cast_one_set(3);
     struct rule *news = hold(M(TXN_LEARN) | M(TXN_PROMISE), ALL, "C");
     run(A, "put x");
-    run(B, "unset x");
+    run_with(B, command, .ttl_ms = ttl_ms);
     gossip(COLLECTED_MS);
     lose(news);
+}
+
+static void a_delete_overtakes_a_lock(void)
+{
+    overtake_a_lock("unset x", 0);
+}
+
+static void a_flush_overtakes_a_lock(void)
+{
+    overtake_a_lock("flush x", 0);
+}
+
+static void an_expiry_overtakes_a_lock(void)
+{
+    overtake_a_lock("put x", 100);
 }
 
 /* As above, but B has said no and still has the value. It would take a dot from C. */
@@ -559,22 +579,119 @@ static void all_voters_are_needed_and_one_loses_its_disk(void)
     wipe(C);
 }
 
+/* Only E has said yes, and is away while the others lose their disks in turn. */
+static void all_other_voters_are_rebuilt(void)
+{
+    cast(6, "ABCDE", "ABCDE", 3, 3);
+    hold(M(TXN_PREPARE), "F", "ABCD");
+    hold(M(TXN_ACCEPT) | M(TXN_LEARN) | M(TXN_PROMISE), ALL, "E");
+    run_with(F, "put x", .timeout_ms = 50);
+    pass(60);
+    set_reach(ALL, "E", REACH_DOWN);
+    EACH(node, "ABCD")
+    {
+        wipe(node);
+        gossip(500);
+    }
+    crash("F");
+}
+
+/* D, E and the coordinator have not heard from C that it has lost its disk. */
+static void a_rebuilt_replica_stays_after_a_move(void)
+{
+    cast_one_set(6);
+    hold(M(STORE_EPOCHS), ALL, "DEF");
+    wipe(C);
+    gossip(500);
+    move_without("C", "CDE", ALL, ALL);
+    hold(M(TXN_PREPARE) | M(TXN_ACCEPT), ALL, "C");
+    hold(M(TXN_LEARN), "F", ALL);
+    hold(M(TXN_INQUIRE), "DE", "DE");
+    run(F, "put x");
+    crash("F");
+}
+
 /* -- Attempts that write nothing: rule 16. */
 
 /* MGET reads a SET of x that only A has. z is checked and changes, x is still absent for a client,
  * and then x is checked. */
-static void a_key_changes_between_two_checks(void)
+static void change_between_checks(void (*change)(void), int64_t ttl_ms)
 {
     cast_two_sets();
-    run(D, "put z");
+    run_with(D, "put z", .ttl_ms = ttl_ms);
     struct rule *write = hold(M(WRITE), "A", "BC"), *check = hold(M(TXN_PREPARE), "A", "BC");
     run(A, "set x");
     run(A, "mget x z");
-    run(D, "put z");
+    change();
     hold(M(READ), "B", "A");
     run(B, "get x");
     release(write);
     release(check);
+}
+
+static void put_z(void)
+{
+    run(D, "put z");
+}
+
+static void flush_z(void)
+{
+    run(D, "flush z");
+}
+
+static void restart_and_put_z(void)
+{
+    restart("DEF");
+    put_z();
+}
+
+static void lock_z(void)
+{
+    hold(M(TXN_LEARN), ALL, ALL);
+    run(C, "put z");
+}
+
+static void expire_z(void)
+{
+    pass(200);
+    run(D, "get z");
+}
+
+static void a_key_changes_between_two_checks(void)
+{
+    change_between_checks(put_z, 0);
+}
+
+static void a_key_is_flushed_between_two_checks(void)
+{
+    change_between_checks(flush_z, 0);
+}
+
+static void the_voters_restart_between_two_checks(void)
+{
+    change_between_checks(restart_and_put_z, 0);
+}
+
+static void a_key_is_locked_between_two_checks(void)
+{
+    change_between_checks(lock_z, 0);
+}
+
+static void a_key_expires_between_two_checks(void)
+{
+    change_between_checks(expire_z, 200);
+}
+
+static void a_checked_value_is_not_synced(void)
+{
+    cast_one_set(3);
+    hold(M(WRITE), ALL, "C");
+    cluster->nodes[B].stalled = true;
+    run(A, "set x");
+    run(A, "mget x y");
+    restart("B");
+    cut("A");
+    run(B, "get x");
 }
 
 /* -- Jobs: rule 17. */
@@ -668,6 +785,37 @@ static void a_read_meets_a_lock(void)
 {
     commit_without_telling();
     run(B, "get x");
+}
+
+static void a_flush_meets_a_lock(void)
+{
+    commit_without_telling();
+    run(B, "flush x");
+}
+
+static void a_flush_finds_only_a_lone_flush(void)
+{
+    cast_one_set(3);
+    run_with(A, "put x", .skips = "C");
+    hold(M(WRITE), "A", "BC");
+    run(A, "flush x");
+    struct rule *queries = hold(ANY, "C", "B");
+    run(C, "flush x");
+    cut("A");
+    release(queries);
+    run(B, "get x");
+}
+
+static void a_read_finds_a_flush_that_one_replica_has_collected(void)
+{
+    cast_one_set(3);
+    run(A, "set x");
+    run(A, "flush x");
+    hold(M(REPORT), "C", "B");
+    gossip(COLLECTED_MS);
+    crash("C");
+    expect(run(B, "get x")->outcome->ok);
+    expect(run_with(A, "copy x z", .by_quorum = true)->outcome->ok);
 }
 
 static void on_listed(void *context, uint64_t token, const void *answer)
@@ -857,6 +1005,18 @@ static const struct scenario {
     ROW(txn_repair_in_gap, a_skipped_set_is_read),
     ROW(txn_gap_ignores_lock, a_skipped_delete_meets_the_lock),
     ROW(txn_gap_ignores_gc, a_skipped_set_arrives_after_tombstone_gc),
+    ROW(none, a_flush_overtakes_a_lock),
+    ROW(none, an_expiry_overtakes_a_lock),
+    ROW(none, all_other_voters_are_rebuilt),
+    ROW(none, a_rebuilt_replica_stays_after_a_move),
+    ROW(none, a_key_is_flushed_between_two_checks),
+    ROW(none, the_voters_restart_between_two_checks),
+    ROW(none, a_key_is_locked_between_two_checks),
+    ROW(none, a_key_expires_between_two_checks),
+    ROW(none, a_checked_value_is_not_synced),
+    ROW(none, a_flush_meets_a_lock),
+    ROW(none, a_flush_finds_only_a_lone_flush),
+    ROW(none, a_read_finds_a_flush_that_one_replica_has_collected),
 #undef ROW
 };
 
