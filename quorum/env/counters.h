@@ -137,7 +137,7 @@
     STORED(txn_recoveries, COUNTER, TRANSACTIONS, "ringfort_transaction_recoveries_total", \
         "Attempts that this node had to decide because their coordinator did not.") \
     SAMPLED(txn_locks, quorum->vnode.locks.count, GAUGE, TRANSACTIONS, \
-        "ringfort_transaction_locks", "Keys on this node that undecided transactions have locked.") \
+        "ringfort_transaction_locks", "Keys on this node that transactions have locked.") \
     SAMPLED(txn_blocked_locks, locks_count_blocked(&quorum->vnode.locks), GAUGE, \
         TRANSACTIONS, "ringfort_transaction_blocked_locks", \
         "Those of the locks whose transaction lacks a quorum.") \

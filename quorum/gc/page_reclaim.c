@@ -25,6 +25,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/env/range_scan.h"
 #include "quorum/txn/commit.h"
+#include "quorum/txn/read.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {

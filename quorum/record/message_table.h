@@ -274,7 +274,7 @@ MESSAGE(16, READ, read, KEY, EPOCH_FENCED,
     /* The digest of the key's slot at the coordinator; 0: none. A replica with the same digest may
      * report no difference without reading its record. */
     FIELD_NUMBER(5, uint64_t, digest)
-    /* 0 wait for the exclusive locks of the key, 1 refuse if a write would wait in vain, 2 neither. */
+    /* 0 wait for exclusive locks, 1 refuse if a write would wait in vain, 2 neither. */
     FIELD_NUMBER(6, enum read_locks, locks, .max = READ_IGNORES_LOCKS))
 
 /* The difference between the replica's record and the coordinator's. */
@@ -293,7 +293,8 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
         replica_on_message, &quorum->replica, write_has_payloads(it),
     /* The first version is the new one. Any others are what an increment or a TTL update has read,
-     * and are applied as read repair. A TTL update that travels alone can omit the payload; a replica that lacks the value replies REFUSE_VALUE. */
+     * and are applied as read repair. A TTL update that travels alone can omit the payload; a
+     * replica that lacks the value replies REFUSE_VALUE. */
     FIELD_LIST(1, version, versions, .min = 1)
     FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */

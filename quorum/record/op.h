@@ -86,7 +86,7 @@ struct op_result {
     uint8_t type;   /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;
-    uint16_t blocking_partition; /* BLOCKED: the partition of the decision. */
+    uint16_t blocking_partition; /* BLOCKED: the partition without a quorum. */
     uint64_t epoch;              /* The partition's epoch. */
     uint8_t needed, got; /* The replicas or fallbacks that were needed, and that responded. */
     uint8_t fallbacks;   /* How many of `got` were hints on fallbacks. */

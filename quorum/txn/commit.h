@@ -1,10 +1,10 @@
-/* quorum/txn/commit.h - reads records, and commits a set of reads and writes atomically.
+/* quorum/txn/commit.h - commits a set of reads and writes atomically.
  *
- * This is the interface of the commit protocol. It works on any node, for keys of any partitions.
- * A caller reads records with txn_read, computes, and passes what it read and what it wants to
- * write to txn_commit. The protocol never waits for an undecided rival and never retries: both are
- * left to the caller. docs/internals/transactions.md describes the protocol, and the rule numbers
- * in this folder are those of model/txn_model.py.
+ * With read.h, this is the interface of the commit protocol. It works on any node, for keys of any
+ * partitions. A caller reads records with txn_read, computes, and passes what it read and what it
+ * wants to write to txn_commit. The protocol never waits for an undecided rival and never retries:
+ * both are left to the caller. docs/internals/transactions.md describes the protocol, and the rule
+ * numbers in this folder are those of model/txn_model.py.
  *
  * Sources: Lamport, Fast Paxos (Distributed Computing, 2006), and Zhang et al., TAPIR (SOSP 2015),
  * for the unanimous vote; Burke, Cheng and Lloyd, Gryff (NSDI 2020), for ranks. */
@@ -43,14 +43,6 @@ struct txn_access {
     struct attempt_job job;
 };
 
-/* The result of txn_read. It is borrowed for the duration of the callback. */
-struct txn_read_result {
-    enum outcome outcome;     /* Never OUTCOME_CONFLICT, OUTCOME_DISK_FULL or OUTCOME_UNCERTAIN. */
-    struct txn_record record; /* Only `key` is valid unless the outcome is OUTCOME_DONE. */
-    uint16_t blocking_partition; /* OUTCOME_BLOCKED: as in struct txn_commit_result. */
-    uint32_t disk_us;            /* How long the replica waited for its own disk. */
-};
-
 /* The result of txn_commit. It is borrowed for the duration of the callback. */
 struct txn_commit_result {
     enum outcome outcome;
@@ -71,13 +63,6 @@ struct txn_commit_result {
     uint32_t disk_us; /* How long the commit waited for this node's own disk. */
 };
 
-/* `on_read` is called exactly once, possibly before txn_read returns. */
-struct txn_read_waiter {
-    void (*on_read)(void *context, uint64_t token, const struct txn_read_result *result);
-    void *context;
-    uint64_t token;
-};
-
 /* `on_done` is called exactly once, possibly before txn_commit returns. */
 struct txn_commit_waiter {
     void (*on_done)(void *context, uint64_t token, const struct txn_commit_result *result);
@@ -91,15 +76,6 @@ struct txn_commit_waiter {
     bool (*may_propose)(void *context);
 };
 
-/* Read one replica's copy of `key` (as key_encode makes it), which may be stale. The copy is the
- * local one if this node is a ready replica. It includes the commits that this replica knows of.
- * `key` is borrowed for the duration of the call. */
-void txn_read(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
-              struct txn_read_waiter waiter);
-/* Read like txn_read, but after the replica has made a linearizable read of the key. That waits for
- * locks, and repairs the replicas that are behind (rule 2). */
-void txn_read_latest(struct txn_protocol *protocol, struct bytes key, uint64_t deadline_ns,
-                     struct txn_read_waiter waiter);
 /* Apply all writes atomically if all records that were read are still current. A set without
  * writes is validated, and an empty set commits at once. The array is copied, but the keys, values
  * and siblings are borrowed until the callback. After OUTCOME_DONE, txn_read on this node normally

@@ -4,7 +4,6 @@
 
 #include "quorum/env/env.h"
 #include "quorum/round/round.h"
-#include "quorum/txn/read.h"
 #include "quorum/vnode/layer.h"
 #include "ring/configuration.h"
 

@@ -12,6 +12,7 @@
 #include "quorum/txn/absence.h"
 #include "quorum/txn/commit.h"
 #include "quorum/txn/decision.h"
+#include "quorum/txn/read.h"
 #include "quorum/txn/voter.h"
 
 struct coordinator;

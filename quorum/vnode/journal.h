@@ -20,9 +20,8 @@ struct group_commit;
 struct object;
 
 /* An order-independent checksum: the sum of the hashes of values and counters. `lasting` omits the
- * versions with a TTL, on which replicas with different wall clocks may disagree. It also omits
- * decisions: a late ballot stays on a replica that has collected the decision's tombstone, and not
- * on the others. The remaining fields serve partition transfers. */
+ * versions with a TTL, on which replicas with different wall clocks may disagree. The remaining
+ * fields serve partition transfers. */
 struct content {
     uint64_t all, lasting;
     uint64_t tombstones; /* The sum of the hashes of tombstones. */

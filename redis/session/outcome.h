@@ -15,8 +15,8 @@ void outcome_reply_txn_error(struct reply *reply, struct clients *clients,
                              const struct txn_result *result);
 /* Check a result like outcome_check, and also fail with WRONGTYPE if it has found a collection. */
 bool outcome_check_string(struct reply *reply, const struct op_result *result, bool is_write);
-/* Return the error for a key that is blocked by a transaction whose decision is in `partition`. The
- * text is in clients->arena. */
+/* Return the error for a key that is blocked by a transaction that lacks a quorum of `partition`.
+ * The text is in clients->arena. */
 struct bytes outcome_blocked_error(struct clients *clients, uint16_t partition);
 /* Record the result of a write in the call's session, for WAIT and RF.FALLBACKS. */
 void outcome_record_write(struct call *call, const struct op_result *result);

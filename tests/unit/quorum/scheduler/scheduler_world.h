@@ -25,6 +25,7 @@
 #include "quorum/scheduler/scheduler.h"
 #include "quorum/scheduler/view.h"
 #include "quorum/txn/commit.h"
+#include "quorum/txn/read.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/place.h"
 
