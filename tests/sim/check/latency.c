@@ -24,7 +24,7 @@ static const struct {
     {2, true, "INCR", {{"INCR", "x"}}},
     {2, true, "HSET", {{"HSET", "x", "f", "1"}}},
     {2, true, "MULTI with two writes", {{"MULTI"}, {"INCR", "x"}, {"INCR", "y"}, {"EXEC"}}},
-    {3,
+    {2,
      true,
      "MULTI with a read",
      {{"MULTI"}, {"INCR", "x"}, {"INCR", "y"}, {"GET", "z"}, {"EXEC"}}},
