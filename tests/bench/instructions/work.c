@@ -50,6 +50,9 @@ static const struct workload WORKLOADS[] = {
     {"HSET-large", .request = "HSET hash field:10000 "},
     {"EVAL-two-keys", .request = "EVAL \"redis.call('INCR', KEYS[1]) "
                                  "return redis.call('SET', KEYS[2], ARGV[1])\" 2 a b "},
+    {"EVAL-17-keys", .request =
+                         "EVAL \"for _, key in ipairs(KEYS) do redis.call('INCR', key) end\" 17 "
+                         "a b c d e f g h i j k l m n o p q"},
     {"BLPOP-same-node", "RPUSH near ", .waiter = CLIENT_BESIDE},
     {"BLPOP-other-node", "RPUSH far ", .waiter = CLIENT_ELSEWHERE},
     {"BRPOP-workers", "LPUSH jobs ", .has_workers = true},
