@@ -293,6 +293,10 @@ uint64_t reader_varint(struct reader *reader)
     const uint8_t *at = reader->at, *end = reader->failed ? at : reader->end;
     uint64_t value = 0;
 
+    if (at != end && *at < 0x80) {
+        reader->at = at + 1;
+        return *at;
+    }
     for (unsigned shift = 0; shift < 64 && at != end; shift += 7) {
         uint8_t byte = *at++;
         value |= (uint64_t)(byte & 0x7f) << shift;

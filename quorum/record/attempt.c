@@ -131,6 +131,22 @@ bool attempt_header_decode(struct bytes encoded, uint32_t partitions_count, stru
     return out->groups_count > 0 && reader_done(&in);
 }
 
+size_t attempt_header_size(const struct attempt_header *header)
+{
+    return header->groups_count * sizeof(header->groups[0]) +
+           header->voters_count * sizeof(header->voters[0]);
+}
+
+struct attempt_header attempt_header_copy(const struct attempt_header *header, void *memory)
+{
+    struct attempt_header copy = *header;
+
+    copy.groups = memcpy(memory, header->groups, header->groups_count * sizeof(header->groups[0]));
+    copy.voters = memcpy(copy.groups + header->groups_count, header->voters,
+                         header->voters_count * sizeof(header->voters[0]));
+    return copy;
+}
+
 /* -- Items. */
 
 static void put_rank(struct buf *out, struct rank rank)

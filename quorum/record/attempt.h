@@ -96,6 +96,10 @@ void attempt_dot_encode(struct attempt_dot dot, struct buf *out);
  * `partitions_count`. Its members may be unknown to this node. */
 MUST_CHECK bool attempt_header_decode(struct bytes encoded, uint32_t partitions_count,
                                       struct arena *arena, struct attempt_header *out);
+/* Return the bytes that the arrays of a header take. */
+size_t attempt_header_size(const struct attempt_header *header);
+/* Return a copy of `header` whose arrays are in `memory`, which has that size and is aligned. */
+struct attempt_header attempt_header_copy(const struct attempt_header *header, void *memory);
 /* Decode the next item or dot. Return false if it is malformed. */
 MUST_CHECK bool attempt_item_decode(struct reader *in, struct attempt_item *out);
 MUST_CHECK bool attempt_dot_decode(struct reader *in, struct attempt_dot *out);

@@ -75,7 +75,7 @@ void apply_learn(struct txn_voter *voter, struct entry *entry, enum txn_verdict 
     if (entry->outcome == TXN_ABORT || entry->unfinished_count == 0) {
         return;
     }
-    const struct attempt_header header = entry_header(&voter->entries, entry);
+    const struct attempt_header header = entry->decoded;
     LIST_FOR (link, &entry->parts) {
         struct entry_part *part = part_at(link);
         for (struct entry_item *item = part->items; item < part->items + part->count; item++) {
@@ -249,7 +249,7 @@ static void prefetch(struct txn_voter *voter, struct entry_part *part, uint32_t 
 
 static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
 {
-    const struct attempt_header header = entry_header(&voter->entries, entry);
+    const struct attempt_header header = entry->decoded;
     uint64_t cost = 0;
 
     LIST_FOR (link, &entry->parts) {

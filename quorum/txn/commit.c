@@ -838,7 +838,7 @@ static enum outcome plan(struct transaction *txn)
     attempt_header_encode(header, &protocol->scratch);
     txn->encoded = arena_copy_bytes(&txn->arena, buf_bytes(&protocol->scratch));
     if (!header->only_reads) {
-        txn->decision = txn_decision_new(&protocol->decisions, txn->encoded,
+        txn->decision = txn_decision_new(&protocol->decisions, header, txn->encoded,
                                          (struct txn_decision_waiter){on_decided, txn});
     }
     return OUTCOME_DONE;

@@ -96,7 +96,8 @@ static void send_to(struct txn_decisions *decisions, uint16_t member, struct mes
 
 /* -- Life cycle. */
 
-static struct txn_decision *decision_new(struct txn_decisions *decisions, struct bytes encoded)
+static struct txn_decision *decision_new(struct txn_decisions *decisions,
+                                         const struct attempt_header *header, struct bytes encoded)
 {
     struct env *env = decisions->env;
     struct arena arena;
@@ -106,9 +107,8 @@ static struct txn_decision *decision_new(struct txn_decisions *decisions, struct
     decision->arena = arena;
     decision->all = decisions;
     decision->encoded = arena_copy_bytes(&decision->arena, encoded);
-    bool is_valid = attempt_header_decode(decision->encoded, env->options.partitions_count,
-                                          &decision->arena, &decision->header);
-    ASSERT(is_valid);
+    decision->header =
+        attempt_header_copy(header, arena_alloc(&decision->arena, attempt_header_size(header)));
     decision->flags = arena_alloc_zero(&decision->arena, decision->header.voters_count);
     pending_add(env, &decision->pending, &DECISION, decision, UINT64_MAX);
     (void)map_set(&decisions->by_id, attempt_id_key(decision->header.id), decision);
@@ -682,10 +682,11 @@ static const struct pending_kind DECISION = {
 
 /* -- The coordinator. */
 
-struct txn_decision *txn_decision_new(struct txn_decisions *decisions, struct bytes encoded,
+struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
+                                      const struct attempt_header *header, struct bytes encoded,
                                       struct txn_decision_waiter waiter)
 {
-    struct txn_decision *decision = decision_new(decisions, encoded);
+    struct txn_decision *decision = decision_new(decisions, header, encoded);
 
     decision->is_own = true;
     decision->waiter = waiter;
@@ -725,15 +726,15 @@ void txn_decision_cancel(struct txn_decision *decision)
 
 /* -- The other voters. */
 
-bool txn_decisions_on_stalled(void *context, struct attempt_id id, struct bytes header,
-                              enum txn_verdict outcome)
+bool txn_decisions_on_stalled(void *context, const struct attempt_header *header,
+                              struct bytes encoded, enum txn_verdict outcome)
 {
     struct txn_decisions *decisions = context;
 
-    if (map_get(&decisions->by_id, attempt_id_key(id)) != NULL) {
+    if (map_get(&decisions->by_id, attempt_id_key(header->id)) != NULL) {
         return false;
     }
-    struct txn_decision *decision = decision_new(decisions, header);
+    struct txn_decision *decision = decision_new(decisions, header, encoded);
     decision->known = outcome;
     back_off(decision); /* The other voters have noticed at about the same time. */
     return true;

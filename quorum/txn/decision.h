@@ -49,9 +49,10 @@ void txn_decisions_release(struct txn_decisions *decisions);
 
 /* -- The coordinator. */
 
-/* Begin the decision of an attempt of this node, before its first PREPARE. `encoded` is its valid
- * header, and is copied. */
-struct txn_decision *txn_decision_new(struct txn_decisions *decisions, struct bytes encoded,
+/* Begin the decision of an attempt of this node, before its first PREPARE. Its header and the
+ * encoding of that are copied. */
+struct txn_decision *txn_decision_new(struct txn_decisions *decisions,
+                                      const struct attempt_header *header, struct bytes encoded,
                                       struct txn_decision_waiter waiter);
 /* Offer the voter with this index as an issuer (rule 10). It has said yes to all parts. */
 void txn_decision_add_issuer(struct txn_decision *decision, unsigned voter);
@@ -74,8 +75,8 @@ bool txn_decisions_are_piling_up(const struct txn_decisions *decisions, uint16_t
 /* -- The other voters. */
 
 /* The hook `on_stalled` of struct txn_voter_hooks. The work begins from a timer. */
-bool txn_decisions_on_stalled(void *decisions, struct attempt_id id, struct bytes header,
-                              enum txn_verdict outcome);
+bool txn_decisions_on_stalled(void *decisions, const struct attempt_header *header,
+                              struct bytes encoded, enum txn_verdict outcome);
 /* Take note of a MESSAGE_TXN_INQUIRE, MESSAGE_TXN_LEARN or MESSAGE_TXN_DONE, before the voter
  * does. Return false if the message has been answered, and is not for the voter. */
 bool txn_decisions_on_message(struct txn_decisions *decisions, uint16_t from,

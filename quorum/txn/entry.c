@@ -19,7 +19,7 @@ struct early_part {
     struct bytes items; /* Follows the struct. */
 };
 
-static void write_state(const struct txn_log_slot *slot, struct buf *out)
+static struct bytes write_state(const struct txn_log_slot *slot, struct buf *out)
 {
     const struct entry *entry = CONTAINER_OF(slot, const struct entry, slot);
 
@@ -30,17 +30,17 @@ static void write_state(const struct txn_log_slot *slot, struct buf *out)
                          entry->accepted << ACCEPTED_SHIFT | entry->outcome << OUTCOME_SHIFT));
     buf_put_varint(out, entry->promised);
     buf_put_varint(out, entry->accepted_ballot);
-    buf_put_bytes(out, entry->header);
+    return entry->header;
 }
 
-static void write_part(const struct txn_log_slot *slot, struct buf *out)
+static struct bytes write_part(const struct txn_log_slot *slot, struct buf *out)
 {
     const struct entry_part *part = CONTAINER_OF(slot, const struct entry_part, slot);
 
     buf_put_u8(out, TXN_LOG_PART);
     attempt_id_encode(part->entry->id, out);
     buf_put_varint(out, part->number);
-    buf_put_bytes(out, part->encoded);
+    return part->encoded;
 }
 
 /* -- Entries. */
@@ -53,16 +53,18 @@ struct entry *entry_find(const struct entries *entries, struct attempt_id id)
 struct entry *entry_new(struct entries *entries, const struct attempt_header *header,
                         struct bytes encoded)
 {
-    struct entry *entry = mem_alloc(sizeof(*entry) + encoded.size);
+    size_t size = sizeof(struct entry) + attempt_header_size(header);
+    struct entry *entry = mem_alloc(size + encoded.size);
 
-    *entry =
-        (struct entry){.id = header->id,
-                       .slot.write = write_state,
-                       .claim.budget = entries->env->options.budget,
-                       .only_reads = header->only_reads,
-                       .news_ns = entries->env->now.ns,
-                       .header = {memcpy(entry + 1, encoded.data, encoded.size), encoded.size}};
-    budget_force(&entry->claim, sizeof(*entry) + encoded.size);
+    *entry = (struct entry){
+        .id = header->id,
+        .slot.write = write_state,
+        .claim.budget = entries->env->options.budget,
+        .only_reads = header->only_reads,
+        .news_ns = entries->env->now.ns,
+        .decoded = attempt_header_copy(header, entry + 1),
+        .header = {memcpy((uint8_t *)entry + size, encoded.data, encoded.size), encoded.size}};
+    budget_force(&entry->claim, size + encoded.size);
     lock_holder_init(&entry->holder, header->id.coordinator, header->is_sole);
     list_init(&entry->parts);
     list_init(&entry->runnable);
@@ -88,17 +90,6 @@ void entry_free(struct entries *entries, struct entry *entry)
     list_remove(&entry->checked);
     list_remove(&entry->runnable);
     mem_free(entry);
-}
-
-struct attempt_header entry_header(const struct entries *entries, const struct entry *entry)
-{
-    struct env *env = entries->env;
-    struct attempt_header header;
-    bool is_valid =
-        attempt_header_decode(entry->header, env->options.partitions_count, &env->step, &header);
-
-    ASSERT(is_valid);
-    return header;
 }
 
 void entry_log(struct entries *entries, struct entry *entry)
@@ -183,7 +174,8 @@ void entry_drop_parts(struct entries *entries, struct entry *entry)
     }
     list_init(&entry->parts);
     entry->unfinished_count = 0;
-    budget_shrink(&entry->claim, sizeof(*entry) + entry->header.size);
+    budget_shrink(&entry->claim,
+                  sizeof(*entry) + attempt_header_size(&entry->decoded) + entry->header.size);
 }
 
 /* -- Recovery. */
@@ -266,8 +258,7 @@ static bool restore_part(struct entries *entries, struct entry *entry, struct ea
         txn_log_move(&part->slot, &early->slot);
         return true;
     }
-    const struct attempt_header header = entry_header(entries, entry);
-    part = entry_part_decode(entries, &header, early->items);
+    part = entry_part_decode(entries, &entry->decoded, early->items);
     if (part == NULL) {
         return false;
     }

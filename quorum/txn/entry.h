@@ -83,9 +83,10 @@ struct entry {
     struct list runnable;      /* In the voter's queue, or in no list. */
     uint64_t ack_request;      /* The LEARN that is answered when the outcome is applied, or 0. */
     uint16_t ack_member;
-    uint64_t news_ns;    /* When the attempt last made progress. */
-    uint64_t until_ns;   /* `only_reads`: when the coordinator gives up. */
-    struct bytes header; /* Follows the struct. */
+    uint64_t news_ns;              /* When the attempt last made progress. */
+    uint64_t until_ns;             /* `only_reads`: when the coordinator gives up. */
+    struct attempt_header decoded; /* Its arrays follow the struct, and then the encoding. */
+    struct bytes header;
 };
 
 /* All entries of a node. */
@@ -109,13 +110,11 @@ void entries_release(struct entries *entries);
 
 /* Return the entry of an attempt, or NULL. */
 struct entry *entry_find(const struct entries *entries, struct attempt_id id);
-/* Add an entry without parts, with a copy of `encoded`, the valid encoding of `header`. */
+/* Add an entry without parts, with copies of `header` and of `encoded`, its encoding. */
 struct entry *entry_new(struct entries *entries, const struct attempt_header *header,
                         struct bytes encoded);
 /* Free an entry, release its locks, drop it from the log, and raise its coordinator's floor. */
 void entry_free(struct entries *entries, struct entry *entry);
-/* Return the header of an entry, in the step's arena. */
-struct attempt_header entry_header(const struct entries *entries, const struct entry *entry);
 /* Write the state of an entry into the open batch. */
 void entry_log(struct entries *entries, struct entry *entry);
 

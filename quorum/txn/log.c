@@ -86,10 +86,11 @@ void txn_log_put(struct txn_log *log, struct txn_log_slot *slot)
     if (log->open == NULL) {
         log->open = segment_add(log, log->next_number);
     }
-    buf_clear_shrink(&log->scratch, KEPT_SIZE);
-    slot->write(slot, &log->scratch);
-    buf_put_varint(&log->contents, log->scratch.size);
+    buf_clear(&log->scratch);
+    struct bytes rest = slot->write(slot, &log->scratch);
+    buf_put_varint(&log->contents, log->scratch.size + rest.size);
     buf_put_bytes(&log->contents, buf_bytes(&log->scratch));
+    buf_put_bytes(&log->contents, rest);
     attach(log, slot, log->open, log->contents.size - start);
     log->open->size += slot->size;
     log->size += slot->size;

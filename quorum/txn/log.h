@@ -23,8 +23,9 @@ enum { TXN_LOG_NAME_SIZE = 9 };
 
 /* The owner embeds the slot, zeroes it and sets `write`. */
 struct txn_log_slot {
-    /* Append the present contents. The function must not call the log. */
-    void (*write)(const struct txn_log_slot *slot, struct buf *out);
+    /* Append the beginning of the present contents, and return the rest, which may be large. The
+     * function must not call the log. */
+    struct bytes (*write)(const struct txn_log_slot *slot, struct buf *out);
     struct txn_log_segment *segment; /* NULL if the slot is not in the log. */
     struct list link;
     size_t size;
@@ -34,7 +35,7 @@ struct txn_log {
     struct group_commit *commit;
     struct list segments;         /* Oldest first. */
     struct txn_log_segment *open; /* That of the open batch, or NULL. */
-    struct buf contents, scratch; /* Of the open segment, and of one slot. */
+    struct buf contents, scratch; /* Of the open segment, and the beginning of one slot. */
     uint64_t next_number;
     uint64_t size, current_size; /* The bytes of all segments, and of the current slots. */
     struct timer timer;

@@ -52,14 +52,14 @@ static struct origin *origin_of(struct txn_receipts *receipts, struct bytes key)
     return origin;
 }
 
-static void write_receipt(const struct txn_log_slot *slot, struct buf *out)
+static struct bytes write_receipt(const struct txn_log_slot *slot, struct buf *out)
 {
     const struct receipt *receipt = CONTAINER_OF(slot, const struct receipt, slot);
 
     buf_put_u8(out, TXN_LOG_RECEIPT);
     buf_put_bytes(out, key_of(receipt));
     buf_put_be64(out, receipt->end);
-    buf_put_bytes(out, receipt->reply);
+    return receipt->reply;
 }
 
 /* The attempt has paid for the reply, and its commit cannot be refused any more. The claim only
@@ -171,7 +171,7 @@ void txn_receipts_hand_over(const struct txn_receipts *receipts, uint16_t partit
             const struct receipt *receipt = receipt_at(link);
             if (partition_of_key(receipts->env, key_of(receipt)) == partition) {
                 buf_put_varint(out, 1 + KEY_JOB_SIZE + sizeof(uint64_t) + receipt->reply.size);
-                write_receipt(&receipt->slot, out);
+                buf_put_bytes(out, write_receipt(&receipt->slot, out));
             }
         }
     }

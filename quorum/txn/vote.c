@@ -378,10 +378,7 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
 /* Return false if the part has to wait. An answer to this node may free the entry. */
 static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
-    struct check check = {.voter = voter,
-                          .entry = entry,
-                          .part = part,
-                          .header = entry_header(&voter->entries, entry)};
+    struct check check = {.voter = voter, .entry = entry, .part = part, .header = entry->decoded};
 
     if (!part->has_begun) {
         part->has_begun = true;

@@ -69,7 +69,8 @@ static void run(struct txn_voter *voter, struct entry *entry)
     }
     struct attempt_header header = {0};
     if (entry->unfinished_count > 0) { /* The entry may be gone afterwards. */
-        header = entry_header(&voter->entries, entry);
+        header = attempt_header_copy(
+            &entry->decoded, arena_alloc(&voter->env->step, attempt_header_size(&entry->decoded)));
     }
     buf_clear(&voter->dots);
     apply_continue(voter, entry);
@@ -307,7 +308,7 @@ static void note_blocked(struct txn_voter *voter, struct entry *entry)
     if (entry->holder.first == NULL || age_ms < BLOCKED_AFTER_MS) {
         return;
     }
-    const struct attempt_header header = entry_header(&voter->entries, entry);
+    const struct attempt_header header = entry->decoded;
     for (unsigned i = 0; i < header.groups_count && !entry->holder.is_blocked; i++) {
         uint16_t partition = entry->holder.blocking_partition = header.groups[i].partition;
         entry->holder.is_blocked =
@@ -327,7 +328,7 @@ static void await_done(struct txn_voter *voter, struct entry *entry)
 static bool can_be_done(const struct txn_voter *voter, const struct entry *entry)
 {
     const struct env *env = voter->env;
-    const struct attempt_header header = entry_header(&voter->entries, entry);
+    const struct attempt_header header = entry->decoded;
 
     for (const struct attempt_voter *named = header.voters;
          named < header.voters + header.voters_count; named++) {
@@ -352,7 +353,7 @@ static void check_applied(struct txn_voter *voter)
         }
         await_done(voter, entry);
         if (can_be_done(voter, entry)) {
-            (void)voter->hooks.on_stalled(voter->hooks.context, entry->id, entry->header,
+            (void)voter->hooks.on_stalled(voter->hooks.context, &entry->decoded, entry->header,
                                           entry->outcome);
         }
     }
@@ -402,7 +403,7 @@ static void on_check(void *context, struct timer *timer)
     LIST_FOR_SAFE (link, after, &voter->entries.open) {
         struct entry *entry = CONTAINER_OF(link, struct entry, checked);
         if (check_entry(voter, entry) && left > 0 && env->drain_ns == UINT64_MAX) {
-            left -= voter->hooks.on_stalled(voter->hooks.context, entry->id, entry->header,
+            left -= voter->hooks.on_stalled(voter->hooks.context, &entry->decoded, entry->header,
                                             entry->outcome);
         }
     }
@@ -435,7 +436,7 @@ struct bytes txn_voter_hand_over(const struct txn_voter *voter, uint16_t partiti
             MUTANT(txn_commits_not_handed_over)) {
             continue;
         }
-        const struct attempt_header header = entry_header(&voter->entries, entry);
+        const struct attempt_header header = entry->decoded;
         if (has_partition(&header, partition)) {
             buf_put_varint(&out, 1 + entry->header.size);
             buf_put_u8(&out, TXN_LOG_ENTRY);

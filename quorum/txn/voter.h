@@ -20,7 +20,7 @@ struct txn_voter_hooks {
     /* The attempt with this header needs a decision, or a proof that it is done if `outcome` is
      * known. The call repeats while that is so. It must not call the voter. Return false if that
      * work has already begun. */
-    bool (*on_stalled)(void *context, struct attempt_id id, struct bytes header,
+    bool (*on_stalled)(void *context, const struct attempt_header *header, struct bytes encoded,
                        enum txn_verdict outcome);
     void *context;
 };

@@ -26,9 +26,12 @@ static void on_put(void *context, int family, struct bytes key, const struct byt
     }
 }
 
-static void write_piece(const struct txn_log_slot *slot, struct buf *out)
+static struct bytes write_piece(const struct txn_log_slot *slot, struct buf *out)
 {
-    buf_put_bytes(out, bytes_of(CONTAINER_OF(slot, const struct piece, slot)->text));
+    struct bytes text = bytes_of(CONTAINER_OF(slot, const struct piece, slot)->text);
+
+    buf_put_u8(out, text.data[0]);
+    return (struct bytes){text.data + 1, text.size - 1};
 }
 
 #define PIECE(text) ((struct piece){{.write = write_piece}, text})
