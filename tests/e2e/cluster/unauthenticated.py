@@ -171,7 +171,7 @@ def a_connection_flood_uses_bounded_memory(cluster):
     """Before the handshake, the node must not buffer an incomplete frame that claims to be 60 MB
     long."""
     node = cluster[1]
-    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x05"):
+    for text in (frame(1, b"x" * CROWD_SENDS, size=60 << 20), b"", b"\0\0\0\x40\x01\x06"):
         # A leak would recur in every round, unlike one-time growth.
         for _ in range(3):
             growth, left = flood_and_disconnect(node, text)
