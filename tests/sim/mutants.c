@@ -170,7 +170,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_range_tombstone_dropped] = PROFILE_FLUSHES,
     [MUTANT_txn_read_no_wait] = PROFILE_RECOVERY,
     [MUTANT_txn_no_locks] = PROFILE_RECOVERY,
-    [MUTANT_txn_accepted_ignored] = PROFILE_RECOVERY,
+    [MUTANT_txn_accepted_ignored] = PROFILE_BALLOTS,
 };
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
