@@ -94,6 +94,7 @@ void member_reset(struct env *env, uint16_t index, uint64_t admitted)
     ASSERT(index < env->options.members_count);
     ASSERT(!env->members[index].live);
     env->members[index] = (struct member){.admitted = admitted,
+                                          .store_epoch = env->members[index].store_epoch,
                                           .shares_partition = env->members[index].shares_partition};
 }
 
