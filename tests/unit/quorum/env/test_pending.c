@@ -56,6 +56,15 @@ static const struct pending_kind READ = {
     .on_wake = on_wake,
     .on_member = on_member,
 };
+
+static void on_epoch(struct pending_request *request, uint16_t partition,
+                     const struct replica_list *before)
+{
+    (void)partition, (void)before;
+    note('e', request);
+}
+
+static const struct pending_kind ROUND = {.on_epoch = on_epoch};
 static const struct pending_kind BACKGROUND = {.on_wake = on_wake};
 
 static void begin(void)
@@ -147,21 +156,21 @@ TEST(an_event_reaches_the_surviving_requests_in_the_order_of_their_ids)
 }
 
 /* A node may hold a million watches, and each partition that moves is an event. */
-TEST(an_event_does_not_visit_the_requests_that_ignore_it)
+TEST(a_new_epoch_does_not_visit_the_requests_that_ignore_it)
 {
     begin();
-    pending_add(&env, &requests[0], &BACKGROUND, NULL, UINT64_MAX);
-    pending_add(&env, &requests[3], &READ, NULL, 100);
-    requests[0].kind = &READ; /* This makes a visit visible. */
-    pending_on_member(&env, (struct member_change){.member = 1});
-    end("m3");
+    pending_add(&env, &requests[0], &READ, NULL, 100);
+    pending_add(&env, &requests[3], &ROUND, NULL, UINT64_MAX);
+    requests[0].kind = &ROUND; /* This makes a visit visible. */
+    pending_on_epoch(&env, 0, NULL);
+    end("e3");
 }
 
 TEST(an_iteration_over_all_kinds_is_in_the_order_of_the_ids)
 {
     begin();
     for (unsigned i = 0; i < 4; i++) {
-        pending_add(&env, &requests[i], i % 3 == 0 ? &BACKGROUND : &READ, NULL, UINT64_MAX);
+        pending_add(&env, &requests[i], i % 3 == 0 ? &ROUND : &READ, NULL, UINT64_MAX);
     }
     pending_renumber(&env, &requests[1]);
     struct pending_iterator all = pending_iterate(&env, NULL);
@@ -175,5 +184,5 @@ UNIT_MAIN(a_response_needs_the_current_id_and_an_expected_type,
           a_request_wakes_once_and_only_before_its_deadline,
           a_pause_extends_deadlines_but_not_beyond_a_shutdown,
           an_event_reaches_the_surviving_requests_in_the_order_of_their_ids,
-          an_event_does_not_visit_the_requests_that_ignore_it,
+          a_new_epoch_does_not_visit_the_requests_that_ignore_it,
           an_iteration_over_all_kinds_is_in_the_order_of_the_ids)
