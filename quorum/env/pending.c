@@ -9,8 +9,9 @@ _Static_assert(MESSAGE_END <= 64, "each type of message has a bit in `responses`
 void pending_init(struct env *env)
 {
     map_init(&env->pending.by_id);
-    list_init(&env->pending.listening);
-    list_init(&env->pending.others);
+    for (enum pending_list i = 0; i < PENDING_LISTS; i++) {
+        list_init(&env->pending.lists[i]);
+    }
 }
 
 void pending_release(struct env *env)
@@ -20,9 +21,11 @@ void pending_release(struct env *env)
 
 /* -- One request. */
 
-static bool listens(const struct pending_kind *kind)
+static enum pending_list list_of(const struct pending_kind *kind)
 {
-    return kind->on_epoch != NULL;
+    return kind->on_epoch != NULL    ? PENDING_ON_EPOCH
+           : kind->on_member != NULL ? PENDING_ON_MEMBER
+                                     : PENDING_OTHERS;
 }
 
 static void arm(struct env *env, struct pending_request *request)
@@ -59,7 +62,7 @@ static void insert(struct env *env, struct pending_request *request)
 
     request->id = env_next_id(env);
     (void)map_set(&table->by_id, request->id, request);
-    list_push_back(listens(request->kind) ? &table->listening : &table->others, &request->link);
+    list_push_back(&table->lists[list_of(request->kind)], &request->link);
 }
 
 static void erase(struct env *env, struct pending_request *request)
@@ -151,46 +154,41 @@ static struct pending_request *request_at(const struct list *link)
     return CONTAINER_OF(link, struct pending_request, link);
 }
 
-static const struct list *list_of(const struct env *env, const struct pending_kind *kind)
+/* Begin an iteration over the lists from `first` to `last`, and over `kind` unless that is NULL. */
+static struct pending_iterator iterate(struct env *env, enum pending_list first,
+                                       enum pending_list last, const struct pending_kind *kind)
 {
-    return listens(kind) ? &env->pending.listening : &env->pending.others;
-}
-
-/* Begin an iteration over the requests of `kind` in `list`, or over all of them if it is NULL. */
-static struct pending_iterator iterate_list(struct env *env, const struct list *list,
-                                            const struct pending_kind *kind)
-{
+    const struct list *lists = env->pending.lists, *heads[PENDING_LISTS];
     size_t count = 0;
 
-    LIST_FOR (link, list) {
-        count += kind == NULL || request_at(link)->kind == kind;
-    }
-    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, count), *next = ids;
-    LIST_FOR (link, list) {
-        if (kind == NULL || request_at(link)->kind == kind) {
-            *next++ = request_at(link)->id;
+    for (enum pending_list i = first; i <= last; i++) {
+        heads[i] = lists[i].next;
+        LIST_FOR (link, &lists[i]) {
+            count += kind == NULL || request_at(link)->kind == kind;
         }
+    }
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, count);
+    for (size_t at = 0; at < count;) { /* Merge the lists. */
+        const struct list **lowest = NULL;
+        for (enum pending_list i = first; i <= last; i++) {
+            if (heads[i] != &lists[i] &&
+                (lowest == NULL || request_at(heads[i])->id < request_at(*lowest)->id)) {
+                lowest = &heads[i];
+            }
+        }
+        ASSERT(lowest != NULL);
+        if (kind == NULL || request_at(*lowest)->kind == kind) {
+            ids[at++] = request_at(*lowest)->id;
+        }
+        *lowest = (*lowest)->next;
     }
     return (struct pending_iterator){ids, count};
 }
 
 struct pending_iterator pending_iterate(struct env *env, const struct pending_kind *kind)
 {
-    if (kind != NULL) {
-        return iterate_list(env, list_of(env, kind), kind);
-    }
-    const struct pending_table *table = &env->pending;
-    const struct list *a = table->listening.next, *b = table->others.next;
-    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, table->by_id.count);
-
-    for (size_t i = 0; i < table->by_id.count; i++) { /* Merge the two lists. */
-        bool takes_a = b == &table->others ||
-                       (a != &table->listening && request_at(a)->id < request_at(b)->id);
-        const struct list **from = takes_a ? &a : &b;
-        ids[i] = request_at(*from)->id;
-        *from = (*from)->next;
-    }
-    return (struct pending_iterator){ids, table->by_id.count};
+    return kind != NULL ? iterate(env, list_of(kind), list_of(kind), kind)
+                        : iterate(env, PENDING_ON_EPOCH, PENDING_OTHERS, NULL);
 }
 
 struct pending_request *pending_next(const struct env *env, struct pending_iterator *iterator)
@@ -205,7 +203,7 @@ struct pending_request *pending_next(const struct env *env, struct pending_itera
 
 struct pending_request *pending_first(const struct env *env, const struct pending_kind *kind)
 {
-    LIST_FOR (link, list_of(env, kind)) {
+    LIST_FOR (link, &env->pending.lists[list_of(kind)]) {
         if (request_at(link)->kind == kind) {
             return request_at(link);
         }
@@ -230,7 +228,7 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
 
 void pending_on_member(struct env *env, struct member_change change)
 {
-    struct pending_iterator all = pending_iterate(env, NULL);
+    struct pending_iterator all = iterate(env, PENDING_ON_EPOCH, PENDING_ON_MEMBER, NULL);
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_member != NULL) {
@@ -243,7 +241,7 @@ void pending_on_member(struct env *env, struct member_change change)
 
 void pending_on_epoch(struct env *env, uint16_t partition, const struct replica_list *before)
 {
-    struct pending_iterator all = iterate_list(env, &env->pending.listening, NULL);
+    struct pending_iterator all = iterate(env, PENDING_ON_EPOCH, PENDING_ON_EPOCH, NULL);
 
     for (struct pending_request *request; (request = pending_next(env, &all)) != NULL;) {
         if (request->kind->on_epoch != NULL) {

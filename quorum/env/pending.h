@@ -68,12 +68,14 @@ struct pending_request {
     struct list link;
 };
 
-/* Each request is in one of the lists, which are in the order of the ids. Changes of members and
- * epochs come in bursts, so they must not visit the watches, of which there may be a million. */
+/* Changes of epochs and members come in bursts, so they must not visit the requests that ignore
+ * them. There may be a million watches. */
+enum pending_list { PENDING_ON_EPOCH, PENDING_ON_MEMBER, PENDING_OTHERS, PENDING_LISTS };
+
 struct pending_table {
     struct map by_id;
-    struct list listening; /* The kinds with on_epoch, which is called for each partition. */
-    struct list others;
+    /* A request is in the first list whose callback its kind has. The ids in a list ascend. */
+    struct list lists[PENDING_LISTS];
 };
 
 /* The ids that were in the table when an iteration began. */

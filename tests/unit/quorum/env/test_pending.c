@@ -166,6 +166,16 @@ TEST(a_new_epoch_does_not_visit_the_requests_that_ignore_it)
     end("e3");
 }
 
+TEST(a_change_of_a_member_does_not_visit_the_requests_that_ignore_it)
+{
+    begin();
+    pending_add(&env, &requests[0], &BACKGROUND, NULL, UINT64_MAX);
+    pending_add(&env, &requests[3], &READ, NULL, 100);
+    requests[0].kind = &READ; /* This makes a visit visible. */
+    pending_on_member(&env, (struct member_change){.member = 1});
+    end("m3");
+}
+
 TEST(an_iteration_over_all_kinds_is_in_the_order_of_the_ids)
 {
     begin();
@@ -185,4 +195,5 @@ UNIT_MAIN(a_response_needs_the_current_id_and_an_expected_type,
           a_pause_extends_deadlines_but_not_beyond_a_shutdown,
           an_event_reaches_the_surviving_requests_in_the_order_of_their_ids,
           a_new_epoch_does_not_visit_the_requests_that_ignore_it,
+          a_change_of_a_member_does_not_visit_the_requests_that_ignore_it,
           an_iteration_over_all_kinds_is_in_the_order_of_the_ids)
