@@ -235,6 +235,21 @@ static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
     return answered;
 }
 
+/* Such a peer has reached all members, so this version has accepted every store. A member that has
+ * begun with an empty directory proves that only once it has caught up. */
+static bool has_upgraded_peer(const struct bootstrap *bootstrap)
+{
+    for (uint16_t i = 0; i < bootstrap->members->count; i++) {
+        const struct link_peer *peer = &bootstrap->links->peers[i];
+        if (peer->connection != NULL && peer->status.phase == PHASE_SERVING &&
+            !peer->status.is_upgrading && !peer->status.rebuilding &&
+            member_table_stores(bootstrap->members, i)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 static void start_serving(struct bootstrap *bootstrap)
 {
     const uint8_t *cluster_id = bootstrap->identity->cluster_id;
@@ -274,7 +289,7 @@ static void serve_if_safe(struct bootstrap *bootstrap)
         return;
     }
     if (bootstrap->is_upgrading) {
-        if (!all) {
+        if (!all && !has_upgraded_peer(bootstrap)) {
             return;
         }
         finish_upgrade(bootstrap);

@@ -129,8 +129,10 @@ def test_recordings(new):
         logs[0] = start_until(others[0], new, WAITS)
         wait_until(lambda: all(f"{last.name} cannot be reached" in log() for log in logs), "both nodes miss the third")
         check(not any(UPGRADED in log() for log in logs), "no directory is upgraded while a member is missing")
+        cluster.apply_cuts({(1, 2): "drop", (2, 1): "drop"})  # These two follow the node that reaches all.
         logs.append(start(last, new))
         wait_until(lambda: all(UPGRADED in log() for log in logs), "all directories are upgraded")
+        cluster.apply_cuts({})
         wait_ready(cluster)
         for node in cluster.nodes:
             run([new, "repair", "-h", node.host], 120, env={**os.environ, "REDISCLI_AUTH": cluster.password})
