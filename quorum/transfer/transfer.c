@@ -1456,7 +1456,8 @@ static bool awaits_own_locks(const struct transfers *transfers, struct transfer 
     if (transfer->lock_serial == 0) {
         transfer->lock_serial = locks->serial + 1;
     }
-    return transfer->progress.reason == TRANSFER_JOINING &&
+    return (transfer->progress.reason == TRANSFER_JOINING ||
+            transfer_succeeds_voters(transfers, transfer)) &&
            placement_is_old_replica(transfers->env, transfer->partition) &&
            locks_have_older(locks, transfer->partition, transfer->lock_serial);
 }

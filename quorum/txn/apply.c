@@ -133,7 +133,9 @@ void apply_take_dots(struct txn_voter *voter, struct entry *entry, uint16_t from
     struct attempt_dot dot;
 
     decide(voter, entry, TXN_COMMIT);
-    entry->news_ns = voter->env->now.ns;
+    if (!entry->is_applied) { /* The applied entries are in the order of this time. */
+        entry->news_ns = voter->env->now.ns;
+    }
     for (struct reader in = reader_of(dots);
          entry->outcome == TXN_COMMIT && reader_left(&in) > 0 && attempt_dot_decode(&in, &dot);) {
         /* The dots and the parts both ascend. */

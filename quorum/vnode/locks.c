@@ -123,6 +123,7 @@ static bool is_in_range(const struct lock *lock, const struct lock_filter *filte
                                          : key_database(filter->key) == key_database(lock->key));
 }
 
+/* The newest lock is likely to be released last, so a request that waits for it is woken once. */
 static struct lock_holder *find_in_range(const struct locks *locks,
                                          const struct lock_filter *filter, uint64_t serial_max)
 {
@@ -136,11 +137,9 @@ static struct lock_holder *find_in_range(const struct locks *locks,
         last = slot_partition((uint16_t)((filter->position_end - 1) >> 32), count);
     }
     for (uint32_t partition = first; partition <= last; partition++) {
-        LIST_FOR (link, &locks->by_partition[partition]) {
+        const struct list *all = &locks->by_partition[partition];
+        for (const struct list *link = all->prev; link != all; link = link->prev) {
             const struct lock *lock = CONTAINER_OF(link, struct lock, link);
-            if (lock->serial > serial_max) {
-                break;
-            }
             if (passes(lock, filter, serial_max) && is_in_range(lock, filter)) {
                 return lock->holder;
             }
