@@ -239,6 +239,12 @@ STRUCT(message_program, true,
     /* Identifies the token's user. Without it, the token is shared by all users, as in 1.0. */
     FIELD_BYTES(3, token_owner, .max = TXN_TOKEN_OWNER_SIZE))
 
+/* A forwarded job that a voter does not let commit. */
+STRUCT(message_refused_job, true,
+    FIELD_NUMBER(1, uint32_t, index)   /* Of its item. */
+    FIELD_NUMBER(2, bool, has_receipt) /* It has committed before. */
+    FIELD_BYTES(3, receipt))           /* Its reply. */
+
 /* The result of one forwarded transaction. */
 FIELDS_OF(txn_result, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
@@ -490,11 +496,8 @@ MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
     FIELD_NUMBERS(2, uint32_t, stale, .max = TXN_PART_ITEMS_MAX) /* Stale or locked items. */
     FIELD_NUMBER(3, uint16_t, blocker) /* The coordinator of a lock that was met, or 65535. */
     FIELD_NUMBER(4, uint16_t, blocking_partition) /* It keeps that attempt undecided. */
-    FIELD_NUMBER(5, bool, refuses_job)  /* The job of an item has committed, or is too old. */
-    FIELD_NUMBER(6, uint32_t, job_index)
-    FIELD_NUMBER(7, bool, has_receipt)  /* It has committed. */
-    FIELD_BYTES(8, receipt)             /* Its reply. */
-    FIELD_NUMBER(9, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
+    FIELD_LIST(5, message_refused_job, refused, .max = TXN_PART_ITEMS_MAX)
+    FIELD_NUMBER(6, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
 
 /* The outcome of an attempt, the dots that the sender has issued for it, or both. Unless `request`
  * is 0, the response is ACKS, once the outcome is durably applied. */

@@ -11,9 +11,6 @@ enum {
     /* A peer has a job for so long beyond its timeout, and then returns it. Guarantee 16 allows
      * five seconds, of which the rest covers the differences between clocks. */
     FORWARD_TERM_MS = 3000,
-    /* Voters keep a receipt while an older job of its origin is open. A node therefore forwards no
-     * further writes once it has got replies of this cost since its oldest open job. */
-    RECEIPTS_COST_MAX = 16 * 1024 * 1024,
     /* A repeat that has failed is tried again after a pause that is short beside its timeout. */
     REPEAT_PAUSE_MS = 50,
     /* A route outlives the pauses of a busy key, and is soon forgotten when the key is idle. */

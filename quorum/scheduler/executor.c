@@ -510,20 +510,20 @@ static uint32_t add_ids(struct txn_executor *executor, struct txn_access *access
     return count;
 }
 
-static void note_refusal(struct txn_executor *executor, const struct txn_commit_result *result)
+static void note_refusals(struct txn_executor *executor, const struct txn_commit_result *result)
 {
-    uint32_t index = executor->accessed_count;
+    const struct txn_refusal *next = &result->refusals[executor->accessed_count];
 
+    executor->has_refusals = true;
     LIST_FOR (item, executor->jobs) {
         struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
-        if (commits_id(job) && index++ == result->job) {
-            executor->refused = job;
+        const struct txn_refusal refusal = commits_id(job) ? *next++ : (struct txn_refusal){0};
+        job->refusal = refusal.has_receipt  ? TXN_JOB_COMMITTED
+                       : refusal.is_refused ? TXN_JOB_REFUSED
+                                            : TXN_JOB_NOT_REFUSED;
+        if (refusal.has_receipt) {
+            txn_job_take_receipt(job, refusal.receipt);
         }
-    }
-    ASSERT(executor->refused != NULL);
-    executor->has_receipt = result->has_receipt;
-    if (result->has_receipt) {
-        txn_job_take_receipt(executor->refused, result->receipt);
     }
 }
 
@@ -555,9 +555,9 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     ASSERT(executor->phase == TXN_EXECUTOR_COMMITTING);
     if (result->outcome == OUTCOME_CONFLICT && !list_empty(executor->jobs)) {
         note_stale_keys(executor, result);
-        if (result->refuses_job) {
-            note_refusal(executor, result);
-        }
+    }
+    if (result->refusals != NULL) {
+        note_refusals(executor, result);
     }
     charge_protocol(executor, result->disk_us);
     executor->phase = TXN_EXECUTOR_DECIDED;
@@ -638,7 +638,7 @@ static void commit(struct txn_executor *executor)
             written_size += entry->written ? entry->base.key.size + entry->value.bytes.size : 0;
         }
     }
-    /* Direct writes cost one more round, which a small commit would not win back. */
+    /* Direct writes cost one more round, which pays only for a value of several pages. */
     for (uint32_t i = 0; written_size >= executor->env->config->large_value_bytes && i < count;
          i++) {
         accesses[i].role = role_of(executor, &accesses[i]);

@@ -97,10 +97,7 @@ struct txn_executor {
     uint32_t accessed_count;
     const uint64_t *stale; /* OUTCOME_CONFLICT: the hashes of some keys that caused the conflict. */
     uint32_t stale_count;
-    /* OUTCOME_CONFLICT: NULL, or the job whose id a voter has refused. If `has_receipt`, the job
-     * has committed before, and now holds the results of that commit. */
-    struct txn_job *refused;
-    bool has_receipt;
+    bool has_refusals; /* The attempt has failed, and the `refusal` of some job is set. */
 };
 
 /* Begin an attempt for the jobs in the list `jobs`, which must not change until the attempt ends,

@@ -59,6 +59,13 @@ enum txn_job_route {
     TXN_ROUTE_INQUIRY,
 };
 
+/* What the voters have said about the id of a job. */
+enum txn_job_refusal {
+    TXN_JOB_NOT_REFUSED,
+    TXN_JOB_REFUSED,   /* The attempt must not commit this id. */
+    TXN_JOB_COMMITTED, /* The job has committed before, and now holds the results of that commit. */
+};
+
 struct txn_job {
     struct arena arena;
     struct txn_program *programs;
@@ -81,8 +88,9 @@ struct txn_job {
     uint64_t suspects_until_ns; /* The job may be suspended until this time. */
     bool read_only, has_script;
     enum txn_job_route route;
-    struct bytes id;          /* As key_of_job makes it. Empty if the job has none. */
-    struct attempt_job times; /* With `id`. */
+    struct bytes id;              /* As key_of_job makes it. Empty if the job has none. */
+    struct attempt_job times;     /* With `id`. */
+    enum txn_job_refusal refusal; /* In the latest attempt that had refusals. */
 
     uint64_t batch; /* txn_result.batch. */
     struct forward_origin origin;
@@ -104,8 +112,7 @@ struct txn_job {
     bool has_awaited_memory; /* The job has had its turn after such a wait. */
     struct forward forward;  /* Valid in state TXN_JOB_FORWARDED. */
     uint64_t forwarded_ns;
-    struct list open;      /* In the list of the jobs to which this node has given an id. */
-    uint64_t replies_cost; /* That of the scheduler when it gave the id. */
+    struct list open; /* In the list of the jobs to which this node has given an id. */
 };
 
 /* Create a job without programs or keys. The caller frees it with txn_job_free. */

@@ -273,8 +273,9 @@ static struct txn_job *job_of(struct forward *forward)
 /* Return the time at which the term of a job ends that is forwarded now. */
 static uint64_t term_end_ns(const struct env *env, const struct txn_job *job)
 {
-    return MIN(job->cutoff_ns,
-               env->now.ns + ((uint64_t)FORWARD_TERM_MS + job->timeout_ms) * NS_PER_MS);
+    uint64_t timeout_ms = MIN(job->timeout_ms, env->config->request_timeout_ms);
+
+    return MIN(job->cutoff_ns, env->now.ns + (FORWARD_TERM_MS + timeout_ms) * NS_PER_MS);
 }
 
 /* Return how long a commit can last that has begun in time. */
@@ -289,12 +290,6 @@ static uint32_t ms_until(const struct env *env, uint64_t at_ns)
     return (uint32_t)MIN((at_ns - MIN(at_ns, env->now.ns)) / NS_PER_MS, (uint64_t)UINT32_MAX);
 }
 
-static const struct txn_job *oldest_open(const struct txn_scheduler *scheduler)
-{
-    return list_empty(&scheduler->open) ? NULL
-                                        : CONTAINER_OF(scheduler->open.next, struct txn_job, open);
-}
-
 /* The home of a job is the partition of its first key, whose replicas normally vote anyway. Its
  * life covers the wait for the answer, and a repeat. */
 static void give_id(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t answer_ns)
@@ -304,11 +299,10 @@ static void give_id(struct txn_scheduler *scheduler, struct txn_job *job, uint64
     uint64_t life_ms = (uint64_t)ms_until(env, answer_ns) + ms_until(env, job->deadline_ns);
 
     job->id = key_of_job(&job->arena, key_slot(job->keys[0].key), env->options.self, stamp);
-    job->replies_cost = scheduler->replies_cost;
     list_push_back(&scheduler->open, &job->open);
-    job->times = (struct attempt_job){.sent = stamp,
-                                      .floor = key_job_stamp(oldest_open(scheduler)->id),
-                                      .end = stamp + (life_ms << 16)};
+    const struct txn_job *oldest = CONTAINER_OF(scheduler->open.next, struct txn_job, open);
+    job->times = (struct attempt_job){
+        .sent = stamp, .floor = key_job_stamp(oldest->id), .end = stamp + (life_ms << 16)};
 }
 
 /* Route a job that has returned from a peer, and give it back the time that it has spent there. */
@@ -420,12 +414,9 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
         take_back(scheduler, job);
         return;
     }
-    if (!list_empty(&job->open)) {
-        scheduler->replies_cost += txn_cost(1, job->output.size);
-        if (has_uncertain_result(job)) {
-            repeat(scheduler, job);
-            return;
-        }
+    if (!list_empty(&job->open) && has_uncertain_result(job)) {
+        repeat(scheduler, job);
+        return;
     }
     if (reply.contended) {
         txn_routes_learn_job(&scheduler->routes, job, reply.coordinator);
@@ -471,11 +462,6 @@ static void route(struct txn_scheduler *scheduler, struct txn_job *job)
     if (job->deadline_ns <= env->now.ns) {
         expire(scheduler, job);
         return;
-    }
-    const struct txn_job *oldest = oldest_open(scheduler);
-    if (job->hops == 0 && !job->read_only && oldest != NULL &&
-        scheduler->replies_cost - oldest->replies_cost > RECEIPTS_COST_MAX) {
-        txn_job_pin(job);
     }
     uint16_t target = txn_routes_choose(&scheduler->routes, job);
     if (target != env->options.self) {
@@ -566,7 +552,7 @@ static void on_job_resume(struct pending_request *request, uint64_t paused_ns)
         deadline_ns += paused_ns;
         job->suspects_until_ns += paused_ns;
     }
-    if (job->state == TXN_JOB_SUSPENDED) {
+    if (job->state == TXN_JOB_SUSPENDED && !txn_job_is_in_doubt(job)) {
         pending_wake_at(env, request, job->suspects_until_ns);
     }
     if (env_pause_is_long(paused_ns)) {
@@ -642,7 +628,7 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
     ASSERT(job->next_in_stream == NULL);
     return !job->sealed && !txn_job_has_cutoff(job) &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
-           (!job->read_only || job->has_script == request->has_script) && /* See txn_route_plan. */
+           job->has_script == request->has_script && /* A script is never repeated. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.id.size == 0 &&
            !txn_is_bulk(txn_cost((uint64_t)job->keys_count + request->keys_count,
                                  job->size + txn_request_size(request)));

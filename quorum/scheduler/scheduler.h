@@ -30,7 +30,6 @@ struct txn_scheduler {
     struct list incoming;        /* Jobs to be routed. */
     struct list awaiting_memory; /* The jobs in that state, in the order of their turns. */
     struct list open;            /* The jobs to which this node has given an id, oldest first. */
-    uint64_t replies_cost;       /* Of all such jobs that have ended. */
     struct map streams;          /* The last job of each stream and key. */
     size_t programs_count;       /* Of all jobs. */
     struct timer turn;

@@ -16,18 +16,13 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
-#include "quorum/env/throttle.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
 #include "quorum/vnode/vnodes.h"
 
 enum {
-    WINDOW_QUEUE_DIVISOR = 64, /* See window_cost. */
-    WINDOW_YIELD_DIVISOR = 8,
-    WINDOW_COST_MIN = 128 * 1024,
-    SHARE_COST_MIN = 16 * 1024, /* Each part carries the whole header. */
-    PROGRESS_MS = 2000,         /* A bulk commit fails if it stands still for so long. */
+    PROGRESS_MS = 2000, /* A bulk commit fails if it stands still for so long. */
     OVERTIME_STEP_MS = 100,
     LATE_SLACK_MS = 1,
 };
@@ -45,8 +40,8 @@ struct transaction {
     struct txn_commit_waiter waiter;
     struct txn_access *accesses;
     uint16_t *groups; /* By access. */
-    uint32_t *order;  /* The accesses: the guards, the direct writes, and then all others. */
-    uint32_t count, guards_end, direct_end;
+    uint32_t count;
+    struct txn_order order;
     bool is_bulk;
     bool is_split; /* The items do not fit one part. */
 
@@ -72,32 +67,14 @@ struct transaction {
     enum outcome failure; /* Why the attempt must be aborted, or OUTCOME_DONE. */
     enum outcome reason;  /* The weightiest reason that a voter has given, or OUTCOME_DONE. */
     uint32_t *stale;
+    struct txn_refusal *refusals; /* NULL, or by access. */
+    bool has_receipt;
     struct txn_commit_result result;
 };
 
 static const struct pending_kind TRANSACTION;
 
 static void advance(struct transaction *txn);
-
-static uint64_t cost_of(const struct txn_access *access)
-{
-    return txn_cost(1, access->read.key.size +
-                           MAX(access->write.value.size, (size_t)access->stored_size));
-}
-
-/* Return the cost that a bulk commit may have in flight. A small request waits behind that in the
- * links and in the storage batch, so the window shrinks while any member has slow clients. All bulk
- * commits of this node share it. */
-static uint64_t window_cost(const struct txn_protocol *protocol)
-{
-    struct env *env = protocol->env;
-    uint64_t cost = MIN(env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR,
-                        txn_cost(TXN_PART_ITEMS_MAX, 0));
-
-    cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
-    return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
-               (uint64_t)SHARE_COST_MIN);
-}
 
 /* The speed of a bulk commit depends on all others, so it fails only if it stands still. */
 static void note_progress(struct transaction *txn)
@@ -128,6 +105,8 @@ static void end(struct transaction *txn, enum outcome outcome)
     txn->phase = ENDED;
     txn->decision = NULL;
     txn->result.outcome = outcome;
+    txn->result.refusals =
+        outcome != OUTCOME_DONE && outcome != OUTCOME_UNCERTAIN ? txn->refusals : NULL;
 }
 
 /* Votes can be missing although the partition has a quorum, as when it moves. A new attempt may
@@ -203,11 +182,12 @@ static bool may_go_on(const struct transaction *txn)
 /* Return the position in `order` at which the next part ends. */
 static uint32_t part_end(const struct transaction *txn)
 {
-    uint32_t last = txn->next < txn->guards_end ? txn->guards_end : txn->count, at = txn->next;
-    uint64_t cost = 0, cost_max = txn->is_split ? window_cost(txn->protocol) : UINT64_MAX;
+    uint32_t last = txn->next < txn->order.guards_end ? txn->order.guards_end : txn->count,
+             at = txn->next;
+    uint64_t cost = 0, cost_max = txn->is_split ? txn_plan_window(txn->protocol) : UINT64_MAX;
 
     for (; at < last; at++) {
-        cost += cost_of(&txn->accesses[txn->order[at]]);
+        cost += txn_plan_cost(&txn->accesses[txn->order.indexes[at]]);
         if (at > txn->next && cost > cost_max) {
             break;
         }
@@ -228,8 +208,8 @@ static struct bytes items_for(const struct transaction *txn, const struct part *
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < part->count; i++) {
-        count +=
-            attempt_group_has(&txn->header.groups[txn->groups[txn->order[part->first + i]]], voter);
+        count += attempt_group_has(
+            &txn->header.groups[txn->groups[txn->order.indexes[part->first + i]]], voter);
     }
     buf_clear(out);
     buf_put_varint(out, count);
@@ -238,7 +218,7 @@ static struct bytes items_for(const struct transaction *txn, const struct part *
     }
     for (uint32_t i = 0; count < part->count && i < part->count; i++) {
         size_t start = i > 0 ? part->ends[i - 1] : 0;
-        if (attempt_group_has(&txn->header.groups[txn->groups[txn->order[part->first + i]]],
+        if (attempt_group_has(&txn->header.groups[txn->groups[txn->order.indexes[part->first + i]]],
                               voter)) {
             buf_put(out, part->items.data + start, part->ends[i] - start);
         }
@@ -254,7 +234,7 @@ static struct part encode_part(struct transaction *txn, uint32_t last)
     part.ends = ARENA_ARRAY(&env->step, size_t, part.count);
     buf_init(&part.items, SIZE_MAX);
     for (uint32_t i = 0; i < part.count; i++) {
-        uint32_t index = txn->order[txn->next];
+        uint32_t index = txn->order.indexes[txn->next];
         struct attempt_item item =
             txn_plan_item(env, &txn->accesses[index], txn->waiter.time_ms != 0);
         item.index = txn->next++;
@@ -314,7 +294,7 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
     if (txn->parts_count > 0) {
         pending_renumber(env, &txn->pending);
     }
-    txn->has_sent_last = (txn->next == txn->count || txn->direct_end == txn->count) &&
+    txn->has_sent_last = (txn->next == txn->count || txn->order.direct_end == txn->count) &&
                          !txn->needs_recheck && !txn->awaits_time;
     for (unsigned i = 0; i < txn->header.voters_count; i++) {
         /* A voter that is still awaited has not watched the keys for the whole time. */
@@ -355,7 +335,7 @@ static void on_written(void *context, uint64_t index, const void *answer)
     struct transaction *txn = context;
     const struct op_result *result = answer;
 
-    txn->writing_cost -= cost_of(&txn->accesses[index]);
+    txn->writing_cost -= txn_plan_cost(&txn->accesses[index]);
     if (result->outcome == OUTCOME_DONE) {
         note_progress(txn);
     } else if (txn->failure == OUTCOME_DONE) {
@@ -369,12 +349,13 @@ static void on_written(void *context, uint64_t index, const void *answer)
 static bool write_directly(struct transaction *txn)
 {
     struct env *env = txn->protocol->env;
-    uint64_t cost_max = txn->is_bulk ? window_cost(txn->protocol) : UINT64_MAX, started_cost = 0;
+    uint64_t cost_max = txn->is_bulk ? txn_plan_window(txn->protocol) : UINT64_MAX,
+             started_cost = 0;
     uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&txn->pending.trace));
 
-    while (txn->next < txn->direct_end && txn->failure == OUTCOME_DONE &&
+    while (txn->next < txn->order.direct_end && txn->failure == OUTCOME_DONE &&
            txn->writing_cost < cost_max && started_cost < cost_max) {
-        uint32_t index = txn->order[txn->next++];
+        uint32_t index = txn->order.indexes[txn->next++];
         const struct txn_access *access = &txn->accesses[index];
         /* The caller has admitted the transaction, so a quorum may use the disk's reserve. */
         bool needs_reserve = !vnode_has_space(
@@ -386,16 +367,17 @@ static bool write_directly(struct transaction *txn)
                                   MAX(env->config->request_timeout_ms, (uint32_t)PROGRESS_MS),
                               .key = access->read.key,
                               .value = access->write.value};
-        txn->writing_cost += cost_of(access);
-        started_cost += cost_of(access);
+        txn->writing_cost += txn_plan_cost(access);
+        started_cost += txn_plan_cost(access);
         coordinator_start(txn->protocol->coordinator, &op,
                           (struct callback){on_written, txn, index});
     }
     tracer_leave(&env->tracer, outer);
-    if (txn->next < txn->direct_end && txn->writing_cost < cost_max) {
+    if (txn->next < txn->order.direct_end && txn->writing_cost < cost_max) {
         pending_wake_at(env, &txn->pending, env->now.ns + 1);
     }
-    return txn->failure != OUTCOME_DONE || (txn->next == txn->direct_end && txn->writing_cost == 0);
+    return txn->failure != OUTCOME_DONE ||
+           (txn->next == txn->order.direct_end && txn->writing_cost == 0);
 }
 
 /* -- Counting the votes (rules 6 to 8). */
@@ -486,12 +468,16 @@ static bool count_votes(struct transaction *txn)
         txn->failure = OUTCOME_NO_QUORUM;
         return true;
     }
+    if (txn->has_receipt) { /* One receipt proves a commit, whatever the other voters say. */
+        txn->failure = OUTCOME_CONFLICT;
+        return true;
+    }
     if (may_be_fast && !is_unanimous(txn) && !has_any(txn, IS_OUT) && !are_late(txn)) {
         return false;
     }
     txn->reason = OUTCOME_DONE; /* It was that of a minority. */
     txn->result.stale_count = 0;
-    txn->result.refuses_job = txn->result.has_receipt;
+    txn->refusals = NULL;
     note_progress(txn);
     txn->phase = SENDING;
     return true;
@@ -507,11 +493,28 @@ static void note_stale(struct transaction *txn, const struct message_txn_vote *v
         is_listed[txn->stale[i]] = true;
     }
     for (uint32_t i = 0; i < vote->stale_count; i++) {
-        if (vote->stale[i] < txn->count && !is_listed[txn->order[vote->stale[i]]]) {
-            is_listed[txn->order[vote->stale[i]]] = true;
-            txn->stale[txn->result.stale_count++] = txn->order[vote->stale[i]];
+        if (vote->stale[i] < txn->count && !is_listed[txn->order.indexes[vote->stale[i]]]) {
+            is_listed[txn->order.indexes[vote->stale[i]]] = true;
+            txn->stale[txn->result.stale_count++] = txn->order.indexes[vote->stale[i]];
         }
     }
+}
+
+static void note_refusal(struct transaction *txn, const struct message_refused_job *job)
+{
+    if (job->index >= txn->count ||
+        !key_is_job(txn->accesses[txn->order.indexes[job->index]].read.key)) {
+        return;
+    }
+    if (txn->refusals == NULL) {
+        txn->refusals = arena_alloc_zero(&txn->arena, txn->count * sizeof(*txn->refusals));
+    }
+    struct txn_refusal *refusal = &txn->refusals[txn->order.indexes[job->index]];
+    if (!refusal->has_receipt) {
+        *refusal = (struct txn_refusal){true, job->has_receipt,
+                                        arena_copy_bytes(&txn->arena, job->receipt)};
+    }
+    txn->has_receipt |= job->has_receipt;
 }
 
 /* A conflict outweighs the other reasons, because the next attempt may not need that voter. */
@@ -540,12 +543,8 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
     if (result->blocker == QUORUM_MEMBER_NONE && vote->blocker < env->options.members_count) {
         result->blocker = vote->blocker;
     }
-    if (vote->refuses_job && !result->has_receipt && vote->job_index < txn->count &&
-        key_is_job(txn->accesses[txn->order[vote->job_index]].read.key)) {
-        result->refuses_job = true;
-        result->job = txn->order[vote->job_index];
-        result->has_receipt = vote->has_receipt;
-        result->receipt = arena_copy_bytes(&txn->arena, vote->receipt);
+    for (uint32_t i = 0; i < vote->refused_count; i++) {
+        note_refusal(txn, &vote->refused[i]);
     }
 }
 
@@ -592,7 +591,7 @@ static void send_next(struct transaction *txn)
 {
     if (txn->next < txn->count && !may_go_on(txn)) {
         txn->failure = OUTCOME_CONFLICT;
-    } else if (txn->next >= txn->guards_end && txn->next < txn->direct_end) {
+    } else if (txn->next >= txn->order.guards_end && txn->next < txn->order.direct_end) {
         txn->phase = WRITING;
         trace_scope_stage(&txn->pending.trace, "write pages");
     } else if (txn->next < txn->count) {
@@ -751,36 +750,6 @@ static const struct pending_kind TRANSACTION = {
 
 /* -- The beginning. */
 
-enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };
-
-/* Pages come before other keys. Nobody else uses them, and their head is then not locked while they
- * are being sent. */
-static enum stage stage_of(const struct txn_access *access)
-{
-    if (access->role != TXN_ROLE_ORDINARY) {
-        return access->role == TXN_ROLE_GUARD && !MUTANT(page_upload_unguarded) ? STAGE_GUARD
-               : access->role == TXN_ROLE_GUARD                                 ? STAGE_REST
-                                                                                : STAGE_DIRECT;
-    }
-    return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
-}
-
-static void order_accesses(struct transaction *txn)
-{
-    uint32_t count = 0;
-
-    txn->order = ARENA_ARRAY(&txn->arena, uint32_t, txn->count);
-    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
-        for (uint32_t i = 0; i < txn->count; i++) {
-            if (stage_of(&txn->accesses[i]) == stage) {
-                txn->order[count++] = i;
-            }
-        }
-        txn->guards_end = stage == STAGE_GUARD ? count : txn->guards_end;
-        txn->direct_end = stage == STAGE_DIRECT ? count : txn->direct_end;
-    }
-}
-
 /* Set all of the header but the voters and groups, and find out how large the attempt is. */
 static void describe(struct transaction *txn)
 {
@@ -795,7 +764,7 @@ static void describe(struct transaction *txn)
          access++) {
         ASSERT(access->writes || !access->blind);
         ASSERT(access->role != TXN_ROLE_DIRECT || access->blind);
-        cost += cost_of(access);
+        cost += txn_plan_cost(access);
         keys_count += access->role != TXN_ROLE_DIRECT && !key_is_job(access->read.key);
         header->only_reads &= !access->writes || access->role == TXN_ROLE_DIRECT;
         if (!access->blind && !access->read.live) { /* Its replica's clock may be ahead. */
@@ -805,7 +774,7 @@ static void describe(struct transaction *txn)
     header->is_sole = keys_count == 1;
     txn->is_bulk = txn_is_bulk(cost);
     protocol->bulk_count += txn->is_bulk;
-    txn->is_split = txn->is_bulk && txn->count > 1 && cost > window_cost(protocol);
+    txn->is_split = txn->is_bulk && txn->count > 1 && cost > txn_plan_window(protocol);
     txn->awaits_time = txn->waiter.time_ms != 0;
     txn->needs_recheck = header->only_reads && txn_plan_needs_recheck(txn->accesses, txn->count);
 }
@@ -827,7 +796,7 @@ static enum outcome plan(struct transaction *txn)
         return outcome;
     }
     header->id = (struct attempt_id){env->options.self, hlc_next(env, 0)};
-    header->is_two_round = txn->is_split || txn->direct_end > 0 || txn->awaits_time;
+    header->is_two_round = txn->is_split || txn->order.direct_end > 0 || txn->awaits_time;
     for (unsigned i = 0; i < header->voters_count; i++) {
         header->is_two_round |= !header->voters[i].is_asked;
     }
@@ -860,7 +829,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
     txn->result.blocker = QUORUM_MEMBER_NONE;
     list_push_back(&protocol->commits, &txn->link);
     pending_add(protocol->env, &txn->pending, &TRANSACTION, txn, deadline_ns);
-    order_accesses(txn);
+    txn->order = txn_plan_order(accesses, count, &txn->arena);
     describe(txn);
     txn->failure = plan(txn);
     advance(txn);

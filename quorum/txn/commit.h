@@ -43,6 +43,14 @@ struct txn_access {
     struct attempt_job job;
 };
 
+struct txn_refusal {
+    bool is_refused;
+    /* The job has committed before, with the reply `receipt`. Otherwise it was sent too long ago,
+     * or the voter has no room for its receipt. */
+    bool has_receipt;
+    struct bytes receipt;
+};
+
 /* The result of txn_commit. It is borrowed for the duration of the callback. */
 struct txn_commit_result {
     enum outcome outcome;
@@ -51,11 +59,8 @@ struct txn_commit_result {
      * exhaustive, and is empty if the attempt failed because a replica or an epoch changed. */
     const uint32_t *stale;
     uint32_t stale_count;
-    /* OUTCOME_CONFLICT: a voter has refused the job with the index `job`. If `has_receipt`, the job
-     * has committed before, with the reply `receipt`. Otherwise its sending was too long ago. */
-    bool refuses_job, has_receipt;
-    uint32_t job;
-    struct bytes receipt;
+    /* Any certain failure: NULL, or for each access whether a voter has refused it as a job. */
+    const struct txn_refusal *refusals;
     uint16_t blocker;   /* The coordinator of a lock that was met, or QUORUM_MEMBER_NONE. */
     uint16_t partition; /* Any failure: the partition that caused it. */
     /* OUTCOME_BLOCKED: the partition without a quorum that keeps another attempt undecided. */

@@ -5,6 +5,7 @@
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/env/throttle.h"
 #include "quorum/record/key.h"
 #include "quorum/record/tally.h"
 #include "quorum/txn/protocol.h"
@@ -184,4 +185,65 @@ bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count)
         }
     }
     return reads_count > 1 && !are_committed && !MUTANT(txn_no_recheck);
+}
+
+/* -- Large attempts. */
+
+enum {
+    WINDOW_QUEUE_DIVISOR = 64, /* Of the queue of a link. */
+    WINDOW_YIELD_DIVISOR = 8,
+    WINDOW_COST_MIN = 128 * 1024,
+    SHARE_COST_MIN = 16 * 1024, /* Each part carries the whole header. */
+};
+
+enum stage { STAGE_GUARD, STAGE_DIRECT, STAGE_PAGE, STAGE_REST, STAGES };
+
+/* Pages come before other keys. Nobody else uses them, and their head is then not locked while they
+ * are being sent. */
+static enum stage stage_of(const struct txn_access *access)
+{
+    if (access->role != TXN_ROLE_ORDINARY) {
+        return access->role == TXN_ROLE_GUARD && !MUTANT(page_upload_unguarded) ? STAGE_GUARD
+               : access->role == TXN_ROLE_GUARD                                 ? STAGE_REST
+                                                                                : STAGE_DIRECT;
+    }
+    return key_is_page(access->read.key) ? STAGE_PAGE : STAGE_REST;
+}
+
+struct txn_order txn_plan_order(const struct txn_access *accesses, uint32_t count,
+                                struct arena *arena)
+{
+    struct txn_order order = {.indexes = ARENA_ARRAY(arena, uint32_t, count)};
+    uint32_t at = 0;
+
+    for (enum stage stage = STAGE_GUARD; stage < STAGES; stage++) {
+        for (uint32_t i = 0; i < count; i++) {
+            if (stage_of(&accesses[i]) == stage) {
+                order.indexes[at++] = i;
+            }
+        }
+        order.guards_end = stage == STAGE_GUARD ? at : order.guards_end;
+        order.direct_end = stage == STAGE_DIRECT ? at : order.direct_end;
+    }
+    return order;
+}
+
+uint64_t txn_plan_cost(const struct txn_access *access)
+{
+    return txn_cost(1, access->read.key.size +
+                           MAX(access->write.value.size, (size_t)access->stored_size));
+}
+
+/* A small request waits behind the window in the
+ * links and in the storage batch, so the window shrinks while any member has slow clients. All bulk
+ * commits of this node share it. */
+uint64_t txn_plan_window(const struct txn_protocol *protocol)
+{
+    struct env *env = protocol->env;
+    uint64_t cost = MIN(env->config->peer_queue_max_bytes / WINDOW_QUEUE_DIVISOR,
+                        txn_cost(TXN_PART_ITEMS_MAX, 0));
+
+    cost /= throttle_delays_clients(env) ? WINDOW_YIELD_DIVISOR : 1;
+    return MAX(MAX(cost, (uint64_t)WINDOW_COST_MIN) / protocol->bulk_count,
+               (uint64_t)SHARE_COST_MIN);
 }

@@ -15,3 +15,20 @@ enum outcome txn_plan_voters(struct txn_protocol *protocol, const struct txn_acc
 struct attempt_item txn_plan_item(struct env *env, const struct txn_access *access, bool has_lead);
 /* Rule 16. Return true if one round cannot prove that these reads held at one instant. */
 bool txn_plan_needs_recheck(const struct txn_access *accesses, uint32_t count);
+
+/* -- Large attempts (rule 15). */
+
+/* The order in which accesses are sent: the guards, the direct writes, and then all others. */
+struct txn_order {
+    uint32_t *indexes;
+    uint32_t guards_end, direct_end; /* Positions in `indexes`. */
+};
+
+/* Return the order of `count` accesses, allocated from `arena`. */
+struct txn_order txn_plan_order(const struct txn_access *accesses, uint32_t count,
+                                struct arena *arena);
+/* Return the cost of an access (txn_cost). */
+uint64_t txn_plan_cost(const struct txn_access *access);
+/* Return the cost that each of the node's bulk commits, of which there is at least one, may have in
+ * flight now. */
+uint64_t txn_plan_window(const struct txn_protocol *protocol);

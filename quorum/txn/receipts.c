@@ -8,7 +8,10 @@
 #include "quorum/record/key.h"
 #include "quorum/vnode/vnodes.h"
 
-enum { CHECK_MS = 1000 };
+enum {
+    CHECK_MS = 1000,
+    BUDGET_DIVISOR = 16, /* Receipts take a quarter of the room that small claims have. */
+};
 
 struct receipt {
     struct txn_log_slot slot;
@@ -91,6 +94,7 @@ static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, u
     list_insert_before(next, &receipt->link);
     (void)map_set(&receipts->by_key, id_of(key), receipt);
     receipts->count++;
+    receipts->size += receipt->claim.size;
     timer_set_by(env->background, &receipts->timer, env->now.ns + CHECK_MS * NS_PER_MS);
     return receipt;
 }
@@ -98,6 +102,7 @@ static struct receipt *insert(struct txn_receipts *receipts, struct bytes key, u
 static void receipt_free(struct txn_receipts *receipts, struct receipt *receipt)
 {
     txn_log_drop(receipts->log, &receipt->slot);
+    receipts->size -= receipt->claim.size;
     budget_shrink(&receipt->claim, 0);
     (void)map_remove(&receipts->by_key, id_of(key_of(receipt)));
     list_remove(&receipt->link);
@@ -131,6 +136,16 @@ static void on_timer(void *context, struct timer *timer)
     }
 }
 
+/* One slow job keeps all later receipts of its origin. Only a repeat, whose receipt is empty, may
+ * exceed the limit. */
+static bool has_room(const struct txn_receipts *receipts, const struct attempt_item *job)
+{
+    const struct budget *budget = receipts->env->options.budget;
+
+    return job->version.payload.size == 0 || budget == NULL || *budget->limit == 0 ||
+           receipts->size <= *budget->limit / BUDGET_DIVISOR;
+}
+
 bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item *job,
                         const struct bytes **reply)
 {
@@ -142,13 +157,12 @@ bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item
     const struct receipt *receipt = map_get(&receipts->by_key, id_of(job->key));
     *reply = NULL;
     if (receipt != NULL && !MUTANT(txn_no_receipt)) {
-        struct bytes copy = arena_copy_bytes(&env->step, receipt->reply);
-        *reply = arena_copy(&env->step, &copy, sizeof(copy));
+        *reply = &receipt->reply;
         return false;
     }
     bool may_be_forgotten = job->job.sent < receipts->since_hlc[partition_of_key(env, job->key)];
     bool has_ended = key_job_stamp(job->key) < origin->floor || job->job.end < env->hlc;
-    return !(may_be_forgotten && !MUTANT(txn_job_from_before_start)) &&
+    return has_room(receipts, job) && !(may_be_forgotten && !MUTANT(txn_job_from_before_start)) &&
            !(has_ended && !MUTANT(txn_ended_job_accepted));
 }
 

@@ -23,6 +23,7 @@ struct txn_receipts {
     struct map origins;  /* By member. */
     uint64_t *since_hlc; /* By partition: a job that was sent earlier may have been forgotten. */
     uint64_t count;
+    uint64_t size; /* Of their claims. */
     struct timer timer;
 };
 
@@ -36,7 +37,8 @@ void txn_receipts_clear(struct txn_receipts *receipts);
 void txn_receipts_serve(struct txn_receipts *receipts);
 
 /* Learn the floor of the job's origin, and return true if the job may still commit. Otherwise set
- * `*reply` to its receipt, which is borrowed until the step ends, or to NULL if there is none. */
+ * `*reply` to its receipt, which is borrowed until the next call, or to NULL if the job is too old
+ * or there is no room for its receipt. */
 bool txn_receipts_admit(struct txn_receipts *receipts, const struct attempt_item *job,
                         const struct bytes **reply);
 /* Keep and log a copy of the reply of a job that has committed. */

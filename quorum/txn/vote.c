@@ -27,6 +27,8 @@ struct check {
     struct attempt_header header;
     struct message_txn_vote no; /* Its outcome is OUTCOME_DONE until there is a reason. */
     uint32_t *stale;
+    struct message_refused_job *refused;
+    uint64_t receipts_size; /* Of those in `refused`. */
 };
 
 static struct message_txn_vote no_for(enum outcome reason)
@@ -224,16 +226,24 @@ static void note_rival(struct check *check, const struct attempt_item *it,
     }
 }
 
+/* The vote names as many jobs as fit a small message, so that one round ends all their repeats. */
 static void check_job(struct check *check, const struct attempt_item *it)
 {
+    struct arena *step = &check->voter->env->step;
     const struct bytes *reply;
 
-    if (!txn_receipts_admit(&check->voter->receipts, it, &reply) && !check->no.has_receipt) {
-        object_to(check, OUTCOME_CONFLICT);
-        check->no.refuses_job = true;
-        check->no.job_index = it->index;
-        check->no.has_receipt = reply != NULL;
-        check->no.receipt = reply != NULL ? *reply : (struct bytes){NULL, 0};
+    if (txn_receipts_admit(&check->voter->receipts, it, &reply)) {
+        return;
+    }
+    object_to(check, OUTCOME_CONFLICT);
+    if (check->refused == NULL) {
+        check->refused = ARENA_ARRAY(step, struct message_refused_job, check->part->count);
+    }
+    if (!txn_is_bulk(check->receipts_size)) {
+        struct bytes receipt = reply != NULL ? arena_copy_bytes(step, *reply) : (struct bytes){0};
+        check->receipts_size += receipt.size;
+        check->refused[check->no.refused_count++] =
+            (struct message_refused_job){it->index, reply != NULL, receipt};
     }
 }
 
@@ -391,6 +401,7 @@ static bool vote_on(struct txn_voter *voter, struct entry *entry, struct entry_p
         return false;
     }
     check.no.stale = check.stale;
+    check.no.refused = check.refused;
     entry->news_ns = voter->env->now.ns;
     if (check.no.reason == OUTCOME_DONE) {
         say_yes(voter, entry, part);

@@ -364,8 +364,9 @@ static const char *format_verdict(enum txn_verdict verdict)
 static void format_no(struct world *world, struct buf *out, const struct message_txn_vote *vote)
 {
     buf_printf(out, "transaction: no, ");
-    if (vote->refuses_job) {
-        buf_printf(out, vote->has_receipt ? "the job has committed" : "the job is too old");
+    if (vote->refused_count > 0) {
+        buf_printf(out,
+                   vote->refused[0].has_receipt ? "the job has committed" : "the job is too old");
     } else if (vote->blocker < world->nodes_count) {
         buf_printf(out, "%s has a lock", world->nodes[vote->blocker].name);
     } else {

@@ -625,9 +625,15 @@ static void on_txn_done(void *context, uint64_t token, const struct txn_commit_r
                                    .outcome = result->outcome,
                                    .blocker = result->blocker,
                                    .stale_count = result->stale_count,
-                                   .refuses_job = result->refuses_job,
-                                   .has_receipt = result->has_receipt,
-                                   .receipt = arena_copy_bytes(&cluster->arena, result->receipt)};
+                                   .accesses_count = outcome->accesses_count};
+    for (uint32_t i = 0; result->refusals != NULL && i < outcome->accesses_count; i++) {
+        const struct txn_refusal *refusal = &result->refusals[i];
+        if (refusal->is_refused) {
+            outcome->refuses_job = true;
+            outcome->has_receipt = refusal->has_receipt;
+            outcome->receipt = arena_copy_bytes(&cluster->arena, refusal->receipt);
+        }
+    }
 }
 
 const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, uint16_t node,
@@ -637,6 +643,7 @@ const struct outcome_of *txn_cluster_begin_commit(struct txn_cluster *cluster, u
     struct quorum *quorum = cluster->nodes[node].quorum;
     struct txn_access *copies = arena_copy(&cluster->arena, accesses, count * sizeof(*accesses));
 
+    outcome->accesses_count = count;
     for (uint32_t i = 0; i < count; i++) {
         copies[i].read.key = arena_copy_bytes(&cluster->arena, accesses[i].read.key);
         copies[i].write.value = arena_copy_bytes(&cluster->arena, accesses[i].write.value);

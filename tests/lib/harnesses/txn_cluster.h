@@ -53,8 +53,9 @@ struct outcome_of {
     enum outcome outcome;     /* Transactions only. */
     struct txn_record record; /* Reads only. */
     uint16_t blocker;
-    uint32_t stale_count; /* This and the rest: as in struct txn_commit_result. */
-    bool refuses_job, has_receipt;
+    uint32_t stale_count;          /* This and the rest: as in struct txn_commit_result. */
+    bool refuses_job, has_receipt; /* Of the last job that was refused. */
+    uint32_t accesses_count;
     struct bytes receipt;
 };
 

@@ -202,6 +202,7 @@ void txn_commit(struct txn_protocol *protocol, const struct txn_access *accesses
 static inline void end_commit(const struct event *event)
 {
     uint32_t *stale = ARENA_ARRAY(&world.arena, uint32_t, event->count);
+    struct txn_refusal *refusals = arena_alloc_zero(&world.arena, event->count * sizeof(*refusals));
     struct txn_commit_result result = {.stale = stale, .blocker = event->blocker};
 
     for (uint32_t i = 0; i < event->count; i++) {
@@ -214,9 +215,8 @@ static inline void end_commit(const struct event *event)
         }
         if (key_is_job(access->read.key) && cell->version != 0) {
             result.outcome = OUTCOME_CONFLICT;
-            result.refuses_job = result.has_receipt = true;
-            result.job = i;
-            result.receipt = cell->bytes;
+            refusals[i] = (struct txn_refusal){true, true, cell->bytes};
+            result.refusals = refusals;
         }
         cell->lock = event->blocker == QUORUM_MEMBER_NONE ? 0 : cell->lock;
         if (world.failing_key != 0 &&

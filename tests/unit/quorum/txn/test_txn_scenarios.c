@@ -762,6 +762,32 @@ static void a_job_is_late(bool after_restarts)
     expect(late->outcome == OUTCOME_CONFLICT && late->refuses_job);
 }
 
+/* The origin still waits for the first job, so the voters keep its receipt, and all later ones. */
+static void the_receipts_reach_their_limit(void)
+{
+    static const uint64_t LIMIT = 1024 * 1024;
+    static const uint8_t REPLY[20000];
+    static struct budget budgets[3];
+    unsigned count = 0;
+
+    cast_one_set(4);
+    for (unsigned i = 0; i < ARRAY_COUNT(budgets); i++) {
+        budgets[i] = (struct budget){.limit = &LIMIT};
+        cluster->nodes[i].quorum->env.options.budget = &budgets[i];
+    }
+    uint64_t floor = hlc_now();
+    for (bool has_room = true; has_room && count < 20; count += has_room) {
+        struct txn_access *job = send_job(hlc_now());
+        job->job.floor = floor;
+        job->write.value = (struct bytes){REPLY, sizeof(REPLY)};
+        const struct outcome_of *outcome = run_with(A, "put x", .job = job)->outcome;
+        has_room = outcome->ok;
+        expect(has_room || (outcome->refuses_job && !outcome->has_receipt));
+    }
+    expect(count == LIMIT / 16 / sizeof(REPLY) + 1);
+    expect(run_with(A, "put x", .job = send_job(hlc_now()))->outcome->ok);
+}
+
 static void a_job_arrives_after_its_origin_has_gone_on(void)
 {
     a_job_is_late(false /* after_restarts */);
@@ -1005,6 +1031,7 @@ static const struct scenario {
     ROW(txn_repair_in_gap, a_skipped_set_is_read),
     ROW(txn_gap_ignores_lock, a_skipped_delete_meets_the_lock),
     ROW(txn_gap_ignores_gc, a_skipped_set_arrives_after_tombstone_gc),
+    ROW(none, the_receipts_reach_their_limit),
     ROW(none, a_flush_overtakes_a_lock),
     ROW(none, an_expiry_overtakes_a_lock),
     ROW(none, all_other_voters_are_rebuilt),
