@@ -83,6 +83,8 @@ add_test(NAME bulk_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bu
 add_test(NAME bulk_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/bulk_model.py --mutants)
 add_test(NAME script_cache_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py)
 add_test(NAME script_cache_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/script_cache_model.py --mutants)
+add_test(NAME message_order_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_order_model.py)
+add_test(NAME message_order_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/message_order_model.py --mutants)
 add_test(NAME member_reuse_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py)
 add_test(NAME member_reuse_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/member_reuse_model.py --mutants)
 add_test(NAME user_replication_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/user_replication_model.py)

@@ -37,6 +37,9 @@ class ScriptedNode(Node):
     def choose_peer(self):
         return self.script.peers.pop(0) if self.script and self.script.peers else super().choose_peer()
 
+    def choose_replica(self, p):
+        return self.script.peers.pop(0) if self.script and self.script.peers else super().choose_replica(p)
+
     def suspects(self, name):
         return super().suspects(name) or (self.is_scripted() and name in self.script.skips)
 

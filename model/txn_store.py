@@ -1,6 +1,6 @@
 """The records of one node: dots, plain reads and writes, garbage collection and transfers.
 
-This is rules 12 and 19 to 24 of txn_model.py, which states them. A method that is a generator runs on this node, dies with it,
+This is rules 12 and 19 to 25 of txn_model.py, which states them. A method that is a generator runs on this node, dies with it,
 and may pause wherever it yields. txn_world.py supplies the disk, the clocks, the network, and every choice that does not affect
 safety. `ask` sends a request to the handlers on_NAME of some nodes, and returns the answers when `until` holds or at a timeout.
 """
@@ -289,22 +289,38 @@ class Store(Records):
             keys |= {key} if v.value else set()
         return ("keys", *sorted(keys)) if is_met else None
 
-    def on_set(self, key, value, end):
-        """Rule 20. Return "stored" or "empty", False if nothing was stored, or None if the outcome is uncertain."""
-        p = partition(key)
+    def on_rank(self, key, end):
+        """Rule 20. Return "ready" if the write is needed, "empty" if it is not, and False after a failure."""
         answers, is_met = (yield from self.quorum("query", key, "R")) if unless("no_query") else ({}, True)
-        if not is_met or not self.is_ready(p) or (self.tick() > end and unless("late_set")):
+        if not is_met or not self.is_ready(partition(key)) or self.tick() > end:
             return False
         if key.endswith("*") and "in use" not in answers.values():
             self.count("flushes that write nothing")
             return "empty"
-        return (yield from self.replicate(Version((self.tick(), self.new_id(), 0), (), key, value, self.expiry_of(value))))
+        return "ready"
+
+    def plain_version(self, key, value):
+        return Version((self.tick(), self.new_id(), 0), (), key, value, self.expiry_of(value))
+
+    def on_set(self, key, value, end):
+        """Rule 20. Return "stored" or "empty", False if nothing was stored, or None if the outcome is uncertain."""
+        answer = yield from self.on_rank(key, end)
+        return (yield from self.replicate(self.plain_version(key, value))) if answer == "ready" else answer
+
+    def on_issue(self, v):
+        """Rule 25. Return "stored", False if this copy was not stored, or None."""
+        if not self.is_ready(partition(v.key)) or (v.rank[0] <= self.tick() - H and unless("late_copy")):
+            return False
+        if v.key.endswith("*") or v.rank > self.held(v.key).rank or not unless("outranked_copy_issued"):
+            return (yield from self.replicate(v))
+        self.count("forwarded writes that were outranked")
+        return "stored" if not unless("outranked_copy_not_read") or (yield from self.on_get(v.key, "R")) else False
 
     def on_upload(self, key):
         """Rule 15: a direct write."""
         if not self.is_ready(partition(key)):
             return None
-        return (yield from self.replicate(Version((self.tick(), self.new_id(), 0), (), key, "page", NEVER)))
+        return (yield from self.replicate(self.plain_version(key, "page")))
 
     def replicate(self, v):
         p = partition(v.key)
