@@ -57,9 +57,10 @@ def the_next_node_can_stop_once_a_restarted_node_is_ready(cluster):
 
 
 def a_resumed_node_is_not_ready_before_anti_entropy(cluster):
+    deaths = read_text(cluster[0].log).count("n3 is dead")
     cluster[2].pause()
     try:
-        wait_until(lambda: "n3 is dead" in read_text(cluster[0].log), "n1 stops sending writes to n3")
+        wait_until(lambda: read_text(cluster[0].log).count("n3 is dead") > deaths, "n1 stops sending writes to n3")
         write_keys(cluster[0])
     finally:
         cluster[2].resume()
