@@ -80,6 +80,12 @@
     X(scan_ahead_ignores_expiry, 5, "a key that a scan has read ahead is checked for expiry")      \
     X(scan_trusts_one_replica, 5, "a key that only some replicas list is read with a quorum")      \
     /* Forwarding. */                                                                              \
+    X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
+    X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \
+    X(message_follows_nothing, 19, "a vote names the last publications of the written keys")       \
+    X(receipt_follows_nothing, 19, "a message from a receipt waits for unknown predecessors")      \
+    X(message_not_held, 19, "a message waits for those that it follows")                           \
+    X(publish_not_awaited, 19, "PUBLISH replies after the other nodes have delivered the message") \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \
     X(forward_loop, 17, "a replica coordinates a forwarded request itself")                        \

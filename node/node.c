@@ -71,6 +71,7 @@ static void tick(void *context, struct timer *timer)
 
     (void)timer;
     pubsub_bus_on_tick(&node->bus, late_ns);
+    barriers_on_tick(&node->barriers);
     link_dial(&node->links, node->rejoin.wait_until_ns);
     liveness_on_tick(&node->liveness);
     peer_record_on_tick(&node->records);

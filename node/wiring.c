@@ -1,5 +1,6 @@
 #include "node/wiring.h"
 
+#include "base/hash.h"
 #include "base/refbuf.h"
 #include "quorum/maintenance.h"
 #include "quorum/quorum.h"
@@ -26,9 +27,16 @@ static void on_link_opened(void *context, struct connection *connection)
     handshake_on_opened(&node_of(context)->handshake, connection);
 }
 
+static void on_link_established(void *context)
+{
+    subscribers_on_established(&node_of(context)->subscribers);
+}
+
 static void on_link_closed(void *context, const struct connection *connection)
 {
     peer_query_on_closed(&node_of(context)->queries, connection);
+    subscribers_on_closed(&node_of(context)->subscribers, connection->member);
+    barriers_on_closed(&node_of(context)->barriers, connection->member);
     pubsub_bus_on_closed(&node_of(context)->bus, connection->member);
 }
 
@@ -69,6 +77,11 @@ static void on_publication(void *context, const struct publication *publication)
 static void on_bus_resumed(void *context)
 {
     clients_on_peers_writable(node_of(context)->clients, env_of(context)->now);
+}
+
+static struct client_counts count_clients(void *context)
+{
+    return clients_count(node_of(context)->clients);
 }
 
 static bool respond(void *context, enum server_topic topic, struct bytes request, struct buf *out)
@@ -141,14 +154,24 @@ static void wire_peer_modules(struct node *node)
         USES(node, members),
         .events = {.context = node,
                    .opened = on_link_opened,
+                   .established = on_link_established,
                    .closed = on_link_closed,
                    .tick = on_link_tick,
                    .down = on_member_down,
                    .status = own_status},
     };
     node->clock_skew = (struct clock_skew){USES_PEERS(node)};
+    node->delivery = (struct delivery){USES(node, env)};
+    node->subscribers = (struct subscribers){USES_PEERS(node)};
+    node->barriers = (struct barriers){
+        USES_PEERS(node),
+        USES(node, subscribers),
+        USES(node, delivery),
+        .events = {.context = node, .count_clients = count_clients},
+    };
     node->bus = (struct pubsub_bus){
         USES_PEERS(node),
+        USES(node, delivery),
         .events = {.context = node, .deliver = on_publication, .resume = on_bus_resumed},
     };
     node->queries = (struct peer_queries){USES_PEERS(node)};
@@ -260,7 +283,10 @@ void wiring_init(struct node *node, const struct options *options)
     node_env_init(&node->env, options);
     member_table_init(&node->members, options, node_env_address(&node->env, ADDRESS_PEER));
     link_init(&node->links);
+    delivery_init(&node->delivery);
     pubsub_bus_init(&node->bus);
+    subscribers_init(&node->subscribers);
+    barriers_init(&node->barriers);
     peer_query_init(&node->queries);
     topology_init(&node->topology);
     progress_init(&node->progress);
@@ -286,7 +312,10 @@ void wiring_release(struct node *node)
     progress_release(&node->progress);
     topology_release(&node->topology);
     peer_query_release(&node->queries);
+    barriers_release(&node->barriers);
+    subscribers_release(&node->subscribers);
     pubsub_bus_release(&node->bus);
+    delivery_release(&node->delivery);
     link_release(&node->links);
     node_env_release(&node->env);
 }
@@ -372,9 +401,9 @@ static void io_purge_program(void *context, struct bytes key, int64_t until_ms, 
     field_purge_put_program(node_of(context)->clients, key, until_ms, size, program);
 }
 
-static struct purge_result io_purged(void *context, struct bytes output)
+static struct purge_result io_purged(void *context, const struct txn_result *result)
 {
-    return clients_on_purged(node_of(context)->clients, env_of(context)->now, output);
+    return clients_on_purged(node_of(context)->clients, env_of(context)->now, result);
 }
 
 static void io_key_changed(void *context, struct bytes key)
@@ -474,9 +503,26 @@ static void client_pause(void *context, uint64_t client, bool on)
         (struct effect_client_pause){.id = client, .paused = on};
 }
 
-static uint64_t client_publish(void *context, const struct publication *publication)
+static struct published client_publish(void *context, const struct publication *publication)
 {
     return pubsub_bus_publish(&node_of(context)->bus, publication);
+}
+
+static void client_set_subscribers(void *context, enum channel_kind kind, struct bytes name,
+                                   uint32_t count)
+{
+    subscribers_set(&node_of(context)->subscribers, kind, name, count);
+}
+
+static uint64_t client_count_subscribers(void *context, enum channel_kind kind,
+                                         struct bytes channel, struct member_set *where)
+{
+    return subscribers_count(&node_of(context)->subscribers, kind, channel, where);
+}
+
+static bool client_orders_messages(void *context)
+{
+    return subscribers_exist(&node_of(context)->subscribers);
 }
 
 static bool client_may_publish(void *context, size_t size, uint64_t last)
@@ -502,6 +548,9 @@ static void client_query(void *context, const struct cluster_query *query)
         break;
     case CLUSTER_QUERY_SERVERS:
         server_query_start(&node->server_query, query->server, query->waiter);
+        break;
+    case CLUSTER_QUERY_BARRIER:
+        barrier_start(&node->barriers, query->barrier, query->waiter);
         break;
     default:
         quorum_query(node->env.quorum, node->env.now, query);
@@ -612,6 +661,9 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .budget = &node->env.budget,
         .timers = node->env.timers,
         .publish = client_publish,
+        .set_subscribers = client_set_subscribers,
+        .count_subscribers = client_count_subscribers,
+        .orders_messages = client_orders_messages,
         .may_publish = client_may_publish,
         .events = &node->env.events,
         .close = client_close,
@@ -642,5 +694,6 @@ void wiring_create_clients(struct node *node, uint64_t seed)
     };
 
     ASSERT(node->clients == NULL);
+    node->subscribers.seed = hash_seeded(BYTES_LITERAL("subscribers"), seed);
     node->clients = clients_new(&node->env.options, &io, node->env.now, seed);
 }

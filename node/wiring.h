@@ -13,6 +13,7 @@
 #include "node/cluster/membership.h"
 #include "node/cluster/view_cache.h"
 #include "node/frames.h"
+#include "node/peer/barrier.h"
 #include "node/peer/server_query.h"
 #include "node/shutdown.h"
 #include "node/snapshots.h"
@@ -28,7 +29,10 @@ struct node {
     /* node/peer */
     struct links links;
     struct clock_skew clock_skew;
+    struct delivery delivery;
     struct pubsub_bus bus;
+    struct subscribers subscribers;
+    struct barriers barriers;
     struct peer_queries queries;
     struct server_query server_query;
 

@@ -17,6 +17,7 @@
 #include "quorum/record/txn_request.h"
 #include "quorum/snapshot/request.h"
 
+struct barrier_request;
 struct server_request;
 
 /* Each comment gives the argument of the query and the type of its result. */
@@ -31,6 +32,7 @@ enum cluster_query_kind {
     CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
     CLUSTER_QUERY_SHARE_USERS, /* `catalog`, for all nodes -> bool: a majority has stored it */
     CLUSTER_QUERY_SERVERS,     /* `server`, to other nodes -> struct member_responses */
+    CLUSTER_QUERY_BARRIER,     /* `barrier`, to other nodes -> their struct client_counts */
 };
 
 struct cluster_query {
@@ -46,6 +48,7 @@ struct cluster_query {
         } snapshot;
         struct bytes catalog;
         const struct server_request *server;
+        const struct barrier_request *barrier;
     };
     struct callback waiter;
     uint64_t span; /* Of the request's trace, or 0. */

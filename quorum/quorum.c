@@ -103,6 +103,11 @@ uint64_t quorum_sequence(const struct quorum *quorum)
     return quorum->vnode.commit.sequence;
 }
 
+uint64_t quorum_next_publication(struct quorum *quorum)
+{
+    return publication_id(quorum->env.options.self, hlc_next(&quorum->env, 0));
+}
+
 uint64_t quorum_hlc(const struct quorum *quorum)
 {
     return quorum->env.hlc;

@@ -96,6 +96,8 @@ uint64_t *quorum_shrinkage(struct quorum *quorum);
 uint64_t quorum_sequence(const struct quorum *quorum);
 /* Return the highest hybrid logical clock (HLC) timestamp that was issued, applied or received. */
 uint64_t quorum_hlc(const struct quorum *quorum);
+/* Return a new id for a pub/sub message of this node (record/publication.h). */
+uint64_t quorum_next_publication(struct quorum *quorum);
 /* Advance the HLC to at least `hlc`. */
 void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc);
 /* Resume the confirmed time (env/hlc.h), by which expired data is deleted, from `stored_ms`. Call

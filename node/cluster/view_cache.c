@@ -374,6 +374,7 @@ static void fill_statistics(struct view_cache *cache)
     view->peer_bytes_received = stats->bytes_received;
     view->peer_writes_dropped = stats->writes_dropped;
     view->peer_publishes_dropped = cache->bus->dropped;
+    view->messages_passed_over = cache->bus->delivery->passed_over;
     if (cache->liveness->gossip != NULL) {
         gossip_stats(cache->liveness->gossip, &view->gossip);
     }

@@ -7,6 +7,7 @@
 #include "base/schema.h"
 #include "node/env/env.h"
 #include "node/env/member_table.h"
+#include "quorum/record/key.h"
 #include "redis/host/cluster_view.h"
 #include "ring/paxos.h"
 

@@ -22,6 +22,28 @@
 
 /* -- The parts of messages. */
 
+/* The place of a pub/sub message in the order of delivery. */
+FIELDS_OF(publication_order, true,
+    FIELD_NUMBER(1, uint64_t, id) /* 0: no later message names it. */
+    /* The ids of the messages that must be delivered first. */
+    FIELD_NUMBERS(2, uint64_t, follows, .max = PUBLICATION_FOLLOWS_MAX + 1))
+
+/* The number of subscribers that a channel or pattern has on one node. */
+STRUCT(control_topic, true,
+    FIELD_NUMBER(1, uint64_t, hash) /* Of its kind and name. */
+    FIELD_NUMBER(2, uint32_t, count)
+    FIELD_NUMBER(3, bool, is_pattern)
+    FIELD_BYTES(4, pattern, .max = KEY_USER_MAX))
+
+/* The numbers of one node's clients, as in INFO. */
+FIELDS_OF(client_counts, true,
+    FIELD_NUMBER(1, uint32_t, connected)
+    FIELD_NUMBER(2, uint32_t, most) /* maxclients. */
+    FIELD_NUMBER(3, uint32_t, blocked)
+    FIELD_NUMBER(4, uint32_t, timed) /* The blocked ones that have a timeout. */
+    FIELD_NUMBER(5, uint32_t, tracking)
+    FIELD_NUMBER(6, uint32_t, subscribed))
+
 /* The disk space of a member. */
 STRUCT(control_capacity, true,
     FIELD_NUMBER(1, uint64_t, used_mb)
@@ -178,11 +200,13 @@ CONTROL(13, GOSSIP_STATE, gossip_state, liveness_on_state, &node->liveness, true
 CONTROL(14, PUBLISH, publish, pubsub_bus_on_message, &node->bus, it->kind != CHANNEL_PATTERN,
     FIELD_NUMBER(1, enum channel_kind, kind, .max = CHANNEL_SHARD)
     FIELD_BYTES(2, channel)
-    FIELD_BYTES(3, message))
+    FIELD_BYTES(3, message)
+    FIELD_STRUCT(4, publication_order, order))
 
 /* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for keyspace notifications. */
 CONTROL(15, PUBLISH_ACK, publish_ack, pubsub_bus_on_ack, &node->bus, true,
-    /* The total of the channels and messages received, plus 8 bytes for each PUBLISH. */
+    /* The total of the channels and messages received, plus 8 bytes for each PUBLISH and each id
+     * that it follows. */
     FIELD_NUMBER(1, uint64_t, received))
 
 /* A part of a pub/sub message above 256 KB. The parts together are its channel and its message. */
@@ -192,7 +216,8 @@ CONTROL(128, PUBLISH_CHUNK, publish_chunk, pubsub_bus_on_chunk, &node->bus,
     FIELD_NUMBER(2, uint64_t, channel_size)
     FIELD_NUMBER(3, uint64_t, total) /* The size of all parts; 0 abandons the message. */
     FIELD_NUMBER(4, uint64_t, offset)
-    FIELD_BYTES(5, data))
+    FIELD_BYTES(5, data)
+    FIELD_STRUCT(6, publication_order, order) /* In the last part. */)
 
 /* Acknowledges a part. The window is 1 MB. */
 CONTROL(129, PUBLISH_CHUNK_ACK, publish_chunk_ack, pubsub_bus_on_chunk_ack, &node->bus, true,
@@ -213,6 +238,25 @@ CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_
 /* The server's response. */
 CONTROL(134, SERVER_RESPONSE, server_response, peer_query_on_response, &node->queries, true,
     FIELD_BYTES(1, body, .max = 128 * 1024))
+
+/* The topics of the sender that have changed. On a new connection, those are all. */
+CONTROL(135, SUBSCRIBERS, subscribers, subscribers_on_frame, &node->subscribers, true,
+    FIELD_NUMBER(1, uint64_t, seed) /* Of the hashes. */
+    FIELD_LIST(2, control_topic, topics))
+
+/* Asks for an answer once the receiver has acted on all earlier pub/sub frames. */
+CONTROL(136, BARRIER, barrier, barrier_on_request, &node->barriers, true,
+    FIELD_NUMBER(1, uint64_t, number, .min = 1)
+    FIELD_NUMBER(2, uint64_t, sent_ns) /* The sender's monotonic clock. */
+    FIELD_NUMBER(3, uint64_t, follows) /* If not 0: the id of a message that must be delivered. */
+    FIELD_NUMBER(4, bool, wants_counts))
+
+/* The answer to BARRIER, which repeats its first two fields. The number is 0 while the barrier is
+ * held, and the time is 0 afterwards. */
+CONTROL(137, BARRIER_ANSWER, barrier_answer, barrier_on_answer, &node->barriers, true,
+    FIELD_NUMBER(1, uint64_t, number)
+    FIELD_NUMBER(2, uint64_t, sent_ns)
+    FIELD_POINTER(3, client_counts, counts))
 
 #undef CONTROL
 #undef CONTROL_OF

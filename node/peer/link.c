@@ -555,6 +555,7 @@ void link_establish(struct links *links, struct connection *connection, enum boo
     peer->acked_ns = 0;
     peer->dialing = peer->dial_failed = peer->failure_logged = peer->exited = false;
     peer->backoff_ms = BACKOFF_MIN_MS;
+    links->events.established(links->events.context);
 }
 
 void link_hold(struct links *links, struct connection *connection)

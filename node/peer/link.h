@@ -50,6 +50,8 @@ struct link_events {
     void *context;
     /* A connection was dialed or accepted. */
     void (*opened)(void *context, struct connection *connection);
+    /* A member has got a connection. Nothing may be sent on it during the call. */
+    void (*established)(void *context);
     /* An established connection was closed or held. The member has no connection now. */
     void (*closed)(void *context, const struct connection *connection);
     /* The periodic call for an established or held connection. Return false after closing it. */

@@ -7,11 +7,12 @@ enum {
     ACK_SIZE = 256 * 1024, /* A receiver acknowledges after this many bytes. */
     CHUNK_SIZE = 256 * 1024,
     CHUNK_WINDOW_SIZE = 4 * CHUNK_SIZE,
-    /* Keyspace events cannot wait for the window, so they may exceed it by this much. */
+    /* Messages that do not wait for a window may exceed it by this much. */
     OVERDRAFT_SIZE = 16 * 1024 * 1024,
     QUEUED_SIZE_MAX = 16 * 1024 * 1024,
     QUEUED_OVERHEAD = 512, /* The memory of a queued message beside its bytes. */
     BODY_OVERHEAD = 64,
+    SLOW_MS = 200,
     STALL_FACTOR = 3, /* Times peer-alive-ms. */
 };
 
@@ -26,13 +27,16 @@ struct queued_message {
 /* Return what a small message counts in a window: about the size of its body. */
 static uint64_t window_size_of(const struct control_publish *publish)
 {
-    return publish->channel.size + publish->message.size + 8;
+    return publish->channel.size + publish->message.size +
+           sizeof(uint64_t) * (1 + (size_t)publish->order.follows_count);
 }
 
 static void release_large(struct pubsub_large *large)
 {
     large->size = 0;
     buf_release(&large->channel);
+    mem_free((void *)(uintptr_t)large->order.follows);
+    large->order = (struct publication_order){0};
     refbuf_release(large->buffer);
     large->buffer = NULL;
 }
@@ -84,19 +88,15 @@ static bool is_recipient(const struct pubsub_bus *bus, uint16_t member)
     return member != bus->members->self && !member_table_has_left(bus->members, member);
 }
 
-/* A split of the regions may last for hours, and must not delay the clients on either side. */
-static bool is_cut_off(const struct pubsub_bus *bus, uint16_t member)
-{
-    const struct member_entry *items = bus->members->items;
-
-    return !link_is_up(bus->links, member) &&
-           !region_is_same(items[member].ring.rack, items[bus->members->self].ring.rack);
-}
-
 /* Return true if no publisher waits for this member. */
 static bool is_stalled(const struct pubsub_bus *bus, uint16_t member)
 {
-    return bus->streams[member].stalled || is_cut_off(bus, member);
+    return bus->streams[member].stalled || !link_is_up(bus->links, member);
+}
+
+static size_t overdraft_of(const struct pubsub_stream *stream)
+{
+    return stream->is_slow ? OVERDRAFT_SIZE : 0;
 }
 
 static bool fits_window(const struct pubsub_bus *bus, uint16_t member, size_t size,
@@ -129,7 +129,7 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
     }
     for (uint16_t i = 0; i < bus->members->count && !is_large; i++) {
         if (is_recipient(bus, i) && connection_of(bus, i) != NULL && !is_stalled(bus, i) &&
-            !fits_window(bus, i, size + BODY_OVERHEAD, 0)) {
+            !fits_window(bus, i, size + BODY_OVERHEAD, overdraft_of(&bus->streams[i]))) {
             wait_for(bus, &bus->streams[i]);
             may = false;
         }
@@ -154,13 +154,16 @@ static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
 {
     struct pubsub_stream *stream = &bus->streams[connection->member];
     struct bytes chunk = chunk_at(&bus->large, stream->large_sent);
-    const struct control_publish_chunk body = {.kind = bus->large.kind,
-                                               .channel_size = bus->large.channel.size,
-                                               .total = bus->large.size,
-                                               .offset = stream->large_sent,
-                                               .data = chunk};
+    struct control_publish_chunk body = {.kind = bus->large.kind,
+                                         .channel_size = bus->large.channel.size,
+                                         .total = bus->large.size,
+                                         .offset = stream->large_sent,
+                                         .data = chunk};
 
     ASSERT(stream->large_number == bus->large.number);
+    if (body.offset + chunk.size == body.total) {
+        body.order = bus->large.order;
+    }
     link_send_control(bus->links, connection,
                       (struct control){.type = WIRE_PUBLISH_CHUNK, .publish_chunk = body});
     stream->large_sent += chunk.size;
@@ -170,7 +173,6 @@ static void send_chunk(struct pubsub_bus *bus, struct connection *connection)
 /* Send the chunks that fit the windows, and release the message once all members have it. */
 static void send_chunks(struct pubsub_bus *bus)
 {
-    uint64_t window = MIN((uint64_t)CHUNK_WINDOW_SIZE, bus->env->options.peer_queue_max_bytes / 2);
     bool is_complete = true;
 
     if (bus->large.size == 0) {
@@ -182,6 +184,8 @@ static void send_chunks(struct pubsub_bus *bus)
         if (connection == NULL || stream->large_number != bus->large.number) {
             continue;
         }
+        uint64_t window = MIN(CHUNK_WINDOW_SIZE + overdraft_of(stream),
+                              bus->env->options.peer_queue_max_bytes / 2);
         ASSERT(stream->chunks_sent >= stream->chunks_acked);
         while (stream->large_sent < bus->large.size && !connection->blocked &&
                stream->chunks_sent - stream->chunks_acked < window) {
@@ -244,6 +248,13 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
         .message = publication->message,
         .buffer = refbuf_retain(publication->share),
     };
+    large->order.id = publication->order.id;
+    if (publication->order.follows_count > 0) {
+        size_t follows_size = publication->order.follows_count * sizeof(uint64_t);
+        large->order.follows =
+            memcpy(mem_alloc(follows_size), publication->order.follows, follows_size);
+        large->order.follows_count = publication->order.follows_count;
+    }
     buf_init(&large->channel, SIZE_MAX);
     buf_put_bytes(&large->channel, publication->channel);
     list_push_back(&bus->queued, &queued->link);
@@ -271,34 +282,60 @@ bool pubsub_bus_is_busy(const struct pubsub_bus *bus)
 
 /* -- Sending. */
 
-uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication)
+static void publish_small(struct pubsub_bus *bus, const struct publication *publication)
 {
-    const struct control control = {
-        .type = WIRE_PUBLISH,
-        .publish = {publication->kind, publication->channel, publication->message}};
+    const struct control control = {.type = WIRE_PUBLISH,
+                                    .publish = {publication->kind, publication->channel,
+                                                publication->message, publication->order}};
     uint64_t size = window_size_of(&control.publish);
 
-    ASSERT(publication->kind == CHANNEL_NAME || publication->kind == CHANNEL_SHARD);
-    if (bus->members->count == 1) {
-        return 0;
-    }
-    if (publication->share != NULL) {
-        return publish_large(bus, publication);
-    }
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
         if (!is_recipient(bus, i)) {
             continue;
         }
-        if (connection == NULL ||
-            !fits_window(bus, i, size, bus->streams[i].stalled ? 0 : OVERDRAFT_SIZE)) {
+        if (connection == NULL || !fits_window(bus, i, size, OVERDRAFT_SIZE)) {
             bus->dropped++;
             continue;
         }
         link_send_control(bus->links, connection, control);
         bus->streams[i].sent += size;
     }
-    return 0;
+}
+
+static void on_due(void *context, uint64_t token, const void *publication)
+{
+    const struct pubsub_bus *bus = context;
+
+    (void)token;
+    bus->events.deliver(bus->events.context, publication);
+}
+
+static bool admit(struct pubsub_bus *bus, const struct publication *publication)
+{
+    return delivery_admit(bus->delivery, publication, (struct callback){on_due, bus, 0});
+}
+
+struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication)
+{
+    struct publication own = *publication;
+    struct published published = {0};
+
+    ASSERT(own.kind == CHANNEL_NAME || own.kind == CHANNEL_SHARD);
+    if (bus->members->count == 1) {
+        return published;
+    }
+    if (own.order.id == 0 && (own.order.follows_count > 0 || own.share != NULL)) {
+        own.order.id = quorum_next_publication(bus->env->quorum);
+    }
+    if (own.share != NULL) {
+        published.large_number = publish_large(bus, &own);
+    } else {
+        publish_small(bus, &own);
+    }
+    published.id = own.order.id;
+    published.is_held = !admit(bus, &own);
+    return published;
 }
 
 static void resume(struct pubsub_bus *bus)
@@ -311,6 +348,8 @@ static void on_progress(struct pubsub_bus *bus, struct pubsub_stream *stream)
 {
     stream->full_since_ns = 0;
     stream->stalled = false;
+    stream->is_slow &= stream->sent - stream->acked > WINDOW_SIZE ||
+                       stream->chunks_sent - stream->chunks_acked > CHUNK_WINDOW_SIZE;
     resume(bus);
 }
 
@@ -363,7 +402,7 @@ void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
 void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
 {
     struct node_env *env = bus->env;
-    bool any_stalled = false;
+    bool any_change = false;
 
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
@@ -372,20 +411,24 @@ void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
             continue;
         }
         stream->full_since_ns = MIN(stream->full_since_ns + late_ns, env->now.ns);
-        if (is_cut_off(bus, i) || node_env_since_ms(env, stream->full_since_ns) >=
-                                      (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
+        uint64_t full_ms = node_env_since_ms(env, stream->full_since_ns);
+        if (!stream->is_slow && full_ms >= SLOW_MS) {
+            stream->is_slow = any_change = true;
+        }
+        if (!link_is_up(bus->links, i) ||
+            full_ms >= (uint64_t)STALL_FACTOR * env->options.peer_alive_ms) {
             node_env_log(env, LOG_WARNING,
                          "%s does not acknowledge pub/sub messages: some will be dropped",
                          member_table_name(bus->members, i));
             stream->full_since_ns = 0;
-            stream->stalled = any_stalled = true;
+            stream->stalled = any_change = true;
             if (abandon_large(bus, stream)) {
                 link_send_control(bus->links, connection,
                                   (struct control){.type = WIRE_PUBLISH_CHUNK});
             }
         }
     }
-    if (any_stalled) {
+    if (any_change) {
         resume(bus);
     }
 }
@@ -406,21 +449,28 @@ void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection
             bus->links, connection,
             (struct control){.type = WIRE_PUBLISH_ACK, .publish_ack = {stream->received}});
     }
-    bus->events.deliver(bus->events.context, &(struct publication){.kind = body->kind,
-                                                                   .channel = body->channel,
-                                                                   .message = body->message});
+    const struct publication publication = {.kind = body->kind,
+                                            .channel = body->channel,
+                                            .message = body->message,
+                                            .order = body->order};
+    if (admit(bus, &publication)) {
+        on_due(bus, 0, &publication);
+    }
 }
 
 /* `last` is the chunk that has completed `large`. */
 static void deliver_large(struct pubsub_bus *bus, struct buf *large,
                           const struct control_publish_chunk *last)
 {
-    struct publication publication = {.kind = last->kind, .share = refbuf_from_buf(large)};
+    struct publication publication = {
+        .kind = last->kind, .share = refbuf_from_buf(large), .order = last->order};
     struct reader in = reader_of(buf_bytes(&publication.share->buf));
 
     publication.channel = reader_bytes(&in, last->channel_size);
     publication.message = reader_bytes(&in, reader_left(&in));
-    bus->events.deliver(bus->events.context, &publication);
+    if (admit(bus, &publication)) {
+        on_due(bus, 0, &publication);
+    }
     refbuf_release(publication.share);
 }
 

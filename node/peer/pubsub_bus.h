@@ -2,22 +2,26 @@
  *
  * Messages share the peer connections with data, and arrive in order and at most once. A sliding
  * window per connection limits the unacknowledged bytes, so that data never waits long behind
- * messages. A publisher waits while a window is full. A message is dropped only for a node that is
- * disconnected, has acknowledged nothing for three times peer-alive-ms, or is in another region and
- * not live.
+ * messages. A publisher waits while a window is full, and a window that stays full for a moment is
+ * widened. A message is dropped only if that is not enough, for a node that is not live or has
+ * acknowledged nothing for three times peer-alive-ms.
  *
  * A large message is stored once and sent in chunks at each node's pace. Small messages pass
  * between the chunks, and the next large message waits. The messages of a transaction that has
  * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. Any message
- * with a `share` counts as large. */
+ * with a `share` counts as large.
+ *
+ * Every message passes through delivery.h, also on the node that publishes it. */
 #pragma once
 
+#include "node/peer/delivery.h"
 #include "node/peer/link.h"
 #include "redis/host/cluster_view.h"
 
 struct pubsub_bus_events {
     void *context;
-    /* A message has arrived from another node. It is borrowed for the call. */
+    /* A message of another node is due, or one of this node that was held. It is borrowed for the
+     * call. */
     void (*deliver)(void *context, const struct publication *publication);
     /* The result of pubsub_bus_may_publish may have changed. */
     void (*resume)(void *context);
@@ -33,6 +37,7 @@ struct pubsub_stream {
     size_t large_sent;
     struct buf large_in;    /* The chunks of an incoming large message. */
     uint64_t full_since_ns; /* Since when publishers wait for this member; 0 if none does. */
+    bool is_slow;           /* The windows are wide, until the member has caught up. */
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
 };
 
@@ -42,6 +47,7 @@ struct pubsub_large {
     size_t size;     /* Of all chunks; 0 if no message is in flight. */
     enum channel_kind kind;
     struct buf channel;
+    struct publication_order order; /* Owns `follows`. */
     struct bytes message;
     struct refbuf *buffer; /* A reference to the memory of `message`. */
 };
@@ -50,6 +56,7 @@ struct pubsub_bus {
     struct node_env *env;
     const struct member_table *members;
     struct links *links;
+    struct delivery *delivery;
     struct pubsub_bus_events events;
 
     uint64_t dropped;          /* Messages dropped, counted once per member. */
@@ -59,17 +66,17 @@ struct pubsub_bus {
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
 };
 
-/* Initialize the bus. The caller has set the first four fields and zeroed the rest. */
+/* Initialize the bus. The caller has set the first five fields and zeroed the rest. */
 void pubsub_bus_init(struct pubsub_bus *bus);
 /* Free all buffered messages. */
 void pubsub_bus_release(struct pubsub_bus *bus);
 
-/* Return whether a client may publish `size` bytes now; `last` is the result of the client's last
- * pubsub_bus_publish. After a false result, `resume` signals when to ask again. */
+/* Return whether a client may publish `size` bytes now; `last` is the number of the client's last
+ * large message. After a false result, `resume` signals when to ask again. */
 bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last);
-/* Send a message to all other members. Return the serial number of a large message that is sent or
- * queued, and otherwise 0. */
-uint64_t pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
+/* Send a message to all other members. A message that is large or follows others gets an id if it
+ * has none. */
+struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publication *publication);
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 

@@ -4,6 +4,7 @@
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/coordinator/decide.h"
+#include "quorum/coordinator/operation.h"
 #include "quorum/coordinator/query.h"
 #include "quorum/coordinator/quorum_database.h"
 #include "quorum/coordinator/replicate.h"
@@ -14,6 +15,7 @@
 #include "quorum/replica/bulk_write.h"
 #include "quorum/round/sloppy.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/settling.h"
 #include "quorum/vnode/store.h"
 
 /* -- Admission: rejects or forwards a request that cannot succeed on this node.
@@ -156,6 +158,22 @@ static bool admission_after_load(struct coordinator *coordinator, struct request
            (err == OK || handle_unreadable(coordinator, request, local));
 }
 
+/* Rule 25 of model/txn_model.py. Another copy of the version may have been acknowledged and deleted
+ * since, and the tombstone collected. A version that is outranked here is complete as soon as W
+ * replicas have the higher one, which a read ensures. */
+static bool admission_of_copy(struct coordinator *coordinator, struct request *request,
+                              const struct local_record *local)
+{
+    (void)hlc_next(coordinator->env, 0);
+    if (request->op.rank.timestamp < settling_horizon(coordinator->env) && !MUTANT(late_copy)) {
+        request->result.needed = request->round.w.needed[0];
+        request_finish(coordinator, request, OUTCOME_NO_QUORUM);
+        return false;
+    }
+    request->read_only = put_is_outranked(request, local->object);
+    return true;
+}
+
 static void begin(struct coordinator *coordinator, struct request *request);
 static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err,
                       struct local_record *local);
@@ -279,6 +297,10 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
     if (!admission_after_load(coordinator, request, err, local)) {
         return;
     }
+    if (request->op.step == OP_STEP_WRITE && !request->read_only &&
+        !admission_of_copy(coordinator, request, local)) {
+        return;
+    }
     if (request_is_single_phase(request)) {
         decide_single_phase(coordinator, request, local);
     } else if (request->state == REQUEST_DECIDING) {
@@ -292,6 +314,10 @@ static void on_loaded(struct coordinator *coordinator, uint64_t id, enum err err
 
 void coordinator_restart(struct coordinator *coordinator, struct request *request)
 {
+    if (request->origin.member == QUORUM_MEMBER_NONE && !request->may_be_issued) {
+        request->op.step = OP_STEP_ALL; /* The rank may have become too old. */
+        request->queried = NULL;
+    }
     request_reset(coordinator, request);
     begin(coordinator, request);
 }
@@ -333,10 +359,49 @@ static void send_forward(struct forward *forward, uint16_t member)
     if (request_fail_if_overdue(coordinator, request)) {
         return;
     }
+    if (request->op.step == OP_STEP_QUERY) {
+        message.forward.op.value = (struct bytes){NULL, 0};
+    } else if (request->op.step == OP_STEP_WRITE) { /* The query has dealt with these. */
+        message.forward.op.want_old = message.forward.op.string_only = false;
+        if (MUTANT(copy_gets_new_rank)) {
+            message.forward.op.rank = rank_for_forwarding(env->options.actor, hlc_next(env, 0));
+        }
+    }
     message.forward.op.timeout_ms = (uint32_t)MAX(left_ns / NS_PER_MS, 1U);
     env->stats.ops_forwarded++;
     latency_sent(&env->members[member].latencies[LATENCY_RESULT], message.request, env->now.ns);
     send_message(env, member, &message);
+}
+
+static void start_forward(struct coordinator *coordinator, struct request *request, uint16_t member,
+                          uint64_t deadline_ns);
+
+/* The replica that has made the query has the record in its cache, so it gets the version first. */
+static void on_queried(struct coordinator *coordinator, struct request *request, uint16_t from,
+                       const struct op_result *result)
+{
+    struct env *env = coordinator->env;
+    struct op *op = &request->op;
+    struct op_result *queried = arena_copy(&request->arena, result, sizeof(*result));
+
+    queried->value = arena_copy_bytes(&request->arena, result->value);
+    request->queried = queried;
+    op->step = OP_STEP_WRITE;
+    op->rank = rank_for_forwarding(env->options.actor, hlc_next(env, result->timestamp));
+    op->context = arena_copy(&request->arena, result->context,
+                             result->context_count * sizeof(struct seen_dot));
+    op->context_count = result->context_count;
+    op->expiry_ms = op->keep_expiry ? result->expiry_ms : op->expiry_ms;
+    op->value = key_is_range_tombstone(op->key) ? queried->value : op->value;
+    start_forward(coordinator, request, from, request->forward.pending.deadline_ns);
+}
+
+/* The restart of a member can make the clocks leap. If no replica has the version, a new query
+ * gives it a rank that they accept. */
+static bool needs_new_rank(const struct coordinator *coordinator, const struct request *request)
+{
+    return request->op.step == OP_STEP_WRITE && !request->may_be_issued &&
+           request->op.rank.timestamp < settling_horizon(coordinator->env);
 }
 
 static void on_forward_result(struct forward *forward, uint16_t from, const struct message *message)
@@ -344,17 +409,29 @@ static void on_forward_result(struct forward *forward, uint16_t from, const stru
     struct coordinator *coordinator = forward->owner;
     struct request *request = forwarded_request(forward);
     enum outcome outcome = message->result.outcome;
+    bool is_copy = request->op.step == OP_STEP_WRITE;
     /* Another replica may reach more members, or may have space for a read repair. */
-    bool is_refusal = outcome == OUTCOME_NO_QUORUM ||
+    bool is_refusal = outcome == OUTCOME_NO_QUORUM || outcome == OUTCOME_BLOCKED ||
+                      (outcome == OUTCOME_UNCERTAIN && is_copy) ||
                       (outcome == OUTCOME_DISK_FULL && !op_is_write(request->op.kind));
 
-    if (forward_settle(forward, from,
-                       outcome == OUTCOME_DONE ? FORWARD_SERVED
-                       : is_refusal            ? FORWARD_REFUSED
-                                               : FORWARD_FAILED)) {
+    request->may_be_issued |= is_copy && (outcome == OUTCOME_UNCERTAIN || forward->has_lost_target);
+    if (!forward_settle(forward, from,
+                        outcome == OUTCOME_DONE ? FORWARD_SERVED
+                        : is_refusal            ? FORWARD_REFUSED
+                                                : FORWARD_FAILED)) {
+        return;
+    }
+    stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,
+                           &message->result.waits, WAIT_REPLICA);
+    if (outcome == OUTCOME_DONE && message->result.needs_write &&
+        request->op.step == OP_STEP_QUERY) {
+        on_queried(coordinator, request, from, &message->result);
+    } else if (outcome == OUTCOME_NO_QUORUM && needs_new_rank(coordinator, request)) {
+        round_return(&request->round, forward->pending.deadline_ns);
+        coordinator_restart(coordinator, request);
+    } else {
         request->result = message->result;
-        stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,
-                               &message->result.waits, WAIT_REPLICA);
         request_finish(coordinator, request, outcome);
     }
 }
@@ -363,10 +440,12 @@ static void on_forward_end(struct forward *forward, enum forward_end end)
 {
     struct request *request = forwarded_request(forward);
 
+    request->may_be_issued |=
+        request->op.step == OP_STEP_WRITE && (end == FORWARD_LOST || forward->has_lost_target);
     round_return(&request->round, forward->pending.deadline_ns);
     if (end == FORWARD_MOVED) {
         coordinator_restart(forward->owner, request); /* This node may be a replica now. */
-    } else if (end == FORWARD_LOST && op_is_write(request->op.kind)) {
+    } else if (end == FORWARD_LOST && !forward->plan.repeatable) {
         request_fail(forward->owner, request, OUTCOME_UNCERTAIN, request->round.w.needed[0], 0);
     } else {
         request_fail(forward->owner, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
@@ -376,18 +455,13 @@ static void on_forward_end(struct forward *forward, enum forward_end end)
 static const struct forward_kind OPERATION = {MESSAGE_RESULT, send_forward, on_forward_result,
                                               on_forward_end};
 
-void coordinator_forward(struct coordinator *coordinator, struct request *request)
+static void start_forward(struct coordinator *coordinator, struct request *request, uint16_t member,
+                          uint64_t deadline_ns)
 {
     const struct op *op = &request->op;
+    bool only_reads = !op_is_write(op->kind) || op->step == OP_STEP_QUERY;
+    uint64_t left_ns = deadline_ns - MIN(deadline_ns, coordinator->env->now.ns);
 
-    ASSERT(request->origin.member == QUORUM_MEMBER_NONE);
-    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED) {
-        /* Every replica runs these itself, and retries later. */
-        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
-        return;
-    }
-    request_move(coordinator, request, REQUEST_FORWARDED);
-    round_leave(&request->round); /* The forwarder has the deadline and the events from now on. */
     request->forward = (struct forward){
         .kind = &OPERATION,
         .owner = coordinator,
@@ -396,9 +470,29 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
                  .order = FORWARD_SPREAD,
                  .fullest = request_is_small(request) ? DISK_SPACE_CRITICAL : DISK_SPACE_OK,
                  .regional = request->round.options.scope == ROUND_REGIONAL,
-                 .repeatable = !op_is_write(op->kind)},
+                 .repeatable = only_reads || op->step == OP_STEP_WRITE,
+                 .hedges = only_reads,
+                 .patience_ns = left_ns / FORWARD_PATIENCE_SHARES},
     };
-    forward_start(&request->forward, QUORUM_MEMBER_NONE, request->round.pending.deadline_ns);
+    forward_start(&request->forward, member, deadline_ns);
+}
+
+void coordinator_forward(struct coordinator *coordinator, struct request *request)
+{
+    struct op *op = &request->op;
+
+    ASSERT(request->origin.member == QUORUM_MEMBER_NONE);
+    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED) {
+        /* Every replica runs these itself, and retries later. */
+        request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
+        return;
+    }
+    if (op_takes_steps(op) && op->step == OP_STEP_ALL) {
+        op->step = OP_STEP_QUERY;
+    }
+    request_move(coordinator, request, REQUEST_FORWARDED);
+    round_leave(&request->round); /* The forwarder has the deadline and the events from now on. */
+    start_forward(coordinator, request, QUORUM_MEMBER_NONE, request->round.pending.deadline_ns);
 }
 
 void coordinator_forward_or_refuse(struct coordinator *coordinator, struct request *request,
@@ -480,26 +574,43 @@ static void on_restart(struct round *round)
 {
     struct request *request = request_of(round);
 
-    if (request->state == REQUEST_WRITING) { /* A replica has refused the read repair. */
+    if (request->state == REQUEST_WRITING) { /* The read repair cannot complete. */
         coordinator_read_again(round->pending.context, request);
     } else {
         coordinator_restart(round->pending.context, request);
     }
 }
 
+/* Only a request that has created a version cannot begin again at another replica. */
 static void on_discard(struct round *round)
 {
-    if (request_of(round)->state != REQUEST_AWAITING_SUSPECTS) { /* It uses no local copy. */
+    const struct request *request = request_of(round);
+
+    if (request->state == REQUEST_WRITING && request_writes(request)) {
         on_failed(round, OUTCOME_NO_QUORUM);
+    } else if (request->state != REQUEST_AWAITING_SUSPECTS) { /* It uses no local copy. */
+        on_restart(round);
     }
 }
 
 static void on_wake(struct round *round)
 {
+    struct coordinator *coordinator = round->pending.context;
     struct request *request = request_of(round);
+    uint64_t now_ns = coordinator->env->now.ns;
 
-    if (request->state == REQUEST_AWAITING_SUSPECTS) {
-        request_check_suspect_wait(round->pending.context, request);
+    if (request->state != REQUEST_AWAITING_SUSPECTS) {
+        return;
+    }
+    if (!request->wants_restart) {
+        request_check_suspect_wait(coordinator, request);
+    } else if (now_ns < request->restart_from_ns) {
+        round_wake_at(round, request->restart_from_ns);
+    } else {
+        request->wants_restart = false;
+        request->restart_pause_ns = MAX(2 * request->restart_pause_ns, NS_PER_MS);
+        request->restart_from_ns = now_ns + request->restart_pause_ns;
+        coordinator_restart(coordinator, request);
     }
 }
 
@@ -507,7 +618,8 @@ static void on_member(struct round *round, struct member_change change)
 {
     (void)change;
     if (request_of(round)->state == REQUEST_AWAITING_SUSPECTS) {
-        coordinator_restart(round->pending.context, request_of(round));
+        request_of(round)->wants_restart = true;
+        on_wake(round);
     }
 }
 

@@ -203,6 +203,11 @@ static bool refuse_collection(struct coordinator *coordinator, struct request *r
 static void start_write(struct coordinator *coordinator, struct request *request,
                         const struct query_result *found)
 {
+    if (request->op.step == OP_STEP_QUERY) {
+        put_describe(coordinator, request, found);
+        request_finish(coordinator, request, OUTCOME_DONE);
+        return;
+    }
     put_apply(coordinator, request, operation_of(request), found);
     replicate_start(coordinator, request, coordinator->commit->sequence);
 }

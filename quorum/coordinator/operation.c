@@ -31,7 +31,7 @@ static enum decision get_decide(struct coordinator *coordinator, struct request 
                                 const struct query_result *found)
 {
     (void)coordinator, (void)found;
-    ASSERT(!op_is_write(request->op.kind));
+    ASSERT(!request_writes(request));
     return DECISION_READ;
 }
 
@@ -56,8 +56,8 @@ static bool is_plain(const struct object *object)
     const struct version *only = object->versions;
 
     return object->versions_count == 0 ||
-           (object->versions_count == 1 && only->kind <= VERSION_VALUE &&
-            (only->flags & (VERSION_CAUSAL | VERSION_TTL_UPDATE)) == 0);
+           (object->versions_count == 1 && only->kind <= VERSION_VALUE && only->revision == 0 &&
+            (only->flags & VERSION_CAUSAL) == 0);
 }
 
 void get_fill_result(struct coordinator *coordinator, struct request *request,
@@ -321,6 +321,65 @@ static struct new_version flush_build(struct coordinator *coordinator, struct re
     return write;
 }
 
+/* -- The steps of a forwarded SET, DEL or flush: rule 25 of model/txn_model.py. */
+
+void put_describe(struct coordinator *coordinator, struct request *request,
+                  const struct query_result *found)
+{
+    const struct new_version write = operation_of(request)->build(coordinator, request, found);
+    struct seen_dot *context = ARENA_ARRAY(&request->arena, struct seen_dot, write.replaced_count);
+    struct op_result *result = &request->result;
+
+    for (uint32_t i = 0; i < write.replaced_count; i++) {
+        context[i] = (struct seen_dot){.dot = write.replaced[i]};
+    }
+    result->needs_write = true;
+    result->timestamp = write.version.timestamp;
+    result->context = context;
+    result->context_count = write.replaced_count;
+    if (key_is_range_tombstone(request->op.key)) {
+        result->value = write.version.payload;
+    }
+}
+
+bool put_is_outranked(const struct request *request, const struct object *local)
+{
+    const struct op *op = &request->op;
+    const struct version *top = object_top(local);
+
+    for (uint32_t i = 0; i < op->context_count; i++) {
+        if (object_find(local, op->context[i].dot) != NULL) {
+            return false; /* A sibling yields to no rank. */
+        }
+    }
+    return top != NULL && rank_compare(rank_of(top), op->rank) >= 0;
+}
+
+/* The `build` step of OP_STEP_WRITE: a copy of the version that the client's node has ranked. */
+static struct new_version copy_build(struct coordinator *coordinator, struct request *request,
+                                     const struct query_result *found)
+{
+    const struct op *op = &request->op;
+    struct dot *dots = ARENA_ARRAY(&request->arena, struct dot, op->context_count + 1);
+    struct new_version write = {.version =
+                                    put_new_version(coordinator, request, op->rank.timestamp),
+                                .replaced = dots,
+                                .replaced_count = op->context_count};
+
+    (void)found;
+    for (uint32_t i = 0; i < op->context_count; i++) {
+        dots[i] = op->context[i].dot;
+    }
+    rank_assign(&write.version, op->rank);
+    if (key_is_range_tombstone(op->key)) {
+        write.version.kind = VERSION_RANGE_TOMBSTONE;
+        write.version.flags |= VERSION_CAUSAL;
+        write.version.payload = op->value;
+        write.version.payload_size = op->value.size;
+    }
+    return write;
+}
+
 /* -- RF.GET, RF.SET and RF.DEL: siblings and causal contexts.
  *
  * Dynamo, section 4.4: a read returns all concurrent versions with a context, and a write replaces
@@ -581,6 +640,7 @@ const struct operation *operation_of(const struct request *request)
     static const struct operation SET = {.decide = put_decide_set, .build = put_build};
     static const struct operation DEL = {.decide = put_decide_delete, .build = put_build};
     static const struct operation FLUSH = {.decide = flush_decide, .build = flush_build};
+    static const struct operation COPY = {.decide = get_decide, .build = copy_build};
     static const struct operation CAUSAL_GET = {.decide = causal_decide_get};
     static const struct operation CAUSAL_WRITE = {
         .decide = put_decide_set, .build = causal_build, .amend = causal_amend};
@@ -603,6 +663,9 @@ const struct operation *operation_of(const struct request *request)
     enum op_kind kind = request->op.kind;
 
     ASSERT((size_t)kind < sizeof(OPERATIONS) / sizeof(OPERATIONS[0]));
+    if (request->op.step == OP_STEP_WRITE) {
+        return &COPY; /* It decides only if it has become a read. */
+    }
     if (request->op.compacts) {
         return &OPERATION_COMPACT;
     }

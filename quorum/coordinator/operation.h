@@ -66,3 +66,8 @@ struct dot *put_replaced_dots(struct request *request, const struct query_result
 /* Return true if an RF.SET would leave more siblings, or more bytes, than a key may have. */
 bool causal_exceeds_sibling_limit(const struct coordinator *coordinator,
                                   const struct request *request, const struct object *local);
+/* End OP_STEP_QUERY: put what the operation would write in its result. Nothing is applied. */
+void put_describe(struct coordinator *coordinator, struct request *request,
+                  const struct query_result *found);
+/* Return true if the version of OP_STEP_WRITE would not change `local`. */
+bool put_is_outranked(const struct request *request, const struct object *local);

@@ -393,7 +393,7 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
     write.version = (struct version){
         .dot = next_dot(coordinator, request),
         .kind = VERSION_TOMBSTONE,
-        .flags = VERSION_TTL_UPDATE,
+        .flags = VERSION_HAS_ORIGIN,
         .timestamp = newest->timestamp,
         .origin = version_origin(newest),
         .revision = newest->revision + 1,
@@ -521,7 +521,7 @@ static struct new_version ttl_update_build(struct coordinator *coordinator, stru
                                   coordinator->env->options.actor);
     version->timestamp = value->timestamp;
     if (value != &created) {
-        version->flags |= VERSION_TTL_UPDATE;
+        version->flags |= VERSION_HAS_ORIGIN;
         version->origin = version_origin(value);
         version->revision = value->revision + 1;
     }
@@ -543,8 +543,8 @@ static void ttl_update_amend(struct coordinator *coordinator, struct request *re
         increment_amend(coordinator, request, found, updated);
     }
     if (message->write.versions_count > 1 ||
-        (message->write.versions[0].flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) !=
-            VERSION_TTL_UPDATE) {
+        (message->write.versions[0].flags & (VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) !=
+            VERSION_HAS_ORIGIN) {
         return;
     }
     request->write.short_form = round_short_form(&request->round, message);

@@ -232,12 +232,33 @@ static void deliver_result(struct env *env, const struct request *request)
     }
 }
 
+/* Complete the result of the second step with what the first has found. */
+static void join_steps(struct request *request)
+{
+    struct op_result *result = &request->result;
+    const struct op_result *queried = request->queried;
+
+    result->found = queried->found;
+    result->type = queried->type;
+    result->value = queried->value;
+    result->expiry_ms = queried->expiry_ms;
+    result->timestamp = request->op.rank.timestamp;
+    result->dot = request->op.rank.origin;
+    result->needed = request->round.w.needed[0];
+    result->got = MAX(result->got, result->needed);
+}
+
 void request_finish(struct coordinator *coordinator, struct request *request, enum outcome outcome)
 {
     struct env *env = coordinator->env;
     struct op_result *result = &request->result;
 
     unregister(coordinator, request);
+    if (outcome == OUTCOME_DONE && request->queried != NULL) {
+        join_steps(request);
+    } else if (request->may_be_issued && !MUTANT(forward_lost_means_failed)) {
+        outcome = OUTCOME_UNCERTAIN;
+    }
     result->outcome = outcome;
     result->slot = key_slot(request->op.key);
     result->epoch = env->replicas[request->partition].epoch;
@@ -430,6 +451,9 @@ bool request_is_ordered(const struct request *request)
 /* TTL updates and increments always query, because they are computed from the stored value. */
 bool request_is_single_phase(const struct request *request)
 {
+    if (request->op.step == OP_STEP_WRITE) {
+        return !request->read_only;
+    }
     if (request->op.kind == OP_SET) {
         return request->op.one_round || MUTANT(blind_set);
     }
@@ -443,7 +467,7 @@ bool request_reads_key(const struct request *request)
 {
     const struct op *op = &request->op;
 
-    return op->kind != OP_SET || op->want_old || op->keep_expiry;
+    return op->kind != OP_SET || op->want_old || op->keep_expiry || request->read_only;
 }
 
 bool request_wants_payloads(const struct request *request)
@@ -453,14 +477,14 @@ bool request_wants_payloads(const struct request *request)
                          kind == OP_EXPLAIN || kind == OP_DELETE_EXPIRED ||
                          request_is_causal(request);
 
-    return !metadata_only || key_is_range_tombstone(request->op.key);
+    return !metadata_only || request->read_only || key_is_range_tombstone(request->op.key);
 }
 
 bool request_is_sloppy(const struct request *request)
 {
     bool updates = (request->op.kind == OP_EXPIRE || request->op.kind == OP_EDIT) &&
                    request->op.one_round; /* For its write phase. */
-    bool allowed = request->op.sloppy && !request->op.regional &&
+    bool allowed = request->op.sloppy && !request->op.regional && request->op.step == OP_STEP_ALL &&
                    (updates || request_is_single_phase(request));
 
     return request_writes(request) && (allowed || MUTANT(hint_counts_in_strict));

@@ -73,9 +73,17 @@ struct request {
 
     struct forward_origin origin;
     uint64_t start_by_ns; /* A write that a peer has forwarded must be applied by then. */
+    /* At the client's node, in OP_STEP_WRITE: the result of the query, and whether a replica may
+     * have issued the version. */
+    const struct op_result *queried;
+    bool may_be_issued;
     struct request_counter counter;
     struct prepared_edit *prepared; /* See edit.c. Valid during the step of the decision. */
     uint32_t lock_waits_count;
+    /* Each restart after a wait for suspects sends the request again, and may refill the queue that
+     * made a member suspect. The pauses between them therefore double. */
+    uint64_t restart_from_ns, restart_pause_ns;
+    bool wants_restart;
     bool has_awaited_locks; /* Newer locks are ignored, and `wall_ms` stays. */
     struct request_write write;
     struct forward forward; /* Valid in state REQUEST_FORWARDED. Last, because it is not cleared. */
@@ -128,7 +136,8 @@ bool request_is_causal(const struct request *request);
 /* Return true if the operation must be ordered with transactions: a linearizable read, SET, DEL,
  * flush or bulk write. */
 bool request_is_ordered(const struct request *request);
-/* Return true for a write that skips the query phase. Such a write is not linearizable. */
+/* Return true for a write that skips the query phase. Unless that phase was an earlier step, the
+ * write is not linearizable. */
 bool request_is_single_phase(const struct request *request);
 /* Return true if the result depends on the stored versions: for everything but a plain SET. */
 bool request_reads_key(const struct request *request);

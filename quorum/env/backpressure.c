@@ -37,8 +37,8 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
             return !disk_space_here(env, false) && !disk_space_here(env, !convergent_adds(written));
         }
         /* The coordinator of a transaction has checked its commands, and a TTL adds no data. */
-        bool small = written->kind != VERSION_VALUE || key_is_page(message->key) ||
-                     (written->flags & (VERSION_TRANSACTIONAL | VERSION_TTL_UPDATE)) != 0;
+        bool small =
+            written->kind != VERSION_VALUE || key_is_page(message->key) || written->revision > 0;
         return !disk_space_here(env, small);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);

@@ -93,8 +93,8 @@ struct quorum_io {
      * by `until_ms`, with about `size` bytes of memory. The function must not call the quorum. */
     void (*purge_program)(void *context, struct bytes key, int64_t until_ms, uint64_t size,
                           struct buf *program);
-    /* Such a program has committed with `output`, which may come from a peer. */
-    struct purge_result (*purged)(void *context, struct bytes output);
+    /* Such a program has committed with `result`, which may come from a peer. */
+    struct purge_result (*purged)(void *context, const struct txn_result *result);
     /* A key of quorum_subscribe may have changed. */
     void (*key_changed)(void *context, struct bytes key);
     /* Handle an event of client-side caching (notify/feed_event.h). May be NULL if the feed

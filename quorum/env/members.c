@@ -2,10 +2,32 @@
  * latency. */
 #include "quorum/env/members.h"
 
+#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "ring/configuration.h"
 
 #include <string.h>
+
+static void note_best_ping(struct member *member, uint64_t now_ns)
+{
+    enum { PERIOD_MS = 2000 };
+    uint64_t *best_us = member->best_ping_us;
+
+    if (best_us[0] == 0 || now_ns - member->best_since_ns >= PERIOD_MS * NS_PER_MS) {
+        best_us[1] = best_us[0] != 0 ? best_us[0] : member->ping_us;
+        best_us[0] = member->ping_us;
+        member->best_since_ns = now_ns;
+    }
+    best_us[0] = MIN(best_us[0], member->ping_us);
+}
+
+uint64_t member_patience_ns(const struct env *env, uint16_t member)
+{
+    enum { STALL_MS = 100, ROUND_TRIPS = 4 };
+    const uint64_t *best_us = env->members[member].best_ping_us;
+
+    return STALL_MS * NS_PER_MS + ROUND_TRIPS * MIN(best_us[0], best_us[1]) * NS_PER_US;
+}
 
 bool member_is_live(const struct env *env, uint16_t member)
 {
@@ -40,6 +62,7 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
     ASSERT(lag->least_ns <= lag->most_ns);
     env->members[member].ping_us = MAX((env->now.ns - asked_ns) / 1000, (uint64_t)1);
     duration_histogram_add(&env->stats.ping_round_trips, env->members[member].ping_us);
+    note_best_ping(&env->members[member], env->now.ns);
 }
 
 void member_on_response(struct env *env, uint16_t member, enum latency_kind kind, uint64_t id)

@@ -31,7 +31,9 @@ struct member {
     struct latency probes;    /* snitch.h */
     struct hedge_times times; /* Response times of read requests that were not hedged. */
     struct clock_offset lag;
-    uint64_t ping_us;          /* The round trip of the last heartbeat; 0: none yet. */
+    uint64_t ping_us; /* The round trip of the last heartbeat; 0: none yet. */
+    /* The shortest one in this period and in the one before, which a pause does not lengthen. */
+    uint64_t best_ping_us[2], best_since_ns;
     uint64_t working_until_ns; /* Until then it counts as doing background work: throttle.h. */
     enum disk_space disk_space;
     struct message_trace announced; /* The trace of its next message, or zero: tracer.h. */
@@ -48,6 +50,9 @@ void member_observe_clock(struct env *env, uint16_t member, uint64_t asked_ns, u
 /* Record the response of `member` to request `id`. If that request was being timed, its round trip
  * enters the member's latency estimate and the statistics. */
 void member_on_response(struct env *env, uint16_t member, enum latency_kind kind, uint64_t id);
+/* Return the time in ns after which a live member that has not answered has probably stopped: a few
+ * of its heartbeats' round trips, and the length of a stall that a busy process can have. */
+uint64_t member_patience_ns(const struct env *env, uint16_t member);
 /* Return true if `member` is this node or is reachable. */
 bool member_is_live(const struct env *env, uint16_t member);
 /* Return the name of a member's region (ring/region.h), borrowed until the members change. */

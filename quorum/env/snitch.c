@@ -148,6 +148,24 @@ bool snitch_avoids(struct env *env, uint16_t member, uint16_t partition)
     return own_ns > SNITCH_VERY_SLOW_TIMES * best_ns + SNITCH_VERY_SLOW_MS * NS_PER_MS;
 }
 
+uint32_t snitch_avoided_replicas(struct env *env, uint16_t partition, uint32_t among)
+{
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint32_t avoided = 0;
+
+    for (unsigned i = 0; i < replicas->count; i++) {
+        if ((among >> i & 1) != 0 && snitch_avoids(env, replicas->members[i], partition)) {
+            avoided |= 1U << i;
+        }
+    }
+    return avoided;
+}
+
+uint64_t snitch_next_probe_ns(const struct env *env, uint64_t sent_ns)
+{
+    return env->now.ns + MAX(env->now.ns - sent_ns, SNITCH_VERY_SLOW_MS * NS_PER_MS);
+}
+
 /* -- Hedged requests. */
 
 uint64_t snitch_hedge_delay_ns(const struct env *env, uint16_t member)

@@ -139,13 +139,11 @@ static uint64_t next_check_ns(const struct forward *forward, uint16_t member)
     const struct env *env = forward->vnodes->env;
     uint64_t waited_ns = env->now.ns - forward->sent_ns, at_ns = UINT64_MAX;
 
-    if (forward->plan.order == FORWARD_SPREAD) { /* The member needs a round trip too. */
-        return is_repeatable(forward) && !forward->hedged
-                   ? env->now.ns + 2 * snitch_hedge_delay_ns(env, member)
-                   : UINT64_MAX;
+    if (forward->plan.hedges) { /* The member needs a round trip too. */
+        return !forward->hedged ? env->now.ns + 2 * snitch_hedge_delay_ns(env, member) : UINT64_MAX;
     }
     if (member != env->options.self) {
-        at_ns = env->now.ns + MAX(waited_ns, SNITCH_VERY_SLOW_MS * NS_PER_MS);
+        at_ns = snitch_next_probe_ns(env, forward->sent_ns);
     }
     bool is_patient = is_repeatable(forward) && waited_ns < forward->plan.patience_ns;
     return is_patient ? MIN(at_ns, forward->sent_ns + forward->plan.patience_ns) : at_ns;
@@ -167,7 +165,7 @@ static void send_to(struct forward *forward, uint16_t member)
     if (check_ns != forward->pending.wake_ns) {
         pending_wake_at(env, &forward->pending, check_ns);
     }
-    if (forward->plan.order == FORWARD_SPREAD && check_ns != UINT64_MAX) {
+    if (forward->plan.hedges && check_ns != UINT64_MAX) {
         snitch_on_hedgeable(env);
     }
     uint64_t outer = tracer_enter(&env->tracer, trace_scope_span(&forward->pending.trace));
@@ -175,10 +173,12 @@ static void send_to(struct forward *forward, uint16_t member)
     tracer_leave(&env->tracer, outer);
 }
 
-/* Send the request to the next replica. Return false if there is none. */
+/* Send the request to the next replica. Return false if there is none, or if the request has ceased
+ * to be repeatable and another member still has it. */
 static bool move_on(struct forward *forward)
 {
-    uint16_t member = next_target(forward);
+    bool may = forward->targets_count == 0 || is_repeatable(forward);
+    uint16_t member = may ? next_target(forward) : QUORUM_MEMBER_NONE;
 
     if (member != QUORUM_MEMBER_NONE) {
         send_to(forward, member);
@@ -193,7 +193,7 @@ static void move_on_or_end(struct forward *forward)
     }
 }
 
-/* A request that is spread is hedged once, as soon as it takes longer than most. Any other request
+/* A request that hedges does so once, as soon as it takes longer than most. Any other request
  * may be large or may wait in a queue, so its own duration only prompts a probe of the replicas. */
 static void on_wake(struct pending_request *request)
 {
@@ -210,10 +210,15 @@ static void on_wake(struct pending_request *request)
     uint64_t at_ns = UINT64_MAX;
     bool hedges = next != QUORUM_MEMBER_NONE;
 
-    if (plan->order != FORWARD_SPREAD) {
+    if (!plan->hedges) {
         bool is_late =
             plan->patience_ns != 0 && env->now.ns - forward->sent_ns >= plan->patience_ns;
         snitch_probe(env, latest, plan->partition);
+        if (plan->abandons && !is_repeatable(forward) &&
+            snitch_avoids(env, latest, plan->partition)) {
+            forward_expire(forward);
+            return;
+        }
         hedges = hedges && (is_late || snitch_avoids(env, latest, plan->partition));
         at_ns = next_check_ns(forward, latest);
     } else if (hedges) {
@@ -241,20 +246,10 @@ static int target_index(const struct forward *forward, uint16_t member)
     return -1;
 }
 
-static void end_suspicion(struct forward *forward)
-{
-    if (forward->is_suspect) {
-        forward->is_suspect = false;
-        pending_set_deadline(forward->vnodes->env, &forward->pending,
-                             forward->pending.deadline_ns + forward->withheld_ns);
-    }
-}
-
 /* Stop waiting for a target. Return true if it was the latest one. */
 static bool drop_target(struct forward *forward, int index)
 {
     ASSERT(index >= 0);
-    end_suspicion(forward);
     forward->targets_count--;
     for (int i = index; i < forward->targets_count; i++) {
         forward->targets[i] = forward->targets[i + 1];
@@ -297,9 +292,10 @@ static void on_response(struct pending_request *request, uint16_t from,
             forward->kind->on_end(forward, FORWARD_UNSERVED);
         }
     } else if (forward->epoch < env->replicas[forward->plan.partition].epoch) {
+        forward->has_lost_target |= forward->targets_count > 1;
         end(forward, FORWARD_MOVED);
     } else {
-        end_suspicion(forward);
+        forward->has_lost_target |= forward->targets_count > 1;
         forward->targets_count = 0;
         forward->awaits_epoch = true;
         pending_wake_at(env, request, UINT64_MAX);
@@ -332,23 +328,14 @@ static void on_member(struct pending_request *request, struct member_change chan
     const struct member *member = &env->members[change.member];
     int index = target_index(forward, change.member);
 
-    if (index < 0) {
+    if (index < 0 || (member->live && !change.reconnected)) {
         return;
     }
-    if (member->live && !change.reconnected) {
-        end_suspicion(forward);
-    } else if (is_repeatable(forward)) {
-        if (drop_target(forward, index)) {
-            move_on_or_end(forward);
-        }
-    } else if (member->silent && forward->plan.grace_ns != 0) {
-        /* The connection is open, so the answer may still come. */
-        uint64_t until_ns = MIN(request->deadline_ns, env->now.ns + forward->plan.grace_ns);
-        forward->is_suspect = true;
-        forward->withheld_ns = request->deadline_ns - until_ns;
-        pending_set_deadline(env, request, until_ns);
-    } else {
+    forward->has_lost_target = true;
+    if (!is_repeatable(forward)) {
         forward_expire(forward);
+    } else if (drop_target(forward, index)) {
+        move_on_or_end(forward);
     }
 }
 
@@ -373,7 +360,7 @@ static void add(struct forward *forward, uint64_t deadline_ns)
 {
     forward->targets_count = 0;
     forward->tried = 0;
-    forward->hedged = forward->awaits_epoch = forward->is_suspect = false;
+    forward->hedged = forward->awaits_epoch = forward->has_lost_target = false;
     pending_add(forward->vnodes->env, &forward->pending, &FORWARD, NULL, deadline_ns);
     trace_scope_stage(&forward->pending.trace, forward->name != NULL ? forward->name : "forward");
 }

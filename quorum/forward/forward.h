@@ -5,7 +5,7 @@
  *
  *     event                    a request that is repeatable      any other request
  *     the member refuses it    goes to the next replica          goes to the next replica
- *     the member is slow       also goes to the next replica     waits
+ *     the member is slow       also goes to the next replica     waits, or ends with FORWARD_LOST
  *     the member is lost       goes to the next replica          ends with FORWARD_LOST
  *     the epoch is outdated    ends with FORWARD_MOVED once this node knows the new epoch
  *
@@ -36,15 +36,19 @@ enum forward_order {
 };
 
 /* How a request may be forwarded. In the masks, bit i stands for replica i in the current epoch. */
+/* A repeatable request that does not hedge gives one replica this part of its time. */
+enum { FORWARD_PATIENCE_SHARES = 4 };
+
 struct forward_plan {
     uint16_t partition;
     enum forward_order order;
     enum disk_space fullest; /* A replica whose disk is fuller is a second choice. */
     uint32_t excluded;
-    bool takes_any;    /* A replica that is joining or stopping is better than none. */
-    bool regional;     /* If this node's region has complete replicas, only they can serve it. */
-    bool repeatable;   /* No harm is done if several members serve it. */
-    uint64_t grace_ns; /* If not repeatable: how long the answer of a suspect member is awaited. */
+    bool takes_any;  /* A replica that is joining or stopping is better than none. */
+    bool regional;   /* If this node's region has complete replicas, only they can serve it. */
+    bool repeatable; /* No harm is done if several members serve it. */
+    bool hedges;     /* If repeatable: a member is slow once it takes longer than most reads. */
+    bool abandons;   /* If not repeatable: the answer of a very slow member is not awaited. */
     uint64_t patience_ns; /* If not 0: a member that takes this long for the request is slow. */
 };
 
@@ -86,10 +90,10 @@ struct forward {
     uint16_t targets[FORWARD_TARGETS_MAX]; /* The members whose answers are awaited. */
     uint16_t targets_count;
     uint32_t tried; /* The replicas that have had the request in this epoch. */
-    bool hedged, awaits_epoch, is_suspect;
+    bool hedged, awaits_epoch;
+    bool has_lost_target; /* The answer of a member that has the request is no longer awaited. */
     uint64_t epoch;       /* No target was sent the request in an earlier epoch. */
     uint64_t sent_ns;     /* Of the latest target. */
-    uint64_t withheld_ns; /* By how much the suspicion has shortened the deadline. */
 };
 
 /* The sender of a request that this node serves. */

@@ -59,7 +59,7 @@ static void on_result(void *context, uint64_t index, const void *answer)
         end(expiry, purge);
         return;
     }
-    const struct purge_result purged = io->purged(io->context, result->output);
+    const struct purge_result purged = io->purged(io->context, result);
     if (purged.has_more && expiry->count < FIELD_PURGES_SHARE) {
         uint64_t now_ns = expiry->env->now.ns;
         uint64_t pause_ns = throttle_delays_clients(expiry->env) ? now_ns - purge->began_ns : 0;

@@ -4,7 +4,13 @@
 #include "quorum/record/key.h"
 #include "ring/configuration.h"
 
-enum { HEADER_TWO_ROUND = 1, HEADER_SOLE = 2, HEADER_ONLY_READS = 4, HEADER_FLAGS = 7 };
+enum {
+    HEADER_TWO_ROUND = 1,
+    HEADER_SOLE = 2,
+    HEADER_ONLY_READS = 4,
+    HEADER_PUBLISHES = 8,
+    HEADER_FLAGS = 15
+};
 
 enum {
     ITEM_READS = 1,
@@ -65,8 +71,12 @@ void attempt_header_encode(const struct attempt_header *header, struct buf *out)
     attempt_id_encode(header->id, out);
     buf_put_u8(out, (uint8_t)((header->is_two_round ? HEADER_TWO_ROUND : 0) |
                               (header->is_sole ? HEADER_SOLE : 0) |
-                              (header->only_reads ? HEADER_ONLY_READS : 0)));
+                              (header->only_reads ? HEADER_ONLY_READS : 0) |
+                              (header->publication != 0 ? HEADER_PUBLISHES : 0)));
     buf_put_varint(out, (uint64_t)header->time_ms);
+    if (header->publication != 0) {
+        buf_put_be64(out, header->publication);
+    }
     buf_put_varint(out, header->voters_count);
     for (unsigned i = 0; i < header->voters_count; i++) {
         const struct attempt_voter *voter = &header->voters[i];
@@ -106,6 +116,7 @@ bool attempt_header_decode(struct bytes encoded, uint32_t partitions_count, stru
     out->is_sole = (flags & HEADER_SOLE) != 0;
     out->only_reads = (flags & HEADER_ONLY_READS) != 0;
     out->time_ms = (int64_t)read_up_to(&in, INT64_MAX);
+    out->publication = (flags & HEADER_PUBLISHES) != 0 ? reader_be64(&in) : 0;
     out->voters_count = (uint16_t)read_up_to(&in, CONFIGURATION_MEMBERS_MAX);
     out->voters = ARENA_ARRAY(arena, struct attempt_voter, out->voters_count);
     for (unsigned i = 0; i < out->voters_count; i++) {
@@ -183,6 +194,12 @@ static struct rank rank_in(const struct txn_stamp *stamp)
     return (struct rank){stamp->timestamp, stamp->origin, stamp->revision};
 }
 
+/* The origin of any other plain version is its dot. */
+static bool has_read_dot(const struct attempt_item *item)
+{
+    return !item->was_live && rank_is_forwarded(item->read_rank);
+}
+
 static uint8_t flags_of(const struct attempt_item *item)
 {
     bool has_stamp = item->reads && rank_compare(rank_in(&item->stamp), item->read_rank) != 0;
@@ -207,6 +224,10 @@ void attempt_item_encode(const struct attempt_item *item, struct buf *out)
         put_rank(out, item->read_rank);
         if ((flags & ITEM_HAS_STAMP) != 0) {
             put_rank(out, rank_in(&item->stamp));
+        }
+        if (has_read_dot(item)) {
+            buf_put_varint(out, item->read_dot.actor);
+            buf_put_varint(out, item->read_dot.counter);
         }
         buf_put_varint(out, item->stamp.others);
         buf_put_varint(out, (uint64_t)item->expiry_ms);
@@ -235,6 +256,11 @@ static void read_what_was_read(struct reader *in, uint64_t flags, struct attempt
 {
     item->read_rank = read_rank(in);
     struct rank rank = (flags & ITEM_HAS_STAMP) != 0 ? read_rank(in) : item->read_rank;
+    item->read_dot = item->read_rank.origin;
+    if (has_read_dot(item)) {
+        item->read_dot.actor = reader_varint(in);
+        item->read_dot.counter = read_up_to(in, DOT_COUNTER_MAX);
+    }
     item->stamp = (struct txn_stamp){rank.timestamp, rank.origin, rank.revision, reader_varint(in)};
     item->expiry_ms = (int64_t)read_up_to(in, INT64_MAX);
     item->stale_ms = (int64_t)read_up_to(in, INT64_MAX);

@@ -2,9 +2,9 @@
  *
  * The *header* names the voters and their quorums, and is all that a recovery needs. An *item* is
  * one key. The rule numbers are those of model/txn_model.py. Integers are varints unless a width is
- * given.
+ * given. The voters and the groups follow their counts.
  *
- *     header  coordinator | stamp u64 | flags u8 | time | count | voters | count | groups
+ *     header  coordinator | stamp u64 | flags u8 | time | [publication u64] | voters | groups
  *     voter   member | admitted | store epoch | is asked u8
  *     group   partition | epoch | the new set | the old set
  *     set     count u8 | quorum u8 | the index of each voter
@@ -48,6 +48,7 @@ struct attempt_header {
     bool is_sole;      /* The attempt has one key, so plain writes do not wait for it (rule 21). */
     bool only_reads;   /* Rule 16. */
     int64_t time_ms;   /* Unix ms. The keys that were read as absent had expired by then. */
+    uint64_t publication; /* The id of the last one of its programs, or 0. */
     struct attempt_voter *voters;
     struct attempt_group *groups;
     uint16_t voters_count, groups_count;
@@ -74,6 +75,7 @@ struct attempt_item {
     uint64_t latest_hlc;
     struct txn_stamp stamp;
     struct rank read_rank;
+    struct dot read_dot;
     int64_t expiry_ms; /* Of a value that was live, in Unix ms; 0: never. */
     int64_t stale_ms;  /* Unix ms; 0: never. From this time on, what was read no longer holds. */
 

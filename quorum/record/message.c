@@ -59,14 +59,13 @@ static bool payload_is_valid(const struct version *version)
            (version->kind != VERSION_CONVERGENT || convergent_is_valid(version));
 }
 
-/* As on disk, only a TTL update has an origin. */
+/* As on disk, the origin and the revision depend on their flag. */
 static bool accept_version(struct version *version)
 {
-    if ((version->flags & VERSION_TTL_UPDATE) == 0) {
+    if ((version->flags & VERSION_HAS_ORIGIN) == 0) {
         version->origin = (struct dot){0};
         version->revision = 0;
-    } else if (version->origin.counter == 0 ||
-               (version->revision == 0 && (version->flags & VERSION_TRANSACTIONAL) == 0)) {
+    } else if (version->origin.counter == 0) {
         return false;
     }
     return version_is_known(version) && payload_is_valid(version);
@@ -77,7 +76,8 @@ static bool accept_version(struct version *version)
 static bool accept_op(struct op *op)
 {
     op->waited_ms = op->waited_ms >= op->timeout_ms ? op->timeout_ms : 0;
-    return true;
+    return op->step == OP_STEP_ALL ||
+           (op_takes_steps(op) && (op->step == OP_STEP_QUERY || rank_is_forwarded(op->rank)));
 }
 
 static bool have_payloads(const struct version *versions, uint32_t count)
@@ -94,7 +94,8 @@ static bool have_payloads(const struct version *versions, uint32_t count)
  * value. The other versions always have theirs. */
 static bool write_has_payloads(const struct message_write *write)
 {
-    bool is_ttl_update = (write->versions[0].flags & VERSION_TTL_UPDATE) != 0;
+    bool is_ttl_update = write->versions[0].revision > 0;
+
     return (is_ttl_update || have_payloads(write->versions, 1)) &&
            have_payloads(write->versions + 1, write->versions_count - 1);
 }

@@ -43,7 +43,7 @@ FIELDS_OF(version, accept_version(it),
     FIELD_NUMBER(3, int64_t, expiry_ms)                           /* Unix ms; 0: never. */
     FIELD_NUMBER(4, uint8_t, kind)                                /* An enum version_kind. */
     FIELD_NUMBER(5, uint8_t, type, .max = VALUE_TYPES_COUNT - 1)  /* An enum value_type. */
-    /* 1 causal, 2 TTL update, 8 compacted counter, 16 a transaction set the rank, 128 tombstone
+    /* 1 causal, 2 has an origin, 8 compacted counter, 16 a transaction set the rank, 128 tombstone
      * that a range tombstone implies. */
     FIELD_NUMBER(6, uint8_t, flags)
     FIELD_NUMBER(7, bool, payload_absent)
@@ -167,6 +167,9 @@ FIELDS_OF(op, accept_op(it),
     FIELD_NUMBER(18, bool, no_digest) /* Every queried replica must read its record. */
     FIELD_NUMBER(19, bool, wants_state)
     FIELD_NUMBER(20, bool, removes) /* An edit that is admitted like a delete. */
+    /* 0 the whole operation, 1 only its query phase, 2 only its write phase. */
+    FIELD_NUMBER(21, enum op_step, step, .max = OP_STEP_WRITE)
+    FIELD_STRUCT(22, rank, rank) /* Step 2: that of the new version. */
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */
@@ -209,7 +212,8 @@ FIELDS_OF(op_result, true,
     FIELD_LIST(22, seen_dot, context)
     FIELD_LIST(23, replica_view, replicas)
     FIELD_STRUCT(24, key_state, state)
-    FIELD_NUMBER(25, uint64_t, wall_ms) /* With field TTLs: the sender's time, in Unix ms. */)
+    FIELD_NUMBER(25, uint64_t, wall_ms) /* With field TTLs: the sender's time, in Unix ms. */
+    FIELD_NUMBER(26, bool, needs_write) /* The query phase has ended, and the write must follow. */)
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
@@ -230,7 +234,10 @@ FIELDS_OF(txn_record, true,
     FIELD_STRUCT(8, txn_stamp, stamp)
     FIELD_NUMBER(9, int64_t, collected_ms)
     FIELD_STRUCT(10, rank, rank) /* A new version must rank above it. */
-    FIELD_BYTES(11, siblings, .is_valid = is_dot_list) /* Each is actor u64 and counter u64. */)
+    FIELD_BYTES(11, siblings, .is_valid = is_dot_list) /* Each is actor u64 and counter u64. */
+    /* An absent key: the dot of the version with that rank. */
+    FIELD_NUMBER(12, uint64_t, dot.actor)
+    FIELD_NUMBER(13, uint64_t, dot.counter))
 
 /* One forwarded transaction. */
 STRUCT(message_program, true,
@@ -245,13 +252,19 @@ STRUCT(message_refused_job, true,
     FIELD_NUMBER(2, bool, has_receipt) /* It has committed before. */
     FIELD_BYTES(3, receipt))           /* Its reply. */
 
+/* The place of a transaction's messages in the order of its keys. */
+FIELDS_OF(publication_order, true,
+    FIELD_NUMBER(1, uint64_t, id)
+    FIELD_NUMBERS(2, uint64_t, follows, .max = PUBLICATION_FOLLOWS_MAX))
+
 /* The result of one forwarded transaction. */
 FIELDS_OF(txn_result, true,
     FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
     FIELD_BYTES(2, output)
     FIELD_NUMBER(3, bool, replayed)
     FIELD_NUMBER(4, uint16_t, partition)
-    FIELD_NUMBER(5, bool, is_alone))
+    FIELD_NUMBER(5, bool, is_alone)
+    FIELD_STRUCT(6, publication_order, publication))
 
 /* One span of a trace. */
 STRUCT(message_span, true,
@@ -473,8 +486,8 @@ MESSAGE(36, SCRUB_RESPONSE, scrub_response, NO_KEY, EPOCH_SAME,
     FIELD_NUMBER(4, uint64_t, wall_ms)     /* The latest Unix ms that the sender knows. */
     FIELD_STRUCT(5, message_checksums, checksums))
 
-/* Asks a voter to check and lock its keys of one part of an attempt. The response is ACKS for yes,
- * and TXN_VOTE for no. record/attempt.h has the encodings. */
+/* Asks a voter to check and lock its keys of one part of an attempt. The response is ACKS for a
+ * plain yes, and otherwise TXN_VOTE. record/attempt.h has the encodings. */
 MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
         txn_protocol_on_message, &quorum->txn, true,
     FIELD_BYTES(1, header, .min = 1)
@@ -488,16 +501,18 @@ MESSAGE(37, TXN_PREPARE, txn_prepare, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(8, bool, rechecks)    /* No items: the watched keys must be unchanged. */
     FIELD_NUMBER(9, bool, ignores_fields) /* Hash fields may have expired meanwhile. */)
 
-/* A no to TXN_PREPARE. */
+/* A no to TXN_PREPARE, or with the reason 0 a yes that names publications. */
 MESSAGE(38, TXN_VOTE, txn_vote, NO_KEY, EPOCH_ANY,
-        pending_on_response, &quorum->env,
-        it->reason != OUTCOME_DONE && it->reason != OUTCOME_UNCERTAIN,
+        txn_protocol_on_vote, &quorum->txn,
+        it->reason != OUTCOME_UNCERTAIN,
     FIELD_NUMBER(1, enum outcome, reason, .max = OUTCOME_END - 1)
     FIELD_NUMBERS(2, uint32_t, stale, .max = TXN_PART_ITEMS_MAX) /* Stale or locked items. */
     FIELD_NUMBER(3, uint16_t, blocker) /* The coordinator of a lock that was met, or 65535. */
     FIELD_NUMBER(4, uint16_t, blocking_partition) /* It keeps that attempt undecided. */
     FIELD_LIST(5, message_refused_job, refused, .max = TXN_PART_ITEMS_MAX)
-    FIELD_NUMBER(6, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */)
+    FIELD_NUMBER(6, uint64_t, wall_ms)  /* The sender's wall clock, in Unix ms. */
+    /* The last publications of the written keys. */
+    FIELD_NUMBERS(7, uint64_t, follows, .max = TXN_PART_ITEMS_MAX))
 
 /* The outcome of an attempt, the dots that the sender has issued for it, or both. Unless `request`
  * is 0, the response is ACKS, once the outcome is durably applied. */
@@ -558,7 +573,8 @@ MESSAGE(44, TXN_RESULT, txn_result, NO_KEY, EPOCH_NONE,
     FIELD_NUMBER(2, bool, declined)  /* Nothing was applied, and the receiver should run them. */
     FIELD_NUMBER(3, bool, contended) /* They shared a batch, so their keys are busy. */
     FIELD_NUMBER(4, uint16_t, coordinator) /* The member that ran them. */
-    FIELD_STRUCT(5, waits, waits)          /* What they have waited for there. */)
+    FIELD_STRUCT(5, waits, waits)          /* What they have waited for there. */
+    FIELD_NUMBER(6, bool, runs_long) /* No result yet: a script must not be repeated. */)
 
 /* Reserves keys for a transaction that keeps conflicting. `request` identifies the reservation. */
 MESSAGE(45, TXN_RESERVE, txn_reserve, NO_KEY, EPOCH_NONE,

@@ -13,7 +13,7 @@ enum { OBJECT_FORMAT = 1, TYPE_SHIFT = 4, VERSION_SIZE_MIN = 8 + 1 + 8 + 8 + 1 +
 
 struct dot version_origin(const struct version *version)
 {
-    return version->flags & VERSION_TTL_UPDATE ? version->origin : version->dot;
+    return version->flags & VERSION_HAS_ORIGIN ? version->origin : version->dot;
 }
 
 int version_compare_rank(const struct version *a, const struct version *b)
@@ -337,7 +337,7 @@ bool object_fill_payload(const struct object *object, const struct dotset *vecto
 
     ASSERT(version->payload_absent);
     ASSERT(version->payload.size == 0);
-    ASSERT((version->flags & VERSION_TTL_UPDATE) != 0);
+    ASSERT((version->flags & VERSION_HAS_ORIGIN) != 0);
     for (uint32_t i = 0; i < object->versions_count; i++) {
         const struct version *held = &object->versions[i];
         if (held->kind == version->kind && (held->flags & VERSION_TRANSACTIONAL) == 0 &&
@@ -433,8 +433,7 @@ void version_encode(const struct version *version, struct buf *out)
     buf_put_be64(out, (uint64_t)version->expiry_ms);
     buf_put_u8(out, version_kind_byte(version));
     buf_put_u8(out, version->flags);
-    if (version->flags & VERSION_TTL_UPDATE) {
-        ASSERT(version->revision > 0 || (version->flags & VERSION_TRANSACTIONAL) != 0);
+    if (version->flags & VERSION_HAS_ORIGIN) {
         buf_put_be64(out, version->origin.actor);
         buf_put_varint(out, version->origin.counter);
         buf_put_varint(out, version->revision);
@@ -484,11 +483,9 @@ void version_decode(struct reader *in, struct version *version)
     version->kind = kind & ((1U << TYPE_SHIFT) - 1);
     version->type = kind >> TYPE_SHIFT;
     in->failed = in->failed || !version_is_known(version);
-    if (version->flags & VERSION_TTL_UPDATE) {
+    if (version->flags & VERSION_HAS_ORIGIN) {
         version->origin = dot_decode(in);
         version->revision = reader_varint(in);
-        in->failed =
-            in->failed || (version->revision == 0 && !(version->flags & VERSION_TRANSACTIONAL));
     }
     version->payload_size = reader_varint(in);
     version->payload = reader_bytes(in, (size_t)version->payload_size);

@@ -9,12 +9,13 @@
  * EXPIRE, PERSIST and GETEX write a TTL update: a version with a new dot and expiry time, and with
  * the value and timestamp of the original write, its origin. The rank is (timestamp, origin, number
  * of TTL updates, dot). A TTL update therefore ranks just above the version that it replaces, and
- * below every later or concurrent SET. The expiry time of a version never changes.
+ * below every later or concurrent SET. The expiry time of a version never changes. The versions of
+ * transactions and of forwarded writes have an explicit origin too (rank.h).
  *
  *     record   format u8 = 1 | checksum u64 | count varint | versions | count varint | dots
  *              | extension
  *     version  dot | timestamp u64 | expiry i64 | type and kind u8 | flags u8
- *              | for a TTL update: origin dot, revision varint | payload length varint | payload
+ *              | if it has one: origin dot, revision varint | payload length varint | payload
  *     dot      actor u64 | counter varint
  *
  * The checksum is XXH3-64 over the encoded key and the rest of the record. The extension is for the
@@ -41,11 +42,11 @@ enum version_kind {
 /* The flags of a version. */
 enum {
     VERSION_CAUSAL = 1,           /* Written with a context. */
-    VERSION_TTL_UPDATE = 2,       /* `origin` and `revision` are valid. */
+    VERSION_HAS_ORIGIN = 2,       /* `origin` and `revision` are valid. */
     VERSION_COMPACTED = 8,        /* The sum includes those of the node's earlier actors. */
     VERSION_TRANSACTIONAL = 0x10, /* A transaction set the rank, so the origin has another value. */
     VERSION_IMPLIED = 0x80,       /* A tombstone derived from a range tombstone. */
-    VERSION_FLAGS = VERSION_CAUSAL | VERSION_TTL_UPDATE | VERSION_COMPACTED |
+    VERSION_FLAGS = VERSION_CAUSAL | VERSION_HAS_ORIGIN | VERSION_COMPACTED |
                     VERSION_TRANSACTIONAL | VERSION_IMPLIED,
 };
 
@@ -83,7 +84,7 @@ struct object {
 
 /* Compare two versions by (timestamp, origin, revision, dot). Return <0, 0 or >0. */
 int version_compare_rank(const struct version *a, const struct version *b);
-/* Return the dot of the write that set the value: the version's own, unless it is a TTL update. */
+/* Return the dot of the write that set the value: the version's own, unless it has an origin. */
 struct dot version_origin(const struct version *version);
 /* Return true for a tombstone or a range tombstone. */
 bool version_deletes(const struct version *version);

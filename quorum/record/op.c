@@ -13,3 +13,8 @@ bool op_needs_string(const struct op *op)
     return op->string_only || op->kind == OP_INCREMENT || op->kind == OP_CAUSAL_GET ||
            op->kind == OP_CAUSAL_SET || op->kind == OP_CAUSAL_DEL;
 }
+
+bool op_takes_steps(const struct op *op)
+{
+    return (op->kind == OP_SET || op->kind == OP_DEL) && !op->one_round;
+}

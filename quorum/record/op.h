@@ -35,6 +35,15 @@ enum ttl_flag {
     TTL_ENDS = 32,    /* The time had passed on the client's node: delete the key. */
 };
 
+/* Rule 25 of model/txn_model.py: a replica performs a forwarded SET, DEL or flush in two steps,
+ * each of which can be repeated at another replica. */
+enum op_step {
+    OP_STEP_ALL,   /* The whole operation. */
+    OP_STEP_QUERY, /* Only the query phase. If the result `needs_write`, it describes the version.
+                    */
+    OP_STEP_WRITE, /* Only the write phase: a version with `rank` that replaces the `context`. */
+};
+
 /* One entry of a causal context: a version that the client has seen. */
 struct seen_dot {
     struct dot dot;
@@ -65,6 +74,8 @@ struct op {
     struct bytes value;
     const struct seen_dot *context;
     uint32_t context_count;
+    enum op_step step;
+    struct rank rank;
 };
 
 /* One replica in the result of OP_EXPLAIN. */
@@ -78,12 +89,13 @@ struct replica_view {
 /* The result of an operation. Everything is borrowed for the duration of the callback. */
 struct op_result {
     enum outcome outcome;
-    bool settled;   /* One-round GET: every replica has the result or something newer. */
-    bool held;      /* The result, or the write, is durable on W replicas. */
-    bool plain;     /* GET: the value comes from one SET, without increments or TTL updates. */
-    bool valueless; /* GET: counters or a convergent collection, which add to older versions. */
-    bool found;     /* GET, SET ... GET, DEL: a live value existed. */
-    uint8_t type;   /* The enum value_type of the value found. */
+    bool settled;     /* One-round GET: every replica has the result or something newer. */
+    bool held;        /* The result, or the write, is durable on W replicas. */
+    bool plain;       /* GET: the value comes from one SET, without increments or TTL updates. */
+    bool valueless;   /* GET: counters or a convergent collection, which add to older versions. */
+    bool found;       /* GET, SET ... GET, DEL: a live value existed. */
+    bool needs_write; /* OP_STEP_QUERY: see `timestamp`, `context`, and for a flush `value`. */
+    uint8_t type;     /* The enum value_type of the value found. */
     uint16_t slot;
     uint16_t partition;
     uint16_t blocking_partition; /* BLOCKED: the partition without a quorum. */
@@ -109,6 +121,8 @@ struct op_result {
 
 /* Return true if an operation of this kind may change the key. */
 bool op_is_write(enum op_kind kind);
+/* Return true for an operation that is forwarded in steps: a linearizable SET, DEL or flush. */
+bool op_takes_steps(const struct op *op);
 /* Return true if the operation fails on a collection: an increment, a causal operation, or a write
  * with `string_only`. OP_GET returns a value of any type. */
 bool op_needs_string(const struct op *op);

@@ -24,5 +24,6 @@ enum outcome {
     OUTCOME_TIME_LIMIT,   /* The transaction did not commit within txn-max-time-ms. */
     OUTCOME_NO_MEMORY,    /* Other commands hold the node's memory budget. */
     OUTCOME_MEMORY_LIMIT, /* The program needs more of that budget than one command gets. */
+    OUTCOME_SCRIPT_LOST,  /* The node that ran a long script is lost, and may have failed by it. */
     OUTCOME_END,          /* One past the last outcome. */
 };

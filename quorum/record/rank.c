@@ -60,13 +60,33 @@ int64_t rank_written_ms(struct rank rank)
     return timestamp_ms + (ends_gap && timestamp_ms > 0 ? RANK_GAP_MS : 0);
 }
 
+struct rank rank_for_forwarding(uint64_t actor, uint64_t timestamp)
+{
+    return (struct rank){timestamp, {actor, DOT_COUNTER_ISSUED_MAX - timestamp % (1ULL << 48)}, 0};
+}
+
+bool rank_is_forwarded(struct rank rank)
+{
+    return rank_compare(rank, rank_for_forwarding(rank.origin.actor, rank.timestamp)) == 0;
+}
+
+struct dot rank_dot_in(struct rank rank, const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (rank_compare(rank_of(&object->versions[i]), rank) == 0) {
+            return object->versions[i].dot;
+        }
+    }
+    return rank.origin;
+}
+
 void rank_assign(struct version *version, struct rank rank)
 {
     ASSERT(rank.origin.counter != 0);
     version->timestamp = rank.timestamp;
     version->origin = rank.origin;
     version->revision = rank.revision;
-    version->flags |= VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL;
+    version->flags |= VERSION_HAS_ORIGIN | (rank_is_plain(rank) ? 0 : VERSION_TRANSACTIONAL);
 }
 
 void rank_encode(struct rank rank, uint8_t out[RANK_SIZE])

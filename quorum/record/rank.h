@@ -2,7 +2,8 @@
  *
  * A transaction writes directly above a recent version that it read, by raising `revision` (Burke,
  * Cheng and Lloyd, Gryff, NSDI 2020). Above an older version it leaves a gap (vnode/settling.h).
- * Several versions can have one rank: they are copies of one write.
+ * Several versions can have one rank: they are copies of one transaction's write, or of a plain
+ * write that was forwarded.
  */
 #pragma once
 
@@ -41,7 +42,15 @@ bool rank_is_plain(struct rank rank);
  * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age.
  * Return 0 if the rank has no time, as in the keys that transactions of older builds created. */
 int64_t rank_written_ms(struct rank rank);
-/* Give `version` an explicit rank, and mark it as written by a transaction. */
+/* Return the rank of a plain write that the node with `actor` forwards at `timestamp`, which that
+ * node uses only once. Its origin has a counter that no actor ever reaches. */
+struct rank rank_for_forwarding(uint64_t actor, uint64_t timestamp);
+/* Return true for a result of rank_for_forwarding. */
+bool rank_is_forwarded(struct rank rank);
+/* Return the dot of the version of `object` that has this rank, or the rank's origin if none has.
+ */
+struct dot rank_dot_in(struct rank rank, const struct object *object);
+/* Give `version` an explicit rank. Unless that is plain, mark it as written by a transaction. */
 void rank_assign(struct version *version, struct rank rank);
 /* Write the RANK_SIZE bytes of a rank. */
 void rank_encode(struct rank rank, uint8_t out[RANK_SIZE]);

@@ -9,6 +9,7 @@
 #include "base/splices.h"
 #include "base/stopwatch.h"
 #include "quorum/record/outcome.h"
+#include "quorum/record/publication.h"
 
 enum {
     TXN_TOKEN_SIZE_MAX = 1024,
@@ -40,8 +41,8 @@ struct txn_request {
     uint32_t timeout_ms; /* The time that one attempt waits for replicas. */
     bool read_only;      /* The program never writes. */
     bool local;          /* Run on this node. */
-    /* The program runs code from a client. If its node fails, that code may be the cause, so no
-     * other node runs it. Unless it has committed, the outcome is UNCERTAIN. */
+    /* The program runs code from a client. If that runs long and its node is lost, no other node
+     * runs it. Unless it has committed, the outcome is OUTCOME_SCRIPT_LOST. */
     bool has_script;
     /* Also call the waiter, with a NULL result, when the request first joins a batch of this node.
      * A request that the waiter then starts for one of the keys can join the same batch. */
@@ -58,6 +59,8 @@ struct txn_result {
     /* DONE: results with the same number come from one commit, in the order of their execution. The
      * number is 0 if another node has run the program. */
     uint64_t batch;
+    /* DONE: set if the program has called txn_view_set_publishes. The caller must then publish. */
+    struct publication_order publication;
     uint16_t partition; /* After a failure: a partition that was involved. */
     struct waits waits; /* What the transaction has waited for. */
 };

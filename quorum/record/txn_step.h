@@ -61,6 +61,7 @@ struct txn_record {
     /* An absent key: the latest Unix ms at which its tombstone was collected (txn/absence.h). */
     int64_t collected_ms;
     struct rank rank;      /* A new version must rank above this one: rank_to_exceed. */
+    struct dot dot;        /* An absent key: that of the version with this rank. */
     struct bytes siblings; /* The dots of the causal values, which a new version must name. */
     uint64_t latest_hlc;   /* The hybrid clock before the key was read through a quorum, or 0. */
 };

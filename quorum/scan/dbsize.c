@@ -24,8 +24,12 @@ struct count_request {
     struct count_query query;
     uint64_t lock_serial;      /* The newest local lock when the request arrived. */
     uint64_t lock_deadline_ns; /* The count does not wait for locks beyond this time. */
-    bool awaited[CONFIGURATION_MEMBERS_MAX]; /* By member: a response is outstanding. */
-    unsigned awaited_count;                  /* The number of those members. */
+    uint64_t sent_ns;
+    bool awaits_retry;
+    bool has_left_slow; /* A very slow member is left once, because the next attempt may need it. */
+    uint16_t partitions[CONFIGURATION_MEMBERS_MAX]; /* By awaited member: one that it counts. */
+    bool awaited[CONFIGURATION_MEMBERS_MAX];        /* By member: a response is outstanding. */
+    unsigned awaited_count;                         /* The number of those members. */
     struct count_result result;
 };
 
@@ -98,13 +102,14 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
         uint16_t target;
         bool has_quorum = (takes_global && vnode_has_quorum(dbsize->vnodes, (uint16_t)p)) ||
                           (is_regional && vnode_has_regional_quorum(dbsize->vnodes, (uint16_t)p));
-        if (!has_quorum ||
-            snitch_choose(env, (uint16_t)p, counting_replicas(dbsize, (uint16_t)p, is_regional), 1,
-                          &target) != 1) {
+        uint32_t able = counting_replicas(dbsize, (uint16_t)p, is_regional);
+        able = prefer(able, ~snitch_avoided_replicas(env, (uint16_t)p, able));
+        if (!has_quorum || snitch_choose(env, (uint16_t)p, able, 1, &target) != 1) {
             reachable = false;
         } else if (target == env->options.self) {
             add_partition(dbsize, &request->result, (uint16_t)p);
         } else {
+            request->partitions[target] = (uint16_t)p;
             assigned[target].size_max = SIZE_MAX;
             buf_put(&assigned[target], &(uint16_t){(uint16_t)p}, sizeof(uint16_t));
         }
@@ -113,7 +118,10 @@ static void start_attempt(struct dbsize *dbsize, struct count_request *request)
     const struct lock_holder *oldest = locks_oldest(dbsize->locks);
     bool waits = !is_regional && env->now.ns < request->lock_deadline_ns && oldest != NULL &&
                  oldest->serial <= request->lock_serial;
-    pending_wake_at(env, &request->pending, waits ? env->now.ns + RETRY_DELAY_NS : UINT64_MAX);
+    request->awaits_retry = waits;
+    request->sent_ns = env->now.ns;
+    pending_wake_at(env, &request->pending,
+                    waits ? env->now.ns + RETRY_DELAY_NS : snitch_next_probe_ns(env, env->now.ns));
     for (uint16_t m = 0; m < members; m++) {
         if (assigned[m].size == 0) {
             continue;
@@ -192,12 +200,13 @@ static void on_response(struct pending_request *pending, uint16_t from,
     struct dbsize *dbsize = pending->context;
     struct count_request *request = request_of(pending);
 
-    if (pending->wake_ns != UINT64_MAX || !request->awaited[from]) {
+    if (request->awaits_retry || !request->awaited[from]) {
         return;
     }
     ASSERT(request->awaited_count > 0);
     request->awaited[from] = false;
     if (message->count_response.reason != 0) {
+        request->awaits_retry = true;
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns + RETRY_DELAY_NS);
         return;
     }
@@ -214,7 +223,22 @@ static void on_timeout(struct pending_request *pending)
 
 static void on_wake(struct pending_request *pending)
 {
-    start_attempt(pending->context, request_of(pending));
+    struct dbsize *dbsize = pending->context;
+    struct count_request *request = request_of(pending);
+    struct env *env = dbsize->env;
+
+    for (uint16_t m = 0; m < env->options.members_count; m++) {
+        if (request->awaited[m] && !request->awaits_retry && !request->has_left_slow) {
+            snitch_probe(env, m, request->partitions[m]);
+            request->has_left_slow = snitch_avoids(env, m, request->partitions[m]);
+            request->awaits_retry = request->has_left_slow;
+        }
+    }
+    if (request->awaits_retry) {
+        start_attempt(dbsize, request);
+    } else {
+        pending_wake_at(env, pending, snitch_next_probe_ns(env, request->sent_ns));
+    }
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)
@@ -222,6 +246,7 @@ static void on_member(struct pending_request *pending, struct member_change chan
     struct dbsize *dbsize = pending->context;
 
     if (change.was_live && request_of(pending)->awaited[change.member]) {
+        request_of(pending)->awaits_retry = true;
         pending_wake_at(dbsize->env, pending, dbsize->env->now.ns);
     }
 }

@@ -1,9 +1,9 @@
 /* quorum/scan/dbsize.h - DBSIZE: counts the keys of the whole cluster.
  *
  * Each partition is counted by one ready replica, preferably the local one. A member refuses if it
- * no longer replicates one of the requested partitions, or may lack keys. After a refusal or the
- * loss of a member, the count starts again. It therefore survives partition moves and node
- * failures, and omits no partition. */
+ * no longer replicates one of the requested partitions, or may lack keys. After a refusal, or if a
+ * member is lost or very slow, the count starts again. It therefore survives partition moves and
+ * node failures, and omits no partition. */
 #pragma once
 
 #include "base/base.h"

@@ -72,6 +72,8 @@ struct scan_part {
     unsigned needed;      /* The number of targets that it needs. */
 
     /* Retries. */
+    uint64_t sent_ns;
+    uint64_t late_ns;     /* An outstanding target counts as slow from then on. */
     bool awaits_retry;    /* The part restarts its page when it wakes. */
     uint16_t slow_member; /* The one member that is skipped as slow, or QUORUM_MEMBER_NONE. */
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
@@ -155,11 +157,12 @@ static bool is_excluded(const struct scan_part *part, uint16_t partition, uint16
 /* Choose up to `wanted` of the replicas in the mask `able`, and return their number. As with
  * snitch_choose, this node comes first and slow ones last. The order of the others is the same for
  * all partitions, so that a scan stays with the replicas that have read ahead for it. */
-static unsigned choose_members(const struct env *env, uint16_t partition, uint32_t able,
-                               unsigned wanted, uint16_t *members)
+static unsigned choose_members(struct env *env, uint16_t partition, uint32_t able, unsigned wanted,
+                               uint16_t *members)
 {
     const struct replica_list *replicas = &env->replicas[partition];
-    uint32_t slow = snitch_slow_replicas(env, partition, able);
+    uint32_t slow =
+        snitch_slow_replicas(env, partition, able) | snitch_avoided_replicas(env, partition, able);
     unsigned count = 0;
 
     for (; count < wanted && able != 0; count++) {
@@ -396,7 +399,9 @@ static void page_start(struct key_scans *scans, struct scan_part *part)
 
     trace_scope_stage(&part->pending.trace, NULL);
     pending_renumber(scans->env, &part->pending);
-    pending_wake_at(scans->env, &part->pending, UINT64_MAX);
+    part->sent_ns = scans->env->now.ns;
+    part->late_ns = UINT64_MAX;
+    pending_wake_at(scans->env, &part->pending, snitch_next_probe_ns(scans->env, part->sent_ns));
     part->awaits_retry = part->is_complete = false;
     unsigned missing = choose_targets(scans, part, (uint16_t)partition);
     if (missing > 0 && part->slow_member != QUORUM_MEMBER_NONE) {
@@ -820,10 +825,7 @@ static void on_page(struct pending_request *pending, uint16_t from, const struct
     if (part->is_complete) {
         trace_scope_stage(&pending->trace, NULL);
     }
-    /* An outstanding target counts as slow after half of the remaining time. */
-    bool watches = !part->is_complete && part->slow_member == QUORUM_MEMBER_NONE;
-    pending_wake_at(env, pending,
-                    watches ? env->now.ns + time_left_ns(env, part->request) / 2 : UINT64_MAX);
+    part->late_ns = env->now.ns + time_left_ns(env, part->request) / 2;
     part_changed(scans, part);
 }
 
@@ -858,12 +860,28 @@ static bool skip_slow_target(struct key_scans *scans, struct scan_part *part)
     return false;
 }
 
+/* A target is slow if its probes say so, or if it takes much longer for its page than another. */
 static void on_wake(struct pending_request *pending)
 {
+    struct key_scans *scans = pending->context;
     struct scan_part *part = part_of(pending);
+    struct env *env = scans->env;
+    uint16_t partition =
+        slot_partition((uint16_t)(part->position >> 32), env->options.partitions_count);
 
-    if (part->awaits_retry || skip_slow_target(pending->context, part)) {
-        page_restart(pending->context, part);
+    if (part->awaits_retry) {
+        page_restart(scans, part);
+        return;
+    }
+    uint16_t target = part->is_complete ? QUORUM_MEMBER_NONE : pending_target(scans, part);
+    if (target == QUORUM_MEMBER_NONE || part->slow_member != QUORUM_MEMBER_NONE) {
+        return;
+    }
+    snitch_probe(env, target, partition);
+    if (env->now.ns < part->late_ns && !snitch_avoids(env, target, partition)) {
+        pending_wake_at(env, pending, MIN(part->late_ns, snitch_next_probe_ns(env, part->sent_ns)));
+    } else if (skip_slow_target(scans, part)) {
+        page_restart(scans, part);
     }
 }
 

@@ -24,6 +24,8 @@ struct txn_batch_hooks {
     void (*on_finish)(void *context, struct txn_job *job, bool contended);
     /* The job has had no effect, and must be routed again. */
     void (*on_evict)(void *context, struct txn_job *job);
+    /* A script of `job`, which stays in its batch, has begun to run long. */
+    void (*on_long)(void *context, struct txn_job *job);
     /* txn_batches_run_next has work to do. */
     void (*wake)(void *context);
     void *context;

@@ -383,6 +383,9 @@ static void record_result(struct txn_executor *executor, struct txn_job *job,
         txn_view_rollback(executor->view, executor->program_start, false /* keep_reads */);
         drop_output(job, program->output_start);
     }
+    bool publishes = program->outcome == OUTCOME_DONE && txn_view_publishes(executor->view);
+    program->publication =
+        publishes ? publication_id(executor->env->options.self, hlc_next(executor->env, 0)) : 0;
     program->wrote = txn_view_wrote_since(executor->view, executor->program_start);
     program->is_alone = job->programs_count == 1 && executor->jobs->next == executor->jobs->prev;
 }
@@ -427,6 +430,20 @@ static bool may_stay(struct txn_executor *executor, struct txn_job *job)
     return stays;
 }
 
+static void note_yield(struct txn_executor *executor, struct txn_job *job)
+{
+    uint64_t now_ns = executor->env->now.ns;
+
+    if (!job->has_script || job->runs_long || is_loading(executor)) {
+        return;
+    }
+    if (executor->preempted_ns == 0) {
+        executor->preempted_ns = now_ns;
+    } else if (now_ns - executor->preempted_ns >= LONG_SCRIPT_MS * NS_PER_MS) {
+        executor->hooks.on_long(executor->hooks.context, job);
+    }
+}
+
 /* Run the current program once. Return false if it has to wait for records or for its next turn. */
 static bool execute(struct txn_executor *executor)
 {
@@ -442,7 +459,7 @@ static bool execute(struct txn_executor *executor)
         return true;
     }
     if (job->route == TXN_ROUTE_INQUIRY) {
-        txn_job_fail(job, OUTCOME_UNCERTAIN, partition_of_key(executor->env, job->id));
+        txn_job_fail(job, OUTCOME_SCRIPT_LOST, partition_of_key(executor->env, job->id));
         next_job(executor);
         return true;
     }
@@ -451,6 +468,7 @@ static bool execute(struct txn_executor *executor)
         txn_view_set_splices(executor->view, &program->splices);
         program->output_start = job->output.size;
         executor->checks_token = program->token.id.size > 0;
+        executor->preempted_ns = 0;
         program->replayed = false;
         program->partition = 0;
     }
@@ -468,6 +486,7 @@ static bool execute(struct txn_executor *executor)
         return true;
     }
     if (executor->resuming) {
+        note_yield(executor, job);
         return false;
     }
     record_result(executor, job, execution);
@@ -481,6 +500,25 @@ static bool execute(struct txn_executor *executor)
 }
 
 /* -- Committing. */
+
+/* Rule 3 of model/message_order_model.py. Return the id of the last publication, or 0. */
+static uint64_t chain_publications(struct txn_executor *executor)
+{
+    uint64_t last = 0;
+
+    LIST_FOR (item, executor->jobs) {
+        struct txn_job *job = CONTAINER_OF(item, struct txn_job, link);
+        buf_clear(&job->follows);
+        for (struct txn_program *program = job->programs;
+             program < job->programs + job->programs_count; program++) {
+            bool publishes = program->outcome == OUTCOME_DONE && program->publication != 0;
+            program->previous = publishes ? last : 0;
+            executor->first_publisher = publishes && last == 0 ? job : executor->first_publisher;
+            last = publishes ? program->publication : last;
+        }
+    }
+    return last;
+}
 
 /* Rule 17 of model/txn_model.py: a repeat commits even if it writes nothing, and so keeps the peer
  * from committing later. */
@@ -558,6 +596,10 @@ static void on_commit(void *context, uint64_t token, const struct txn_commit_res
     }
     if (result->refusals != NULL) {
         note_refusals(executor, result);
+    }
+    if (result->outcome == OUTCOME_DONE && executor->first_publisher != NULL) {
+        buf_put(&executor->first_publisher->follows, result->follows,
+                result->follows_count * sizeof(uint64_t));
     }
     charge_protocol(executor, result->disk_us);
     executor->phase = TXN_EXECUTOR_DECIDED;
@@ -644,6 +686,7 @@ static void commit(struct txn_executor *executor)
         accesses[i].role = role_of(executor, &accesses[i]);
     }
     executor->accessed_count = count;
+    uint64_t publication = chain_publications(executor);
     count = add_ids(executor, accesses, count);
     int64_t time_ms = executor->lead.preparation_ns > 0 ? txn_view_now_ms(executor->view) : 0;
     if (count == 0 && time_ms == 0) {
@@ -662,6 +705,7 @@ static void commit(struct txn_executor *executor)
                (struct txn_commit_waiter){.on_done = on_commit,
                                           .context = executor,
                                           .time_ms = time_ms,
+                                          .publication = publication,
                                           .may_propose = may_propose});
 }
 

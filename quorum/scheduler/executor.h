@@ -33,6 +33,8 @@ struct txn_executor_hooks {
     bool (*may_use)(void *context, struct txn_job *job, struct bytes key);
     /* `job` has no effect on this attempt and is in no list. It must be routed again. */
     void (*on_evict)(void *context, struct txn_job *job);
+    /* A script of `job` has begun to run long. */
+    void (*on_long)(void *context, struct txn_job *job);
     /* Return the answer of txn_view_has_space for the keys of a partition. */
     bool (*has_space)(void *context, uint16_t partition, enum disk_space fullest);
     void *context;
@@ -71,8 +73,10 @@ struct txn_executor {
     bool reads_latest; /* All keys are read through a quorum. Set before the first run. */
     struct txn_lead lead;
     uint64_t began_ns, executed_ns; /* The second is 0 until all programs have ended. */
+    uint64_t preempted_ns;          /* When the running program first used up a time slice, or 0. */
     uint64_t commit_from_ns;        /* An earlier commit would hold its locks while it waits. */
     uint64_t commit_timeout_ns;
+    struct txn_job *first_publisher; /* Has the commit's first publication. May be NULL. */
 
     /* Loads. `wanted` is a queue of the entries whose read has not started. */
     uint32_t *wanted;

@@ -2,6 +2,7 @@
 #include "quorum/scheduler/job.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/record/replicas.h"
 #include "quorum/scheduler/token.h"
@@ -20,6 +21,7 @@ struct txn_job *txn_job_new(void)
 
     arena_init(&job->arena, ARENA_BLOCK_SIZE);
     buf_init(&job->output, SIZE_MAX);
+    buf_init(&job->follows, SIZE_MAX);
     buf_init(&job->likely_keys, SIZE_MAX);
     list_init(&job->link);
     list_init(&job->all);
@@ -41,6 +43,7 @@ void txn_job_free(struct txn_job *job)
     }
     arena_release(&job->arena);
     buf_release(&job->output);
+    buf_release(&job->follows);
     buf_release(&job->likely_keys);
     mem_free(job);
 }
@@ -273,6 +276,17 @@ void txn_job_move(struct txn_job *job, enum txn_job_state state, uint64_t now_ns
     job->state = state;
 }
 
+static struct publication_order publication_of(const struct txn_job *job,
+                                               const struct txn_program *program)
+{
+    if (program->publication == 0 || program->previous != 0) {
+        return (struct publication_order){program->publication, &program->previous,
+                                          program->previous != 0};
+    }
+    return (struct publication_order){program->publication, (const void *)job->follows.data,
+                                      (uint32_t)(job->follows.size / sizeof(uint64_t))};
+}
+
 struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
 {
     ASSERT(index < job->programs_count);
@@ -286,6 +300,7 @@ struct txn_result txn_job_result(const struct txn_job *job, uint32_t index)
         result.replayed = program->replayed;
         result.is_alone = program->is_alone;
         result.batch = job->batch;
+        result.publication = publication_of(job, program);
         if (program->output_size > 0) {
             result.output =
                 (struct bytes){job->output.data + program->output_start, program->output_size};
@@ -366,6 +381,7 @@ void txn_job_put_results(const struct txn_job *job, struct arena *arena,
 static void take_result(struct txn_job *job, uint32_t index, const struct txn_result *result)
 {
     struct txn_program *program = &job->programs[index];
+    const struct publication_order *order = &result->publication;
 
     program->outcome = result->outcome;
     program->replayed = result->replayed;
@@ -374,6 +390,12 @@ static void take_result(struct txn_job *job, uint32_t index, const struct txn_re
     program->output_start = job->output.size;
     program->output_size = result->output.size;
     buf_put_bytes(&job->output, result->output);
+    program->publication = order->id;
+    program->previous = order->follows_count == 1 ? order->follows[0] : 0;
+    if (order->follows_count > 1) { /* Only the first publication of an attempt has several. */
+        buf_clear(&job->follows);
+        buf_put(&job->follows, order->follows, order->follows_count * sizeof(uint64_t));
+    }
 }
 
 bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *body)
@@ -383,6 +405,7 @@ bool txn_job_take_results(struct txn_job *job, const struct message_txn_result *
         return false;
     }
     buf_clear(&job->output);
+    buf_clear(&job->follows);
     job->batch = 0;
     for (uint32_t i = 0; i < body->results_count; i++) {
         take_result(job, i, &body->results[i]);
@@ -403,6 +426,8 @@ struct bytes txn_job_receipt(const struct txn_job *job, struct arena *arena)
         buf_put_be16(&out, result.partition);
         buf_put_varint(&out, result.output.size);
         buf_put_bytes(&out, result.output);
+        buf_put_varint(&out, result.publication.id);
+        buf_put_varint(&out, job->programs[i].previous);
     }
     struct bytes receipt = arena_copy_bytes(arena, buf_bytes(&out));
     buf_release(&out);
@@ -420,6 +445,14 @@ void txn_job_take_receipt(struct txn_job *job, struct bytes receipt)
         result.is_alone = reader_u8(&in) != 0;
         result.partition = reader_be16(&in);
         result.output = reader_bytes(&in, reader_varint(&in));
+        result.publication.id = reader_varint(&in);
+        uint64_t previous = reader_varint(&in);
+        /* Rule 5 of model/message_order_model.py: the votes came after the receipt was made. */
+        if (previous == 0 && !MUTANT(receipt_follows_nothing)) {
+            previous = publication_unknown(result.publication.id);
+        }
+        result.publication.follows = &previous;
+        result.publication.follows_count = result.publication.id != 0 && previous != 0;
         in.failed |= result.outcome >= OUTCOME_END;
         take_result(job, i, &result);
     }

@@ -8,6 +8,7 @@
  * results of its programs, each as
  *
  *     outcome u8 | replayed u8 | is alone u8 | partition u16 | size varint | output
+ *     | publication varint | the one that it follows, or 0, varint
  *
  * The receipt of a repeat is empty, because only its own node could ask for it. */
 #pragma once
@@ -34,6 +35,7 @@ struct txn_program {
     /* The result of the latest execution. */
     enum outcome outcome;
     bool replayed, wrote, is_alone;
+    uint64_t publication, previous; /* Its id or 0, and the one before it in its attempt or 0. */
     uint16_t partition;
     size_t output_start, output_size; /* A range of the job's output. */
 };
@@ -55,7 +57,7 @@ enum txn_job_route {
     TXN_ROUTE_BACK, /* At the node of its client, so this node declines it. */
     /* Here, under its id, because a peer may have committed it or may still do so. */
     TXN_ROUTE_REPEAT,
-    /* Like a repeat, but the programs do not run, because a script may have stopped the peer. */
+    /* Like a repeat, but no program runs, because a long script may have stopped the peer. */
     TXN_ROUTE_INQUIRY,
 };
 
@@ -74,6 +76,7 @@ struct txn_job {
     size_t size;             /* Bytes of the programs, tokens and declared keys. */
     uint64_t long_keys_size; /* What `keys` have beyond the size of a short key. */
     struct buf output;
+    struct buf follows; /* The ids that a publication without `previous` follows. */
     /* The keys that the next attempt loads together with `keys`: those that made an attempt fail,
      * and undeclared ones that it has read. executor.c has the encoding. */
     struct buf likely_keys;
@@ -87,6 +90,7 @@ struct txn_job {
     struct pending_request pending;
     uint64_t suspects_until_ns; /* The job may be suspended until this time. */
     bool read_only, has_script;
+    bool runs_long; /* A script has run for LONG_SCRIPT_MS, here or at a peer. */
     enum txn_job_route route;
     struct bytes id;              /* As key_of_job makes it. Empty if the job has none. */
     struct attempt_job times;     /* With `id`. */

@@ -71,9 +71,9 @@ struct forward_plan txn_route_plan(const struct env *env, const struct txn_job *
         .partition = job->keys_count > 0 ? partition_of_key(env, job->keys[0].key) : 0,
         .order = FORWARD_SELF_OR_FIRST,
         .fullest = DISK_SPACE_OK, /* The copies of a fuller replica fall behind. */
-        /* A script may have stopped its node, and would then stop one node after the other. */
-        .repeatable = job->read_only && !job->has_script,
-        .grace_ns = job->has_script ? job->timeout_ms * NS_PER_MS : 0,
+        /* A long script may have stopped its node, and would then stop one node after the other. */
+        .repeatable = job->read_only && !job->runs_long,
+        .abandons = !job->runs_long,
     };
 }
 

@@ -329,10 +329,10 @@ static void take_back(struct txn_scheduler *scheduler, struct txn_job *job)
 static void repeat(struct txn_scheduler *scheduler, struct txn_job *job)
 {
     if (list_empty(&job->open)) {
-        fail(scheduler, job, OUTCOME_UNCERTAIN);
+        fail(scheduler, job, job->read_only ? OUTCOME_SCRIPT_LOST : OUTCOME_UNCERTAIN);
         return;
     }
-    job->route = job->has_script ? TXN_ROUTE_INQUIRY : TXN_ROUTE_REPEAT;
+    job->route = job->runs_long ? TXN_ROUTE_INQUIRY : TXN_ROUTE_REPEAT;
     job->suspects_until_ns = scheduler->env->now.ns + job->timeout_ms * NS_PER_MS;
     resubmit(scheduler, job);
 }
@@ -383,11 +383,24 @@ static bool peer_was_unable(const struct txn_job *job)
     for (uint32_t i = 0; i < job->programs_count; i++) {
         enum outcome outcome = job->programs[i].outcome;
         if (outcome != OUTCOME_NO_QUORUM && outcome != OUTCOME_DISK_FULL &&
-            outcome != OUTCOME_BUSY && outcome != OUTCOME_NO_MEMORY) {
+            outcome != OUTCOME_BUSY && outcome != OUTCOME_NO_MEMORY && outcome != OUTCOME_BLOCKED) {
             return false;
         }
     }
     return true;
+}
+
+/* Tell the node of the client that it must not run the job again if this one is lost. */
+static void on_long(void *context, struct txn_job *job)
+{
+    struct txn_scheduler *scheduler = context;
+
+    job->runs_long = true;
+    job->forward.plan = txn_route_plan(scheduler->env, job);
+    if (job->origin.member != QUORUM_MEMBER_NONE) {
+        forward_reply(scheduler->env, job->origin,
+                      &(struct message){.type = MESSAGE_TXN_RESULT, .txn_result.runs_long = true});
+    }
 }
 
 /* Any node can coordinate a job, so one that a peer could not run returns here. */
@@ -397,6 +410,10 @@ static void on_result(struct forward *forward, uint16_t from, const struct messa
     struct txn_job *job = job_of(forward);
     struct message_txn_result reply = message->txn_result;
 
+    if (reply.runs_long) {
+        on_long(scheduler, job);
+        return;
+    }
     if (!txn_job_take_results(job, &reply)) {
         forward_expire(forward);
         return;
@@ -628,7 +645,7 @@ static bool can_append(const struct txn_job *job, const struct txn_request *requ
     ASSERT(job->next_in_stream == NULL);
     return !job->sealed && !txn_job_has_cutoff(job) &&
            (job->state == TXN_JOB_HELD || job->state == TXN_JOB_INCOMING) &&
-           job->has_script == request->has_script && /* A script is never repeated. */
+           job->has_script == request->has_script && /* A long script is never repeated. */
            job->programs_count < TXN_JOB_PROGRAMS_MAX && request->token.id.size == 0 &&
            !txn_is_bulk(txn_cost((uint64_t)job->keys_count + request->keys_count,
                                  job->size + txn_request_size(request)));
@@ -776,7 +793,7 @@ void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,
                     .protocol = protocol,
                     .routes = &scheduler->routes,
                     .reservations = &scheduler->reservations,
-                    .hooks = {on_batch_finish, submit, wake, scheduler}},
+                    .hooks = {on_batch_finish, submit, on_long, wake, scheduler}},
         .turn = {.fire = on_turn, .context = scheduler},
     };
     txn_routes_init(&scheduler->routes, vnodes);

@@ -49,7 +49,7 @@ struct txn_view {
     uint64_t bytes, held;
     uint32_t flushed; /* A bit for each database. */
     enum outcome outcome;
-    bool must_defer, is_provisional;
+    bool must_defer, is_provisional, publishes;
     struct txn_continuation continuation;
 };
 
@@ -666,7 +666,7 @@ struct txn_savepoint txn_view_begin(struct txn_view *view)
     view->flushed = 0;
     view->outcome = OUTCOME_DONE;
     view->must_defer = false;
-    view->is_provisional = false;
+    view->is_provisional = view->publishes = false;
     return (struct txn_savepoint){view->changes_count, view->largest_size};
 }
 
@@ -708,6 +708,16 @@ bool txn_view_wrote_since(const struct txn_view *view, struct txn_savepoint save
         }
     }
     return false;
+}
+
+void txn_view_set_publishes(struct txn_view *view)
+{
+    view->publishes = true;
+}
+
+bool txn_view_publishes(const struct txn_view *view)
+{
+    return view->publishes;
 }
 
 void txn_view_set_provisional(struct txn_view *view)

@@ -883,7 +883,6 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     uint16_t self = env->options.self;
 
     ASSERT(epoch > env->members[self].store_epoch);
-    rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS);
     if (!is_unsynced) {
         txn_voter_on_log_loss(transfers->voter, epoch);
     }
@@ -918,6 +917,7 @@ void data_loss_begin(struct transfers *transfers, uint32_t epoch, bool is_unsync
     vnodes_delete_segments(transfers->vnodes, SIZE_MAX);
     store_epoch_raise(transfers->epochs, self, epoch);
     ASSERT(store_epoch_of(transfers->epochs, self) == epoch);
+    rounds_on_discard(transfers->rounds, ROUND_ALL_PARTITIONS); /* Last, as in rebuild_discard. */
 }
 
 bool data_loss_is_unsynced(const struct transfers *transfers)

@@ -1,6 +1,7 @@
 /* quorum/txn/apply.c - turns the items of a committed attempt into versions. */
 #include "quorum/txn/apply.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -276,9 +277,28 @@ static void apply_ready_items(struct txn_voter *voter, struct entry *entry)
     }
 }
 
+/* Rule 1 of model/message_order_model.py. */
+static void remember_publication(struct txn_voter *voter, const struct entry *entry)
+{
+    LIST_FOR (link, &entry->parts) {
+        const struct entry_part *part = part_at(link);
+        for (uint32_t i = 0; part->vote == PART_YES && i < part->count; i++) {
+            const struct attempt_item *it = &part->items[i].it;
+            if (it->writes && !key_is_job(it->key)) {
+                recent_map_set(voter_publications(voter),
+                               hash_seeded(it->key, voter->env->options.hash_seed),
+                               entry->decoded.publication);
+            }
+        }
+    }
+}
+
 /* An entry that has promised nothing needs no record of its end. */
 static void finish(struct txn_voter *voter, struct entry *entry)
 {
+    if (entry->outcome == TXN_COMMIT && entry->decoded.publication != 0) {
+        remember_publication(voter, entry);
+    }
     entry_drop_parts(&voter->entries, entry);
     entry->is_applied = true;
     if (entry->slot.segment != NULL) {

@@ -16,6 +16,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
 #include "quorum/record/key.h"
 #include "quorum/txn/plan.h"
 #include "quorum/txn/protocol.h"
@@ -55,7 +56,8 @@ struct transaction {
     uint32_t next;     /* The first position in `order` that has not been sent. */
     uint32_t parts_count;
     bool has_sent_last;
-    uint8_t *votes; /* By voter. */
+    bool has_left_voter; /* One that was asked for an earlier part is not asked for this one. */
+    uint8_t *votes;      /* By voter. */
     uint64_t sent_ns;
     uint64_t late_ns; /* When the missing votes count as late; 0: a quorum has yet to answer. */
     enum txn_verdict proposal;
@@ -69,6 +71,7 @@ struct transaction {
     uint32_t *stale;
     struct txn_refusal *refusals; /* NULL, or by access. */
     bool has_receipt;
+    uint64_t *follows; /* NULL, or result.follows in ascending order. */
     struct txn_commit_result result;
 };
 
@@ -300,6 +303,7 @@ static void send_part(struct transaction *txn, uint32_t last, bool ignores_field
         /* A voter that is still awaited has not watched the keys for the whole time. */
         bool is_out = (txn->votes[i] & (rechecks ? IS_OUT | IS_AWAITED : IS_OUT)) != 0 ||
                       !txn->header.voters[i].is_asked;
+        txn->has_left_voter |= is_out && txn->header.voters[i].is_asked;
         txn->votes[i] = is_out ? IS_OUT : IS_AWAITED;
     }
     txn->phase = VOTING;
@@ -418,7 +422,7 @@ static uint64_t late_time_ns(const struct transaction *txn)
         if ((txn->votes[i] & IS_AWAITED) != 0) {
             expected_ns = MAX(expected_ns, latency_expected_ns(latency, env->now.ns));
         } else if (member != env->options.self && (txn->votes[i] & SAID_YES) != 0) {
-            usual_ns = MIN(usual_ns, latency->mean_ns);
+            usual_ns = MIN(usual_ns, MIN(latency->mean_ns, member_patience_ns(env, member)));
         }
     }
     uint64_t round_ns = MAX(env->now.ns - txn->sent_ns, usual_ns != UINT64_MAX ? usual_ns : 0);
@@ -448,6 +452,31 @@ static bool has_any(const struct transaction *txn, uint8_t mask)
     return false;
 }
 
+/* Return true if a voter of `group` that is still awaited has probably stopped. A bulk part takes
+ * long on any node, so only probes can tell. */
+static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_group *group)
+{
+    enum { BULK_TIMES = 4 };
+    struct env *env = txn->protocol->env;
+
+    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+        uint16_t member = txn->header.voters[i].member;
+        uint64_t patience_ns = member_patience_ns(env, member) * (txn->is_bulk ? BULK_TIMES : 1);
+        if ((txn->votes[i] & IS_AWAITED) == 0 || member == env->options.self ||
+            env->now.ns - txn->sent_ns < SNITCH_VERY_SLOW_MS * NS_PER_MS) {
+            continue;
+        }
+        snitch_probe(env, member, group->partition);
+        if (MIN(env->now.ns - txn->sent_ns,
+                latency_expected_ns(&env->members[member].probes, env->now.ns)) > patience_ns) {
+            return true;
+        }
+    }
+    uint64_t next_ns = snitch_next_probe_ns(env, txn->sent_ns);
+    pending_wake_at(env, &txn->pending, txn->late_ns != 0 ? MIN(txn->late_ns, next_ns) : next_ns);
+    return false;
+}
+
 /* Return false if more votes are needed. */
 static bool count_votes(struct transaction *txn)
 {
@@ -463,7 +492,10 @@ static bool count_votes(struct transaction *txn)
         /* Only a conflict is likely to be the answer of the missing voters too. */
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
-            return false;
+            /* A new attempt can use the voters that this one has left behind. */
+            bool begins_again = txn->has_left_voter && awaits_stopped_voter(txn, lacking);
+            txn->failure = begins_again ? OUTCOME_CONFLICT : OUTCOME_DONE;
+            return begins_again;
         }
         txn->failure = OUTCOME_NO_QUORUM;
         return true;
@@ -531,11 +563,17 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
 {
     const struct env *env = txn->protocol->env;
     struct txn_commit_result *result = &txn->result;
+    uint16_t blocking =
+        vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
+    /* A key may be blocked only because that voter is cut off. */
+    enum outcome reason =
+        vote->reason == OUTCOME_BLOCKED && vnode_has_quorum(txn->protocol->vnodes, blocking)
+            ? OUTCOME_CONFLICT
+            : vote->reason;
 
-    if (weight_of(vote->reason) > weight_of(txn->reason)) {
-        txn->reason = vote->reason;
-        result->blocking_partition =
-            vote->blocking_partition < env->options.partitions_count ? vote->blocking_partition : 0;
+    if (weight_of(reason) > weight_of(txn->reason)) {
+        txn->reason = reason;
+        result->blocking_partition = blocking;
     }
     if (vote->stale_count > 0) {
         note_stale(txn, vote);
@@ -545,6 +583,28 @@ static void note_no(struct transaction *txn, const struct message_txn_vote *vote
     }
     for (uint32_t i = 0; i < vote->refused_count; i++) {
         note_refusal(txn, &vote->refused[i]);
+    }
+}
+
+/* Keep each id once, as far as they fit. */
+static void note_publications(struct transaction *txn, const struct message_txn_vote *vote)
+{
+    uint32_t *count = &txn->result.follows_count;
+    uint32_t most = (uint32_t)MIN((uint64_t)txn->count * txn->header.voters_count,
+                                  (uint64_t)PUBLICATION_FOLLOWS_MAX);
+
+    if (txn->follows == NULL) {
+        txn->result.follows = txn->follows = ARENA_ARRAY(&txn->arena, uint64_t, most);
+    }
+    for (uint32_t i = 0; i < vote->follows_count && *count < most; i++) {
+        uint32_t at = *count;
+        while (at > 0 && txn->follows[at - 1] > vote->follows[i]) {
+            at--;
+        }
+        if (at == 0 || txn->follows[at - 1] != vote->follows[i]) {
+            memmove(&txn->follows[at + 1], &txn->follows[at], ((*count)++ - at) * sizeof(uint64_t));
+            txn->follows[at] = vote->follows[i];
+        }
     }
 }
 
@@ -669,10 +729,10 @@ static void on_response(struct pending_request *pending, uint16_t from,
     if (from == env->options.self) {
         txn->result.disk_us += (uint32_t)MIN((env->now.ns - txn->sent_ns) / NS_PER_US, 1U << 24);
     }
-    txn->votes[voter] = message->type == MESSAGE_ACKS ? SAID_YES : SAID_NO | IS_OUT;
+    bool is_yes = message->type == MESSAGE_ACKS || message->txn_vote.reason == OUTCOME_DONE;
+    txn->votes[voter] = is_yes ? SAID_YES : SAID_NO | IS_OUT;
     if (message->type == MESSAGE_TXN_VOTE) {
-        latency_received(&env->members[from].latencies[LATENCY_ACK], message->request, env->now.ns);
-        note_no(txn, &message->txn_vote);
+        (is_yes ? note_publications : note_no)(txn, &message->txn_vote);
     }
     advance(txn);
 }
@@ -772,6 +832,7 @@ static void describe(struct transaction *txn)
         }
     }
     header->is_sole = keys_count == 1;
+    header->publication = header->only_reads ? 0 : txn->waiter.publication;
     txn->is_bulk = txn_is_bulk(cost);
     protocol->bulk_count += txn->is_bulk;
     txn->is_split = txn->is_bulk && txn->count > 1 && cost > txn_plan_window(protocol);

@@ -61,6 +61,9 @@ struct txn_commit_result {
     uint32_t stale_count;
     /* Any certain failure: NULL, or for each access whether a voter has refused it as a job. */
     const struct txn_refusal *refusals;
+    /* OUTCOME_DONE: the recent publications of the keys that were written. */
+    const uint64_t *follows;
+    uint32_t follows_count;
     uint16_t blocker;   /* The coordinator of a lock that was met, or QUORUM_MEMBER_NONE. */
     uint16_t partition; /* Any failure: the partition that caused it. */
     /* OUTCOME_BLOCKED: the partition without a quorum that keeps another attempt undecided. */
@@ -76,6 +79,7 @@ struct txn_commit_waiter {
     /* 0, or a Unix ms that may be in the future, and at which the transaction takes effect. Every
      * `stale_ms` is later. The commit waits for this time between its rounds (rule 18). */
     int64_t time_ms;
+    uint64_t publication; /* The id of the last publication of the transaction, or 0. */
     /* Optional: return false if it has become too late to apply the writes. The outcome is then
      * OUTCOME_CONFLICT. It must not call the protocol. */
     bool (*may_propose)(void *context);

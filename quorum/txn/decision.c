@@ -53,6 +53,7 @@ struct txn_decision {
     enum txn_verdict verdict; /* The proposal, or in SPREADING the outcome. */
     enum txn_verdict known;   /* An outcome that a voter has reported. */
     bool is_outbid;           /* A voter has promised a higher ballot. */
+    bool is_unanswered;       /* ASKING: the coordinator has not answered the latest question. */
     uint32_t rounds_count;
     struct recovery *recovery; /* NULL until the first INQUIRE. */
     bool awaits_coordinator;   /* SPREADING: it is no voter, and has not acknowledged. */
@@ -522,14 +523,16 @@ static void inquire(struct txn_decision *decision)
     evaluate(decision);
 }
 
-/* A recovery aborts an attempt that is merely slow, so a live coordinator is asked first. */
+/* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. It
+ * always aborts a two-round attempt, which may be large, so that one has more time to answer. */
 static void ask_or_inquire(struct txn_decision *decision)
 {
+    enum { TWO_ROUND_TIMES = 4 };
     struct env *env = decision->all->env;
     uint16_t coordinator = decision->header.id.coordinator;
 
     if (decision->recovery != NULL || coordinator == env->options.self ||
-        !is_live(env, coordinator)) {
+        !is_live(env, coordinator) || decision->is_unanswered) {
         inquire(decision);
         return;
     }
@@ -540,7 +543,9 @@ static void ask_or_inquire(struct txn_decision *decision)
             (struct message){.type = MESSAGE_TXN_INQUIRE,
                              .request = decision->pending.id,
                              .txn_inquire.header = decision->encoded});
-    wake_in(decision, PATIENCE_MIN_MS * NS_PER_MS);
+    decision->is_unanswered = true;
+    wake_in(decision, member_patience_ns(env, coordinator) *
+                          (decision->header.is_two_round ? TWO_ROUND_TIMES : 1));
 }
 
 /* Let a live proposer with a higher ballot finish. That takes as long as a round of this one may.
@@ -625,6 +630,7 @@ static void on_response(struct pending_request *pending, uint16_t from,
     bool is_ack = message->type == MESSAGE_ACKS;
 
     if (decision->phase == ASKING && !is_ack && message->txn_promise.outcome == TXN_UNDECIDED) {
+        decision->is_unanswered = false;
         if (!message->txn_promise.is_working) {
             inquire(decision);
         }

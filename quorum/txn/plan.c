@@ -151,6 +151,7 @@ struct attempt_item txn_plan_item(struct env *env, const struct txn_access *acce
         item.latest_hlc = read->latest_hlc;
         item.stamp = read->stamp;
         item.read_rank = read->rank;
+        item.read_dot = read->dot;
         item.expiry_ms = read->live ? read->expiry_ms : 0;
         item.stale_ms = access->stale_ms;
         item.is_exclusive =
@@ -234,9 +235,8 @@ uint64_t txn_plan_cost(const struct txn_access *access)
                            MAX(access->write.value.size, (size_t)access->stored_size));
 }
 
-/* A small request waits behind the window in the
- * links and in the storage batch, so the window shrinks while any member has slow clients. All bulk
- * commits of this node share it. */
+/* A small request waits behind the window in the links and in the storage batch, so the window
+ * shrinks while any member has slow clients. All bulk commits of this node share it. */
 uint64_t txn_plan_window(const struct txn_protocol *protocol)
 {
     struct env *env = protocol->env;

@@ -53,6 +53,13 @@ void txn_protocol_on_message(struct txn_protocol *protocol, uint16_t from,
     }
 }
 
+void txn_protocol_on_vote(struct txn_protocol *protocol, uint16_t from,
+                          const struct message *message)
+{
+    member_on_response(protocol->env, from, LATENCY_ACK, message->request);
+    (void)pending_on_response(protocol->env, from, message);
+}
+
 bool txn_protocol_is_idle(const struct txn_protocol *protocol)
 {
     return list_empty(&protocol->commits) && protocol->reads_count == 0 &&

@@ -45,5 +45,8 @@ void txn_protocol_serve(struct txn_protocol *protocol);
 /* Handle a message for the voter (txn_voter_on_message), which a decision may be waiting for. */
 void txn_protocol_on_message(struct txn_protocol *protocol, uint16_t from,
                              const struct message *message);
+/* Handle a MESSAGE_TXN_VOTE. Its time is recorded even if the attempt has gone on without it. */
+void txn_protocol_on_vote(struct txn_protocol *protocol, uint16_t from,
+                          const struct message *message);
 /* Return true if no caller waits for a commit or a read on this node. */
 bool txn_protocol_is_idle(const struct txn_protocol *protocol);

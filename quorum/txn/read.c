@@ -16,7 +16,6 @@
 
 enum {
     RETRY_MS = 20,       /* The pause after all replicas have refused a read. */
-    PATIENCE_SHARES = 4, /* A read gives one replica this part of its time. */
     SERVICES_MIN = 4096, /* So many reads are served at a time, however few requests are. */
 };
 
@@ -78,8 +77,8 @@ static void finish(struct forward *forward, const struct message_txn_record *rep
 
 static void on_reply(struct forward *forward, uint16_t from, const struct message *message)
 {
-    enum outcome outcome = message->txn_record.outcome;
-    bool is_served = outcome == OUTCOME_DONE || outcome == OUTCOME_BLOCKED;
+    /* A key may be blocked only because that replica is cut off. */
+    bool is_served = message->txn_record.outcome == OUTCOME_DONE;
 
     if (forward_settle(forward, from, is_served ? FORWARD_SERVED : FORWARD_REFUSED)) {
         finish(forward, &message->txn_record);
@@ -304,8 +303,8 @@ static void start(struct txn_protocol *protocol, struct bytes key, bool wants_la
                              .fullest = wants_latest ? DISK_SPACE_OK : DISK_SPACE_FULL,
                              .takes_any = true,
                              .repeatable = true,
-                             .patience_ns =
-                                 (deadline_ns - MIN(deadline_ns, env->now.ns)) / PATIENCE_SHARES},
+                             .patience_ns = (deadline_ns - MIN(deadline_ns, env->now.ns)) /
+                                            FORWARD_PATIENCE_SHARES},
                     .name = wants_latest ? "refresh key" : "read key"},
         .key = {memcpy(read + 1, key.data, key.size), key.size},
         .latest_hlc = wants_latest ? hlc_next(env, 0) : 0,

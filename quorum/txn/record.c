@@ -51,6 +51,7 @@ struct txn_record txn_record_of(struct bytes key, const struct object *object, i
                 record.expiry_ms = MAX(record.expiry_ms, object->versions[i].expiry_ms);
             }
         }
+        record.dot = rank_dot_in(record.rank, object);
         return record;
     }
     ASSERT(!shown.payload_absent);

@@ -4,6 +4,7 @@
  * next one is read need not be checked again. A no releases the locks of its part. */
 #include "quorum/txn/vote.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/backpressure.h"
@@ -126,7 +127,7 @@ static bool is_on_quorum(const struct check *check, uint16_t partition, struct d
 }
 
 /* A plain version may be on this replica alone, and the absence that it causes then proves nothing.
- * A committed one is as good as any other absence. The origin of a plain version is its dot. */
+ * A committed one is as good as any other absence. */
 static bool confirms_absence(const struct check *check, const struct attempt_item *it,
                              const struct object *object)
 {
@@ -137,10 +138,11 @@ static bool confirms_absence(const struct check *check, const struct attempt_ite
     if (rank_compare(held, it->read_rank) == 0) {
         return true;
     }
-    bool has_read = !rank_is_plain(it->read_rank) || dotset_has(applied, it->read_rank.origin) ||
+    bool has_read = !rank_is_plain(it->read_rank) || dotset_has(applied, it->read_dot) ||
                     MUTANT(txn_plain_read_not_held);
-    return has_read && (!rank_is_plain(held) || is_on_quorum(check, partition, held.origin) ||
-                        MUTANT(txn_plain_expiry_is_absence));
+    return has_read &&
+           (!rank_is_plain(held) || is_on_quorum(check, partition, rank_dot_in(held, object)) ||
+            MUTANT(txn_plain_expiry_is_absence));
 }
 
 /* Any absence is as good as another for the commit, but WATCH needs the latest delete. A quorum
@@ -367,6 +369,23 @@ static void say_no(struct txn_voter *voter, struct entry *entry, struct entry_pa
     send_no(voter, entry->id.coordinator, part->request, no);
 }
 
+/* Rule 2 of model/message_order_model.py. The keys of one attempt usually name the same one. */
+static struct message_txn_vote name_publications(struct txn_voter *voter,
+                                                 const struct entry_part *part)
+{
+    struct env *env = voter->env;
+    const struct recent_map *recent = voter_publications(voter);
+    uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, part->count);
+    uint32_t count = 0;
+
+    for (uint32_t i = 0; i < part->count && !MUTANT(message_follows_nothing); i++) {
+        const struct attempt_item *it = &part->items[i].it;
+        ids[count] = recent_map_get(recent, hash_seeded(it->key, env->options.hash_seed));
+        count += it->writes && ids[count] != 0 && (count == 0 || ids[count] != ids[count - 1]);
+    }
+    return (struct message_txn_vote){.follows = ids, .follows_count = count};
+}
+
 static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_part *part)
 {
     struct group_commit *commit = &voter->layer->commit;
@@ -382,7 +401,18 @@ static void say_yes(struct txn_voter *voter, struct entry *entry, struct entry_p
     entry->sequence = MAX(entry->sequence, entry->only_reads || MUTANT(txn_yes_unsynced)
                                                ? part->sequence
                                                : group_commit_newest(commit));
-    voter_acknowledge(voter, entry->id.coordinator, part->request, entry->sequence);
+    struct message_txn_vote yes = {.reason = OUTCOME_DONE};
+    if (entry->decoded.publication != 0) {
+        yes = name_publications(voter, part);
+    }
+    if (yes.follows_count == 0) {
+        voter_acknowledge(voter, entry->id.coordinator, part->request, entry->sequence);
+    } else {
+        voter_answer(
+            voter, entry->id.coordinator,
+            &(struct message){.type = MESSAGE_TXN_VOTE, .request = part->request, .txn_vote = yes},
+            entry->sequence);
+    }
 }
 
 /* Return false if the part has to wait. An answer to this node may free the entry. */

@@ -15,7 +15,7 @@
 
 enum {
     CHECK_MS = 50,
-    STALLED_MS = 250, /* An outcome or a dot normally arrives within a round trip. */
+    STALLED_MS = 250, /* A dot normally arrives within a round trip. */
     /* The notice that an attempt is done waits for a deferred sync on every voter. */
     UNCONFIRMED_MS = 2000,
     /* The coordinator may still end a younger attempt without the partition that lacks a quorum.
@@ -385,9 +385,9 @@ static bool check_entry(struct txn_voter *voter, struct entry *entry)
         return false;
     }
     note_blocked(voter, entry);
-    return quiet_ms >= STALLED_MS || entry->is_recovered ||
-           entry->id.coordinator >= env->options.members_count ||
-           !member_is_live(env, entry->id.coordinator);
+    return entry->is_recovered || entry->id.coordinator >= env->options.members_count ||
+           !member_is_live(env, entry->id.coordinator) ||
+           env->now.ns - entry->news_ns >= member_patience_ns(env, entry->id.coordinator);
 }
 
 static void on_check(void *context, struct timer *timer)
@@ -575,12 +575,14 @@ void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_abs
         .check = {.fire = on_check, .context = voter, .rank = TIMER_RANK_RECOVERY}};
     entries_init(&voter->entries, layer);
     txn_receipts_init(&voter->receipts, &layer->vnodes, &voter->entries.log);
+    recent_map_init(&voter->publications, PUBLICATIONS_RECENT);
     list_init(&voter->runnable);
     buf_init(&voter->dots, SIZE_MAX);
 }
 
 void txn_voter_release(struct txn_voter *voter)
 {
+    recent_map_release(&voter->publications);
     txn_receipts_release(&voter->receipts);
     entries_release(&voter->entries);
     buf_release(&voter->dots);

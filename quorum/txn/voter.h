@@ -10,6 +10,7 @@
  * may be called back before the send returns. The rule numbers are those of model/txn_model.py. */
 #pragma once
 
+#include "base/recent_map.h"
 #include "quorum/txn/absence.h"
 #include "quorum/txn/entry.h"
 #include "quorum/txn/receipts.h"
@@ -33,6 +34,8 @@ struct txn_voter {
     struct txn_voter_hooks hooks;
     struct entries entries;
     struct txn_receipts receipts;
+    struct recent_map publications; /* By the hash of a key: the last one of its writes. */
+    uint64_t publications_period;
     /* The store epoch in which this node last lost its log. It has not voted for an attempt that
      * names an earlier one (rule 14). */
     uint32_t log_epoch;

@@ -22,6 +22,11 @@ static bool may_apply(const struct vnodes *vnodes, struct bytes key)
            vnodes->partitions[partition_of_key(vnodes->env, key)].range_tombstones_held > 0;
 }
 
+static uint8_t origin_flag(const struct range_tombstone *range)
+{
+    return range->origin.counter != 0 ? VERSION_HAS_ORIGIN : 0;
+}
+
 void range_tombstone_apply_one(const struct range_tombstone *range, const struct dotset *vector,
                                struct bytes key, struct object *object, struct arena *arena)
 {
@@ -29,8 +34,9 @@ void range_tombstone_apply_one(const struct range_tombstone *range, const struct
     const struct version tombstone = {
         .dot = range->dot,
         .timestamp = range->timestamp,
+        .origin = range->origin,
         .kind = VERSION_TOMBSTONE,
-        .flags = VERSION_IMPLIED,
+        .flags = VERSION_IMPLIED | origin_flag(range),
     };
 
     ASSERT(range->dot.counter > 0);
@@ -149,8 +155,9 @@ struct version range_tombstone_version(const struct range_tombstone *range, stru
     return (struct version){
         .dot = range->dot,
         .timestamp = range->timestamp,
+        .origin = range->origin,
         .kind = VERSION_RANGE_TOMBSTONE,
-        .flags = VERSION_CAUSAL,
+        .flags = VERSION_CAUSAL | origin_flag(range),
         .payload = gone,
         .payload_size = gone.size,
     };
@@ -161,6 +168,8 @@ void range_tombstone_put(const struct range_tombstone *range, struct buf *out)
     buf_put_be64(out, range->dot.actor);
     buf_put_be64(out, range->dot.counter);
     buf_put_be64(out, range->timestamp);
+    buf_put_be64(out, range->origin.actor);
+    buf_put_be64(out, range->origin.counter);
     buf_put_u8(out, range->database);
     dotset_encode(&range->gone, out);
 }
@@ -172,10 +181,12 @@ bool range_tombstone_get(struct reader *in, struct range_tombstone *out)
     range.dot.actor = reader_be64(in);
     range.dot.counter = reader_be64(in);
     range.timestamp = reader_be64(in);
+    range.origin.actor = reader_be64(in);
+    range.origin.counter = reader_be64(in);
     range.database = reader_u8(in);
     if (dotset_decode(&range.gone, in, UINT32_MAX) != OK || range.dot.actor == 0 ||
         range.dot.counter == 0 || range.dot.counter > DOT_COUNTER_MAX ||
-        range.database > KEY_DATABASE_ALL) {
+        range.origin.counter > DOT_COUNTER_MAX || range.database > KEY_DATABASE_ALL) {
         dotset_release(&range.gone);
         return false;
     }
@@ -188,8 +199,10 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
 {
     struct reader in = reader_of(version->payload);
 
-    *out = (struct range_tombstone){
-        .dot = version->dot, .timestamp = version->timestamp, .database = database};
+    *out = (struct range_tombstone){.dot = version->dot,
+                                    .timestamp = version->timestamp,
+                                    .origin = version->origin,
+                                    .database = database};
     dotset_init(&out->gone);
     bool valid = version->kind == VERSION_RANGE_TOMBSTONE &&
                  dotset_decode(&out->gone, &in, UINT32_MAX) == OK && reader_done(&in);

@@ -37,7 +37,8 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
 bool range_tombstone_includes(const struct version *version, struct dot dot);
 /* Return the version that stores `range`, with its payload in `arena`. */
 struct version range_tombstone_version(const struct range_tombstone *range, struct arena *arena);
-/* Append a range tombstone: actor u64, counter u64, timestamp u64, database u8 and the dot set. */
+/* Append a range tombstone: actor u64, counter u64, timestamp u64, the origin like the dot,
+ * database u8 and the dot set. */
 void range_tombstone_put(const struct range_tombstone *range, struct buf *out);
 /* Read what range_tombstone_put has written. Return false if it is malformed; otherwise the caller
  * releases `out->gone`. */

@@ -34,6 +34,7 @@ struct transfer_progress {
 struct range_tombstone {
     struct dot dot;
     uint64_t timestamp;
+    struct dot origin;  /* That of a forwarded flush, and otherwise zero. */
     uint64_t sequence;  /* The batch that stored it; 0: before the start. */
     uint8_t database;   /* Or KEY_DATABASE_ALL. */
     struct dotset gone; /* The deleted dots: those that a read quorum had applied. */

@@ -27,6 +27,7 @@
 #include "redis/info/audit.h"
 #include "redis/info/command_stats.h"
 #include "redis/info/metrics.h"
+#include "redis/info/redis_sections.h"
 #include "redis/script/scripts.h"
 #include "redis/session/admission.h"
 #include "redis/session/call.h"
@@ -129,6 +130,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
                                                         .context = clients,
                                                         .now_ns = &io->now->ns},
                                    hash_seeded(BYTES_LITERAL("math.random"), seed));
+    map_init(&clients->ended_scripts);
     clients->runners = runners_new();
     clients->command_stats = command_stats_new(clients);
     clients->audit = audit_new(clients);
@@ -161,6 +163,7 @@ void clients_free(struct clients *clients)
     audit_free(clients);
     command_stats_free(clients);
     runners_free(clients->runners);
+    map_release(&clients->ended_scripts);
     scripts_free(clients->scripts);
     operation_abandon_all(clients);
     calls_free(clients);
@@ -425,12 +428,18 @@ void clients_on_expired(struct clients *clients, struct now now, struct bytes ke
     leave(clients);
 }
 
-struct purge_result clients_on_purged(struct clients *clients, struct now now, struct bytes output)
+struct purge_result clients_on_purged(struct clients *clients, struct now now,
+                                      const struct txn_result *result)
 {
     enter(clients, now);
-    struct purge_result purged = field_purge_on_output(clients, output);
+    struct purge_result purged = field_purge_on_result(clients, result);
     leave(clients);
     return purged;
+}
+
+struct client_counts clients_count(const struct clients *clients)
+{
+    return redis_sections_count_clients(clients);
 }
 
 /* ---- Time, HTTP and the cluster ---- */

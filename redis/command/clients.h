@@ -91,7 +91,10 @@ void clients_on_peers_writable(struct clients *clients, struct now now);
 /* Report that this replica has found an encoded key to be expired. */
 void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
 /* Publish the events of a transaction that has removed expired hash fields (quorum_io.purged). */
-struct purge_result clients_on_purged(struct clients *clients, struct now now, struct bytes output);
+struct purge_result clients_on_purged(struct clients *clients, struct now now,
+                                      const struct txn_result *result);
+/* Return the numbers of this node's clients. */
+struct client_counts clients_count(const struct clients *clients);
 
 /* ---- Time, HTTP and the cluster ---- */
 

@@ -93,7 +93,9 @@ static void on_edited(struct call *call, uint32_t part, const struct op_result *
         return;
     }
     buf_init(&copy, CLIENTS_BUF_SIZE_MAX);
-    (void)result_publish(call, output.body, &copy);
+    struct publisher publisher =
+        pubsub_begin(call->clients, call->session, (struct publication_order){0});
+    (void)result_publish(&publisher, output.body, &copy);
     buf_release(&copy);
     result_reply(call, &own);
 }

@@ -106,7 +106,7 @@ static bool check_keys(struct invocation *in)
             return false;
         }
     }
-    in->keyed = count == 1;
+    in->keyed = count == 1 && !in->command->traits.access.publishes; /* A channel is no key. */
     if (in->keyed) {
         in->key = key_encode(&in->clients->arena, in->session->database,
                              in->argv[command_key_index(&keys, 0)]);

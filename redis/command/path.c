@@ -1,6 +1,7 @@
 #include "redis/command/path.h"
 
 #include "redis/session/invocation.h"
+#include "redis/session/keyspace_events.h"
 #include "redis/session/output.h"
 
 /* The order of a stream is the order of submission, and a session that has used weaker consistency
@@ -50,6 +51,8 @@ static enum command_path lone_path(const struct invocation *in)
         break;
     case PATH_WRITE:
         if (command->is_plain == NULL || command->is_plain(in)) {
+            is_transaction |= keyspace_events_need_order(in->clients) && has_transactions(in) &&
+                              !in->has_options && consistency_is_default(in->session);
             break;
         }
         __attribute__((fallthrough));
@@ -114,8 +117,8 @@ bool path_must_wait(const struct invocation *in)
     switch (in->order) {
     case ORDER_NONE:
         return in->command->traits.access.publishes &&
-               counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] + counts[ORDER_ONE_KEY] +
-                       counts[ORDER_ANY_KEYS] >
+               counts[ORDER_PLAIN_READ] + counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] +
+                       counts[ORDER_ONE_KEY] + counts[ORDER_ANY_KEYS] >
                    0;
     case ORDER_PLAIN_READ:
         return counts[ORDER_ANY_KEYS] > 0;

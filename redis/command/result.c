@@ -1,6 +1,5 @@
 #include "redis/command/result.h"
 
-#include "base/refbuf.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/info/command_stats.h"
@@ -12,37 +11,30 @@
 
 /* ---- Publishing ---- */
 
-static uint32_t publish_message(struct call *call, const struct side_effect *effect)
+static uint64_t publish_message(struct publisher *publisher, const struct side_effect *effect)
 {
-    struct publication publication = {.kind = effect->tag == 1 ? CHANNEL_SHARD : CHANNEL_NAME,
-                                      .channel = effect->first,
-                                      .message = effect->second};
+    const struct publication message = {.kind = effect->tag == 1 ? CHANNEL_SHARD : CHANNEL_NAME,
+                                        .channel = effect->first,
+                                        .message = effect->second};
     size_t size = effect->first.size + effect->second.size;
 
-    if (call->session != NULL) {
+    if (publisher->session != NULL) {
         /* Small messages share a window, so their sum must not pass for a large message. */
-        size_t *total = &call->session->published_size;
+        size_t *total = &publisher->session->published_size;
         *total = MAX(MAX(*total, size), MIN(*total + size, (size_t)PUBLICATION_LARGE_SIZE));
     }
-    /* A small message takes the way of a large one of its session, which it would overtake. */
-    bool follows_large = size > 0 && call->session != NULL &&
-                         call->session->subscriptions.last_large_message != 0 &&
-                         !pubsub_may_publish(call->session, 0 /* size */);
-    if (size > PUBLICATION_LARGE_SIZE || follows_large) {
-        struct buf copy;
-        buf_init(&copy, effect->second.size + 1);
-        buf_put_bytes(&copy, effect->second);
-        publication.share = refbuf_from_buf(&copy);
-        publication.message = buf_bytes(&publication.share->buf);
+    pubsub_add(publisher, &message);
+    uint64_t elsewhere = pubsub_count_elsewhere(publisher, &message);
+    if (effect->number != 1) { /* A script has had its count. */
+        return 0;
     }
-    uint32_t receivers = pubsub_publish(call->clients, call->session, &publication);
-    refbuf_release(publication.share);
-    return receivers;
+    return elsewhere + pubsub_count_receivers(publisher->clients, message.kind, message.channel,
+                                              true /* is_local */);
 }
 
 /* Publish the effects of one result. Return the number of receivers if the result belongs to a
  * PUBLISH command, and otherwise -1. */
-static int64_t publish_effects(struct call *call, struct bytes effects)
+static int64_t publish_effects(struct publisher *publisher, struct bytes effects)
 {
     struct reader in = reader_of(effects);
     struct side_effect effect;
@@ -50,34 +42,36 @@ static int64_t publish_effects(struct call *call, struct bytes effects)
 
     while (effects_next(&in, &effect)) {
         if (effect.kind == EFFECT_EVENT) {
-            keyspace_events_publish(call->clients, (uint32_t)effect.number, effect.first,
-                                    effect.tag, effect.second);
+            keyspace_events_publish(publisher, (uint32_t)effect.number, effect.first, effect.tag,
+                                    effect.second);
         } else if (effect.kind == EFFECT_PUBLISH) {
-            uint32_t receivers = publish_message(call, &effect);
-            reply = effect.number == 1 ? receivers : reply;
+            uint64_t receivers = publish_message(publisher, &effect);
+            reply = effect.number == 1 ? (int64_t)receivers : reply;
         }
     }
     return reply;
 }
 
-struct bytes result_publish(struct call *call, struct bytes results, struct buf *copy)
+struct bytes result_publish(struct publisher *publisher, struct bytes results, struct buf *copy)
 {
     struct reader in = reader_of(results);
     const uint8_t *copied = results.data; /* The results before this address are in `copy`. */
     struct program_result result;
 
-    if (call->session != NULL) {
-        call->session->published_size = 0;
+    if (publisher->session != NULL) {
+        publisher->session->published_size = 0;
     }
     for (const uint8_t *start = in.at; program_next_result(&in, &result); start = in.at) {
-        int64_t receivers = publish_effects(call, result.effects);
+        int64_t receivers = publish_effects(publisher, result.effects);
         if (receivers >= 0) {
-            const char *reply = arena_printf(&call->clients->arena, ":%u\r\n", (unsigned)receivers);
+            const char *reply =
+                arena_printf(&publisher->clients->arena, ":%u\r\n", (unsigned)receivers);
             buf_put(copy, copied, (size_t)(start - copied));
             program_add_result(copy, &(struct program_result){.reply = bytes_of(reply)});
             copied = in.at;
         }
     }
+    pubsub_end(publisher);
     if (copy->size == 0) {
         return results;
     }

@@ -4,12 +4,13 @@
 #pragma once
 
 #include "redis/session/env.h"
+#include "redis/session/pubsub.h"
 #include "redis/types/program.h"
 
-/* Publish the messages and keyspace events of all `results`, in order. The call's session may be
- * closed. Return the results, in which each PUBLISH command has the number of its local receivers;
- * they are either `results` or the contents of the empty buffer `copy`. */
-struct bytes result_publish(struct call *call, struct bytes results, struct buf *copy);
+/* Publish the messages and keyspace events of all `results`, in order, and end `publisher`. Return
+ * the results, in which each PUBLISH command has the number of its receivers; they are either
+ * `results` or the contents of the empty buffer `copy`. */
+struct bytes result_publish(struct publisher *publisher, struct bytes results, struct buf *copy);
 /* Report the keys in `results`, the body of `outcome`, to client-side caching. This must precede
  * the replies. The call's session may be closed. */
 void result_track(struct call *call, struct bytes results, const struct txn_result *outcome);

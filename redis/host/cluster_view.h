@@ -129,7 +129,7 @@ struct cluster_view {
     uint32_t small_share; /* A share of partitions that is too small for an even load; or 0. */
     uint16_t small_share_member;
     uint64_t peer_messages_sent, peer_messages_received, peer_bytes_sent, peer_bytes_received;
-    uint64_t peer_writes_dropped, peer_publishes_dropped;
+    uint64_t peer_writes_dropped, peer_publishes_dropped, messages_passed_over;
     struct gossip_stats gossip;
 };
 
@@ -146,6 +146,60 @@ struct publication {
     enum channel_kind kind; /* CHANNEL_NAME or CHANNEL_SHARD. */
     struct bytes channel, message;
     struct refbuf *share; /* The refcounted buffer that holds a large message, otherwise NULL. */
+    struct publication_order order;
+};
+
+/* What has become of a message that this node has published. */
+struct published {
+    uint64_t id;           /* By which a later message can follow it; 0 if none can overtake it. */
+    uint64_t large_number; /* Of a large message, which stays in flight for some time; or 0. */
+    bool is_held;          /* This node's subscribers get it later, like a message of a peer. */
+};
+
+struct member_set {
+    uint64_t words[CONFIGURATION_MEMBERS_MAX / 64];
+};
+
+static inline void member_set_add(struct member_set *set, uint16_t member)
+{
+    set->words[member / 64] |= 1ULL << member % 64;
+}
+
+static inline bool member_set_has(const struct member_set *set, uint16_t member)
+{
+    return (set->words[member / 64] >> member % 64 & 1) != 0;
+}
+
+static inline bool member_set_is_empty(const struct member_set *set)
+{
+    uint64_t any = 0;
+
+    for (size_t i = 0; i < ARRAY_COUNT(set->words); i++) {
+        any |= set->words[i];
+    }
+    return any == 0;
+}
+
+/* The numbers of clients that INFO adds up over the cluster. */
+struct client_counts {
+    uint32_t connected, most, blocked, timed, tracking, subscribed;
+};
+
+static inline void client_counts_add(struct client_counts *sum, const struct client_counts *more)
+{
+    sum->connected += more->connected;
+    sum->most += MIN(more->most, UINT32_MAX - sum->most);
+    sum->blocked += more->blocked;
+    sum->timed += more->timed;
+    sum->tracking += more->tracking;
+    sum->subscribed += more->subscribed;
+}
+
+/* A wait for other nodes to act on this node's messages and subscriptions (node/peer/barrier.h). */
+struct barrier_request {
+    const struct member_set *members; /* NULL: all. */
+    uint64_t follows;                 /* published.id of the last message. */
+    bool wants_counts;                /* The result must have current numbers of clients. */
 };
 
 /* A publication is large if its channel and message together exceed this many bytes. */
@@ -197,11 +251,19 @@ struct clients_io {
     struct timers *timers;
     /* Append bytes that lie in a refcounted buffer to the client's output, without copying them. */
     void (*pass)(void *context, uint64_t client, struct refbuf *share, struct bytes bytes);
-    /* Send a publication to the other nodes, at most once. Return the serial number of a large
-     * publication, which stays in flight for some time, and otherwise 0. */
-    uint64_t (*publish)(void *context, const struct publication *publication);
-    /* Return whether a client may publish `size` bytes now; `last` is the result of that client's
-     * last `publish`. After a false result, the client side is notified when to try again. */
+    /* Send a publication to the other nodes, at most once. */
+    struct published (*publish)(void *context, const struct publication *publication);
+    /* Tell the other nodes that a channel or pattern now has `count` subscribers here. */
+    void (*set_subscribers)(void *context, enum channel_kind kind, struct bytes name,
+                            uint32_t count);
+    /* Return how many subscribers of other nodes receive a message, and add their nodes to `where`
+     * unless that is NULL. */
+    uint64_t (*count_subscribers)(void *context, enum channel_kind kind, struct bytes channel,
+                                  struct member_set *where);
+    /* Return true if the cluster has several nodes and a subscriber. */
+    bool (*orders_messages)(void *context);
+    /* Return whether a client may publish `size` bytes now; `last` is the number of that client's
+     * last large message. After a false result, the client side is notified when to try again. */
     bool (*may_publish)(void *context, size_t size, uint64_t last);
     /* Close the client's connection once its output is sent. */
     void (*close)(void *context, uint64_t client);

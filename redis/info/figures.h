@@ -157,6 +157,8 @@
         "ringfort_pubsub_published_total", "Messages published on this node.") \
     SAMPLED(pubsub_delivered, clients->pubsub->delivered, COUNTER, RINGFORT, \
         "ringfort_pubsub_delivered_total", "Messages delivered to subscribers on this node.") \
+    SAMPLED(pubsub_messages_passed_over, view->messages_passed_over, COUNTER, RINGFORT, \
+        "ringfort_pubsub_passed_over_total", "Messages for which later ones have waited in vain.") \
     \
     TITLE("Keys and storage") \
     VARYING(keys, SOURCE_KEYS, GAUGE, "ringfort_keys", "db", \

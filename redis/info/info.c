@@ -13,7 +13,7 @@ static const struct {
     void (*put)(struct clients *, struct buf *); /* NULL if info_put writes the section. */
 } SECTIONS[] = {
     {"server", "Server", NULL},
-    {"clients", "Clients", redis_sections_put_clients},
+    {"clients", "Clients", NULL},
     {"memory", "Memory", redis_sections_put_memory},
     {"persistence", "Persistence", redis_sections_put_persistence},
     {"stats", "Stats", redis_sections_put_stats},
@@ -118,7 +118,7 @@ static void put_field(const struct metric *metric, const struct figures *figures
 }
 
 void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
-              struct buf *out)
+              const struct client_counts *others, struct buf *out)
 {
     struct clients *clients = session->clients;
     enum listener_mode listener_mode = session->listener_mode;
@@ -135,6 +135,8 @@ void info_put(const struct session *session, unsigned sections, const struct cou
             SECTIONS[i].put(clients, out);
         } else if (1U << i == INFO_SERVER) {
             redis_sections_put_server(clients, listener_mode, out);
+        } else if (1U << i == INFO_CLIENTS) {
+            redis_sections_put_clients(clients, others, out);
         } else if (1U << i == INFO_REPLICATION) {
             redis_sections_put_replication(session, out);
         } else if (1U << i == INFO_CLUSTER) {

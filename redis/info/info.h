@@ -33,9 +33,9 @@ enum info_section {
  * ignored. */
 unsigned info_sections(const struct bytes *names, uint32_t count);
 /* Append the selected sections with their headings. `counts` holds the cluster's key counts, or
- * is NULL if they are unknown. */
+ * is NULL if they are unknown. `others` is added to the numbers of this node's clients. */
 void info_put(const struct session *session, unsigned sections, const struct count_result *counts,
-              struct buf *out);
+              const struct client_counts *others, struct buf *out);
 /* Append a description of the fields of Ringfort's own sections, as plain text or as Markdown.
  * The Markdown only names the counters that have no Prometheus metric. */
 void info_put_reference(struct buf *out, bool markdown);

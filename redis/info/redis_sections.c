@@ -112,25 +112,43 @@ void redis_sections_put_server(struct clients *clients, enum listener_mode liste
     buf_printf(out, "executable:ringfort\r\nconfig_file:\r\nio_threads_active:0\r\n");
 }
 
-void redis_sections_put_clients(struct clients *clients, struct buf *out)
+struct client_counts redis_sections_count_clients(const struct clients *clients)
 {
-    buf_printf(out, "connected_clients:%u\r\ncluster_connections:0\r\nmaxclients:%u\r\n",
-               sessions_count(clients), clients->options->max_clients);
-    size_t input_max = 0;
-    uint64_t output_max = 0;
-    unsigned blocked = 0, timed = 0;
+    struct client_counts counts = {.connected = sessions_count(clients),
+                                   .most = clients->options->max_clients,
+                                   .tracking = (uint32_t)clients->tracking->by_id.count};
+
     LIST_FOR (item, sessions_all(clients)) {
         const struct session *session = CONTAINER_OF(item, struct session, link);
-        blocked += session->block == BLOCK_PAUSE || session->wait.call != NULL;
-        timed += session->wait.has_timeout;
+        counts.blocked += session->block == BLOCK_PAUSE || session->wait.call != NULL;
+        counts.timed += session->wait.has_timeout;
+        counts.subscribed += pubsub_is_subscriber(session);
+    }
+    return counts;
+}
+
+void redis_sections_put_clients(struct clients *clients, const struct client_counts *others,
+                                struct buf *out)
+{
+    struct client_counts counts = redis_sections_count_clients(clients);
+    size_t input_max = 0;
+    uint64_t output_max = 0;
+
+    client_counts_add(&counts, others);
+    buf_printf(out, "connected_clients:%u\r\ncluster_connections:0\r\nmaxclients:%u\r\n",
+               counts.connected, counts.most);
+    LIST_FOR (item, sessions_all(clients)) {
+        const struct session *session = CONTAINER_OF(item, struct session, link);
         input_max = MAX(input_max, session->input.buf.capacity);
         output_max = MAX(output_max, session->calls.held_bytes + session->backlog.unread_bytes);
     }
     buf_printf(out,
                "client_recent_max_input_buffer:%zu\r\nclient_recent_max_output_buffer:%llu\r\n",
                input_max, (ull)output_max);
-    buf_printf(out, "blocked_clients:%u\r\ntracking_clients:%zu\r\nclients_in_timeout_table:%u\r\n",
-               blocked, clients->tracking->by_id.count, timed);
+    buf_printf(out,
+               "blocked_clients:%u\r\ntracking_clients:%u\r\npubsub_clients:%u\r\n"
+               "clients_in_timeout_table:%u\r\n",
+               counts.blocked, counts.tracking, counts.subscribed, counts.timed);
     buf_printf(out, "paused_clients:%u\r\npeak_clients:%u\r\n", sessions_paused_count(clients),
                clients->stats.clients_peak);
 }

@@ -9,8 +9,11 @@
 /* Append the versions, process id, uptime, and the mode and port of the client's listener. */
 void redis_sections_put_server(struct clients *clients, enum listener_mode listener_mode,
                                struct buf *out);
-/* Append the connection counts and the largest client buffers. */
-void redis_sections_put_clients(struct clients *clients, struct buf *out);
+/* Return the numbers of this node's clients. */
+struct client_counts redis_sections_count_clients(const struct clients *clients);
+/* Append those numbers plus `others`, and the largest client buffers. */
+void redis_sections_put_clients(struct clients *clients, const struct client_counts *others,
+                                struct buf *out);
 /* Append the memory use of the process. The "dataset" is the record cache. */
 void redis_sections_put_memory(struct clients *clients, struct buf *out);
 /* Append `loading`, which is 1 while the node cannot serve, and constants that describe a Redis

@@ -8,6 +8,7 @@
 #include "base/arena.h"
 #include "base/budget.h"
 #include "base/duration_histogram.h"
+#include "base/map.h"
 #include "base/prng.h"
 #include "base/stopwatch.h"
 #include "redis/host/cluster_view.h"
@@ -125,8 +126,9 @@ struct clients {
     struct coalesce_group *open_group; /* operation.c: the group that is collecting, or NULL. */
 
     /* Modules in redis/script/, redis/info/, redis/activity/ and redis/command/. */
-    struct scripts *scripts; /* The interpreters of transactions. */
-    struct runners *runners; /* The fibers of transactions. */
+    struct scripts *scripts;  /* The interpreters of transactions. */
+    struct map ended_scripts; /* transact.c: a set of hashes. */
+    struct runners *runners;  /* The fibers of transactions. */
     struct command_stats *command_stats;
     struct audit *audit;
     struct dispatcher *dispatcher;

@@ -10,7 +10,7 @@
 struct inflight_entry {
     struct call *call; /* NULL if the entry is free. */
     uint32_t part;     /* Passed back to call->on_op. */
-    uint32_t weight;   /* 0 while another entry's operation runs on behalf of this one. */
+    uint32_t weight;   /* 0 for a barrier, or if another entry's operation serves this one. */
     uint32_t generation, next_free;
     bool is_regional; /* The call uses regional quorums. */
     /* The handler of a query, or NULL for an operation on one key. */

@@ -4,6 +4,7 @@
 #include "redis/session/call.h"
 #include "redis/session/pubsub.h"
 
+#include <stdio.h>
 #include <string.h>
 
 /* The parts of an operation that determine its events. */
@@ -17,18 +18,25 @@ struct keyspace_event {
     uint8_t key[];
 };
 
-enum { CHANNEL_SLACK = 64 };
-
 static uint32_t enabled_classes(const struct clients *clients)
 {
     return clients->options->notify_events;
 }
 
-static void publish_message(struct clients *clients, struct bytes channel, struct bytes message)
+static void publish_message(struct publisher *publisher, const char *space, uint8_t database,
+                            struct bytes subject, struct bytes message)
 {
-    pubsub_publish(
-        clients, NULL,
-        &(struct publication){.kind = CHANNEL_NAME, .channel = channel, .message = message});
+    enum { PREFIX_SIZE = 24 };
+    char *channel = arena_alloc(&publisher->clients->arena, PREFIX_SIZE + subject.size);
+    size_t size = (size_t)snprintf(channel, PREFIX_SIZE, "__%s@%u__:", space, database);
+
+    if (subject.size > 0) {
+        memcpy(channel + size, subject.data, subject.size);
+    }
+    pubsub_add(publisher,
+               &(struct publication){.kind = CHANNEL_NAME,
+                                     .channel = {(const uint8_t *)channel, size + subject.size},
+                                     .message = message});
 }
 
 uint32_t keyspace_events_enabled(const struct clients *clients)
@@ -38,34 +46,33 @@ uint32_t keyspace_events_enabled(const struct clients *clients)
     return (enabled & (NOTIFY_KEYSPACE | NOTIFY_KEYEVENT)) == 0 ? 0 : enabled;
 }
 
-void keyspace_events_publish(struct clients *clients, uint32_t class, struct bytes name,
+bool keyspace_events_need_order(const struct clients *clients)
+{
+    return (keyspace_events_enabled(clients) & (NOTIFY_STRING | NOTIFY_GENERIC | NOTIFY_NEW)) !=
+               0 &&
+           clients->io.orders_messages(clients->io.context);
+}
+
+void keyspace_events_publish(struct publisher *publisher, uint32_t class, struct bytes name,
                              uint8_t database, struct bytes key)
 {
-    uint32_t enabled = enabled_classes(clients);
-    struct buf channel;
+    uint32_t enabled = enabled_classes(publisher->clients);
 
-    if ((enabled & class) == 0) {
-        return;
+    if ((enabled & class) != 0 && (enabled & NOTIFY_KEYSPACE) != 0) {
+        publish_message(publisher, "keyspace", database, key, name);
     }
-    buf_init(&channel, key.size + CHANNEL_SLACK);
-    if ((enabled & NOTIFY_KEYSPACE) != 0) {
-        buf_printf(&channel, "__keyspace@%u__:", database);
-        buf_put_bytes(&channel, key);
-        publish_message(clients, buf_bytes(&channel), name);
-        buf_clear(&channel);
+    if ((enabled & class) != 0 && (enabled & NOTIFY_KEYEVENT) != 0) {
+        publish_message(publisher, "keyevent", database, name, key);
     }
-    if ((enabled & NOTIFY_KEYEVENT) != 0) {
-        buf_printf(&channel, "__keyevent@%u__:", database);
-        buf_put_bytes(&channel, name);
-        publish_message(clients, buf_bytes(&channel), key);
-    }
-    buf_release(&channel);
 }
 
 static void publish(struct clients *clients, enum notify_class class, const char *name,
                     uint8_t database, struct bytes key)
 {
-    keyspace_events_publish(clients, class, bytes_of(name), database, key);
+    struct publisher publisher = pubsub_begin(clients, NULL, (struct publication_order){0});
+
+    keyspace_events_publish(&publisher, class, bytes_of(name), database, key);
+    pubsub_end(&publisher);
 }
 
 /* A command without key arguments, such as FLUSHALL, publishes nothing. */

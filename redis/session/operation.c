@@ -603,7 +603,21 @@ void operation_query(struct call *call, struct cluster_query query,
         return;
     }
     entry->on_result = on_result;
+    /* A barrier is no load. It keeps other requests back only when the table runs short. */
+    if (query.kind == CLUSTER_QUERY_BARRIER &&
+        inflight_count(call->clients) < inflight_capacity(call->clients) / 2) {
+        inflight_set_weight(call->clients, entry, 0);
+    }
     send_query(call, &query, token);
+}
+
+void operation_await_barrier(struct call *call, struct barrier_request request,
+                             void (*on_result)(struct call *, const void *))
+{
+    static const struct client_counts NONE;
+
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_BARRIER, .barrier = &request},
+                    on_result, &NONE);
 }
 
 void operation_transact(struct call *call, const struct txn_request *request,

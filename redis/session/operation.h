@@ -70,3 +70,7 @@ void operation_transact(struct call *call, const struct txn_request *request,
  * closed.
  */
 void operation_abandon_all(struct clients *clients);
+/* Wait for other nodes (node/peer/barrier.h), unless too many queries are in flight. `on_result`
+ * gets their struct client_counts, possibly during this call. */
+void operation_await_barrier(struct call *call, struct barrier_request request,
+                             void (*on_result)(struct call *, const void *));

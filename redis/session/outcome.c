@@ -33,6 +33,9 @@ static const char *const ERRORS[OUTCOME_END] = {
     [OUTCOME_NO_MEMORY] = ERROR_NO_MEMORY,
     [OUTCOME_MEMORY_LIMIT] = "ERR the command needs more memory than three quarters of "
                              "maxmemory-clients; nothing was applied",
+    /* Clients would send the script to the next node after TRYAGAIN. */
+    [OUTCOME_SCRIPT_LOST] = "ERR the node that was running the script has failed, so the script is "
+                            "not run again; nothing was applied",
 };
 
 /* What is known about a failure. An operation has counted the replicas of its slot, while a

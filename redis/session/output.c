@@ -45,6 +45,7 @@ void output_detach(struct session *session)
         buf_clear(&output->replies);
         output->session = NULL;
     }
+    session->output.held = NULL;
     list_remove(&session->output.evict_link);
 }
 
@@ -144,11 +145,27 @@ uint64_t output_event_bytes(const struct session *session)
 
 /* ---- Push messages ---- */
 
+void output_hold(struct session *session, struct buf *reply)
+{
+    session->output.held = reply;
+}
+
+void output_release(struct session *session)
+{
+    const struct buf *held = session->output.held;
+
+    if (held != NULL) {
+        session->output.held = NULL;
+        output_push(session, buf_bytes(held));
+    }
+}
+
 void output_push(struct session *session, struct bytes bytes)
 {
     struct clients *clients = session->clients;
 
     if (!session->closed) {
+        output_release(session);
         output_flush_session(session);
         count_sent(clients, bytes.size);
         clients->io.send(clients->io.context, session->id, bytes);
@@ -163,6 +180,7 @@ void output_push_message(struct session *session, struct bytes encoded,
     size_t rest_size = message->share != NULL ? message->message.size + CRLF.size : 0;
 
     ASSERT(!session->closed);
+    output_release(session);
     output_flush_session(session);
     count_sent(session->clients, encoded.size + rest_size);
     io->push(io->context, session->id, encoded, rest_size);

@@ -22,7 +22,8 @@ struct event_bytes {
 struct session_output {
     struct event_bytes replies;  /* Flushed replies. */
     struct event_bytes messages; /* Pub/sub messages. */
-    struct list evict_link;      /* Among the subscribers to be closed when the event ends. */
+    struct buf *held; /* Borrowed, or NULL: a reply that is sent before the next push message. */
+    struct list evict_link; /* Among the subscribers to be closed when the event ends. */
 };
 
 /* Return a new clients->output. */
@@ -64,3 +65,8 @@ bool output_reserve_message(struct session *session, size_t size);
 void output_evict_subscriber(struct session *session);
 /* Return an open subscriber that is marked to be closed, or NULL. */
 struct session *output_first_evicted(const struct clients *clients);
+/* Delay `reply`, which is borrowed and belongs to the session's only call, until output_release or
+ * until a push message would overtake it. */
+void output_hold(struct session *session, struct buf *reply);
+/* Send the reply that output_hold has delayed, if that has not happened. */
+void output_release(struct session *session);

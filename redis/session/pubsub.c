@@ -2,6 +2,8 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "base/refbuf.h"
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/channels.h"
 #include "redis/session/output.h"
@@ -17,6 +19,7 @@ enum {
     BURST_STEPS = 4 * GLOB_STEPS,   /* A leaky bucket over all messages: its size, */
     LEAK_NS_PER_STEP = 4,           /* and its rate. */
     RESERVE_STEPS_MIN = 128 * 1024, /* What a message may take while the bucket is full. */
+    COUNT_STEPS = GLOB_STEPS / 8,   /* For the reply of PUBLISH, whoever has the patterns. */
     COPY_BYTES_PER_STEP = 8,
     VISIT_STEPS = 8, /* Reaching a pattern in memory, even if its first byte differs. */
 };
@@ -180,6 +183,16 @@ static void topic_free(struct pubsub *pubsub, struct topic *topic)
     mem_free(topic);
 }
 
+static void announce_count(const struct session *session, const struct topic *topic)
+{
+    const struct clients_io *io = &session->clients->io;
+
+    if (session->listener_mode != LISTENER_SENTINEL) {
+        io->set_subscribers(io->context, topic->kind, (struct bytes){topic->name, topic->size},
+                            topic->count);
+    }
+}
+
 void pubsub_subscribe(struct session *session, enum channel_kind kind, struct bytes name)
 {
     struct pubsub *pubsub = pubsub_of(session);
@@ -199,6 +212,7 @@ void pubsub_subscribe(struct session *session, enum channel_kind kind, struct by
     list_push_back(&topic->subscriptions, &subscription->topic_link);
     list_push_back(&session->subscriptions.lists[kind], &subscription->session_link);
     topic->count++;
+    announce_count(session, topic);
     session->subscriptions.counts[kind]++;
     session->subscriptions.bytes += pubsub_cost(name);
     pubsub->bytes += sizeof(*subscription);
@@ -226,8 +240,10 @@ static void subscription_free(struct subscription *subscription)
     subscription->session->subscriptions.bytes -=
         pubsub_cost((struct bytes){topic->name, topic->size});
     pubsub->bytes -= sizeof(*subscription);
+    topic->count--;
+    announce_count(subscription->session, topic);
     mem_free(subscription);
-    if (--topic->count == 0) {
+    if (topic->count == 0) {
         topic_free(pubsub, topic);
     }
 }
@@ -460,15 +476,140 @@ void pubsub_announce(struct clients *clients, const struct publication *publicat
     (void)deliver(clients, clients->sentinel_pubsub, publication, false /* skips_wildcards */);
 }
 
-uint32_t pubsub_publish(struct clients *clients, struct session *session,
-                        const struct publication *publication)
+/* ---- Publishing ---- */
+
+static uint64_t count_here(const struct pubsub *pubsub, enum channel_kind kind,
+                           struct bytes channel)
 {
-    clients->pubsub->published++;
-    uint64_t number = clients->io.publish(clients->io.context, publication);
-    if (session != NULL && number != 0) {
-        session->subscriptions.last_large_message = number;
+    uint64_t count = pubsub_count(pubsub, kind, channel), steps = COUNT_STEPS;
+
+    LIST_FOR (item, &pubsub->kinds[CHANNEL_PATTERN]) {
+        const struct topic *topic = CONTAINER_OF(item, struct topic, link);
+        if (kind != CHANNEL_NAME || steps <= VISIT_STEPS) {
+            break;
+        }
+        steps -= VISIT_STEPS;
+        if (glob_match((struct bytes){topic->name, topic->size}, channel, &steps) == GLOB_MATCH) {
+            count += topic->count;
+        }
     }
-    return pubsub_deliver(clients, publication);
+    return count;
+}
+
+uint64_t pubsub_count_receivers(const struct clients *clients, enum channel_kind kind,
+                                struct bytes channel, bool is_local)
+{
+    const struct clients_io *io = &clients->io;
+
+    return count_here(clients->pubsub, kind, channel) +
+           (is_local ? 0 : io->count_subscribers(io->context, kind, channel, NULL));
+}
+
+struct publisher pubsub_begin(struct clients *clients, struct session *session,
+                              struct publication_order order)
+{
+    struct publisher publisher = {.clients = clients, .session = session, .order = order};
+
+    if (session != NULL &&
+        clients->now.ns - session->subscriptions.last_ns < PUBLICATION_RECENT_MS * NS_PER_MS) {
+        publisher.last_id = session->subscriptions.last_id;
+    }
+    return publisher;
+}
+
+/* The first message follows what the transaction follows, and each one follows the one before. */
+static struct publication_order order_of_next(struct publisher *publisher, bool is_last)
+{
+    struct publication_order order = publisher->order;
+
+    order.id = is_last ? order.id : 0;
+    order.follows_count = publisher->has_sent ? 0 : order.follows_count;
+    if (publisher->last_id != 0) {
+        uint64_t *follows =
+            ARENA_ARRAY(&publisher->clients->arena, uint64_t, order.follows_count + 1);
+        for (uint32_t i = 0; i < order.follows_count; i++) {
+            follows[i] = order.follows[i];
+        }
+        follows[order.follows_count++] = publisher->last_id;
+        order.follows = follows;
+    }
+    return order;
+}
+
+static void send_next(struct publisher *publisher, bool is_last)
+{
+    struct clients *clients = publisher->clients;
+    struct publication *message = &publisher->next;
+
+    if (!publisher->has_next) {
+        return;
+    }
+    message->order = order_of_next(publisher, is_last);
+    struct published published = clients->io.publish(clients->io.context, message);
+    clients->pubsub->published++;
+    publisher->has_next = false;
+    publisher->has_sent = true;
+    publisher->last_id = published.id;
+    if (publisher->session != NULL) {
+        struct session_subscriptions *own = &publisher->session->subscriptions;
+        own->last_id = published.id;
+        own->last_ns = clients->now.ns;
+        own->last_large_message = MAX(own->last_large_message, published.large_number);
+    }
+    publisher->is_held |= published.is_held;
+    publisher->last_receivers = published.is_held
+                                    ? count_here(clients->pubsub, message->kind, message->channel)
+                                    : pubsub_deliver(clients, message);
+    refbuf_release(message->share);
+}
+
+void pubsub_add(struct publisher *publisher, const struct publication *message)
+{
+    const struct session *session = publisher->session;
+
+    send_next(publisher, false /* is_last */);
+    publisher->next = *message;
+    publisher->has_next = true;
+    size_t size = message->channel.size + message->message.size;
+    /* A small message takes the way of a large one of its session, which it would overtake. */
+    bool follows_large = size > 0 && session != NULL &&
+                         session->subscriptions.last_large_message != 0 &&
+                         !pubsub_may_publish(session, 0 /* size */);
+    if (refbuf_retain(message->share) == NULL && (size > PUBLICATION_LARGE_SIZE || follows_large)) {
+        struct buf copy;
+        buf_init(&copy, message->message.size + 1);
+        buf_put_bytes(&copy, message->message);
+        publisher->next.share = refbuf_from_buf(&copy);
+        publisher->next.message = buf_bytes(&publisher->next.share->buf);
+    }
+}
+
+uint64_t pubsub_count_elsewhere(struct publisher *publisher, const struct publication *message)
+{
+    const struct clients_io *io = &publisher->clients->io;
+
+    if (publisher->session == NULL || publisher->session->listener_mode == LISTENER_CLUSTER) {
+        return 0;
+    }
+    publisher->has_counted = true;
+    return io->count_subscribers(io->context, message->kind, message->channel, &publisher->members);
+}
+
+void pubsub_end(struct publisher *publisher)
+{
+    send_next(publisher, true /* is_last */);
+}
+
+bool pubsub_must_wait(const struct publisher *publisher)
+{
+    return publisher->has_counted &&
+           (publisher->is_held || !member_set_is_empty(&publisher->members));
+}
+
+struct barrier_request pubsub_barrier(const struct publisher *publisher)
+{
+    ASSERT(!publisher->has_next);
+    return (struct barrier_request){.members = &publisher->members, .follows = publisher->last_id};
 }
 
 bool pubsub_may_publish(const struct session *session, size_t size)

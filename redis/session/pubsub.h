@@ -42,6 +42,7 @@ struct session_subscriptions {
     uint32_t counts[CHANNEL_KINDS_COUNT];
     uint64_t bytes;              /* The sum of pubsub_cost, although topics may be shared. */
     uint64_t last_large_message; /* The number that clients_io.publish last returned, or 0. */
+    uint64_t last_id, last_ns;   /* published.id of the session's last message, and its time. */
 };
 
 /* Other modules may read this struct. */
@@ -54,6 +55,22 @@ struct pubsub {
     uint64_t published, delivered;          /* Messages since startup. */
     uint64_t matched_count, spent_steps;    /* Messages matched against patterns, and the work. */
     struct map budgets;                     /* For that work, by the hash of a user's name. */
+};
+
+/* The messages of one command or transaction, while they are being published. */
+struct publisher {
+    struct clients *clients;
+    struct session *session;        /* NULL if there is no client. */
+    struct publication_order order; /* Of all messages together. */
+    bool has_sent;
+    uint64_t last_id;
+    uint64_t last_receivers; /* This node's subscribers to the message that was sent last. */
+    /* A message is sent when the next one is added, because the last one gets the id. */
+    struct publication next;
+    bool has_next;
+    bool is_held;              /* This node's subscribers get a message later. */
+    bool has_counted;          /* A PUBLISH has counted the subscribers of other nodes, */
+    struct member_set members; /* and has found some on these. */
 };
 
 /* Return a new table of subscriptions. */
@@ -89,10 +106,27 @@ uint32_t pubsub_deliver(struct clients *clients, const struct publication *publi
  * sentinel-listen, which receive nothing else. On the other listeners, patterns that begin with *
  * are skipped: an application that subscribes to everything expects only its own messages. */
 void pubsub_announce(struct clients *clients, const struct publication *publication);
-/* Send a message to the other nodes and deliver it locally. Return the number of local deliveries.
- * `session` is the publisher, or NULL for a keyspace event. */
-uint32_t pubsub_publish(struct clients *clients, struct session *session,
-                        const struct publication *publication);
+/* Return how many subscribers a message has, here and unless `is_local` on the other nodes. */
+uint64_t pubsub_count_receivers(const struct clients *clients, enum channel_kind kind,
+                                struct bytes channel, bool is_local);
+
+/* Begin to publish messages, which follow the session's earlier ones. `order` is that of their
+ * transaction, or zero, and is borrowed until pubsub_end. No reply may be half written until then.
+ */
+struct publisher pubsub_begin(struct clients *clients, struct session *session,
+                              struct publication_order order);
+/* Publish a message to all nodes. Its bytes are borrowed until pubsub_end. */
+void pubsub_add(struct publisher *publisher, const struct publication *message);
+/* Return how many subscribers of other nodes the reply to a PUBLISH of `message` counts. Cluster
+ * mode counts none, as Redis Cluster does. */
+uint64_t pubsub_count_elsewhere(struct publisher *publisher, const struct publication *message);
+/* Send the last message. */
+void pubsub_end(struct publisher *publisher);
+/* After pubsub_end, return true if the reply must wait for pubsub_barrier. */
+bool pubsub_must_wait(const struct publisher *publisher);
+/* After pubsub_end, return the barrier behind which no later message can overtake these. It borrows
+ * from `publisher`. */
+struct barrier_request pubsub_barrier(const struct publisher *publisher);
 /* Return true if the links to other nodes can take a message from this session whose channel and
  * payload have `size` bytes together. */
 bool pubsub_may_publish(const struct session *session, size_t size);

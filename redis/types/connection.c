@@ -93,6 +93,8 @@ void apply_publish(struct data_call *call)
                                                               .number = !call->from_script,
                                                               .first = call->argv[1],
                                                               .second = call->argv[2]});
+    call->context->publishes = true;
     reply_integer(call->reply,
-                  (int64_t)host->subscribers_count(host->context, is_shard, call->argv[1]));
+                  (int64_t)host->subscribers_count(host->context, is_shard, call->argv[1],
+                                                   call->context->cluster_mode));
 }

@@ -556,6 +556,7 @@ void data_notify(struct data_call *call, enum notify_class class, const char *ev
                  const struct data_key *key)
 {
     if ((call->context->notify_events & class) != 0) {
+        call->context->publishes = true;
         effects_add(call->context->effects, &(struct side_effect){.kind = EFFECT_EVENT,
                                                                   .tag = key->database,
                                                                   .number = class,

@@ -43,8 +43,10 @@ struct data_host {
     /* data_type_of (generic/type_table.h), for the code below the data types. A program needs it.
      */
     const struct data_type *(*type_of)(enum value_type type);
-    /* Return the number of this node's subscribers of a channel. */
-    uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel);
+    /* Return the number of subscribers of a channel: in cluster mode, those of this node. */
+    uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel,
+                                  bool cluster_mode);
+    bool orders_messages; /* As clients_io.orders_messages. */
     /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
     int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
     /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
@@ -100,10 +102,11 @@ struct data_context {
     bool is_tracked;   /* The client has tracking on, and its node wants EFFECT_TRACKED. */
     bool is_undo;      /* The program puts back what a blocking pop has taken. */
     enum attempt attempt;
-    uint32_t notify_events;   /* The enum notify_class bits that are published. */
-    uint64_t hits, misses;    /* Key lookups of the running command, for INFO. */
-    struct buf *effects;      /* Side effects of the running command; NULL discards them. */
-    size_t reply_start;       /* The offset of the running command's reply in its buffer. */
+    uint32_t notify_events; /* The enum notify_class bits that are published. */
+    uint64_t hits, misses;  /* Key lookups of the running command, for INFO. */
+    bool publishes;         /* A command has added a message or a keyspace event to its effects. */
+    struct buf *effects;    /* Side effects of the running command; NULL discards them. */
+    size_t reply_start;     /* The offset of the running command's reply in its buffer. */
     struct bytes abort_error; /* Set by data_abort. */
     uint32_t skipped_count;   /* Scripts that were unknown, or were refused before any write. */
     uint64_t script_size;     /* Bytes that the running script holds. */

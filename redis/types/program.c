@@ -260,6 +260,9 @@ static void run_program(void *state)
         end_command(execution);
         count++;
     }
+    if (execution->context.publishes && execution->context.host.orders_messages) {
+        txn_view_set_publishes(execution->context.view);
+    }
     if (count > 0 && execution->context.skipped_count == count) {
         txn_view_set_provisional(execution->context.view);
     }

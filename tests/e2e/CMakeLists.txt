@@ -88,6 +88,7 @@ if(TARGET ringfort)
   end_to_end(console waits 6 cluster/console.py)
   end_to_end(demo_regions waits 8 cluster/demo_regions.py)
   end_to_end(router waits 12 cluster/router.py)
+  end_to_end(one_server busy 20 cluster/one_server.py)
   end_to_end(instances waits 45 cluster/instances.py)
   end_to_end(forced_reconfig waits 12 cluster/forced_reconfig.py)
   # Only the negative test of the `./dev damage` campaign runs here.

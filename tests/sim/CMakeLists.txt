@@ -2,6 +2,7 @@
 if(TARGET ringfort-sim)
   add_test(NAME sim_smoke COMMAND ringfort-sim --seed 1 --runs 30)
   add_test(NAME sim_caches COMMAND ringfort-sim --seed 1 --runs 8 --aim caches)
+  add_test(NAME sim_bystanders COMMAND ringfort-sim --seed 1 --runs 8 --aim bystanders)
   add_test(NAME sim_scans COMMAND ringfort-sim --seed 1 --runs 2 --aim scans)
   add_test(NAME sim_convergent COMMAND ringfort-sim --seed 1 --runs 10 --aim convergent)
   add_test(NAME sim_outdated COMMAND ringfort-sim --seed 1 --runs 5 --aim outdated)

@@ -78,6 +78,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_scan_ahead_ignores_writes] = PROFILE_SCANS,
     [MUTANT_scan_ahead_ignores_flush] = PROFILE_SCANS,
     [MUTANT_scan_trusts_one_replica] = PROFILE_SCANS,
+    [MUTANT_message_follows_nothing] = PROFILE_BYSTANDERS,
+    [MUTANT_message_not_held] = PROFILE_BYSTANDERS,
+    [MUTANT_publish_not_awaited] = PROFILE_BYSTANDERS,
     [MUTANT_ack_twice] = PROFILE_RESEND,
     [MUTANT_configuration_not_persisted] = PROFILE_MEMBERS,
     [MUTANT_cancel_not_reverted] = PROFILE_MEMBERS,
@@ -175,6 +178,9 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_copy_gets_new_rank] = true,
+    [MUTANT_late_copy] = true,
+    [MUTANT_receipt_follows_nothing] = true,
     [MUTANT_script_lease_endless] = true,
     [MUTANT_script_change_not_delayed] = true,
     [MUTANT_functions_not_refreshed] = true,

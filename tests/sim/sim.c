@@ -12,6 +12,7 @@
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
 #include "tests/sim/check/idle.h"
+#include "tests/sim/check/messages.h"
 #include "tests/sim/check/reconfiguration.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/check/skew.h"
@@ -143,6 +144,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     clients_begin(sim);
     caches_begin(sim);
     scans_begin(sim);
+    messages_begin(sim);
     faults_begin(sim);
     regions_begin(sim);
     replica_moves_begin(sim);
@@ -159,6 +161,7 @@ static void end(struct sim *sim)
     clients_release(sim);
     caches_release(sim);
     scans_release(sim);
+    messages_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);
@@ -318,6 +321,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         faults_end(sim);
         clone_end(sim);
         drain(sim);
+        messages_check(sim);
         converge(sim);
         caches_check(sim);
         convergent_check(sim);

@@ -67,6 +67,8 @@ struct sim_event {
     X(DUPLICATE_ID, "duplicate node ids are rejected")                                             \
     X(LIVENESS, "liveness after faults")                                                           \
     X(CLEAN, "no errors without faults")                                                           \
+    X(BYSTANDER, "no errors when another node fails")                                              \
+    X(MESSAGES, "messages arrive once and in order")                                               \
     X(FATAL, "unexpected fatal error")                                                             \
     X(BUSY_LOOP, "busy loop")                                                                      \
     X(HEDGES, "hedge budget")                                                                      \
@@ -112,6 +114,7 @@ struct sim {
     struct sim_collections collections;
     struct sim_caches *caches;         /* NULL if the run has none. */
     struct sim_scans *scans;           /* NULL if the run has none. */
+    struct sim_messages *messages;     /* Likewise. */
     struct sim_convergent *convergent; /* Likewise. */
     struct sim_regions *regions;       /* Likewise. */
     struct sim_invariants invariants;

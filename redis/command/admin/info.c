@@ -17,45 +17,64 @@ enum {
     ACTIVITY_PEER_EVENTS = 1024, /* The other nodes together send at most about this many. */
 };
 
-static void reply_info(struct call *call, unsigned sections, const struct count_result *counts)
-{
-    struct reply reply = call_reply(call);
-    struct buf text;
-
-    buf_init(&text, INFO_TEXT_MAX);
-    info_put(call->session, sections, counts, &text);
-    reply_verbatim(&reply, buf_bytes(&text));
-    buf_release(&text);
-}
+struct info {
+    unsigned sections;
+    struct client_counts others;
+};
 
 static void on_counted(struct call *call, const void *count_result)
 {
+    const struct info *info = call->state;
+
     if (call->session != NULL) {
-        reply_info(call, *(const unsigned *)call->state, count_result);
+        struct reply reply = call_reply(call);
+        struct buf text;
+        buf_init(&text, INFO_TEXT_MAX);
+        info_put(call->session, info->sections, count_result, &info->others, &text);
+        reply_verbatim(&reply, buf_bytes(&text));
+        buf_release(&text);
     }
     call_finish(call);
 }
 
+static void count_keys(struct call *call)
+{
+    const struct info *info = call->state;
+    const struct cluster_view *view = clients_view(call->clients);
+    /* Many clients send INFO when they connect, before they select a regional database. */
+    const struct count_query count = {.timeout_ms = call->clients->options->request_timeout_ms,
+                                      .regional = view->is_regional,
+                                      .takes_global = true};
+
+    if ((info->sections & INFO_KEYSPACE) != 0 && view->serving && call->session != NULL) {
+        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
+                        on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
+    } else {
+        on_counted(call, NULL);
+    }
+}
+
+static void on_clients_counted(struct call *call, const void *others)
+{
+    ((struct info *)call->state)->others = *(const struct client_counts *)others;
+    count_keys(call);
+}
+
 enum run run_info(struct invocation *in)
 {
-    struct call *call = in->call;
-    unsigned sections = info_sections(in->argv + 1, in->argc - 1);
-
     if (in->session->listener_mode == LISTENER_SENTINEL) {
         return sentinel_reply_info(in);
     }
-    if ((sections & INFO_KEYSPACE) != 0 && clients_view(in->clients)->serving) {
-        *(unsigned *)call_set_state(call, mem_alloc(sizeof(sections)), NULL) = sections;
-        /* Many clients send INFO when they connect, before they select a regional database. */
-        const struct count_query count = {.timeout_ms = in->clients->options->request_timeout_ms,
-                                          .regional = clients_view(in->clients)->is_regional,
-                                          .takes_global = true};
-        operation_query(call, (struct cluster_query){CLUSTER_QUERY_COUNT, .count = count},
-                        on_counted, &(struct count_result){.outcome = OUTCOME_BUSY});
-        return RUN_STARTED;
+    struct info *info = call_set_state(in->call, mem_alloc_zero(1, sizeof(*info)), NULL);
+    info->sections = info_sections(in->argv + 1, in->argc - 1);
+    if ((info->sections & INFO_CLIENTS) != 0 && in->session->listener_mode == LISTENER_STANDALONE &&
+        clients_view(in->clients)->members_count > 1) {
+        operation_await_barrier(in->call, (struct barrier_request){.wants_counts = true},
+                                on_clients_counted);
+    } else {
+        count_keys(in->call);
     }
-    reply_info(call, sections, NULL);
-    return RUN_REPLIED;
+    return RUN_STARTED;
 }
 
 enum run run_rf_status(struct invocation *in)

@@ -23,14 +23,15 @@ void field_purge_put_program(const struct clients *clients, struct bytes key, in
     }
 }
 
-struct purge_result field_purge_on_output(struct clients *clients, struct bytes output)
+struct purge_result field_purge_on_result(struct clients *clients, const struct txn_result *outcome)
 {
     struct purge_result purged = {0};
     struct program_output parsed;
     struct program_result result;
     struct side_effect effect;
+    struct publisher publisher = pubsub_begin(clients, NULL, outcome->publication);
 
-    if (!program_output_parse(output, &parsed) || parsed.outcome != PROGRAM_RAN) {
+    if (!program_output_parse(outcome->output, &parsed) || parsed.outcome != PROGRAM_RAN) {
         return purged;
     }
     struct reader results = reader_of(parsed.body);
@@ -39,12 +40,13 @@ struct purge_result field_purge_on_output(struct clients *clients, struct bytes 
     }
     for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
         if (effect.kind == EFFECT_EVENT) {
-            keyspace_events_publish(clients, (uint32_t)effect.number, effect.first, effect.tag,
+            keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first, effect.tag,
                                     effect.second);
         } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
             purged.removed_count += effect.number;
         }
     }
+    pubsub_end(&publisher);
     clients->stats.expired_fields += purged.removed_count;
     purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
     return purged;

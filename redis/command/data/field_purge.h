@@ -12,4 +12,5 @@ void field_purge_put_program(const struct clients *clients, struct bytes key, in
                              uint64_t size, struct buf *program);
 /* Publish the keyspace events in the output of such a program, and count the fields. An output that
  * is malformed or has an error gives an empty result. */
-struct purge_result field_purge_on_output(struct clients *clients, struct bytes output);
+struct purge_result field_purge_on_result(struct clients *clients,
+                                          const struct txn_result *outcome);

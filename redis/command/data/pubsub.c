@@ -3,7 +3,9 @@
 #include "base/refbuf.h"
 #include "redis/session/invocation.h"
 #include "redis/session/limits.h"
+#include "redis/session/multi_queue.h"
 #include "redis/session/operation.h"
+#include "redis/session/output.h"
 #include "redis/session/pipeline.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/sentinel.h"
@@ -85,6 +87,40 @@ static bool check_subscription_limits(struct invocation *in)
     return true;
 }
 
+/* Return true if the confirmations of a command wait until the other nodes know of the change. */
+static bool awaits_peers(const struct invocation *in)
+{
+    return in->session->listener_mode != LISTENER_SENTINEL && in->session->multi == NULL &&
+           clients_view(in->clients)->members_count > 1;
+}
+
+static void begin_confirmations(struct invocation *in)
+{
+    in->reply = call_reply_always(in->call);
+    if (awaits_peers(in)) {
+        in->reply.buf = &in->call->args;
+        output_hold(in->session, &in->call->args);
+    }
+}
+
+static void on_confirmed(struct call *call, const void *answer)
+{
+    (void)answer;
+    if (call->session != NULL) {
+        output_release(call->session);
+    }
+    call_finish(call);
+}
+
+static enum run end_confirmations(struct invocation *in)
+{
+    if (in->reply.buf != &in->call->args) {
+        return RUN_REPLIED;
+    }
+    operation_await_barrier(in->call, (struct barrier_request){.members = NULL}, on_confirmed);
+    return RUN_STARTED;
+}
+
 enum run run_subscribe(struct invocation *in)
 {
     enum channel_kind kind = in->command->variant;
@@ -92,14 +128,14 @@ enum run run_subscribe(struct invocation *in)
     if (!check_subscription_limits(in)) {
         return RUN_REPLIED;
     }
-    in->reply = call_reply_always(in->call);
+    begin_confirmations(in);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_subscribe(in->session, kind, in->argv[i]);
         sentinel_on_subscribe(in->session, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
                            count_of(in->session, kind));
     }
-    return RUN_REPLIED;
+    return end_confirmations(in);
 }
 
 enum run run_unsubscribe(struct invocation *in)
@@ -107,14 +143,14 @@ enum run run_unsubscribe(struct invocation *in)
     enum channel_kind kind = in->command->variant;
     const struct topic *topic;
 
-    in->reply = call_reply_always(in->call);
+    begin_confirmations(in);
     for (uint32_t i = 1; i < in->argc; i++) {
         pubsub_unsubscribe(in->session, kind, in->argv[i]);
         reply_confirmation(&in->reply, in->command->name, &in->argv[i],
                            count_of(in->session, kind));
     }
     if (in->argc > 1) {
-        return RUN_REPLIED;
+        return end_confirmations(in);
     }
     if (pubsub_first(in->session, kind) == NULL) {
         reply_confirmation(&in->reply, in->command->name, NULL, count_of(in->session, kind));
@@ -125,7 +161,16 @@ enum run run_unsubscribe(struct invocation *in)
         pubsub_unsubscribe(in->session, kind, name);
         reply_confirmation(&in->reply, in->command->name, &name, count_of(in->session, kind));
     }
-    return RUN_REPLIED;
+    return end_confirmations(in);
+}
+
+static void on_delivered(struct call *call, const void *answer)
+{
+    struct reply reply = call_reply(call);
+
+    (void)answer;
+    reply_integer(&reply, (int64_t)be64_at(call->args.data));
+    call_finish(call);
 }
 
 enum run run_publish(struct invocation *in)
@@ -138,12 +183,22 @@ enum run run_publish(struct invocation *in)
     if (publication.channel.size + publication.message.size > PUBLICATION_LARGE_SIZE) {
         publication.share = pipeline_share_argument(in->session, &publication.message);
     }
-    uint32_t receivers = pubsub_publish(in->clients, in->session, &publication);
+    struct publisher publisher =
+        pubsub_begin(in->clients, in->session, (struct publication_order){0});
+    pubsub_add(&publisher, &publication);
+    pubsub_end(&publisher);
+    uint64_t receivers =
+        publisher.last_receivers + pubsub_count_elsewhere(&publisher, &publication);
     refbuf_release(publication.share);
-    in->reply =
-        call_reply(in->call); /* A subscribed publisher has received its own message first. */
-    reply_integer(&in->reply, receivers);
-    return RUN_REPLIED;
+    if (!pubsub_must_wait(&publisher)) {
+        in->reply =
+            call_reply(in->call); /* A subscribed publisher has received its own message first. */
+        reply_integer(&in->reply, (int64_t)receivers);
+        return RUN_REPLIED;
+    }
+    buf_put_be64(&in->call->args, receivers);
+    operation_await_barrier(in->call, pubsub_barrier(&publisher), on_delivered);
+    return RUN_STARTED;
 }
 
 /* ---- PUBSUB ---- */

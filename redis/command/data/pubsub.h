@@ -11,9 +11,8 @@ enum run run_subscribe(struct invocation *in);
 /* UNSUBSCRIBE, PUNSUBSCRIBE and SUNSUBSCRIBE [name ...]: end the named subscriptions, or all of
  * that kind. */
 enum run run_unsubscribe(struct invocation *in);
-/* PUBLISH and SPUBLISH channel message: deliver to subscribers on all nodes. The reply counts only
- * this node's receivers, as in Redis Cluster. A channel name over KEY_USER_MAX bytes is an
- * error. */
+/* PUBLISH and SPUBLISH channel message: deliver to subscribers on all nodes. In cluster mode, the
+ * reply counts only this node's receivers. A channel name over KEY_USER_MAX bytes is an error. */
 enum run run_publish(struct invocation *in);
 /* PUBSUB NUMSUB and SHARDNUMSUB [channel ...]: count subscribers on all nodes, or in cluster mode
  * on this node, because the client adds the counts. A member that does not respond within

@@ -58,7 +58,7 @@ async function messages_cross_nodes() {
   listener.on("pmessage", (...message) => got.push(message));
   equal(await listener.subscribe("news"), 1, "SUBSCRIBE");
   equal(await listener.psubscribe("n*"), 2, "PSUBSCRIBE");
-  equal(await clients[1].publish("news", "hello"), 0, "receivers at another node");
+  await clients[1].publish("news", "hello");
   await until(20, () => equal(got, [["news", "hello"], ["n*", "news", "hello"]], "messages"));
   listener.disconnect();
 }

@@ -68,7 +68,7 @@ async function messages_cross_nodes() {
     const got = [];
     await listener.subscribe("news", (...message) => got.push(message));
     await listener.pSubscribe("n*", (...message) => got.push(message));
-    equal(await clients[1].publish("news", "hello"), 0, "receivers at another node");
+    await clients[1].publish("news", "hello");
     await until(20, () => equal(got, [["hello", "news"], ["hello", "news"]], `messages in RESP${RESP}`));
     await listener.unsubscribe();
     await listener.pUnsubscribe();

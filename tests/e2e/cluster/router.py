@@ -8,26 +8,10 @@ import sys
 import urllib.request
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, DemoNode, Error, arguments, check, check_equal, encode, main, remove_data, run, run_claims,
+from cluster import (Cluster, Error, arguments, check, check_equal, encode, main, remove_data, run, run_claims,
                      wait_until)
 
 OPTIONS = {"partitions": 16, "request-timeout-ms": 20000}
-
-
-def start_router(cluster, node):
-    node.command = [cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--weight", "0",
-                    "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-                    "--peer-listen", f"127.0.0.1:{node.peer_port}", "--request-timeout-ms", "20000"]
-    node.launch(node.command)
-
-
-def add_router(cluster):
-    node = DemoNode(cluster, len(cluster.nodes) + 1)
-    node.log = os.path.join(cluster.root, f"{node.name}.log")
-    cluster.nodes.append(node)
-    start_router(cluster, node)
-    node.wait_serving()
-    wait_until(lambda: node.live_count() == len(cluster.nodes), f"{node.name} reaches all members")
 
 
 def call(node, *command):
@@ -44,7 +28,7 @@ def call(node, *command):
 
 def a_router_joins_with_the_users_and_serves_every_kind_of_command(cluster):
     check_equal(call(cluster[1], "ACL", "SETUSER", "app", "on", ">secret", "~*", "&*", "+@all", "-del"), "OK", "SETUSER")
-    add_router(cluster)
+    cluster.add_router()
     large, pairs = bytes(600 * 1024), [text for i in range(400) for text in (f"k{i}", i)]
     with cluster[3].connect(60) as client, cluster[0].connect(60) as other:
         for command, reply in ((("AUTH", "app", "secret"), "OK"), (("SET", "large", large), "OK"), (("GET", "large"), large),
@@ -91,7 +75,7 @@ def a_backup_dials_no_router_and_its_time_reaches_every_node(cluster):
 
 
 def dead_routers_block_nothing(cluster):
-    add_router(cluster)
+    cluster.add_router()
     for node in cluster.nodes[2:]:  # Three of five members.
         node.kill()
     call(cluster[0], "ACL", "DELUSER", "old")
@@ -104,7 +88,7 @@ def dead_routers_block_nothing(cluster):
 
 def a_router_returns_with_an_empty_directory(cluster):
     remove_data(cluster[3].directory)
-    start_router(cluster, cluster[3])
+    cluster[3].launch(cluster[3].command)
     cluster[3].wait_serving()
     check_equal(call(cluster[3], "GET", "k"), b"v", "GET")
     check_equal(call(cluster[3], "ACL", "USERS"), [b"default"], "the users")

@@ -22,21 +22,34 @@ SMALL = 1000
 LARGE = 5 << 20
 
 
+def await_subscriptions(cluster):
+    """SUBSCRIBE does not wait for a node that is slow, but each node learns of subscriptions in their order."""
+    probes = [node.connect() for node in cluster]
+    for probe in probes:
+        probe.call("SUBSCRIBE", "probe")
+    for node in cluster:
+        with node.connect() as publisher:
+            wait_until(lambda: publisher.call("PUBLISH", "probe", "") == len(probes), f"{node.name} knows all subscribers")
+    for probe in probes:
+        probe.close()
+
+
 def messages_reach_all_nodes_in_order(cluster):
     listeners = [node.connect() for node in cluster]
     for listener in listeners:
         check_equal(listener.call("SUBSCRIBE", "news"), [b"subscribe", b"news", 1], "SUBSCRIBE")
         check_equal(listener.call("PSUBSCRIBE", "n*"), [b"psubscribe", b"n*", 2], "PSUBSCRIBE")
         check_equal(listener.call("SSUBSCRIBE", "news"), [b"ssubscribe", b"news", 1], "SSUBSCRIBE")
+    await_subscriptions(cluster)
     for number, node in enumerate(cluster):
         with node.connect() as publisher:
             replies = publisher.pipeline([("PUBLISH", "news", f"{number} {i}") for i in range(MESSAGES)])
-            check_equal(set(replies), {2}, "receivers at the publisher's node")
-            check_equal(publisher.call("SPUBLISH", "news", "last"), 1, "SPUBLISH")
+            check_equal(set(replies), {6}, "receivers")
+            check_equal(publisher.pipeline([("SPUBLISH", "news", "last")] * 2), [3, 3], "SPUBLISH")
     for listener in listeners:
         got = {b"message": {}, b"pmessage": {}}
         last = 0
-        while last < len(listeners):
+        while last < 2 * len(listeners):
             kind, *rest = listener.read()
             if kind == b"smessage":
                 check_equal(rest, [b"news", b"last"], "a shard channel's message")
@@ -67,8 +80,9 @@ def a_burst_reaches_all_nodes(cluster):
     messages = [b"%08d" % i + b"x" * SMALL for i in range(LARGE // SMALL)]
     messages[100:100] = [b"%08d" % i + b"y" * LARGE for i in range(2)]
     listeners = {b"*": listen(cluster[1], 2, "SUBSCRIBE", "much"), b">": listen(cluster[2], 3, "SUBSCRIBE", "much")}
+    await_subscriptions(cluster)
     with cluster[0].connect(TIMEOUT_S) as publisher:
-        check_equal(set(publisher.pipeline([("PUBLISH", "much", message) for message in messages])), {0}, "PUBLISH")
+        check_equal(set(publisher.pipeline([("PUBLISH", "much", message) for message in messages])), {2}, "PUBLISH")
     for first, listener in listeners.items():
         for message in messages:
             expected = first + encode("message", "much", message)[1:]
@@ -190,9 +204,9 @@ def a_paused_node_blocks_no_publisher(cluster):
         before = int(publisher.info()["peer_publishes_dropped"])
         cluster[2].pause()
         try:
-            publisher.pipeline([("PUBLISH", "flood", b"x" * 100000)] * 100)
+            publisher.pipeline([("PUBLISH", "flood", b"x" * 100000)] * 300)
             dropped = int(publisher.info()["peer_publishes_dropped"]) - before
-            check(40 < dropped < 100, f"{dropped} of 100 messages were dropped for a window of 4 MB")
+            check(80 < dropped < 120, f"{dropped} of 300 messages were dropped for a window of 20 MB")
             check_equal(publisher.call("SET", "k", "v"), "OK", "SET meanwhile")
         finally:
             cluster[2].resume()
@@ -207,11 +221,12 @@ def listener_hears(publisher, listener):
 def a_message_that_cannot_be_sent_is_counted(cluster):
     with cluster[0].connect() as publisher, cluster[1].connect() as listener:
         listener.call("SUBSCRIBE", "news")
+        await_subscriptions(cluster)
         cluster[2].kill()
         wait_until(lambda: cluster[0].live_count() == 2, "the dead node is noticed")
         before = int(publisher.info()["peer_publishes_dropped"])
         publisher.send(encode("PUBLISH", "news", "still") * 3)
-        check_equal([publisher.read() for _ in range(3)], [0] * 3, "PUBLISH")
+        check_equal([publisher.read() for _ in range(3)], [1] * 3, "PUBLISH")
         check_equal([listener.read()[2] for _ in range(3)], [b"still"] * 3, "messages to the living")
         check_equal(int(publisher.info()["peer_publishes_dropped"]) - before, 3, "messages dropped")
 

@@ -531,6 +531,19 @@ class Cluster:
         check_equal(len(pids), self.nodes_count, "nodes that the demo lists")
         self.nodes = [DemoNode(self, int(number), int(pid)) for number, pid in pids]
 
+    def add_router(self):
+        """Join a node of weight 0 that has the cluster's request timeout, and wait until it reaches all members."""
+        node = DemoNode(self, len(self.nodes) + 1)
+        node.log = os.path.join(self.root, f"{node.name}.log")
+        node.command = [self.binary, "join", f"127.0.0.1:{self[0].port}", "--node-name", node.name, "--weight", "0",
+                        "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
+                        "--peer-listen", f"127.0.0.1:{node.peer_port}",
+                        "--request-timeout-ms", str(self.options["request-timeout-ms"])]
+        self.nodes.append(node)
+        node.launch(node.command)
+        node.wait_serving()
+        wait_until(lambda: node.live_count() == len(self.nodes), f"{node.name} reaches all members")
+
     def wait_all_live(self, seconds=START_S):
         """Wait until every node sees all nodes alive."""
         for node in self.nodes:

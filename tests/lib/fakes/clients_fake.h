@@ -80,12 +80,13 @@ struct fake {
     struct arena kept;
     unsigned pushed, published;
     size_t pushed_more;
-    bool full;              /* The links to other nodes cannot take messages. */
-    bool large_leaves;      /* A large message is in flight to other nodes. */
-    uint64_t large_number;  /* The number of the last large message. */
-    struct buf other_nodes; /* A log of the messages sent to other nodes. */
-    struct buf audit;       /* The lines of the audit log. */
-    struct op last;         /* The last operation. Its borrowed fields are invalid. */
+    bool full;                   /* The links to other nodes cannot take messages. */
+    bool large_leaves;           /* A large message is in flight to other nodes. */
+    uint64_t large_number;       /* The number of the last large message. */
+    uint32_t remote_subscribers; /* Of every channel. */
+    struct buf other_nodes;      /* A log of the messages sent to other nodes. */
+    struct buf audit;            /* The lines of the audit log. */
+    struct op last;              /* The last operation. Its borrowed fields are invalid. */
     /* The outcome of operations on `outcome_key`, or of all operations if that is NULL. */
     enum outcome outcome;
     const char *outcome_key;
@@ -149,14 +150,33 @@ static inline void fake_io_pass(void *context, uint64_t client, struct refbuf *s
     fake_io_send(context, client, bytes);
 }
 
-static inline uint64_t fake_io_publish(void *context, const struct publication *publication)
+static inline struct published fake_io_publish(void *context, const struct publication *publication)
 {
     struct fake *fake = context;
     fake->published++;
     buf_printf(&fake->other_nodes, "%d:%.*s=%.*s ", (int)publication->kind,
                (int)publication->channel.size, publication->channel.data,
                (int)publication->message.size, publication->message.data);
-    return publication->message.size >= FAKE_LARGE ? ++fake->large_number : 0;
+    return (struct published){
+        .large_number = publication->message.size >= FAKE_LARGE ? ++fake->large_number : 0};
+}
+
+static inline void fake_io_set_subscribers(void *context, enum channel_kind kind, struct bytes name,
+                                           uint32_t count)
+{
+    (void)context, (void)kind, (void)name, (void)count;
+}
+
+static inline uint64_t fake_io_count_subscribers(void *context, enum channel_kind kind,
+                                                 struct bytes channel, struct member_set *where)
+{
+    (void)kind, (void)channel, (void)where;
+    return ((const struct fake *)context)->remote_subscribers;
+}
+
+static inline bool fake_io_orders_messages(void *context)
+{
+    return ((const struct fake *)context)->remote_subscribers > 0;
 }
 
 static inline bool fake_io_may_publish(void *context, size_t size, uint64_t last)
@@ -602,6 +622,10 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_SERVERS:
         fake_servers(fake, pending);
         break;
+    case CLUSTER_QUERY_BARRIER:
+        callback_run(&pending->waiter,
+                     &(struct client_counts){.subscribed = fake->remote_subscribers});
+        break;
     }
     mem_free((void *)(uintptr_t)pending->op.key.data);
     mem_free((void *)(uintptr_t)pending->op.value.data);
@@ -642,6 +666,12 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
     case CLUSTER_QUERY_SERVERS:
         pending.topic = query->server->topic;
         pending.op.value = query->server->body;
+        break;
+    case CLUSTER_QUERY_BARRIER:
+        if (fake->remote_subscribers == 0) { /* No node is awaited. */
+            fake_run(fake, &pending);
+            return;
+        }
         break;
     }
     pending.op.key = fake_copy(pending.op.key);
@@ -768,6 +798,9 @@ static inline void fake_start(struct fake *fake)
         .pass = fake_io_pass,
         .budget = &fake->budget,
         .publish = fake_io_publish,
+        .set_subscribers = fake_io_set_subscribers,
+        .count_subscribers = fake_io_count_subscribers,
+        .orders_messages = fake_io_orders_messages,
         .may_publish = fake_io_may_publish,
         .close = fake_io_close,
         .pause = fake_io_pause,

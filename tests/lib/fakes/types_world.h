@@ -22,9 +22,10 @@ struct world {
     enum attempt attempt; /* A test sets this to run a blocking command as a lone call. */
 };
 
-static inline uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel)
+static inline uint64_t no_subscribers(const void *context, bool is_shard, struct bytes channel,
+                                      bool cluster_mode)
 {
-    MAYBE(context == NULL || is_shard || channel.size == 0);
+    (void)context, (void)is_shard, (void)channel, (void)cluster_mode;
     return 0;
 }
 

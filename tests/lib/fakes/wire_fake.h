@@ -84,7 +84,7 @@ static inline struct version *some_versions(struct maker *maker, uint32_t count,
         if (versions[i].kind == VERSION_VALUE && (versions[i].flags & VERSION_CAUSAL) == 0) {
             versions[i].type = some_type(maker);
         }
-        if (versions[i].flags & VERSION_TTL_UPDATE) {
+        if (versions[i].flags & VERSION_HAS_ORIGIN) {
             versions[i].origin = some_dot(maker);
             versions[i].revision = prng_next(&maker->prng) | 1;
         }

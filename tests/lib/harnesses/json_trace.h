@@ -105,7 +105,7 @@ static inline struct version version_of(struct dot dot, const json_t *value, con
 static inline void version_set_origin(struct version *version, const json_t *origin)
 {
     if (json_is_array(origin)) {
-        version->flags |= VERSION_TTL_UPDATE;
+        version->flags |= VERSION_HAS_ORIGIN;
         version->origin = dot_of(json_array_get(origin, 0));
         version->revision = (uint64_t)json_integer_value(json_array_get(origin, 1));
     }

@@ -3,6 +3,7 @@
 #include "quorum/record/attempt.h"
 #include "quorum/record/key.h"
 #include "quorum/record/page.h"
+#include "quorum/record/rank.h"
 #include "tests/lib/checkers/schema_text.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
@@ -67,7 +68,9 @@ void format_version(struct world *world, struct buf *out, const struct version *
         buf_printf(out, " %s %.*s", version->kind == VERSION_COUNTER ? "counts" : "=",
                    (int)version->payload.size, (char *)version->payload.data);
     }
-    if (version->flags & VERSION_TTL_UPDATE) {
+    if ((version->flags & VERSION_HAS_ORIGIN) != 0 && rank_is_forwarded(rank_of(version))) {
+        buf_printf(out, ", forwarded");
+    } else if (version->flags & VERSION_HAS_ORIGIN) {
         buf_printf(out, ", touched, from");
         format_dots(world, out, &version->origin, 1);
     }
@@ -554,8 +557,10 @@ static void format_message(struct world *world, struct buf *out, const struct me
         format_state(world, out, message);
         return;
     case MESSAGE_FORWARD:
-        buf_printf(out, "coordinate %s %s", format_op(message->forward.op.kind),
-                   format_key(world, message->key));
+        buf_printf(out, "%s %s %s",
+                   message->forward.op.step == OP_STEP_WRITE ? "write the version of"
+                                                             : "coordinate",
+                   format_op(message->forward.op.kind), format_key(world, message->key));
         return;
     case MESSAGE_RESULT:
         buf_printf(out, "%s", format_outcome(message->result.outcome));

@@ -97,7 +97,7 @@ static void note_new(struct sim *sim, unsigned node, struct bytes key,
     }
     /* TTL updates, increments and transactions take an earlier timestamp, so they are exempt. */
     bool own = version->dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1 &&
-               (version->flags & (VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL)) == 0 &&
+               (version->flags & (VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL)) == 0 &&
                version->kind <= VERSION_VALUE;
     if (own && version->timestamp <= sim->nodes[node].applied_max &&
         !is_expired_counter(sim, hash_xxh3(key), version)) {
@@ -463,8 +463,7 @@ static uint64_t hash_version(uint64_t before, struct bytes key, const struct ver
     return hash_xxh3((struct bytes){(const uint8_t *)parts, sizeof(parts)});
 }
 
-/* Return whether the wall clocks are close enough for replicas to agree on expiry. */
-static bool clocks_are_close(const struct sim *sim)
+bool invariants_clocks_are_close(const struct sim *sim)
 {
     return sim->wall_high_ms - sim->wall_low_ms < CLOSE_MS;
 }
@@ -490,7 +489,7 @@ static bool expiry_is_disputed(struct sim *sim, struct bytes key)
         }
     }
     buf_release(&record);
-    return expires && !clocks_are_close(sim);
+    return expires && !invariants_clocks_are_close(sim);
 }
 
 /* Hash the records of `node`. Return false, with a message in `detail`, if the node stores
@@ -545,7 +544,7 @@ static bool contents_of(struct sim *sim, unsigned node, struct contents *out, ch
                                (int)MIN(key.size - 8, (size_t)40), (const char *)key.data + 8);
                 return false;
             }
-            if (object.versions[j].expiry_ms == 0 || clocks_are_close(sim)) {
+            if (object.versions[j].expiry_ms == 0 || invariants_clocks_are_close(sim)) {
                 out->hashes[partition] =
                     hash_version(out->hashes[partition], key, &object.versions[j]);
             }

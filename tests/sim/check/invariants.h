@@ -75,5 +75,7 @@ bool invariants_may_be_fatal(const struct sim *sim, unsigned node);
 /* Return whether all replicas have the same version vectors and records, and no tombstones, hints
  * or log entries. Otherwise describe the first difference in `detail`. */
 bool invariants_converged(struct sim *sim, char *detail, size_t detail_size);
+/* Return whether the wall clocks are close enough for replicas to agree on expiry. */
+bool invariants_clocks_are_close(const struct sim *sim);
 /* Print the records of every node if tracing is on. */
 void invariants_explain(struct sim *sim);

@@ -22,6 +22,22 @@ static uint64_t outage_end(struct sim *sim)
     return sim->now_ns + around(&sim->prng, sim->swarm.outage_ns);
 }
 
+static unsigned pick_victim(struct sim *sim)
+{
+    return sim->swarm.has_victim ? sim->swarm.victim : pick_node(sim);
+}
+
+static void isolate_victim(struct sim *sim)
+{
+    trace_line(&sim->trace, sim->now_ns, "n%u is cut off", sim->swarm.victim + 1);
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (i != sim->swarm.victim) {
+            net_block(sim, i, sim->swarm.victim, true);
+            net_block(sim, sim->swarm.victim, i, true);
+        }
+    }
+}
+
 static unsigned out_of_service(const struct sim *sim)
 {
     unsigned count = 0;
@@ -50,7 +66,7 @@ static void crash_all(struct sim *sim)
 
 static void cut_link(struct sim *sim)
 {
-    unsigned a = pick_node(sim), b = pick_node(sim);
+    unsigned a = pick_victim(sim), b = pick_node(sim);
     bool one_way = prng_chance(&sim->prng, 2);
     if (a == b) {
         return;
@@ -156,7 +172,7 @@ static void inject(struct sim *sim, enum fault_kind kind)
     case FAULT_KILL:
     case FAULT_POWER:
         if (may_stop_one) {
-            crash_one(sim, pick_node(sim), kind == FAULT_POWER);
+            crash_one(sim, pick_victim(sim), kind == FAULT_POWER);
         }
         break;
     case FAULT_POWER_ALL:
@@ -166,16 +182,16 @@ static void inject(struct sim *sim, enum fault_kind kind)
         break;
     case FAULT_STOP:
         if (may_stop_one) {
-            node_stop(sim, pick_node(sim));
+            node_stop(sim, pick_victim(sim));
         }
         break;
     case FAULT_PAUSE:
         if (may_stop_one) {
-            node_pause(sim, pick_node(sim), outage_end(sim));
+            node_pause(sim, pick_victim(sim), outage_end(sim));
         }
         break;
     case FAULT_PARTITION:
-        net_partition_inject(sim);
+        (sim->swarm.has_victim ? isolate_victim : net_partition_inject)(sim);
         break;
     case FAULT_LINK:
         cut_link(sim);

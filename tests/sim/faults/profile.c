@@ -773,6 +773,42 @@ static void profile_caches(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->client_net = (struct delay){20 * NS_PER_US, 100 * NS_PER_US, 1, 1000};
 }
 
+/* The keys are contended and linearizable, and the other nodes are healthy. Contended keys are
+ * served by the first replica, which is therefore the victim more often. */
+static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    if (any_shape) {
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 3, 4, 5, 5), 3, 2, 2};
+    }
+    swarm->has_victim = true;
+    swarm->victim = prng_chance(prng, 2) ? 0 : (unsigned)prng_below(prng, swarm->shape.nodes);
+    only_keys(swarm, KEY_PLAIN, 1 + (unsigned)prng_below(prng, 2));
+    if (prng_chance(prng, 2)) {
+        swarm->keys[KEY_LIST] = swarm->keys[KEY_ACCOUNT] = 3;
+        swarm->keys[KEY_SEQUENCE] = 1;
+        swarm->multi_percent = 10;
+    }
+    swarm->one_slot = prng_chance(prng, 2);
+    swarm->raised_percent = swarm->cluster_mode_percent = 0;
+    only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP | 1U << FAULT_PAUSE |
+                           1U << FAULT_PARTITION | 1U << FAULT_LINK);
+    wide_limits(swarm);
+    busy(swarm, 600);
+    swarm->load_ns = 7000 * NS_PER_MS;
+    swarm->think_ns = swarm->load_ns * swarm->clients_count / swarm->ops_max;
+    swarm->faults_from_ns = 3000 * NS_PER_MS;
+    swarm->faults_gap_ns = PICK(prng, 100, 400) * NS_PER_MS;
+    swarm->outage_ns = PICK(prng, 50, 500, 2000) * NS_PER_MS;
+    swarm->down_max = 1;
+    swarm->wall_spread_ms = 5;
+    swarm->wall_drift_ppm = 50;
+    swarm->peer_alive_ms = 1000;
+    swarm->net = (struct delay){100 * NS_PER_US, PICK(prng, 200, 2000) * NS_PER_US, 10, 10};
+    swarm->disk_sync = (struct delay){100 * NS_PER_US, PICK(prng, 200, 5000) * NS_PER_US, 1, 0};
+    swarm->disk_read = (struct delay){10 * NS_PER_US, 500 * NS_PER_US, 1, 0};
+    swarm->slow_reads = false;
+}
+
 /* Few other commands run, and the clocks often agree well enough for TTLs. See draw_convergent. */
 static void profile_convergent(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -928,6 +964,7 @@ static const struct {
     [PROFILE_REGIONS] = {"regions", profile_regions},
     [PROFILE_OUTDATED] = {"outdated", profile_outdated},
     [PROFILE_SCANS] = {"scans", profile_transactions},
+    [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
 };
 
 const char *profile_name(enum profile profile)

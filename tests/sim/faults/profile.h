@@ -52,6 +52,7 @@ enum profile {
     PROFILE_CONVERGENT,      /* Convergent collections meet the faults that the seed generates. */
     PROFILE_REGIONS,         /* Regions are split, stopped, added and removed. */
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
+    PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
     PROFILES_COUNT,
 };
 

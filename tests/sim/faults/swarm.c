@@ -47,13 +47,10 @@ uint64_t delay_draw(const struct delay *delay, struct prng *prng)
 
 enum { ONCE_MAX = 24, ONCE_MANY = 300 };
 
-static uint64_t pick(struct prng *prng, const uint64_t *choices, size_t count)
+uint64_t pick(struct prng *prng, const uint64_t *choices, size_t count)
 {
     return choices[prng_below(prng, count)];
 }
-
-#define PICK(prng, ...)                                                                            \
-    pick((prng), (const uint64_t[]){__VA_ARGS__}, ARRAY_COUNT(((const uint64_t[]){__VA_ARGS__})))
 
 static void draw_load(struct swarm *swarm, struct prng *prng)
 {

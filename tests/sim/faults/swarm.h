@@ -130,7 +130,9 @@ struct swarm {
     bool faults[FAULTS_COUNT];
     bool faults_any;
     bool strands_write; /* The first node that stores a plain write is cut off. */
-    bool only_slow;     /* Requests may time out, but no node or link fails. */
+    bool has_victim;    /* Only the node `victim` fails, and the others must give no error. */
+    unsigned victim;
+    bool only_slow;                         /* Requests may time out, but no node or link fails. */
     uint64_t faults_from_ns, faults_gap_ns; /* Start of the faults; mean time between them. */
     uint64_t outage_ns;                     /* Mean duration of a fault. */
     unsigned down_max;                      /* Limit on nodes that are down or paused at once. */
@@ -179,6 +181,11 @@ const char *fault_name(enum fault_kind kind);
 uint64_t delay_draw(const struct delay *delay, struct prng *prng);
 /* Return a random positive number, usually 0.5 to 1.5 times `mean` and sometimes up to 4 times. */
 uint64_t around(struct prng *prng, uint64_t mean);
+
+/* Return one of the `count` choices at random. */
+uint64_t pick(struct prng *prng, const uint64_t *choices, size_t count);
+#define PICK(prng, ...)                                                                            \
+    pick((prng), (const uint64_t[]){__VA_ARGS__}, ARRAY_COUNT(((const uint64_t[]){__VA_ARGS__})))
 
 /* Return true with a probability of `percent` in 100. */
 bool percent(struct prng *prng, unsigned percent);

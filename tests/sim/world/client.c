@@ -7,6 +7,7 @@
 #include "base/time_units.h"
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/latency.h"
+#include "tests/sim/check/messages.h"
 #include "tests/sim/check/scans.h"
 #include "tests/sim/sim.h"
 
@@ -176,6 +177,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= MESSAGES_FIRST_CLIENT) {
+        messages_on_open(sim, index);
+        return;
+    }
     if (index == SCANS_CLIENT) {
         scans_on_open(sim);
         return;
@@ -212,6 +217,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index >= MESSAGES_FIRST_CLIENT) {
+        messages_on_bytes(sim, index, bytes);
+        return;
+    }
     if (index == SCANS_CLIENT) {
         scans_on_bytes(sim, bytes);
         return;
@@ -255,6 +264,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= MESSAGES_FIRST_CLIENT) {
+        messages_on_closed(sim, index);
+        return;
+    }
     if (index == SCANS_CLIENT) {
         scans_on_closed(sim);
         return;

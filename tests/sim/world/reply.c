@@ -5,6 +5,7 @@
 #include "node/wiring.h"
 #include "tests/sim/check/audit.h"
 #include "tests/sim/check/counter.h"
+#include "tests/sim/check/invariants.h"
 #include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
@@ -61,7 +62,8 @@ static enum refusal classify(struct sim *sim, const struct command *command,
     return REFUSAL_INVALID;
 }
 
-/* In a run without faults, fail on any error that the client did not cause. */
+/* Fail on any error that the client did not cause, if the run has no faults or only another node
+ * fails. */
 static void check_clean(struct sim *sim, const struct sim_client *client,
                         const struct resp_value *reply)
 {
@@ -72,10 +74,20 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     uint64_t up_ns = sim->now_ns - sim->nodes[client->node].boot_at_ns;
     expected = expected || (resp_is_error(reply, "CLUSTERDOWN") &&
                             up_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000);
-    if (!sim->swarm.faults_any && !expected && !member_has_left(sim, client->node) &&
-        sim->now_ns > (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
+    /* A transaction cannot commit while its key has expired for the voters but not for itself. */
+    expected = expected || (!invariants_clocks_are_close(sim) &&
+                            begins_with(reply, "TRYAGAIN the transaction did not commit within"));
+    if (expected || member_has_left(sim, client->node) ||
+        sim->now_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
+        return;
+    }
+    int size = (int)MIN(reply->text.size, (size_t)200);
+    if (!sim->swarm.faults_any) {
         sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
-                 client->index, client->node + 1, (int)MIN(reply->text.size, (size_t)200),
+                 client->index, client->node + 1, size, (const char *)reply->text.data);
+    } else if (sim->swarm.has_victim && client->node != sim->swarm.victim) {
+        sim_fail(sim, CHECK_BYSTANDER, "client %u: only n%u fails, but n%u replied -%.*s",
+                 client->index, sim->swarm.victim + 1, client->node + 1, size,
                  (const char *)reply->text.data);
     }
 }

@@ -17,6 +17,12 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "copy_gets_new_rank": "a_forwarded_set_takes_effect_once",
+    "late_copy": "a_late_copy_of_a_set_revives_no_key",
+    "message_follows_nothing": "the_last_event_agrees_with_the_key",
+    "receipt_follows_nothing": "a_message_from_a_receipt_keeps_its_place",
+    "message_not_held": "the_last_event_agrees_with_the_key",
+    "publish_not_awaited": "publish_waits_only_for_near_and_prompt_nodes",
     "tracking_forgets_recent": "a_change_before_the_key_is_tracked",
     "tracking_ignores_loss": "a_lost_link_drops_everything",
     "tracking_announces_early": "prefixes_are_announced_when_reads_see_the_write",

@@ -205,9 +205,9 @@ static void put_record(struct buf *out)
     struct version versions[] = {
         version_of(1, VERSION_TOMBSTONE, VERSION_IMPLIED),
         version_of(2, VERSION_VALUE, VERSION_CAUSAL),
-        version_of(3, VERSION_VALUE, VERSION_TTL_UPDATE | VERSION_TRANSACTIONAL),
+        version_of(3, VERSION_VALUE, VERSION_HAS_ORIGIN | VERSION_TRANSACTIONAL),
         version_of(4, VERSION_COUNTER, VERSION_COMPACTED),
-        version_of(5, VERSION_COUNTER_TTL, VERSION_TTL_UPDATE),
+        version_of(5, VERSION_COUNTER_TTL, VERSION_HAS_ORIGIN),
         version_of(6, 4, 0), /* Release 1.0 had these two kinds. */
         version_of(7, 5, 0),
         version_of(8, VERSION_CONVERGENT, 0),
@@ -250,9 +250,18 @@ static void put_dot_sets(struct buf *out)
     dotset_add_interval(&set, (struct dotset_interval){0x202, 5, 5});
     dotset_pack(&set, &table, out);
     dotset_pack(&set, &table, out);
-    range_tombstone_put(
-        &(struct range_tombstone){.dot = DOTS[0], .timestamp = 2, .database = 3, .gone = set}, out);
     dotset_release(&set);
+}
+
+static void put_range_tombstone(struct buf *out)
+{
+    struct range_tombstone range = {
+        .dot = DOTS[0], .timestamp = 2, .origin = DOTS[1], .database = 3};
+
+    dotset_init(&range.gone);
+    dotset_add_interval(&range.gone, (struct dotset_interval){0x101, 1, 200});
+    range_tombstone_put(&range, out);
+    dotset_release(&range.gone);
 }
 
 static void put_bulk_entry(struct buf *out)
@@ -444,6 +453,7 @@ static const struct {
     {"record", put_record},
     {"hint", put_hint},
     {"dot-sets", put_dot_sets},
+    {"range-tombstone", put_range_tombstone},
     {"bulk-entry", put_bulk_entry},
     {"programs", put_programs},
     {"program-output", put_program_output},
@@ -505,6 +515,11 @@ static bool stored_encoding_is_unchanged(const char *name, struct bytes recorded
         struct buf own = arena_buf(&arena, 1 << 14);
         put_gossip(&own);
         return gossip_is_accepted(buf_bytes(&own)) && !gossip_is_accepted(recorded);
+    }
+    if (strcmp(name, "dot-sets") == 0) { /* In 1.0, a part of a frame follows them. */
+        struct buf own = arena_buf(&arena, 1 << 14);
+        put_dot_sets(&own);
+        recorded.size = MIN(recorded.size, own.size);
     }
     for (size_t i = 0; i < ARRAY_COUNT(TRANSIENT); i++) {
         if (strcmp(name, TRANSIENT[i]) == 0) {

@@ -108,9 +108,9 @@ TEST(a_version_is_consistent)
     ck_assert(!accepts_version(VERSION(.kind = VERSION_VALUE, .type = VALUE_TYPES_COUNT)));
     ck_assert(!accepts_version(VERSION(.kind = VERSION_TOMBSTONE, .type = VALUE_HASH)));
     ck_assert(
-        accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .revision = 1)));
-    ck_assert(!accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1})));
-    ck_assert(!accepts_version(VERSION(.flags = VERSION_TTL_UPDATE, .revision = 1)));
+        accepts_version(VERSION(.flags = VERSION_HAS_ORIGIN, .origin = {5, 1}, .revision = 1)));
+    ck_assert(accepts_version(VERSION(.flags = VERSION_HAS_ORIGIN, .origin = {5, 1})));
+    ck_assert(!accepts_version(VERSION(.flags = VERSION_HAS_ORIGIN, .revision = 1)));
 }
 
 TEST(a_version_that_is_stored_has_its_payload)
@@ -130,7 +130,7 @@ TEST(a_version_that_is_stored_has_its_payload)
 TEST(only_the_first_version_of_a_ttl_update_may_omit_its_payload)
 {
     const struct version update =
-        *VERSION(.flags = VERSION_TTL_UPDATE, .origin = {5, 1}, .revision = 1);
+        *VERSION(.flags = VERSION_HAS_ORIGIN, .origin = {5, 1}, .revision = 1);
     struct version versions[2] = {update, update};
 
     versions[0].payload_absent = true;
@@ -176,7 +176,7 @@ TEST(the_messages_of_the_commit_protocol_have_their_arguments)
     ck_assert(!ACCEPTS(TXN_PREPARE, .txn_prepare.header = TEXT));
     ck_assert(!ACCEPTS(TXN_PREPARE, .txn_prepare.items = TEXT));
     ck_assert(ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_CONFLICT));
-    ck_assert(!ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_DONE));
+    ck_assert(ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_DONE));
     ck_assert(!ACCEPTS(TXN_VOTE, .txn_vote.reason = OUTCOME_UNCERTAIN));
     ck_assert(ACCEPTS(TXN_ACCEPT, .txn_accept = {.header = TEXT, .proposal = TXN_ABORT}));
     ck_assert(!ACCEPTS(TXN_ACCEPT, .txn_accept = {.header = TEXT, .proposal = TXN_UNDECIDED}));

@@ -309,7 +309,7 @@ static struct version ttl_update_of(const struct version *version, struct dot do
     update.dot = dot;
     update.origin = version_origin(version);
     update.revision++;
-    update.flags |= VERSION_TTL_UPDATE;
+    update.flags |= VERSION_HAS_ORIGIN;
     update.payload = (struct bytes){NULL, 0};
     update.payload_absent = true;
     return update;
@@ -433,7 +433,7 @@ static struct object some_object(struct prng *prng, unsigned versions, unsigned 
         version.expiry_ms = (int64_t)prng_next(prng);
         version.timestamp = prng_next(prng) & TIMESTAMP_MAX;
         if (prng_chance(prng, 3)) {
-            version.flags |= VERSION_TTL_UPDATE;
+            version.flags |= VERSION_HAS_ORIGIN;
             version.revision = prng_next(prng) | 1;
             version.origin = (struct dot){prng_next(prng), prng_next(prng) >> 20 | 1};
         }

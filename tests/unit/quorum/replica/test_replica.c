@@ -177,7 +177,7 @@ TEST(a_ttl_update_without_payload_needs_the_value)
                                    .timestamp = peer_write(1, "one").timestamp,
                                    .expiry_ms = INT64_MAX / 2,
                                    .kind = VERSION_VALUE,
-                                   .flags = VERSION_TTL_UPDATE,
+                                   .flags = VERSION_HAS_ORIGIN,
                                    .payload_absent = true,
                                    .revision = 1,
                                    .origin = {PEER_ACTOR, 1}};

@@ -1,0 +1,303 @@
+#include "node/peer/barrier.h"
+
+#include "base/mutant.h"
+#include "base/time_units.h"
+
+enum { CHECK_MS = 1000 };
+
+struct barrier_wait {
+    struct list link;
+    uint64_t number, until_ns;
+    struct callback waiter;
+    uint16_t count;
+    uint16_t members[]; /* Those that have yet to answer. */
+};
+
+static struct barrier_wait *wait_at(struct list *link)
+{
+    return CONTAINER_OF(link, struct barrier_wait, link);
+}
+
+/* -- The sender. */
+
+static void report(const struct barriers *barriers, struct callback waiter)
+{
+    struct client_counts sum = {0};
+
+    for (uint16_t i = 0; i < barriers->members->count; i++) {
+        if (barriers->links->peers[i].live) {
+            client_counts_add(&sum, &barriers->peers[i].counts);
+        }
+    }
+    callback_run(&waiter, &sum);
+}
+
+static void wait_free(struct barriers *barriers, struct barrier_wait *wait)
+{
+    (void)map_remove(&barriers->by_number, wait->number);
+    list_remove(&wait->link);
+    mem_free(wait);
+}
+
+static void finish(struct barriers *barriers, struct barrier_wait *wait)
+{
+    struct callback waiter = wait->waiter;
+
+    wait_free(barriers, wait);
+    report(barriers, waiter);
+}
+
+static void stop_awaiting(struct barrier_wait *wait, uint16_t member)
+{
+    for (uint16_t i = 0; i < wait->count; i++) {
+        if (wait->members[i] == member) {
+            wait->members[i] = wait->members[--wait->count];
+        }
+    }
+}
+
+/* Give up the members that have shown no sign of the barrier, and wait longer for the others. */
+static void prolong(struct barriers *barriers, struct barrier_wait *wait)
+{
+    for (uint16_t i = wait->count; i-- > 0;) {
+        struct barrier_peer *peer = &barriers->peers[wait->members[i]];
+        if (wait->members[i] != barriers->members->self &&
+            peer->answered_ns + BARRIER_WAIT_MS * NS_PER_MS < wait->until_ns) {
+            peer->is_slow = true;
+            stop_awaiting(wait, wait->members[i]);
+        }
+    }
+    wait->until_ns += PUBLICATION_WAIT_MS * NS_PER_MS;
+    list_remove(&wait->link);
+    list_push_back(&barriers->prolonged, &wait->link);
+}
+
+/* Return the first barrier of a list if it is due. Otherwise set the timer for it. */
+static struct barrier_wait *first_due(struct barriers *barriers, struct list *list)
+{
+    struct barrier_wait *wait = list_empty(list) ? NULL : wait_at(list->next);
+
+    if (wait != NULL && wait->count > 0 && wait->until_ns > barriers->env->now.ns) {
+        timer_set_by(barriers->env->timers, &barriers->timer, wait->until_ns);
+        return NULL;
+    }
+    return wait;
+}
+
+/* A waiter may start another barrier, so the lists are read anew after each. */
+static void on_timer(void *context, struct timer *timer)
+{
+    struct barriers *barriers = context;
+
+    (void)timer;
+    for (struct barrier_wait *wait; (wait = first_due(barriers, &barriers->waits)) != NULL;) {
+        prolong(barriers, wait);
+        if (wait->count == 0) {
+            finish(barriers, wait);
+        }
+    }
+    for (struct barrier_wait *wait; (wait = first_due(barriers, &barriers->prolonged)) != NULL;) {
+        finish(barriers, wait);
+    }
+}
+
+static bool is_near(const struct barriers *barriers, uint16_t member)
+{
+    const struct member_entry *items = barriers->members->items;
+
+    return region_is_same(items[member].ring.rack, items[barriers->members->self].ring.rack);
+}
+
+static void on_done(struct barriers *barriers, uint64_t number, uint16_t member)
+{
+    struct barrier_wait *wait = map_get(&barriers->by_number, number);
+
+    if (wait != NULL) {
+        stop_awaiting(wait, member);
+    }
+    if (wait != NULL && wait->count == 0) {
+        finish(barriers, wait);
+    }
+}
+
+static void on_delivered_here(void *context, uint64_t number, const void *result)
+{
+    struct barriers *barriers = context;
+
+    (void)result;
+    on_done(barriers, number, barriers->members->self);
+}
+
+/* Return true if the message that `request` follows has been delivered. Otherwise the barrier waits
+ * like a message, whose payload it is. */
+static bool admit(struct barriers *barriers, const struct control_barrier *request,
+                  struct callback waiter)
+{
+    const struct publication held = {
+        .message = {(const uint8_t *)request, sizeof(*request)},
+        .order = {.follows = &request->follows, .follows_count = request->follows != 0}};
+
+    return delivery_admit(barriers->delivery, &held, waiter);
+}
+
+void barrier_start(struct barriers *barriers, const struct barrier_request *request,
+                   struct callback waiter)
+{
+    struct node_env *env = barriers->env;
+    uint16_t *awaited = ARENA_ARRAY(&env->step, uint16_t, barriers->members->count), count = 0;
+    const struct control control = {.type = WIRE_BARRIER,
+                                    .barrier = {.number = ++barriers->number,
+                                                .sent_ns = env->now.ns,
+                                                .follows = request->follows,
+                                                .wants_counts = request->wants_counts}};
+
+    for (uint16_t i = 0; i < barriers->members->count; i++) {
+        struct connection *connection = barriers->links->peers[i].connection;
+        if (connection == NULL || connection->blocked || !link_is_up(barriers->links, i) ||
+            !is_near(barriers, i) ||
+            (request->members != NULL && !member_set_has(request->members, i))) {
+            continue;
+        }
+        (void)subscribers_send(barriers->subscribers, connection);
+        link_send_control(barriers->links, connection, control);
+        if (!barriers->peers[i].is_slow && !MUTANT(publish_not_awaited)) {
+            awaited[count++] = i;
+        }
+    }
+    if (!admit(barriers, &control.barrier,
+               (struct callback){on_delivered_here, barriers, barriers->number})) {
+        awaited[count++] = barriers->members->self;
+    }
+    if (count == 0) {
+        report(barriers, waiter);
+        return;
+    }
+    struct barrier_wait *wait = mem_alloc(sizeof(*wait) + count * sizeof(awaited[0]));
+    *wait = (struct barrier_wait){.number = barriers->number,
+                                  .until_ns = node_env_after_ns(env, BARRIER_WAIT_MS),
+                                  .waiter = waiter,
+                                  .count = count};
+    memcpy(wait->members, awaited, count * sizeof(awaited[0]));
+    list_push_back(&barriers->waits, &wait->link);
+    (void)map_set(&barriers->by_number, wait->number, wait);
+    timer_set_by(env->timers, &barriers->timer, wait->until_ns);
+}
+
+void barrier_on_answer(struct barriers *barriers, struct connection *connection,
+                       const struct control *control)
+{
+    const struct control_barrier_answer *answer = &control->barrier_answer;
+    struct barrier_peer *peer = &barriers->peers[connection->member];
+
+    if (answer->counts != NULL) {
+        peer->counts = *answer->counts;
+    }
+    if (answer->sent_ns != 0) {
+        peer->answered_ns = answer->sent_ns;
+        peer->is_slow = barriers->env->now.ns - answer->sent_ns > BARRIER_WAIT_MS * NS_PER_MS;
+    }
+    on_done(barriers, answer->number, connection->member);
+}
+
+void barriers_on_closed(struct barriers *barriers, uint16_t member)
+{
+    barriers->peers[member] = (struct barrier_peer){.is_slow = false};
+    MAP_FOR (i, &barriers->by_number) {
+        stop_awaiting(barriers->by_number.slots[i].value, member);
+        timer_set_by(barriers->env->timers, &barriers->timer, barriers->env->now.ns);
+    }
+}
+
+/* -- The receiver. */
+
+static void answer(struct barriers *barriers, struct connection *connection,
+                   const struct control_barrier *request)
+{
+    struct client_counts counts;
+    struct control_barrier_answer body = {.number = request->number, .sent_ns = request->sent_ns};
+
+    if (request->wants_counts) {
+        counts = barriers->events.count_clients(barriers->events.context);
+        body.counts = &counts;
+    }
+    link_send_control(barriers->links, connection,
+                      (struct control){.type = WIRE_BARRIER_ANSWER, .barrier_answer = body});
+}
+
+/* An answer on a later connection would name a barrier of a process that may have ended. */
+static void on_delivered(void *context, uint64_t connection_id, const void *result)
+{
+    struct barriers *barriers = context;
+    const struct publication *held = result;
+    struct control_barrier request;
+
+    memcpy(&request, held->message.data, sizeof(request));
+    request.sent_ns = 0; /* The first answer has shown this node's speed. */
+    for (uint16_t i = 0; i < barriers->members->count; i++) {
+        struct connection *connection = barriers->links->peers[i].connection;
+        if (connection != NULL && connection->id == connection_id) {
+            answer(barriers, connection, &request);
+        }
+    }
+}
+
+void barrier_on_request(struct barriers *barriers, struct connection *connection,
+                        const struct control *control)
+{
+    const struct control_barrier *request = &control->barrier;
+    bool is_due =
+        admit(barriers, request, (struct callback){on_delivered, barriers, connection->id});
+
+    answer(barriers, connection,
+           is_due ? request : &(struct control_barrier){.sent_ns = request->sent_ns});
+}
+
+void barriers_on_tick(struct barriers *barriers)
+{
+    struct node_env *env = barriers->env;
+
+    if (env->now.ns < barriers->check_ns) {
+        return;
+    }
+    barriers->check_ns = node_env_after_ns(env, CHECK_MS);
+    bool has_counted = false;
+    struct client_counts counts;
+    for (uint16_t i = 0; i < barriers->members->count; i++) {
+        struct connection *connection = barriers->links->peers[i].connection;
+        struct client_counts *sent = &barriers->peers[i].sent_counts;
+        if (connection == NULL || connection->blocked || is_near(barriers, i)) {
+            continue;
+        }
+        if (!has_counted) {
+            counts = barriers->events.count_clients(barriers->events.context);
+            has_counted = true;
+        }
+        if (memcmp(&counts, sent, sizeof(counts)) != 0) {
+            *sent = counts;
+            link_send_control(
+                barriers->links, connection,
+                (struct control){.type = WIRE_BARRIER_ANSWER, .barrier_answer.counts = &counts});
+        }
+    }
+}
+
+/* -- Life cycle. */
+
+void barriers_init(struct barriers *barriers)
+{
+    list_init(&barriers->waits);
+    list_init(&barriers->prolonged);
+    map_init(&barriers->by_number);
+    barriers->timer = (struct timer){.fire = on_timer, .context = barriers};
+}
+
+void barriers_release(struct barriers *barriers)
+{
+    while (!list_empty(&barriers->waits)) {
+        wait_free(barriers, wait_at(barriers->waits.next));
+    }
+    while (!list_empty(&barriers->prolonged)) {
+        wait_free(barriers, wait_at(barriers->prolonged.next));
+    }
+    map_release(&barriers->by_number);
+}

@@ -1,0 +1,205 @@
+#include "node/peer/delivery.h"
+
+#include "base/mutant.h"
+#include "base/refbuf.h"
+#include "base/time_units.h"
+
+enum { HELD_SIZE_MAX = 32 * 1024 * 1024, DELIVERED_PER_TURN = 1024 };
+
+struct held {
+    struct list link;    /* In `held`. */
+    struct list waiting; /* In `ready`, or in the ring of the id that it waits for. */
+    uint64_t until_ns, size;
+    uint32_t next; /* The ids before this one in `message.order.follows` are not awaited. */
+    struct callback waiter;
+    struct publication message; /* Its arrays follow the struct. */
+};
+
+/* An id that is older than the memory of this node has had its chance. */
+static bool is_awaited(const struct delivery *delivery, uint64_t id)
+{
+    uint64_t forgotten = delivery->delivered.forgotten;
+
+    return (forgotten == 0 || (int64_t)(id - forgotten) > 0) &&
+           recent_map_get(&delivery->delivered, id) == 0 && !MUTANT(message_not_held);
+}
+
+static bool is_unknown(uint64_t id)
+{
+    return id == publication_unknown(id);
+}
+
+static void run_soon(struct delivery *delivery)
+{
+    timer_set_by(delivery->env->timers, &delivery->timer, delivery->env->now.ns);
+}
+
+/* Make a message wait for the next id that is missing, or else make it ready. */
+static void advance(struct delivery *delivery, struct held *held)
+{
+    const struct publication_order *order = &held->message.order;
+
+    while (held->next < order->follows_count && !is_awaited(delivery, order->follows[held->next])) {
+        held->next++;
+    }
+    if (held->next == order->follows_count) {
+        list_push_back(&delivery->ready, &held->waiting);
+        run_soon(delivery);
+        return;
+    }
+    struct held *first = map_get(&delivery->awaited, order->follows[held->next]);
+    if (first != NULL) {
+        list_insert_before(&first->waiting, &held->waiting);
+    } else {
+        (void)map_set(&delivery->awaited, order->follows[held->next], held);
+    }
+}
+
+static void note_delivered(struct delivery *delivery, uint64_t id)
+{
+    if (id == 0) {
+        return;
+    }
+    recent_map_set(&delivery->delivered, id, id);
+    for (struct held *held = map_remove(&delivery->awaited, id), *next; held != NULL; held = next) {
+        next = list_empty(&held->waiting) ? NULL
+                                          : CONTAINER_OF(held->waiting.next, struct held, waiting);
+        list_remove(&held->waiting);
+        advance(delivery, held);
+    }
+}
+
+static void held_free(struct delivery *delivery, struct held *held)
+{
+    list_remove(&held->link);
+    list_remove(&held->waiting);
+    if (map_get(&delivery->by_id, held->message.order.id) == held) {
+        (void)map_remove(&delivery->by_id, held->message.order.id);
+    }
+    delivery->held_size -= held->size;
+    refbuf_release(held->message.share);
+    mem_free(held);
+}
+
+/* Give up the id that keeps `held` back, at the beginning of its chain. Nothing may be ready. Only
+ * a faulty peer can make a cycle, which is then broken anywhere. */
+static void pass_over(struct delivery *delivery, const struct held *held)
+{
+    uint64_t id = 0;
+
+    for (size_t left = delivery->by_id.count + 1; held != NULL && left > 0; left--) {
+        id = held->message.order.follows[held->next];
+        held = map_get(&delivery->by_id, id);
+    }
+    /* The order among publications from receipts is that of their ids. */
+    MAP_FOR (i, &delivery->awaited) {
+        uint64_t other = delivery->awaited.slots[i].key;
+        if (!is_unknown(id)) {
+            break;
+        }
+        id = is_unknown(other) && (int64_t)(other - id) < 0 ? other : id;
+    }
+    delivery->passed_over += !is_unknown(id);
+    note_delivered(delivery, id);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct delivery *delivery = context;
+    struct node_env *env = delivery->env;
+
+    for (unsigned left = DELIVERED_PER_TURN; left > 0 && !list_empty(&delivery->held); left--) {
+        struct held *oldest = CONTAINER_OF(delivery->held.next, struct held, link);
+        if (!list_empty(&delivery->ready)) {
+            struct held *held = CONTAINER_OF(delivery->ready.next, struct held, waiting);
+            callback_run(&held->waiter, &held->message);
+            note_delivered(delivery, held->message.order.id);
+            held_free(delivery, held);
+        } else if (oldest->until_ns <= env->now.ns || delivery->held_size > HELD_SIZE_MAX) {
+            pass_over(delivery, oldest);
+        } else {
+            timer_set(env->timers, timer, oldest->until_ns);
+            return;
+        }
+    }
+    if (!list_empty(&delivery->held)) {
+        timer_set(env->timers, timer, env->now.ns + 1);
+    }
+}
+
+static struct bytes copy_to(uint8_t **at, struct bytes bytes)
+{
+    struct bytes copy = {*at, bytes.size};
+
+    if (bytes.size > 0) {
+        memcpy(*at, bytes.data, bytes.size);
+    }
+    *at += bytes.size;
+    return copy;
+}
+
+static struct held *held_new(const struct publication *message)
+{
+    const struct bytes follows = {(const uint8_t *)message->order.follows,
+                                  message->order.follows_count * sizeof(uint64_t)};
+    size_t own_size = sizeof(struct held) + follows.size + message->channel.size;
+    struct held *held = mem_alloc(own_size + (message->share == NULL ? message->message.size : 0));
+    uint8_t *at = (uint8_t *)(held + 1);
+
+    *held = (struct held){.size = own_size + message->message.size, .message = *message};
+    list_init(&held->waiting);
+    held->message.order.follows = (const void *)copy_to(&at, follows).data;
+    held->message.channel = copy_to(&at, message->channel);
+    if (refbuf_retain(message->share) == NULL) {
+        held->message.message = copy_to(&at, message->message);
+    }
+    return held;
+}
+
+bool delivery_admit(struct delivery *delivery, const struct publication *message,
+                    struct callback waiter)
+{
+    const struct publication_order *order = &message->order;
+    uint32_t next = 0;
+
+    while (next < order->follows_count && !is_awaited(delivery, order->follows[next])) {
+        next++;
+    }
+    if (next == order->follows_count) {
+        note_delivered(delivery, order->id);
+        return true;
+    }
+    struct held *held = held_new(message);
+    held->next = next;
+    held->waiter = waiter;
+    held->until_ns = node_env_after_ns(delivery->env, PUBLICATION_WAIT_MS);
+    list_push_back(&delivery->held, &held->link);
+    if (order->id != 0) {
+        (void)map_set(&delivery->by_id, order->id, held);
+    }
+    delivery->held_size += held->size;
+    advance(delivery, held);
+    timer_set_by(delivery->env->timers, &delivery->timer,
+                 delivery->held_size > HELD_SIZE_MAX ? delivery->env->now.ns : held->until_ns);
+    return false;
+}
+
+void delivery_init(struct delivery *delivery)
+{
+    recent_map_init(&delivery->delivered, PUBLICATIONS_RECENT);
+    list_init(&delivery->held);
+    list_init(&delivery->ready);
+    map_init(&delivery->by_id);
+    map_init(&delivery->awaited);
+    delivery->timer = (struct timer){.fire = on_timer, .context = delivery};
+}
+
+void delivery_release(struct delivery *delivery)
+{
+    while (!list_empty(&delivery->held)) {
+        held_free(delivery, CONTAINER_OF(delivery->held.next, struct held, link));
+    }
+    recent_map_release(&delivery->delivered);
+    map_release(&delivery->by_id);
+    map_release(&delivery->awaited);
+}

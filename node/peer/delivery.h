@@ -1,0 +1,32 @@
+/* node/peer/delivery.h - holds a pub/sub message until those that it follows have been delivered.
+ *
+ * Rule 4 of model/message_order_model.py. The messages of writes to one key come from the nodes of
+ * their clients, and so can arrive in any order. A message that is missing after
+ * PUBLICATION_WAIT_MS is passed over, and so is one for which there is no room to wait. */
+#pragma once
+
+#include "base/recent_map.h"
+#include "node/env/env.h"
+#include "redis/host/cluster_view.h"
+
+struct delivery {
+    struct node_env *env;
+
+    struct recent_map delivered; /* A set of ids. */
+    struct list held;            /* In the order of arrival. */
+    struct list ready;           /* Those of them that wait for nothing any more. */
+    struct map by_id;            /* Those of them that have an id. */
+    struct map awaited;          /* By a missing id: a ring of the messages that wait for it. */
+    uint64_t held_size;
+    uint64_t passed_over; /* The ids that were awaited in vain. */
+    struct timer timer;
+};
+
+/* Initialize the module. The caller has set `env` and zeroed the rest. */
+void delivery_init(struct delivery *delivery);
+/* Free all held messages, without a callback. */
+void delivery_release(struct delivery *delivery);
+/* Return true if the caller must deliver `message` now. Otherwise it has been copied, and `waiter`
+ * gets it as a struct publication in a later turn of the event loop. */
+MUST_CHECK bool delivery_admit(struct delivery *delivery, const struct publication *message,
+                               struct callback waiter);

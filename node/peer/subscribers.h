@@ -1,0 +1,66 @@
+/* node/peer/subscribers.h - tells the other nodes how many subscribers each channel and pattern has
+ * here, and keeps their counts.
+ *
+ * A node lists its topics in the order of their last change, and sends each member those that it
+ * has not had yet. A new connection thus gets all of them, and an established one only the changes.
+ * A channel travels as a hash. The counts serve the reply of PUBLISH. Messages go to all nodes in
+ * any case, so a count that is late or missing loses none. */
+#pragma once
+
+#include "base/map.h"
+#include "node/peer/link.h"
+#include "redis/host/cluster_view.h"
+
+/* What is known of one member, on the current connection. */
+struct member_subscribers {
+    uint64_t sent_serial; /* The member has this node's changes up to this one. */
+    uint64_t sent_hash;   /* The topic of that change. */
+    uint64_t seed;        /* Of the member's hashes. */
+    struct map channels;  /* By hash: the number of subscribers. */
+    struct map patterns;  /* By hash: a struct topic_count. */
+    uint64_t size;        /* The memory of both. */
+    bool is_partial;      /* There was no room for some of its topics. */
+};
+
+struct subscribers {
+    struct node_env *env;
+    const struct member_table *members;
+    struct links *links;
+
+    uint64_t seed; /* Of this node's hashes. The caller sets it before the first subscription. */
+    uint64_t serial;
+    struct map topics;   /* This node's, by hash. */
+    struct list changed; /* The same, by ascending serial. */
+    struct list ended;   /* Those without subscribers, which some member has yet to learn. */
+    uint64_t own_count;  /* The others. */
+    uint64_t remote_size;
+    struct timer timer;
+    struct member_subscribers of[CONFIGURATION_MEMBERS_MAX];
+};
+
+/* Initialize the module. The caller has set the first three fields and zeroed the rest. */
+void subscribers_init(struct subscribers *subscribers);
+/* Free all memory. */
+void subscribers_release(struct subscribers *subscribers);
+
+/* Record that a channel or pattern now has `count` subscribers on this node. */
+void subscribers_set(struct subscribers *subscribers, enum channel_kind kind, struct bytes name,
+                     uint32_t count);
+/* Send a member the changes that it lacks, as far as one frame takes them. Return true if it then
+ * has all. The rest follows by itself. */
+bool subscribers_send(struct subscribers *subscribers, struct connection *connection);
+/* Return how many subscribers of the other live members receive a message, and add those members to
+ * `where` unless that is NULL. The work on patterns is bounded. A member whose count may therefore
+ * be too low is added too. */
+uint64_t subscribers_count(const struct subscribers *subscribers, enum channel_kind kind,
+                           struct bytes channel, struct member_set *where);
+/* Return true if there are other members, and any node has a subscriber. */
+bool subscribers_exist(const struct subscribers *subscribers);
+
+/* Handle WIRE_SUBSCRIBERS. */
+void subscribers_on_frame(struct subscribers *subscribers, struct connection *connection,
+                          const struct control *control);
+/* Begin to send a member that has connected all of this node's topics. */
+void subscribers_on_established(struct subscribers *subscribers);
+/* Forget a member that has lost its connection. */
+void subscribers_on_closed(struct subscribers *subscribers, uint16_t member);
