@@ -8,8 +8,8 @@ import copy
 import math
 import os
 
-from audit import (Finding, check_linearizable, check_phases, disagreement, judge_causal, judge_counter,
-                   judge_member)
+from audit import (Finding, check_bystanders, check_linearizable, check_phases, disagreement, judge_causal,
+                   judge_counter, judge_member)
 from client import OK, REFUSED
 from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from records import Members
@@ -191,6 +191,16 @@ def a_node_without_a_quorum_acknowledged(evidence):
     finding = Finding("")
     check_phases(evidence.chaos, [*evidence.rows, (middle, middle + 1, phase.refuses[0], True, OK)], finding)
     return any("has no quorum" in message for message in finding.objections)
+
+
+@lie
+def a_healthy_node_refused_a_request(evidence):
+    """One request failed at a node with a quorum, while only another node was isolated."""
+    phase = next(phase for phase in evidence.chaos.phases if phase.refuses)
+    middle = (phase.applied + phase.end) // 2
+    finding = Finding("")
+    check_bystanders(evidence.chaos, [(middle, middle + 1, phase.serves[0], True, REFUSED)], finding)
+    return bool(finding.objections)
 
 
 def is_rejected(check, records):

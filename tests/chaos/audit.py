@@ -13,7 +13,7 @@ import subprocess
 import time
 
 from base import Error, Failed, fields, shown
-from client import OK, outcome_of
+from client import OK, UNREACHED, outcome_of
 from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from collection_load import names_of, unpadded
 from finding import Finding
@@ -293,10 +293,23 @@ def check_phases(chaos, rows, finding):
                                "requests that were sent after the cut")
 
 
+def check_bystanders(chaos, rows, finding):
+    """Check guarantee 18 in the phases in which at most one node has failed. It does not cover RF.SET."""
+    for phase in chaos.phases:
+        judged = [row for row in rows if phase.begin <= row[0] and row[1] <= phase.end and row[2] not in phase.victims
+                  and row[2] in chaos.everyone and row[0] not in chaos.load.causal_writes] if len(phase.victims) <= 1 else []
+        finding.looked += len(judged)
+        for invoked, answered, node, is_write, outcome in judged:
+            if outcome not in (OK, UNREACHED):
+                finding.object(f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
+                               f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s")
+
+
 class Audit:
     """All findings of a run."""
 
-    def __init__(self, chaos, load, checker):
+    def __init__(self, chaos, load, checker, is_timed):
+        self.is_timed = is_timed  # The machine is fast enough that no request times out without a fault.
         self.chaos, self.load, self.checker = chaos, load, checker
         self.findings = []
         self.converged_s = 0.0
@@ -318,6 +331,9 @@ class Audit:
                 during.object(f"{client.sequence.key} {late}")
         check_phases(chaos, load.rows(), self.finding(
             "nodes with a quorum served reads and writes; nodes without one acknowledged nothing"))
+        copies, need_most, _ = chaos.cluster_quorum()
+        if self.is_timed and need_most < copies:
+            check_bystanders(chaos, load.rows(), self.finding("while only one node failed, the others gave no error"))
         self.converged_s = converge(nodes[0], self.certain_keys(), self.finding(
             "replicas converged without reads on keys with no uncertain write (RF.EXPLAIN)"))
         audit_registers(load, nodes, self.finding("registers can be read through every node"))

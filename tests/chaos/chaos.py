@@ -29,6 +29,7 @@ class Phase:
         self.serves = ()       # Indexes of nodes that must complete reads and writes.
         self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
         self.regional = ()     # Indexes of nodes that must complete regional reads and writes.
+        self.victims = set()   # Indexes of the nodes that faults have hit since the cluster was last healthy.
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
     def judged_from(self, end):
@@ -113,6 +114,7 @@ class Chaos:
         phase = Phase(description, time.monotonic_ns())
         if self.phases:
             self.phases[-1].end = phase.begin
+            phase.victims = set(self.phases[-1].victims)
         self.phases.append(phase)
         yield phase
         phase.applied = time.monotonic_ns()
@@ -149,10 +151,14 @@ class Chaos:
                 self.healed_s = max(self.healed_s, took)
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
         with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds,
-                        regional=self.everyone):
-            pass
+                        regional=self.everyone) as phase:
+            phase.victims = set()
 
     # --- faults
+
+    def hit(self, *indexes):
+        """Record that a fault concerns these nodes, or by default all."""
+        self.phases[-1].victims.update(indexes or range(len(self.nodes)))
 
     def say(self, description):
         self.events.append((time.monotonic_ns(), description))
@@ -160,6 +166,7 @@ class Chaos:
     def cut(self, pairs, how="drop"):
         """Block the packets of each (from, to) pair of nodes. `how` is "drop" or "reset"."""
         self.cuts.update({pair: how for pair in pairs})
+        self.hit(*sorted(set(self.everyone).intersection(*self.cuts))[:1])
         self.cluster.apply_cuts(self.cuts)
         sort = "dropped" if how == "drop" else "rejected with a reset"
         self.say(f"packets {sort}: " + ", ".join(
@@ -171,6 +178,7 @@ class Chaos:
                   for b in other], how)
 
     def pause(self, index):
+        self.hit(index)
         self.nodes[index].pause()
         self.paused.add(index)
         self.say(f"SIGSTOP to {self.name(index)}")
@@ -181,6 +189,7 @@ class Chaos:
         self.say(f"SIGCONT to {self.name(index)}")
 
     def freeze(self, index):
+        self.hit(index)
         self.nodes[index].freeze()
         self.frozen.add(index)
         self.say(f"{self.name(index)} is frozen")
@@ -191,11 +200,13 @@ class Chaos:
         self.say(f"{self.name(index)} is thawed")
 
     def kill(self, index):
+        self.hit(index)
         self.nodes[index].kill()
         self.dead.add(index)
         self.say(f"kill -9 of {self.name(index)}")
 
     def terminate(self, index):
+        self.hit(index)
         self.nodes[index].terminate()
         self.dead.add(index)
         self.say(f"graceful shutdown of {self.name(index)}")
@@ -207,6 +218,7 @@ class Chaos:
 
     def join(self, index):
         """Start a spare node, which joins through a random member."""
+        self.hit()
         node, by = self.nodes[index], self.nodes[self.pick()[0]]
         node.joins, node.is_member = by, True
         node.start()
@@ -216,6 +228,7 @@ class Chaos:
     def leave(self, index):
         """Start to decommission a node. The handoff may not finish until the faults are removed."""
         by = self.nodes[self.random.choice(self.others(index))]
+        self.hit()
         self.leaving[index] = self._start_leave(index, by)
         self.say(f"{self.name(index)} starts to leave (requested through {by.name})")
 
@@ -262,6 +275,7 @@ class Chaos:
             self.dead.discard(index)
 
     def skew(self, index, seconds):
+        self.hit()
         self.nodes[index].set_clock(seconds)
         self.skewed.add(index)
         self.say(f"the wall clock of {self.name(index)} is set {seconds:+.1f} s off")
@@ -272,17 +286,20 @@ class Chaos:
         """Change the proxy's settings for the link between two nodes."""
         proxy = self.cluster.proxy
         proxy.tell(set=proxy.name(a, b), **settings)
+        self.hit()
         self.slowed = True
         self.say(f"link {proxy.name(a, b)}: {description}")
 
     def half_close(self, a, b, side):
         proxy = self.cluster.proxy
+        self.hit()
         closed = proxy.tell(half_close=proxy.name(a, b), side=side)
         check(closed > 0, f"link {proxy.name(a, b)} has no connection to close")
         self.say(f"link {proxy.name(a, b)}: the direction to the {side} is closed, the other stays open")
 
     def reset_link(self, a, b):
         proxy = self.cluster.proxy
+        self.hit()
         proxy.tell(reset=proxy.name(a, b))
         self.say(f"link {proxy.name(a, b)}: reset")
 

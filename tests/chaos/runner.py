@@ -55,7 +55,7 @@ def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None,
                     regional=bool(script.regions))
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
-    run.audit = Audit(chaos, run.load, checker)
+    run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None)
     run.load.start()
     try:
         try:

@@ -127,7 +127,8 @@ class Client(threading.Thread):
         element = f"{self.number}-{self.elements}"
         causal.begin(key, element)
         value = " ".join(sorted(elements | {element}))
-        outcome, _, _ = self.session.request(node, True, "RF.SET", key, value, "CONTEXT", context)
+        outcome, _, invoked = self.session.request(node, True, "RF.SET", key, value, "CONTEXT", context)
+        self.load.causal_writes.add(invoked)
         causal.end(key, element, outcome)
 
     def do_counter(self, node):
@@ -223,6 +224,7 @@ class Load:
         self.problems = []
         self.registers = Registers(prefix, REGISTERS)
         self.causal = Causal(prefix)
+        self.causal_writes = set()  # When each RF.SET was invoked.
         self.counters = [Counter(f"{prefix}counter:{number}") for number in range(COUNTERS)]
         self.transactions = Transactions(prefix) if transactions else None
         homes = [home for home in range(len(nodes)) for _ in range(HOMES_PER_NODE)]
