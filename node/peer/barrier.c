@@ -203,8 +203,13 @@ void barriers_on_closed(struct barriers *barriers, uint16_t member)
 {
     barriers->peers[member] = (struct barrier_peer){.is_slow = false};
     MAP_FOR (i, &barriers->by_number) {
-        stop_awaiting(barriers->by_number.slots[i].value, member);
-        timer_set_by(barriers->env->timers, &barriers->timer, barriers->env->now.ns);
+        struct barrier_wait *wait = barriers->by_number.slots[i].value;
+        stop_awaiting(wait, member);
+        if (wait->count == 0) {
+            list_remove(&wait->link);
+            list_insert_before(barriers->prolonged.next, &wait->link);
+            timer_set_by(barriers->env->timers, &barriers->timer, barriers->env->now.ns);
+        }
     }
 }
 

@@ -203,7 +203,7 @@ CONTROL(14, PUBLISH, publish, pubsub_bus_on_message, &node->bus, it->kind != CHA
     FIELD_BYTES(3, message)
     FIELD_STRUCT(4, publication_order, order))
 
-/* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for keyspace notifications. */
+/* Flow control, sent every 256 KB. The window is 4 MB, plus 16 MB for messages that do not wait. */
 CONTROL(15, PUBLISH_ACK, publish_ack, pubsub_bus_on_ack, &node->bus, true,
     /* The total of the channels and messages received, plus 8 bytes for each PUBLISH and each id
      * that it follows. */

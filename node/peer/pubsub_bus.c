@@ -94,9 +94,19 @@ static bool is_stalled(const struct pubsub_bus *bus, uint16_t member)
     return bus->streams[member].stalled || !link_is_up(bus->links, member);
 }
 
-static size_t overdraft_of(const struct pubsub_stream *stream)
+/* By how much the windows of a slow member are widened. The rest of the overdraft stays free for
+ * the messages that cannot wait, and the rest of the queue for data. */
+static uint64_t widening_of(const struct pubsub_bus *bus, const struct pubsub_stream *stream)
 {
-    return stream->is_slow ? OVERDRAFT_SIZE : 0;
+    uint64_t size = MIN((uint64_t)OVERDRAFT_SIZE / 2, bus->env->options.peer_queue_max_bytes / 8);
+
+    return stream->is_slow ? size : 0;
+}
+
+static uint64_t chunk_window_of(const struct pubsub_bus *bus, const struct pubsub_stream *stream)
+{
+    return MIN(CHUNK_WINDOW_SIZE + widening_of(bus, stream),
+               bus->env->options.peer_queue_max_bytes / 2);
 }
 
 static bool fits_window(const struct pubsub_bus *bus, uint16_t member, size_t size,
@@ -129,7 +139,7 @@ bool pubsub_bus_may_publish(struct pubsub_bus *bus, size_t size, uint64_t last)
     }
     for (uint16_t i = 0; i < bus->members->count && !is_large; i++) {
         if (is_recipient(bus, i) && connection_of(bus, i) != NULL && !is_stalled(bus, i) &&
-            !fits_window(bus, i, size + BODY_OVERHEAD, overdraft_of(&bus->streams[i]))) {
+            !fits_window(bus, i, size + BODY_OVERHEAD, widening_of(bus, &bus->streams[i]))) {
             wait_for(bus, &bus->streams[i]);
             may = false;
         }
@@ -184,8 +194,7 @@ static void send_chunks(struct pubsub_bus *bus)
         if (connection == NULL || stream->large_number != bus->large.number) {
             continue;
         }
-        uint64_t window = MIN(CHUNK_WINDOW_SIZE + overdraft_of(stream),
-                              bus->env->options.peer_queue_max_bytes / 2);
+        uint64_t window = chunk_window_of(bus, stream);
         ASSERT(stream->chunks_sent >= stream->chunks_acked);
         while (stream->large_sent < bus->large.size && !connection->blocked &&
                stream->chunks_sent - stream->chunks_acked < window) {
@@ -210,12 +219,16 @@ static void begin_large(struct pubsub_bus *bus)
         if (!is_recipient(bus, i)) {
             continue;
         }
-        if (connection_of(bus, i) == NULL || is_stalled(bus, i)) {
+        struct pubsub_stream *stream = &bus->streams[i];
+        uint64_t in_flight = stream->chunks_sent - stream->chunks_acked;
+        stream->is_slow |= connection_of(bus, i) != NULL && is_stalled(bus, i);
+        if (connection_of(bus, i) == NULL ||
+            (is_stalled(bus, i) && in_flight + bus->large.size > chunk_window_of(bus, stream))) {
             bus->dropped++;
             continue;
         }
-        bus->streams[i].large_number = bus->large.number;
-        bus->streams[i].large_sent = 0;
+        stream->large_number = bus->large.number;
+        stream->large_sent = 0;
     }
 }
 

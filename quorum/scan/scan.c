@@ -878,11 +878,13 @@ static void on_wake(struct pending_request *pending)
         return;
     }
     snitch_probe(env, target, partition);
-    if (env->now.ns < part->late_ns && !snitch_avoids(env, target, partition)) {
-        pending_wake_at(env, pending, MIN(part->late_ns, snitch_next_probe_ns(env, part->sent_ns)));
-    } else if (skip_slow_target(scans, part)) {
+    bool is_late = env->now.ns >= part->late_ns;
+    if ((is_late || snitch_avoids(env, target, partition)) && skip_slow_target(scans, part)) {
         page_restart(scans, part);
+        return;
     }
+    uint64_t next_ns = snitch_next_probe_ns(env, part->sent_ns);
+    pending_wake_at(env, pending, is_late ? next_ns : MIN(part->late_ns, next_ns));
 }
 
 static void on_member(struct pending_request *pending, struct member_change change)

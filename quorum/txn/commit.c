@@ -459,7 +459,9 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
     enum { BULK_TIMES = 4 };
     struct env *env = txn->protocol->env;
 
-    for (unsigned i = 0; i < txn->header.voters_count; i++) {
+    for (unsigned k = 0; k < (unsigned)group->sets[0].count + group->sets[1].count; k++) {
+        bool is_old = k >= group->sets[0].count;
+        unsigned i = group->sets[is_old].voters[is_old ? k - group->sets[0].count : k];
         uint16_t member = txn->header.voters[i].member;
         uint64_t patience_ns = member_patience_ns(env, member) * (txn->is_bulk ? BULK_TIMES : 1);
         if ((txn->votes[i] & IS_AWAITED) == 0 || member == env->options.self ||
@@ -473,7 +475,8 @@ static bool awaits_stopped_voter(struct transaction *txn, const struct attempt_g
         }
     }
     uint64_t next_ns = snitch_next_probe_ns(env, txn->sent_ns);
-    pending_wake_at(env, &txn->pending, txn->late_ns != 0 ? MIN(txn->late_ns, next_ns) : next_ns);
+    pending_wake_at(env, &txn->pending,
+                    txn->late_ns > env->now.ns ? MIN(txn->late_ns, next_ns) : next_ns);
     return false;
 }
 
@@ -493,9 +496,10 @@ static bool count_votes(struct transaction *txn)
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
             /* A new attempt can use the voters that this one has left behind. */
-            bool begins_again = txn->has_left_voter && awaits_stopped_voter(txn, lacking);
-            txn->failure = begins_again ? OUTCOME_CONFLICT : OUTCOME_DONE;
-            return begins_again;
+            if (!txn->has_left_voter || !awaits_stopped_voter(txn, lacking)) {
+                return false;
+            }
+            txn->reason = OUTCOME_CONFLICT;
         }
         txn->failure = OUTCOME_NO_QUORUM;
         return true;
