@@ -30,6 +30,7 @@ class Phase:
         self.refuses = ()      # Indexes of nodes that must not acknowledge any request.
         self.regional = ()     # Indexes of nodes that must complete regional reads and writes.
         self.victims = set()   # Indexes of the nodes that faults have hit since the cluster was last healthy.
+        self.is_calm = False
         self.waited_until = None  # When the wait for progress ended. The phase itself lasts until the next one begins.
 
     def judged_from(self, end):
@@ -114,7 +115,7 @@ class Chaos:
         phase = Phase(description, time.monotonic_ns())
         if self.phases:
             self.phases[-1].end = phase.begin
-            phase.victims = set(self.phases[-1].victims)
+            phase.victims = set() if self.phases[-1].is_calm else set(self.phases[-1].victims)
         self.phases.append(phase)
         yield phase
         phase.applied = time.monotonic_ns()
@@ -152,7 +153,7 @@ class Chaos:
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
         with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds,
                         regional=self.everyone) as phase:
-            phase.victims = set()
+            phase.is_calm = True  # Its victims stay, because their clients may still hold broken connections.
 
     # --- faults
 
