@@ -125,6 +125,8 @@ KILLED_BY = {
     "compacted_dots_dropped": "a_sum_after_a_compaction_is_self_contained",
     "orphans_unresolved": "a_dead_coordinators_write_reaches_all",
     "repair_drops_tombstone": "a_late_write_meets_a_collected_tombstone",
+    "transfer_skips_local_keys": "a_replaced_value_stays_replaced_after_two_rebuilds",
+    "transfer_skips_unreadable": "a_corrupt_record_is_restored_by_a_leaving_replica",
     "range_tombstone_dropped": "a_flush_outlives_one_that_was_missed",
     "read_repair_takes_orphans": "a_lost_write_comes_back_by_read_repair",
     "rebuild_without_flush": "a_corrupt_replica_shares_its_writes_before_a_rebuild",
