@@ -26,6 +26,9 @@ static void on_send(void *context, uint16_t member, const struct message *messag
 {
     struct fixture *f = context;
 
+    if (message->type == MESSAGE_PROBE) {
+        return;
+    }
     ck_assert_uint_eq(member, PEER);
     ck_assert_uint_eq(message->count.partitions_count, PARTITIONS);
     f->request = message->request;
@@ -131,7 +134,9 @@ TEST(a_count_without_a_response_fails_at_its_deadline)
 
     fixture_init(&f);
     uint64_t start_ns = f.env.now.ns;
-    run_next_timer(&f);
+    while (f.results_count == 0) {
+        run_next_timer(&f);
+    }
     ck_assert_uint_eq(f.env.now.ns - start_ns, TIMEOUT_MS * 1000000ULL);
     ck_assert_uint_eq(f.results_count, 1);
     ck_assert_int_eq(f.result.outcome, OUTCOME_NO_QUORUM);
