@@ -84,7 +84,7 @@ static struct barrier_wait *first_due(struct barriers *barriers, struct list *li
     return wait;
 }
 
-/* A waiter may start another barrier, so the lists are read anew after each. */
+/* A waiter may start another barrier, so each list is read again after a callback. */
 static void on_timer(void *context, struct timer *timer)
 {
     struct barriers *barriers = context;

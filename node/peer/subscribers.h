@@ -29,8 +29,8 @@ struct subscribers {
 
     uint64_t seed; /* Of this node's hashes. The caller sets it before the first subscription. */
     uint64_t serial;
-    struct map topics;   /* This node's, by hash. */
-    struct list changed; /* The same, by ascending serial. */
+    struct map topics;   /* This node's topics, by hash. */
+    struct list changed; /* These topics, by ascending serial. */
     struct list ended;   /* Those without subscribers, which some member has yet to learn. */
     uint64_t own_count;  /* The others. */
     uint64_t remote_size;
