@@ -457,19 +457,37 @@ static void count_incoming(const struct configuration *configuration, uint32_t *
     }
 }
 
-/* Return whether each new replica of `p` has disk space for it, besides its `incoming` partitions.
- */
-static bool has_disk_space(const struct change_facts *facts, const struct configured_set *now,
-                           const struct place *target, uint32_t p, const uint32_t *incoming)
+/* Set room[m] to the number of further partitions that may begin to move to member m. `now` is the
+ * predecessor of `next`, so their difference is what the member has just received. */
+static void count_room(const struct configuration *now, const struct configuration *next,
+                       const struct change_facts *facts, uint32_t *room)
+{
+    uint32_t before[CONFIGURATION_MEMBERS_MAX] = {0}, incoming[CONFIGURATION_MEMBERS_MAX] = {0};
+
+    count_incoming(now, before);
+    count_incoming(next, incoming);
+    for (unsigned m = 0; m < next->members_count; m++) {
+        uint32_t received = before[m] - MIN(incoming[m], before[m]);
+        uint32_t most = MAX((uint32_t)CHANGE_INCOMING_MIN, CHANGE_INCOMING_TIMES * received);
+        if (facts->partitions_fit != NULL && m < facts->members_count &&
+            !MUTANT(full_disk_assigned)) {
+            most = MIN(most, facts->partitions_fit[m]);
+        }
+        room[m] = most - MIN(incoming[m], most);
+    }
+}
+
+/* Return whether each new replica of `p` has room for it, besides the moves that have `begun`. */
+static bool has_room(const struct configured_set *now, const struct place *target, uint32_t p,
+                     const uint32_t *room, const uint32_t *begun)
 {
     const uint16_t *wanted = place_replicas(target, p);
     bool found = true;
 
-    for (unsigned i = 0; i < place_replicas_count(target) && facts->partitions_fit != NULL; i++) {
-        found = found && (wanted[i] >= facts->members_count || configured_set_has(now, wanted[i]) ||
-                          incoming[wanted[i]] < facts->partitions_fit[wanted[i]]);
+    for (unsigned i = 0; i < place_replicas_count(target); i++) {
+        found = found && (configured_set_has(now, wanted[i]) || begun[wanted[i]] < room[wanted[i]]);
     }
-    return found || MUTANT(full_disk_assigned);
+    return found;
 }
 
 /* Add to counts[m] the partitions that member m is currently handing off. */
@@ -504,6 +522,24 @@ static uint32_t count_senders(const struct configuration *next, const struct pla
     return MAX(count, 1U);
 }
 
+/* Return how many partitions could begin to move if only `room` limited them. */
+static uint32_t count_startable(const struct configuration *next, const struct place *target,
+                                const uint32_t *room)
+{
+    uint32_t begun[CONFIGURATION_MEMBERS_MAX] = {0}, count = 0;
+
+    for (uint32_t p = 0; p < next->partitions_count; p++) {
+        const struct configured_partition *partition = &next->partitions[p];
+        const struct configured_set wanted = target_set(target, p);
+        if (!is_moving(partition) && copies_left(next, &partition->new, &wanted) > 0 &&
+            has_room(&partition->new, target, p, room, begun)) {
+            count_newcomers(&partition->new, wanted.members, wanted.count, begun);
+            count++;
+        }
+    }
+    return count;
+}
+
 /* Return whether each replica that would give up `p` has fewer than `most` handoffs in progress. */
 static bool within_handoff_limit(const struct configured_set *now, const struct place *target,
                                  uint32_t p, const uint32_t *outgoing, uint32_t most)
@@ -519,7 +555,7 @@ static bool within_handoff_limit(const struct configured_set *now, const struct 
 
 /* Start up to *budget moves, with at most `most` handoffs per member. Return whether any
  * started. */
-static bool begin_moves_limited(struct configuration *next, const struct change_facts *facts,
+static bool begin_moves_limited(struct configuration *next, const uint32_t *room,
                                 const struct place *target, uint32_t most, uint32_t *budget,
                                 uint32_t *incoming)
 {
@@ -531,7 +567,7 @@ static bool begin_moves_limited(struct configuration *next, const struct change_
         const struct configured_partition *partition = &next->partitions[p];
         struct configured_set before = partition->new;
         if (within_handoff_limit(&before, target, p, outgoing, most) &&
-            has_disk_space(facts, &before, target, p, incoming) && begin_move(next, target, p)) {
+            has_room(&before, target, p, room, incoming) && begin_move(next, target, p)) {
             *budget -= partition->old.count > 0;
             count_newcomers(&before, partition->new.members, partition->new.count, incoming);
             count_newcomers(&partition->new, before.members, before.count, outgoing);
@@ -544,20 +580,23 @@ static bool begin_moves_limited(struct configuration *next, const struct change_
 /* Start as many moves as allowed. Partitions whose replicas have few handoffs go first, so that no
  * single member does all the work and slows its clients. `changed` says whether `next` already
  * differs from its predecessor; the result says so after this step. */
-static bool begin_moves(struct configuration *next, const struct change_facts *facts, bool changed)
+static bool begin_moves(const struct configuration *now, struct configuration *next,
+                        const struct change_facts *facts, bool changed)
 {
     uint32_t budget = move_budget(next), incoming[CONFIGURATION_MEMBERS_MAX] = {0};
+    uint32_t room[CONFIGURATION_MEMBERS_MAX];
     struct place target;
 
     if (budget == 0 && !changed) {
         return false; /* Skip the expensive computation of the target table. */
     }
     change_target(next, &target);
-    count_incoming(next, incoming);
-    uint32_t fair = (change_moving(next) + budget) / count_senders(next, &target);
+    count_room(now, next, facts, room);
+    uint32_t starting = MIN(budget, count_startable(next, &target, room));
+    uint32_t fair = (change_moving(next) + starting) / count_senders(next, &target);
     const uint32_t most[] = {fair, fair + 1, UINT32_MAX};
     for (unsigned i = 0; i < ARRAY_COUNT(most) && !next->paused; i++) {
-        changed = begin_moves_limited(next, facts, &target, most[i], &budget, incoming) || changed;
+        changed = begin_moves_limited(next, room, &target, most[i], &budget, incoming) || changed;
     }
     next->copies = all_copies_left(next, &target);
     place_release(&target);
@@ -615,7 +654,7 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     bool changed = apply_request(&result, request);
     changed |= advance(&result, facts);
     changed |= update_members(&result, facts);
-    changed = begin_moves(&result, facts, changed);
+    changed = begin_moves(now, &result, facts, changed);
     changed = changed || (change_moving(&result) == 0 && is_stable(&result, facts) &&
                           generation_next(&result, &facts->generation));
     if (!changed) {

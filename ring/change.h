@@ -10,17 +10,23 @@
  *                replicas serve until the     replicas are leaving until
  *                new ones have caught up      their handoff is complete
  *
- * At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once, because each write to
- * a moving partition goes to more replicas. A move starts only if
- * every new replica has disk space for it. A cancelled move returns to the old replicas, which hold
- * every acknowledged write. Pure. */
+ * Each request for a moving partition goes to more replicas, and no throttle applies to that. So a
+ * member gets only the moves that it will soon finish: CHANGE_INCOMING_MIN at a time, or
+ * CHANGE_INCOMING_TIMES as many as it has finished since the previous configuration, as far as they
+ * fit on its disk. At most CHANGE_MOVES_MAX partitions, and at most half of all, move at once. A
+ * cancelled move returns to the old replicas, which hold every acknowledged write. Pure. */
 #pragma once
 
 #include "ring/change_request.h"
 #include "ring/configuration.h"
 #include "ring/generation.h"
 
-enum { CHANGE_MOVES_MAX = 256 };
+enum {
+    CHANGE_MOVES_MAX = 256,
+    CHANGE_INCOMING_MIN = 16, /* A node copies this many partitions at once. */
+    /* A configuration follows once a quarter of the moves have finished, so the number doubles. */
+    CHANGE_INCOMING_TIMES = 8,
+};
 
 /* Progress of one partition's move, as reported by members under the current configuration. */
 struct change_report {

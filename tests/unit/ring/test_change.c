@@ -188,6 +188,48 @@ TEST(a_fourth_member_takes_its_share_and_nothing_else_is_copied)
     configuration_release(&now);
 }
 
+/* Take one step in which `finished` of the joint partitions have caught up, and no drain has ended.
+ * Return the partitions that are in a joint epoch afterwards. */
+static unsigned finish_moves(struct configuration *now, struct change_request request,
+                             unsigned finished)
+{
+    struct change_report reports[PARTITIONS] = {0};
+    struct members members = {0};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
+    struct configuration next;
+    unsigned joint = 0;
+
+    memset(members.live, true, sizeof(members.live));
+    for (uint32_t p = 0; p < PARTITIONS && finished > 0; p++) {
+        reports[p].joined = now->partitions[p].old.count > 0 ? 0xff : 0;
+        finished -= now->partitions[p].old.count > 0;
+    }
+    ck_assert(change_next(now, &facts, &request, &next));
+    configuration_release(now);
+    *now = next;
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        joint += now->partitions[p].old.count > 0;
+    }
+    return joint;
+}
+
+TEST(a_member_gets_only_the_moves_that_it_will_soon_finish)
+{
+    const struct change_request none = {.kind = CHANGE_NONE};
+    struct configuration now;
+
+    first(&now, 3, 3);
+    (void)finish_moves(&now, wish_of(CHANGE_JOIN, 4), 0);
+    ck_assert_uint_eq(finish_moves(&now, none, 0), CHANGE_INCOMING_MIN);
+    ck_assert_uint_eq(finish_moves(&now, none, 1), CHANGE_INCOMING_MIN);
+    ck_assert_uint_eq(finish_moves(&now, none, CHANGE_INCOMING_MIN / 4), 2 * CHANGE_INCOMING_MIN);
+    ck_assert_uint_eq(finish_moves(&now, none, 1), 2 * CHANGE_INCOMING_MIN - 1);
+    configuration_release(&now);
+}
+
 TEST(of_two_concurrent_leaves_only_one_takes_the_spare_member)
 {
     struct change_request one = wish_of(CHANGE_LEAVE, 1), other = wish_of(CHANGE_LEAVE, 2);
@@ -836,4 +878,5 @@ UNIT_MAIN(
     rebalancing_ends_with_any_racks_and_weights, a_dead_member_is_replaced_without_its_cooperation,
     a_member_that_dies_while_joining_can_be_removed, a_balanced_table_does_not_change,
     a_fourth_member_takes_its_share_and_nothing_else_is_copied,
-    from_one_member_to_seven_and_back_to_one, an_unreachable_joiner_gets_no_partition_and_no_vote)
+    a_member_gets_only_the_moves_that_it_will_soon_finish, from_one_member_to_seven_and_back_to_one,
+    an_unreachable_joiner_gets_no_partition_and_no_vote)
