@@ -10,8 +10,9 @@
 static const int64_t UNIT = 1000000; /* One unit of work, as a debt. */
 
 enum {
-    SLOW_TIMES = 2,       /* Latency above this multiple of the baseline is slow, ... */
-    SLOW_SLACK_US = 200,  /* ... unless the difference is less than this. */
+    LATE_TIMES = 2,       /* A request above this multiple of the baseline's p99 is late. */
+    SLOW_DIVISOR = 4,     /* A mean that exceeds the baseline's by this part of it is slow. */
+    SLACK_US = 400,       /* Both limits are raised by this much. */
     PERIOD_MS = 1000,     /* The baseline is updated at most this often, ... */
     PERIOD_SAMPLES = 100, /* ... and from at least this many requests. */
     HISTOGRAM_STEPS = 4,
@@ -189,14 +190,8 @@ void throttle_on_message(struct env *env, uint16_t from, const struct message *m
 
 /* -- The latency of this node's clients. */
 
-static uint64_t slow_above_us(uint64_t baseline_us)
-{
-    return MAX(SLOW_TIMES * baseline_us, baseline_us + SLOW_SLACK_US);
-}
-
-/* Return a baseline moved toward the latency of the last period. It may rise by one part in
- * `rise_divisor`, or not at all if that is 0. */
-static uint64_t follow(uint64_t baseline_us, uint64_t measured_us, uint64_t rise_divisor)
+/* Return a baseline moved toward the latency of the last period. */
+static uint64_t follow(uint64_t baseline_us, uint64_t measured_us, bool may_rise)
 {
     measured_us = MAX(measured_us, (uint64_t)1);
     if (baseline_us == 0) {
@@ -205,23 +200,21 @@ static uint64_t follow(uint64_t baseline_us, uint64_t measured_us, uint64_t rise
     if (measured_us < baseline_us) {
         return MIN(baseline_us - (baseline_us - measured_us) / 8, measured_us * 3 / 2);
     }
-    return rise_divisor == 0 ? baseline_us
-                             : MIN(baseline_us + baseline_us / rise_divisor + 1, measured_us);
+    return may_rise ? MIN(baseline_us + baseline_us / 4 + 1, measured_us) : baseline_us;
 }
 
 static void end_period(struct env *env)
 {
     struct throttle *throttle = &env->throttle;
-    bool is_at_minimum = 2 * throttle->period_slow_windows >= throttle->period_windows;
-    uint64_t rise_divisor = throttle->period_windows == 0 ? 4 : is_at_minimum ? 32 : 0;
+    bool may_rise = !throttle->period_had_work;
 
     throttle->mean_us =
-        follow(throttle->mean_us, throttle->period.total_us / throttle->period.count, rise_divisor);
+        follow(throttle->mean_us, throttle->period.total_us / throttle->period.count, may_rise);
     throttle->p99_us =
-        follow(throttle->p99_us, histogram_percentile(throttle->histogram, 99), rise_divisor);
+        follow(throttle->p99_us, histogram_percentile(throttle->histogram, 99), may_rise);
     histogram_clear(throttle->histogram);
     throttle->period = (struct latency_sum){0};
-    throttle->period_windows = throttle->period_slow_windows = 0;
+    throttle->period_had_work = false;
 }
 
 static bool window_is_slow(const struct throttle *throttle)
@@ -232,9 +225,9 @@ static bool window_is_slow(const struct throttle *throttle)
         /* The work pauses for the first baseline, if that takes no longer than one period. */
         return count * PERIOD_MS >= (uint64_t)PERIOD_SAMPLES * THROTTLE_WINDOW_MS;
     }
+    uint64_t slow_us = throttle->mean_us + throttle->mean_us / SLOW_DIVISOR + SLACK_US;
     /* A single late request is to be expected in any window. */
-    return throttle->window.total_us > count * slow_above_us(throttle->mean_us) ||
-           throttle->window_late > 1 + count / 100;
+    return throttle->window.total_us > count * slow_us || throttle->window_late > 1 + count / 100;
 }
 
 /* End the window, and return true if it was slow and is not taken for noise. `is_undisturbed` means
@@ -275,7 +268,7 @@ void throttle_on_latency(struct env *env, uint64_t took_us)
     }
     throttle->window.count++;
     throttle->window.total_us += took_us;
-    throttle->window_late += took_us > slow_above_us(throttle->p99_us);
+    throttle->window_late += took_us > LATE_TIMES * throttle->p99_us + SLACK_US;
     throttle->period.count++;
     throttle->period.total_us += took_us;
     histogram_add(throttle->histogram, took_us);
@@ -323,9 +316,8 @@ static void end_window(void *context, struct timer *timer)
     bool is_probing = throttle->probe_left > 0;
     bool is_undisturbed = is_probing && throttle->probe_left <= PROBE_MEASURED_WINDOWS;
 
-    throttle->period_windows += throttle->window.count > 0 && !is_undisturbed;
+    throttle->period_had_work |= throttle->window.count > 0 && !is_undisturbed;
     bool is_slow = judge_window(throttle, is_undisturbed);
-    throttle->period_slow_windows += is_slow && !is_undisturbed;
     if (is_slow || is_probing) {
         report_slow(env);
     }

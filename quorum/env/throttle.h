@@ -6,19 +6,19 @@
  *     halves its rate              <--  "slow", per window   ---   a member with slow clients
  *
  * Every node keeps a baseline: the mean and the 99th percentile of its clients' latency without
- * background work. A window is slow if either is more than twice its baseline. The rate then
- * halves, down to background-min-rate. After any other window in which work had to wait, it grows
- * by a constant (Chiu and Jain, 1989). A node that serves no requests, and delays none, has no
- * limit.
- *
- * Work can last for days, and the load changes meanwhile. So the baseline always follows a lower
- * latency. During work it follows a higher one only slowly, and only while most windows are slow:
- * the rate is then at its minimum, so the work is not the cause.
+ * background work. A window is slow if the percentile has doubled, or the mean has risen by a
+ * quarter: clients that wait for each reply have then lost a fifth of their rate. The rate of the
+ * work then halves, down to background-min-rate. After any other window in which work had to wait,
+ * it grows by a constant (Chiu and Jain, 1989). A node that serves no requests, and delays none,
+ * has no limit.
  *
  * Some windows are slow without any work, and each would halve the rate. So a node measures the
- * share of such windows, and ignores twice as many, unless many come in a row. During long work it
- * repeats the measurement every few minutes, and holds the work at its minimum meanwhile (compare
- * the periodic slowdown of LEDBAT++).
+ * share of such windows, and ignores twice as many, unless many come in a row.
+ *
+ * Work can last for days, and the load changes meanwhile. So a node repeats both measurements every
+ * few minutes, and holds the work at its minimum for them (compare the periodic slowdown of
+ * LEDBAT++). Between these probes the baseline can only fall. Slow windows at the minimum rate do
+ * not prove that the load has grown, because the compactions that work causes outlast it.
  *
  * A unit of work is one key of a scan, or one kilobyte. Each stream of work gets the whole rate, so
  * that none can starve another. Pure. */
@@ -69,7 +69,7 @@ struct throttle {
     struct latency_sum period;   /* The samples for the next update of the baseline. */
     struct histogram *histogram; /* Of `period`. */
     uint64_t period_end_ns;
-    uint32_t period_windows, period_slow_windows;
+    bool period_had_work; /* Work above the minimum rate may have delayed its requests. */
 
     /* The slow windows that work does not cause. */
     uint64_t window_end_ns; /* The end of a window without work; UINT64_MAX during work. */

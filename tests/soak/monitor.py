@@ -13,10 +13,13 @@ KINDS = ("read", "write", "queue")
 MB, GB = 1 << 20, 1 << 30
 PROGRESS_S = 10
 RATES = ("cpu_s", "read", "written")
+METRICS = {"disk": "ringfort_disk_used_bytes", "debt": "ringfort_compaction_debt_bytes",
+           "background": "ringfort_background_rate_limit"}
 # Title, axis, field of a node's sample, and unit.
 NODE_PANELS = [("Resident memory", Axis("MB"), "resident", MB), ("Disk use", Axis("GB"), "disk", GB),
                ("Compaction debt", Axis("GB"), "debt", GB), ("Reads from the disk", Axis("MB per second"), "read", MB),
-               ("Writes to the disk", Axis("MB per second"), "written", MB), ("CPU", Axis("Cores"), "cpu_s", 1)]
+               ("Writes to the disk", Axis("MB per second"), "written", MB), ("CPU", Axis("Cores"), "cpu_s", 1),
+               ("Limit on background work", Axis("Keys per second"), "background", 1)]
 
 
 def percentile(ordered, fraction):
@@ -68,7 +71,7 @@ class Monitor(threading.Thread):
             self.totals[node.pid] = now, usage
             sample = {"resident": usage["resident"], **{name: (usage[name] - before[name]) / (now - then) for name in RATES}}
             metrics = node.metrics()
-            for name, metric in (("disk", "ringfort_disk_used_bytes"), ("debt", "ringfort_compaction_debt_bytes")):
+            for name, metric in METRICS.items():
                 if metric in metrics:
                     sample[name] = metrics[metric]
         return sample

@@ -21,6 +21,7 @@ struct model {
     uint64_t spare_rate;    /* Work above this rate makes requests ten times slower ... */
     unsigned harmed_one_in; /* ... for one request in this many. */
     unsigned stalls_one_in; /* One window in this many has a stall, whatever the work; 0: none. */
+    uint64_t capacity;      /* Not 0: the clients get only the part of this that work leaves. */
     uint64_t requests, harmed;
 };
 
@@ -55,10 +56,14 @@ static void serve_request(struct model *model)
     struct env *env = &model->fixture.env;
     bool is_harmed =
         ++model->requests % model->harmed_one_in == 0 && throttle_rate(env) > model->spare_rate;
+    uint64_t latency_us = model->latency_us;
 
+    if (model->capacity > 0) {
+        latency_us = latency_us * model->capacity / (model->capacity - throttle_rate(env));
+    }
     model->harmed += is_harmed;
     env_note_request(env);
-    throttle_on_latency(env, model->latency_us * (is_stalled(model) ? 30 : is_harmed ? 10 : 1));
+    throttle_on_latency(env, latency_us * (is_stalled(model) ? 30 : is_harmed ? 10 : 1));
 }
 
 /* Let time pass, and return the units of work per second. */
@@ -153,13 +158,51 @@ TEST(the_baseline_follows_a_load_that_changes_during_the_work)
     model_start(&model);
     model.latency_us = 5000; /* The work is not the cause. */
     expect_minimum(run(&model, 10000));
-    (void)run(&model, 40000);
+    (void)run(&model, 600000); /* Two probes. */
     ck_assert_uint_gt(run(&model, 1000), 10 * MIN_RATE);
     model.latency_us = 100; /* Even ten times this is below the earlier baseline. */
     (void)run(&model, 10000);
     model.spare_rate = 20000;
     (void)run(&model, 1000);
     ck_assert_uint_lt(run(&model, 10000), 20000);
+    model_release(&model);
+}
+
+/* Begin to work on a saturated node, whose clients wait for each reply. */
+static void model_start_saturated(struct model *model)
+{
+    model_init(model);
+    model->latency_us = 10000;
+    model->capacity = 200000;
+    (void)run(model, 3000);
+    model->works = true;
+}
+
+TEST(saturated_clients_keep_four_fifths_of_their_rate)
+{
+    struct model model;
+
+    model_start_saturated(&model);
+    (void)run(&model, 10000);
+    uint64_t rate = run(&model, 30000);
+    ck_assert_uint_lt(rate, model.capacity / 5);
+    ck_assert_uint_gt(rate, model.capacity / 10);
+    model_release(&model);
+}
+
+TEST(the_compactions_that_work_causes_do_not_raise_the_baseline)
+{
+    struct model model;
+
+    model_start_saturated(&model);
+    for (unsigned i = 0; i < 3; i++) {
+        (void)run(&model, 5000);
+        model.latency_us *= 4;
+        (void)run(&model, 10000);
+        model.latency_us /= 4;
+    }
+    (void)run(&model, 5000);
+    ck_assert_uint_lt(run(&model, 5000), model.capacity / 5);
     model_release(&model);
 }
 
@@ -281,6 +324,8 @@ UNIT_MAIN(work_without_clients_has_no_limit,
           work_takes_most_of_the_spare_capacity_and_harms_few_requests,
           no_latency_takes_the_guaranteed_share_away,
           the_baseline_follows_a_load_that_changes_during_the_work,
+          saturated_clients_keep_four_fifths_of_their_rate,
+          the_compactions_that_work_causes_do_not_raise_the_baseline,
           stalls_that_also_occur_without_work_do_not_slow_it,
           stalls_that_begin_during_the_work_slow_it_only_for_minutes,
           long_work_does_not_get_used_to_the_delay_that_it_causes,
