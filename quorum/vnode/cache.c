@@ -15,6 +15,7 @@ enum { CACHE_BYTES_PER_STEP = 8 };
 enum {
     PREFETCH_SLOTS_SIZE = 128, /* A probe may cross into the next cache line. */
     PREFETCH_ENTRY_SIZE = 256, /* The header, a short key and the start of the record. */
+    PREFETCH_STEPS = 8, /* The hand fetches entries this far ahead, and slots twice as far. */
 };
 
 void cache_init(struct cache *cache, uint64_t bytes_max, uint64_t seed)
@@ -102,15 +103,20 @@ void cache_prefetch_entry(const struct cache *cache, uint64_t hash)
     }
 }
 
-static void cache_grow(struct cache *cache)
+/* Make room for one more entry. The table also shrinks, because the hand would otherwise pass
+ * hundreds of free slots per eviction once large records have replaced small ones. */
+static void cache_resize(struct cache *cache)
 {
     struct cache_slot *old = cache->slots;
     size_t old_capacity = cache->capacity;
 
-    if ((cache->count + 1) * 4 <= cache->capacity * 3) {
+    if ((cache->count + 1) * 4 > old_capacity * 3) {
+        cache->capacity = MAX((size_t)CACHE_SLOTS_MIN, old_capacity * 2);
+    } else if (cache->count * 8 < old_capacity && old_capacity > CACHE_SLOTS_MIN) {
+        cache->capacity = old_capacity / 2;
+    } else {
         return;
     }
-    cache->capacity = MAX((size_t)CACHE_SLOTS_MIN, old_capacity * 2);
     cache->slots = mem_alloc_zero(cache->capacity, sizeof(cache->slots[0]));
     cache->steps = 2 * cache->capacity; /* Rehashing has already cost as much as two rounds. */
     for (size_t i = 0; i < old_capacity; i++) {
@@ -154,6 +160,15 @@ static void cache_remove_at(struct cache *cache, size_t hole)
     }
 }
 
+/* Each step of the hand would miss the CPU cache twice, so the later steps are fetched now. */
+static void cache_prefetch_hand(const struct cache *cache)
+{
+    size_t mask = cache->capacity - 1, ahead = (size_t)PREFETCH_STEPS * CACHE_STRIDE;
+
+    mem_prefetch(&cache->slots[(cache->hand + 2 * ahead) & mask], sizeof(struct cache_slot));
+    mem_prefetch(cache->slots[(cache->hand + ahead) & mask].entry, sizeof(struct cache_entry));
+}
+
 /* Evict entries other than `keep` until the cache fits its limit. Each put earns steps, which
  * accumulate up to two rounds of the table. A few large records can thus evict many small ones at
  * once, while a cache full of non-durable entries is not scanned by every put. */
@@ -164,6 +179,7 @@ static void cache_evict(struct cache *cache, const struct cache_entry *keep, uin
     cache->steps = MIN(cache->steps + earned, 2 * cache->capacity);
     for (; cache->steps > 0 && cache->bytes > cache->bytes_max; cache->steps--) {
         cache->hand &= cache->capacity - 1;
+        cache_prefetch_hand(cache);
         struct cache_entry *entry = cache->slots[cache->hand].entry;
         /* Second chances end at 1/8 over the limit, or a hot cache would grow without bound. */
         bool spared = cache->bytes - cache->bytes_max <= cache->bytes_max / 8;
@@ -199,7 +215,7 @@ struct cache_entry *cache_put(struct cache *cache, struct bytes key, struct byte
 {
     uint64_t hash = hash_seeded(key, cache->seed);
 
-    cache_grow(cache);
+    cache_resize(cache);
     struct cache_slot *slot = cache_slot(cache, hash, key);
     struct cache_entry *entry = slot->entry;
     size_t needed = key.size + record.size;

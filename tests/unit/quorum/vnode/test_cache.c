@@ -228,6 +228,7 @@ TEST(large_records_evict_enough_small_ones)
             ck_assert_uint_le(excess_of_large_records(&world->cache, size, read_all != 0),
                               read_all != 0 ? bound / 6 : 0);
             must_be_counted(&world->cache);
+            ck_assert_uint_le(world->cache.capacity, MAX(8 * world->cache.count, (size_t)1024));
             cache_release(&world->cache);
             mem_free(world);
         }
