@@ -3,6 +3,7 @@
 #include "base/hash.h"
 #include "base/mutant.h"
 #include "quorum/membership.h"
+#include "quorum/record/object.h"
 #include "quorum/recovery.h"
 
 #include <stdio.h>
@@ -105,7 +106,12 @@ void durability_put(struct durability *durability, int family, struct bytes key,
             (struct effect_disk_delete){(enum storage_family)family, key_copy};
     }
     durability->hash = hash_seeded(key, durability->hash ^ ((uint64_t)family + 1) << 56);
-    durability->hash = value != NULL ? hash_seeded(*value, durability->hash) : ~durability->hash;
+    if (value == NULL) {
+        durability->hash = ~durability->hash;
+    } else { /* A data record has a checksum already, which saves a pass over a large value. */
+        struct bytes hashed = family == STORAGE_DATA ? object_header(*value) : *value;
+        durability->hash = hash_seeded(hashed, durability->hash);
+    }
     durability->batch_is_significant |= !durability->in_insignificant_put;
 }
 

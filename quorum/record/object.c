@@ -462,6 +462,11 @@ void object_encode(const struct object *object, struct bytes key, struct buf *ou
     be64_set(out->data + start + 1, hash_xxh3_2(key, rest));
 }
 
+struct bytes object_header(struct bytes record)
+{
+    return (struct bytes){record.data, MIN(record.size, 1 + sizeof(uint64_t))};
+}
+
 static struct dot dot_decode(struct reader *in)
 {
     struct dot dot = {reader_be64(in), 0};

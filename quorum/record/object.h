@@ -156,6 +156,8 @@ void version_encode(const struct version *version, struct buf *out);
 void version_decode(struct reader *in, struct version *version);
 /* Append the record of a non-empty object. `key` enters the checksum. */
 void object_encode(const struct object *object, struct bytes key, struct buf *out);
+/* Return the start of a record, borrowed from it: its format, and the checksum of all the rest. */
+struct bytes object_header(struct bytes record);
 /* Decode a record. Arrays are allocated from `arena`; payloads point into `record`. Return
  * ERR_CORRUPT for a wrong checksum, ERR_UNSUPPORTED for an unknown format, or ERR_MALFORMED. */
 MUST_CHECK enum err object_decode(struct bytes record, struct bytes key, struct arena *arena,
