@@ -6,7 +6,12 @@
 #include <stdlib.h>
 #include <sys/mman.h>
 
-/* Worker threads allocate too. The counter is only a statistic, so relaxed ordering suffices. */
+/* jemalloc counts its blocks itself. The symbol is NULL in the programs that do not link it. */
+__attribute__((weak)) int mallctl(const char *name, void *old, size_t *old_size, void *new,
+                                  size_t new_size);
+
+/* The bytes that the allocator does not count. Worker threads allocate too. The counter is only a
+ * statistic, so relaxed ordering suffices. */
 static atomic_size_t mem_live;
 
 void assert_failed(const char *condition, const char *file, int line, const char *function)
@@ -26,13 +31,17 @@ static void abort_if(bool is_out_of_memory)
 static void *mem_count(void *memory)
 {
     abort_if(memory == NULL);
-    atomic_fetch_add_explicit(&mem_live, malloc_usable_size(memory), memory_order_relaxed);
+    if (mallctl == NULL) {
+        atomic_fetch_add_explicit(&mem_live, malloc_usable_size(memory), memory_order_relaxed);
+    }
     return memory;
 }
 
 static void mem_uncount(void *memory)
 {
-    atomic_fetch_sub_explicit(&mem_live, malloc_usable_size(memory), memory_order_relaxed);
+    if (mallctl == NULL) {
+        atomic_fetch_sub_explicit(&mem_live, malloc_usable_size(memory), memory_order_relaxed);
+    }
 }
 
 void *mem_alloc(size_t size)
@@ -77,5 +86,12 @@ void *mem_remap(void *old, size_t old_size, size_t size)
 
 size_t mem_used(void)
 {
-    return atomic_load_explicit(&mem_live, memory_order_relaxed);
+    size_t allocated = 0, size = sizeof(allocated);
+    uint64_t epoch = 1;
+
+    if (mallctl != NULL) {
+        (void)mallctl("epoch", NULL, NULL, &epoch, sizeof(epoch)); /* Refresh the statistics. */
+        (void)mallctl("stats.allocated", &allocated, &size, NULL, 0);
+    }
+    return allocated + atomic_load_explicit(&mem_live, memory_order_relaxed);
 }

@@ -52,5 +52,6 @@ static inline void mem_prefetch(const void *memory, size_t size)
         __builtin_prefetch((const void *)((uintptr_t)memory + at));
     }
 }
-/* Return the bytes currently allocated: the sum of malloc_usable_size over all live blocks. */
+/* Return the bytes in all live blocks and mappings. With jemalloc, as in the shipped program, the
+ * result includes the blocks of libraries, and takes tens of microseconds to compute. */
 size_t mem_used(void);

@@ -18,7 +18,7 @@ enum run run_memory_doctor(struct invocation *in)
     }
     const char *report = arena_printf(
         &clients->arena,
-        "This node has allocated %.1f MB, not counting RocksDB. The record cache holds %.1f MB "
+        "This node has allocated %.1f MB. The record cache holds %.1f MB "
         "(limited by cache-bytes) and client connections hold %.1f MB (limited, with running "
         "commands, by maxmemory-clients).\n"
         "Values are stored on disk, so the data set can be larger than memory. See INFO memory and "
