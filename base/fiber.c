@@ -1,5 +1,9 @@
+/* The fortified siglongjmp takes a jump to another stack for an error. */
+#undef _FORTIFY_SOURCE
+
 #include "base/fiber.h"
 
+#include <setjmp.h>
 #include <sys/mman.h>
 #include <ucontext.h>
 
@@ -17,7 +21,8 @@ enum { GUARD_SIZE = 64 * 1024 };
 
 /* One side of a switch. */
 struct side {
-    ucontext_t registers;
+    sigjmp_buf registers;
+    ucontext_t *entry; /* Not NULL until the side has run for the first time. */
     const void *stack; /* The lowest address. */
     size_t stack_size;
     void *tsan_fiber;
@@ -25,6 +30,7 @@ struct side {
 
 struct fiber {
     struct side inside, outside;
+    ucontext_t entry;
     uint8_t *mapping; /* The guard region, then the stack. */
     void (*main)(void *context);
     void *context;
@@ -32,15 +38,14 @@ struct fiber {
     bool running;
 };
 
-/* AddressSanitizer prints a warning for swapcontext, so the switch is made of its two halves. */
+/* Only setcontext can enter a new stack. It costs a system call for the signal mask, so the later
+ * switches are jumps, which leave the mask as it is (Engelschall, Portable Multithreading, 2000).
+ */
 static void switch_sides(struct side *from, struct side *to)
 {
-    volatile bool returned = false;
     void *fake_stack = NULL;
 
-    getcontext(&from->registers);
-    if (!returned) {
-        returned = true;
+    if (sigsetjmp(from->registers, 0 /* savemask */) == 0) {
         if (__sanitizer_start_switch_fiber != NULL) {
             __sanitizer_start_switch_fiber(&fake_stack, to->stack, to->stack_size);
         }
@@ -48,7 +53,12 @@ static void switch_sides(struct side *from, struct side *to)
             from->tsan_fiber = __tsan_get_current_fiber();
             __tsan_switch_to_fiber(to->tsan_fiber, 0);
         }
-        setcontext(&to->registers);
+        if (to->entry != NULL) {
+            const ucontext_t *entry = to->entry;
+            to->entry = NULL;
+            setcontext(entry);
+        }
+        siglongjmp(to->registers, 1);
     }
     if (__sanitizer_finish_switch_fiber != NULL) {
         __sanitizer_finish_switch_fiber(fake_stack, &to->stack, &to->stack_size);
@@ -69,7 +79,7 @@ static void enter(unsigned high, unsigned low)
 
 static void prepare(struct fiber *fiber)
 {
-    ucontext_t *registers = &fiber->inside.registers;
+    ucontext_t *registers = fiber->inside.entry = &fiber->entry;
     uint64_t address = (uintptr_t)fiber;
 
     registers->uc_stack.ss_sp = fiber->mapping + GUARD_SIZE;
@@ -99,7 +109,7 @@ struct fiber *fiber_new(size_t stack_size, void (*main)(void *context), void *co
     fiber->suspended_at = fiber->mapping + GUARD_SIZE + stack_size;
     fiber->main = main;
     fiber->context = context;
-    capture(&fiber->inside.registers);
+    capture(&fiber->entry);
     prepare(fiber);
     return fiber;
 }

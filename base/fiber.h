@@ -1,7 +1,8 @@
 /* base/fiber.h - a function that runs on its own stack and can be suspended at any call depth.
  *
  * A fiber is an asymmetric coroutine (de Moura and Ierusalimschy, 2009). It runs on the thread of
- * its caller, only inside fiber_resume, so it needs no locks and is deterministic. */
+ * its caller, only inside fiber_resume, so it needs no locks and is deterministic. Both share one
+ * signal mask: a signal handler that suspends a fiber must not block any signal. */
 #pragma once
 
 #include "base/base.h"

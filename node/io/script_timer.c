@@ -77,7 +77,9 @@ static int find_lua(struct dl_phdr_info *object, size_t size, void *unused)
 
 bool script_timer_init(void)
 {
-    struct sigaction action = {.sa_sigaction = on_signal, .sa_flags = SA_SIGINFO | SA_RESTART};
+    /* The handler can suspend its fiber, and must not leave the signal blocked meanwhile. */
+    struct sigaction action = {.sa_sigaction = on_signal,
+                               .sa_flags = SA_SIGINFO | SA_RESTART | SA_NODEFER};
     struct sigevent event = {.sigev_notify = SIGEV_THREAD_ID, .sigev_signo = SIGVTALRM};
     sigset_t signals;
 
