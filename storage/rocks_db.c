@@ -21,7 +21,8 @@ enum {
     CHECKSUM_XXH3 = 4,          /* rocksdb::ChecksumType. */
     INFO_LOG_WARN = 2,          /* rocksdb::InfoLogLevel. */
     TABLE_FORMAT = 5,
-    BLOOM_BITS_PER_KEY = 10,
+    BLOOM_BITS_PER_KEY = 12, /* A lookup tests a dozen files, and each errs for one key in 250. */
+    METADATA_BLOCK_SIZE = 16 * 1024,
     LAST_LEVEL = 6,
     INDEX_RESTART_INTERVAL = 8, /* Index entries between two full keys. 1 doubles the index. */
     FILES_OPEN_MAX = 512,
@@ -328,8 +329,8 @@ static rocksdb_cache_t *make_cache(size_t size)
     return cache;
 }
 
-/* Indexes and filters are partitioned into blocks of 4 KB, which compete for the block cache. Only
- * their top level is pinned, so a lookup that misses the cache reads 4 KB, not megabytes. The last
+/* Indexes and filters are partitioned into small blocks, which compete for the block cache. Only
+ * their top level is pinned, so a lookup that misses the cache does not read megabytes. The last
  * level has nine tenths of the keys, and uses Ribbon filters, which are 30 percent smaller than
  * Bloom filters and slower to build.
  *
@@ -344,6 +345,7 @@ static rocksdb_block_based_table_options_t *table_options(rocksdb_cache_t *cache
     rocksdb_block_based_options_set_index_type(
         table, rocksdb_block_based_table_index_type_two_level_index_search);
     rocksdb_block_based_options_set_partition_filters(table, 1);
+    rocksdb_block_based_options_set_metadata_block_size(table, METADATA_BLOCK_SIZE);
     rocksdb_block_based_options_set_pin_top_level_index_and_filter(table, 1);
     rocksdb_block_based_options_set_index_block_restart_interval(table, INDEX_RESTART_INTERVAL);
     rocksdb_block_based_options_set_filter_policy(
@@ -387,10 +389,11 @@ static rocksdb_options_t *family_options(const struct rocks_family *family,
      * not tens of thousands. A compaction of them still reads about 25 write buffers. */
     rocksdb_options_set_target_file_size_base(options, write_buffer_bytes);
     rocksdb_options_set_target_file_size_multiplier(options, 2);
-    /* Prefer fewer, larger compactions, because each rewrites the whole level below level 0. Level
-     * 0 is compacted at 16 files or at the size of that level, whichever comes first. */
+    /* Each compaction of level 0 rewrites the whole level below it, but each file in level 0 costs
+     * every lookup a test of its filter. For a write of an uncached key, the sum is lowest at about
+     * eight files. */
     rocksdb_options_set_max_bytes_for_level_base(options, 12 * write_buffer_bytes);
-    rocksdb_options_set_level0_file_num_compaction_trigger(options, 16);
+    rocksdb_options_set_level0_file_num_compaction_trigger(options, 8);
     rocksdb_options_set_level0_slowdown_writes_trigger(options, 32);
     rocksdb_options_set_level0_stop_writes_trigger(options, 48);
     rocksdb_options_set_level_compaction_dynamic_level_bytes(options, 1);
