@@ -1,6 +1,7 @@
 /* quorum/env/snitch.c - replica selection by latency. */
 #include "quorum/env/snitch.h"
 
+#include "base/hash.h"
 #include "base/mutant.h"
 #include "base/time_units.h"
 #include "quorum/env/env.h"
@@ -43,6 +44,26 @@ uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_
 
     return slow_at(env, partition, others, LATENCY_READ) |
            slow_at(env, partition, others, LATENCY_ACK);
+}
+
+unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t among)
+{
+    enum { PERIOD_SHIFT = 24 }; /* About 17 ms. */
+    const struct replica_list *replicas = &env->replicas[partition];
+    uint64_t highest = 0;
+    unsigned preferred = 0;
+
+    /* Rendezvous hashing (Thaler and Ravishankar, 1998) gives all partitions the same order. */
+    for (unsigned i = 0; i < replicas->count; i++) {
+        const uint64_t name = env->now.ns >> PERIOD_SHIFT << 16 | replicas->members[i];
+        uint64_t weight = (among >> i & 1) == 0
+                              ? 0
+                              : hash_seeded((struct bytes){(const uint8_t *)&name, sizeof(name)},
+                                            env->options.hash_seed);
+        preferred = weight > highest ? i : preferred;
+        highest = MAX(highest, weight);
+    }
+    return preferred;
 }
 
 unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able, unsigned wanted,

@@ -19,6 +19,10 @@ uint32_t snitch_slow_replicas(const struct env *env, uint16_t partition, uint32_
 /* Return snitch_slow_replicas, plus the replicas that are slow to coordinate forwarded operations
  * and are not due for a probe. */
 uint32_t snitch_slow_coordinators(const struct env *env, uint16_t partition, uint32_t among);
+/* Return the index of the replica in `among` that a query asks first, or 0 if there is none. The
+ * order of the members is random, and changes every few milliseconds. It thus spreads the load,
+ * while the queries of one moment share their system calls. */
+unsigned snitch_preferred(const struct env *env, uint16_t partition, uint32_t among);
 /* Store up to `wanted` members from the replicas in `able`: this node first, slow ones last. Return
  * their number. */
 unsigned snitch_choose(const struct env *env, uint16_t partition, uint32_t able, unsigned wanted,

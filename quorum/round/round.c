@@ -338,12 +338,12 @@ static void send_read(struct round *round, unsigned replica)
     send_message(env, member, &message);
 }
 
-/* Ask as many `candidates` as `wanted` needs beyond `chosen`, and return `chosen` with them added.
- * A random start spreads the load. */
+/* Ask as many `candidates` as `wanted` needs beyond `chosen`. Return `chosen` with them added. */
 static uint32_t ask_candidates(struct round *round, struct tally wanted, uint32_t chosen,
                                uint32_t candidates)
 {
-    unsigned start = (unsigned)prng_below(&round->rounds->env->prng, round->replicas_count);
+    unsigned start =
+        snitch_preferred(round->rounds->env, round->options.partition, candidates & ~chosen);
     uint32_t added = tally_choose(wanted, chosen, candidates, start);
 
     for (unsigned i = 0; i < round->replicas_count; i++) {
@@ -371,8 +371,8 @@ static uint32_t awaited_regions(const struct round *round, uint32_t among)
 }
 
 /* Ask further replicas, until each set has `extra` more than it needs that have responded or still
- * can. This node's region comes first, and the replicas that are slow for their distance come last.
- * Return the mask of those. */
+ * can. This node's region comes first. The replicas that are slow for their distance come late, and
+ * those of an awaited region last. Return the mask of these two groups. */
 static uint32_t ask_more(struct round *round, unsigned extra)
 {
     const struct env *env = round->rounds->env;
@@ -386,13 +386,14 @@ static uint32_t ask_more(struct round *round, unsigned extra)
     wanted.needed[0] += (uint8_t)extra;
     wanted.needed[1] += (uint8_t)extra;
     chosen = ask_candidates(round, wanted, chosen, local & ~slow);
-    uint32_t remote = usable & ~local;
+    uint32_t remote = usable & ~local, awaited = 0;
     if (remote != 0) {
-        slow |= snitch_slow_replicas(env, round->options.partition, remote) |
-                (remote & awaited_regions(round, remote));
+        awaited = remote & awaited_regions(round, remote);
+        slow |= snitch_slow_replicas(env, round->options.partition, remote) | awaited;
         chosen = ask_candidates(round, wanted, chosen, remote & ~slow);
     }
     if (slow != 0) {
+        chosen = ask_candidates(round, wanted, chosen, usable & ~awaited);
         (void)ask_candidates(round, wanted, chosen, usable);
     }
     return slow;
