@@ -3,24 +3,30 @@
 
 Callgrind counts the instructions of three node cores per request (main.c). The counts include
 the C library, but not RocksDB, the event loop or the kernel. A second program counts messages,
-records, fsyncs and copies (work.c). Instructions and copies depend on the architecture and the
-compiler, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
+records, fsyncs and copies (work.c), and strace counts the system calls of a real node
+(system_calls.py). Instructions, copies and system calls depend on the architecture, the compiler and
+its libraries, so recorded.json has one entry per toolchain for them, and the entry "any" for the rest.
 """
 
 import argparse
 import json
+import os
 import pathlib
 import re
 import subprocess
 import sys
 
+import system_calls
+
 RECORDED = pathlib.Path(__file__).resolve().with_name("recorded.json")
-COMMANDS = ["SET", "GET", "HSET"]
-WORKLOAD = (500, 100)  # The requests per command, and the value size.
-NEGATIVE_WORKLOAD = (50, 4000)
+WORKLOADS = ["GET", "GET-uncached", "GET-absent", "SET", "HSET"]
+SIZES = (500, 100)  # The requests per workload, and the value size.
+NEGATIVE_SIZES = (50, 4000)
+CALLS_SIZE = 5000             # Each value fills a block of RocksDB, so no read caches another key.
+NEGATIVE_CALLS_SIZE = 100000  # A node needs several calls to read such a request.
 TOLERANCE = 0.05
 ANY_TOOLCHAIN = "any"
-FIGURES_OF_TOOLCHAIN = ["instructions", "bytes_copied", "value_copies"]
+FIGURES_OF_TOOLCHAIN = ["instructions", "bytes_copied", "value_copies", "system_calls"]
 
 # glibc and OpenSSL choose their routines by CPU model. These settings select the baseline ones.
 CPU_FEATURES = "AVX AVX2 AVX512F AVX512VL BMI2 ERMS FSRM SSSE3 SSE4_1 SSE4_2 AVX_Fast_Unaligned_Load".split()
@@ -29,21 +35,21 @@ ENVIRONMENT = {"GLIBC_TUNABLES": "glibc.cpu.hwcaps=" + ",".join(f"-{name}" for n
 
 
 def count_instructions(program, requests, value_size):
-    """Return {command: instructions per request}, and leave the profiles beside `program`."""
+    """Return {workload: instructions per request}, and leave the profiles beside `program`."""
     base = program.with_name(f"callgrind-{value_size}")
     subprocess.run(["valgrind", "--quiet", "--tool=callgrind", "--instr-atstart=no", "--collect-atstart=no",
                     "--vgdb=no", f"--callgrind-out-file={base}", program, str(requests), str(value_size)],
                    env=ENVIRONMENT, check=True)
     counts = {}
-    for number, command in enumerate(COMMANDS, 1):
-        profile = pathlib.Path(f"{base}.{number}").rename(f"{base}.{command}")
+    for number, workload in enumerate(WORKLOADS, 1):
+        profile = pathlib.Path(f"{base}.{number}").rename(f"{base}.{workload}")
         text = profile.read_text()
         # callgrind_annotate would charge the calls that were in progress to their callers.
         profile.write_text(re.sub(r"^calls=0 .*\n.*\n", "", text, flags=re.MULTILINE))
-        counts[command] = round(int(re.search(r"^totals: (\d+)", text, re.MULTILINE)[1]) / requests)
-        if counts[command] == 0:
+        counts[workload] = round(int(re.search(r"^totals: (\d+)", text, re.MULTILINE)[1]) / requests)
+        if counts[workload] == 0:
             sys.exit(f"{profile} contains no instructions")
-    print(f"Profiles: callgrind_annotate {base}.SET (or .GET, .HSET)")
+    print(f"Profiles: callgrind_annotate {base}.SET (or that of another workload)")
     return counts
 
 
@@ -74,15 +80,17 @@ def compare(figures, recorded):
 def main():
     parser = argparse.ArgumentParser(prog="./dev bench --instructions", description=__doc__.split("\n", 1)[0])
     parser.add_argument("program", type=lambda text: pathlib.Path(text).resolve(), help=argparse.SUPPRESS)
+    parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
     parser.add_argument("--record", action="store_true", help="write the counts to recorded.json")
     parser.add_argument("--negative", action="store_true",
                         help="use larger values, and succeed only if the gate rejects them")
     given = parser.parse_args()
     toolchain = given.program.with_name("toolchain.txt").read_text().strip()
     recorded = json.loads(RECORDED.read_text())
-    requests, value_size = NEGATIVE_WORKLOAD if given.negative else WORKLOAD
+    requests, value_size = NEGATIVE_SIZES if given.negative else SIZES
     figures = count_work(given.program.with_name("work"), value_size)
     figures["instructions"] = count_instructions(given.program, requests, value_size)
+    figures["system_calls"] = system_calls.count(given.ringfort, NEGATIVE_CALLS_SIZE if given.negative else CALLS_SIZE)
     if given.record and not given.negative:
         recorded[toolchain] = {figure: figures[figure] for figure in FIGURES_OF_TOOLCHAIN}
         recorded[ANY_TOOLCHAIN] = {figure: figures[figure] for figure in figures if figure not in FIGURES_OF_TOOLCHAIN}
@@ -91,7 +99,8 @@ def main():
     if given.negative:
         expected = [("message_bytes", "SET"), ("records", "LPUSH")]
         if toolchain in recorded:
-            expected += [("bytes_copied", "SET")] + [("instructions", command) for command in COMMANDS]
+            expected += [("instructions", workload) for workload in WORKLOADS if workload != "GET-absent"]
+            expected += [("bytes_copied", "SET"), ("system_calls", "SET")]
         return 0 if set(expected) <= set(grown) else 1
     if grown:
         names = ", ".join(f"{figure} of {workload}" for figure, workload in grown)

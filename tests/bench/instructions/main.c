@@ -2,9 +2,10 @@
  *
  *     instructions REQUESTS VALUE_SIZE
  *
- * The program first creates the keys, which also caches them. Callgrind then counts one pass of
- * each command over those keys, and writes one profile per command. The three nodes have default
- * options. Callgrind collects only inside node_step, which excludes the harness and the stores. */
+ * The program first creates the keys, which also caches them, apart from those that it creates
+ * before a restart. Callgrind then counts one pass of each workload over its keys, and writes one
+ * profile per workload. The three nodes have default options. Callgrind collects only inside
+ * node_step, which excludes the harness and the stores. */
 #include "base/time_units.h"
 #include "tests/lib/harnesses/cluster.h"
 
@@ -21,7 +22,15 @@ enum {
     REPLY_MAX_MS = 10000,
 };
 
+/* A command that is sent once for each of several keys. */
+struct pass {
+    const char *command;
+    const char *prefix;        /* Of the keys: three letters. */
+    const char *field, *value; /* The further arguments, or NULL. */
+};
+
 static struct buf replies[CLIENTS];
+static uint64_t first_client; /* The others have the following ids. */
 
 static void step(struct cluster *cluster, unsigned index, const struct event *event,
                  struct effects *effects)
@@ -37,12 +46,12 @@ static bool keep_reply(struct cluster *cluster, unsigned index, struct effect *e
 {
     (void)cluster, (void)index;
     if (effect->type == EFFECT_CLIENT_SEND) {
-        buf_put_bytes(&replies[effect->client_send.id - 1], effect->client_send.bytes);
+        buf_put_bytes(&replies[effect->client_send.id - first_client], effect->client_send.bytes);
     }
     return true;
 }
 
-static void start(struct cluster *cluster)
+static void set_up(struct cluster *cluster)
 {
     cluster_init(cluster, NODES);
     cluster_set_members(cluster, NODES);
@@ -55,11 +64,24 @@ static void start(struct cluster *cluster)
     for (unsigned i = 0; i < NODES; i++) {
         struct host *host = &cluster->hosts[i];
         host->turn_ns = host->sync_ns = host->read_ns = host->scan_ns = TICK_NS;
+    }
+    for (unsigned client = 0; client < CLIENTS; client++) {
+        buf_init(&replies[client], SIZE_MAX);
+    }
+}
+
+/* Start the nodes with empty caches, and connect the clients. */
+static void start_nodes(struct cluster *cluster)
+{
+    for (unsigned i = 0; i < NODES; i++) {
+        if (cluster->hosts[i].core != NULL) {
+            cluster_kill(cluster, i, false /* power */);
+        }
         cluster_start(cluster, i);
     }
     cluster_run(cluster, BOOTSTRAP_MS * NS_PER_MS);
-    for (unsigned client = 0; client < CLIENTS; client++) {
-        buf_init(&replies[client], SIZE_MAX);
+    first_client = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    for (unsigned client = 1; client < CLIENTS; client++) {
         (void)cluster_connect(cluster, 0, LISTENER_STANDALONE);
     }
 }
@@ -71,8 +93,9 @@ static void call_all(struct cluster *cluster, const struct buf *requests, struct
     uint64_t deadline_ns = cluster->now_ns + REPLY_MAX_MS * NS_PER_MS;
 
     for (unsigned client = 0; client < CLIENTS; client++) {
-        struct event event = {.type = EVENT_CLIENT_BYTES,
-                              .client_bytes = {client + 1, buf_bytes(&requests[client])}};
+        struct event event = {
+            .type = EVENT_CLIENT_BYTES,
+            .client_bytes = {first_client + client, buf_bytes(&requests[client])}};
         buf_clear(&replies[client]);
         cluster_post(cluster, 0, TICK_NS, event);
     }
@@ -88,12 +111,10 @@ static void call_all(struct cluster *cluster, const struct buf *requests, struct
     }
 }
 
-/* Send a command once for each of `count` keys. `words` has its name, and the hash field and the
- * value or NULL. */
-static void run_pass(struct cluster *cluster, int64_t count, const char *const words[3],
+static void run_pass(struct cluster *cluster, int64_t count, struct pass pass,
                      struct bytes expected)
 {
-    const char *command = words[0], *field = words[1], *value = words[2];
+    const char *const more[] = {pass.field, pass.value};
     struct buf requests[CLIENTS];
 
     for (int64_t first = 0; first < count; first += CLIENTS) {
@@ -101,11 +122,11 @@ static void run_pass(struct cluster *cluster, int64_t count, const char *const w
             struct buf *request = &requests[client];
             buf_init(request, SIZE_MAX);
             buf_printf(request, "*%d\r\n$%zu\r\n%s\r\n$16\r\n%s:%012lld\r\n",
-                       2 + (field != NULL) + (value != NULL), strlen(command), command,
-                       field != NULL ? "map" : "key", (long long)(first + client));
-            for (size_t i = 1; i < 3; i++) {
-                if (words[i] != NULL) {
-                    buf_printf(request, "$%zu\r\n%s\r\n", strlen(words[i]), words[i]);
+                       2 + (pass.field != NULL) + (pass.value != NULL), strlen(pass.command),
+                       pass.command, pass.prefix, (long long)(first + client));
+            for (size_t i = 0; i < ARRAY_COUNT(more); i++) {
+                if (more[i] != NULL) {
+                    buf_printf(request, "$%zu\r\n%s\r\n", strlen(more[i]), more[i]);
                 }
             }
         }
@@ -117,12 +138,12 @@ static void run_pass(struct cluster *cluster, int64_t count, const char *const w
     cluster_run(cluster, SETTLE_MS * NS_PER_MS);
 }
 
-static void count_pass(struct cluster *cluster, int64_t count, const char *const words[3],
+static void count_pass(struct cluster *cluster, int64_t count, struct pass pass,
                        struct bytes expected)
 {
     CALLGRIND_ZERO_STATS;
-    run_pass(cluster, count, words, expected);
-    CALLGRIND_DUMP_STATS_AT(words[0]);
+    run_pass(cluster, count, pass, expected);
+    CALLGRIND_DUMP_STATS;
 }
 
 int main(int arguments_count, char **arguments)
@@ -136,21 +157,26 @@ int main(int arguments_count, char **arguments)
         return 2;
     }
     char *value = memset(mem_alloc_zero((size_t)size + 1, 1), 'a', (size_t)size);
-    const char *const set[] = {"SET", NULL, value}, *const get[] = {"GET", NULL, NULL};
-    const char *const hset[] = {"HSET", "field", value};
+    const struct pass set = {"SET", "key", NULL, value}, hset = {"HSET", "map", "field", value};
+    const struct bytes ok = BYTES_LITERAL("+OK\r\n");
     struct cluster cluster;
     struct buf reply;
 
-    start(&cluster);
-    run_pass(&cluster, count, set, BYTES_LITERAL("+OK\r\n"));
+    set_up(&cluster);
+    start_nodes(&cluster);
+    run_pass(&cluster, count, (struct pass){"SET", "old", NULL, value}, ok);
+    start_nodes(&cluster);
+    run_pass(&cluster, count, set, ok);
     run_pass(&cluster, count, hset, BYTES_LITERAL(":1\r\n"));
-    value[0] = 'b'; /* A write of the same value could be skipped. */
     buf_init(&reply, SIZE_MAX);
     buf_printf(&reply, "$%lld\r\n%s\r\n", (long long)size, value);
 
-    CALLGRIND_START_INSTRUMENTATION;
-    count_pass(&cluster, count, set, BYTES_LITERAL("+OK\r\n"));
-    count_pass(&cluster, count, get, buf_bytes(&reply));
+    CALLGRIND_START_INSTRUMENTATION; /* The order of the passes is that of WORKLOADS in gate.py. */
+    count_pass(&cluster, count, (struct pass){"GET", .prefix = "key"}, buf_bytes(&reply));
+    count_pass(&cluster, count, (struct pass){"GET", .prefix = "old"}, buf_bytes(&reply));
+    count_pass(&cluster, count, (struct pass){"GET", .prefix = "new"}, BYTES_LITERAL("$-1\r\n"));
+    value[0] = 'b'; /* A write of the same value could be skipped. */
+    count_pass(&cluster, count, set, ok);
     count_pass(&cluster, count, hset, BYTES_LITERAL(":0\r\n"));
     CALLGRIND_STOP_INSTRUMENTATION;
 

@@ -1,0 +1,82 @@
+"""Counts the system calls of a request, over all threads of one real node.
+
+One client sends one request after another, so the trace splits into requests at their replies. The
+result is the median, which the node's periodic work does not affect. Calls that only wait or wake
+are left out, because their number depends on the order in which the threads run.
+"""
+
+import collections
+import os
+import re
+import signal
+import statistics
+import subprocess
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
+
+from cluster import Cluster, check, check_equal, run  # noqa: E402
+
+REQUESTS = 41
+SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"
+# The last three are AddressSanitizer's: it maps memory as it likes, and checks the stack at each long jump.
+OMITTED = re.compile(r"futex|epoll_p?wait|sched_yield|restart_syscall|mmap|madvise|sigaltstack")
+
+
+def workloads(value):
+    """Return {name: (the request for key number i, its reply)}. The keys `old` are only on the disk."""
+    return {"GET-uncached": (lambda i: ("GET", f"old:{i}"), value),
+            "GET": (lambda i: ("GET", f"old:{i}"), value),
+            "GET-absent": (lambda i: ("GET", f"new:{i}"), None),
+            "SET": (lambda i: ("SET", f"old:{i}", value), "OK"),
+            "INCR": (lambda i: ("INCR", f"new:{i}"), 1),
+            "EVAL": (lambda i: ("EVAL", SCRIPT, 1, f"old:{i}", value), "OK")}
+
+
+def trace(node, path, send):
+    """Return the lines that strace writes while send() runs."""
+    with subprocess.Popen(["strace", "-f", "-e", "signal=none", "-o", path, "-p", str(node.pid)],
+                          stderr=subprocess.PIPE, text=True) as strace:
+        try:
+            check("attached" in strace.stderr.readline(), "strace has attached to the node")
+            send()
+        finally:
+            strace.send_signal(signal.SIGINT)
+            strace.communicate()
+    with open(path, encoding="ascii", errors="replace") as file:
+        return file.readlines()
+
+
+def split_into_requests(lines):
+    """Return a Counter of the calls after each reply, up to and including the next one."""
+    requests, calls = [], collections.Counter()
+    for line in lines:
+        found = re.match(r"\d+ +(\w+)\(", line)
+        if found and not OMITTED.fullmatch(found[1]):
+            calls[found[1]] += 1
+            if re.search(r'^\d+ +writev?\(\d+, (\[\{iov_base=)?"(\+OK|:1|\$-?\d+)\\r\\n', line):
+                requests.append(calls)
+                calls = collections.Counter()
+    return requests[1:]
+
+
+def count(binary, value_size):
+    """Return {workload: system calls per request}, and print their names."""
+    value, counts = b"v" * value_size, {}
+    with Cluster(binary, nodes=1) as cluster:
+        with cluster[0].connect(60) as client:
+            client.pipeline([("SET", f"old:{i}", value) for i in range(REQUESTS)])
+        cluster.stop()
+        cluster.start()
+        run([binary, "compact", "-p", str(cluster[0].port)])
+        with cluster[0].connect(60) as client:
+            for name, (request, reply) in workloads(value).items():
+                def send():
+                    for i in range(REQUESTS):
+                        check_equal(client.call(*request(i)), reply, name)
+                requests = split_into_requests(trace(cluster[0], os.path.join(cluster.root, "trace"), send))
+                check(len(requests) >= REQUESTS - 2, f"the trace of {name} has only {len(requests)} replies")
+                counts[name] = statistics.median_low(calls.total() for calls in requests)
+                typical = next(calls for calls in requests if calls.total() == counts[name])
+                print(f"{name}: " + ", ".join(f"{number} {call}" for call, number in sorted(typical.items())))
+    return counts
