@@ -1,6 +1,6 @@
 """Starts and stops the systems that the benchmarks compare.
 
-Every system has `ports`, `version`, `directory`, pids() and close(). All of them sync a write before they reply.
+Every system has `ports`, `version`, `directory`, pids() and close(). By default they sync a write before they reply.
 """
 
 import collections
@@ -154,13 +154,13 @@ class Redis(Servers):
 
 
 class Kvrocks(Servers):
-    """A master and its asynchronous replicas. The master replies after syncing its own disk."""
+    """A master and its asynchronous replicas. With `syncs`, the master replies after syncing its own disk."""
 
-    def __init__(self, nodes=3, cache_bytes=""):
+    def __init__(self, nodes=3, cache_bytes="", syncs=True):
         super().__init__("kvrocks")
         cache = [f"rocksdb.block_cache_size {cache_bytes.removesuffix('mb')}"] if cache_bytes else []
         for number in range(nodes):
-            self.start(["-c"], ["rocksdb.write_options.sync yes", *cache,
+            self.start(["-c"], [f"rocksdb.write_options.sync {'yes' if syncs else 'no'}", *cache,
                                 *([f"slaveof 127.0.0.1 {self.ports[0]}"] if number > 0 else [])])
         wait_until(lambda: b"connected_slaves:%d" % (nodes - 1) in ask(self.ports[0], "INFO", "replication"),
                    "the replicas of Kvrocks are connected")
