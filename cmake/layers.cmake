@@ -63,7 +63,7 @@ endforeach()
 # RocksDB is a library of its own, so that the simulator and most tests do not link it.
 file(GLOB files CONFIGURE_DEPENDS storage/rocks*.c)
 folder_library(rf_storage_rocks FILES ${files}
-  LINK rf_storage rocksdb_static stdc++ Threads::Threads ${CMAKE_DL_LIBS})
+  LINK rf_storage rocksdb_static Threads::Threads ${CMAKE_DL_LIBS})
 
 # Embed the files of the web console in the program.
 find_file(CHART_JS chart.min.js PATHS /usr/share/javascript/chart.js NO_DEFAULT_PATH REQUIRED)

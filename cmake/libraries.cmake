@@ -22,6 +22,8 @@ endif()
 # RocksDB and its compression libraries are linked statically. A write then costs a third less CPU
 # than with the shared library, and the program does not need RocksDB at run time.
 add_library(rocksdb_static INTERFACE)
+set(ROCKSDB_PREFIX "" CACHE PATH "A conda environment with rocksdb and libstdcxx-devel, in place of the system's RocksDB")
+set(CXX_LIBRARY stdc++)
 if(CMAKE_C_FLAGS MATCHES "-fsanitize=thread")
   # RocksDB is not instrumented. ThreadSanitizer can ignore it only if it is a shared library
   # (ignore_noninstrumented_modules in the test preset).
@@ -30,6 +32,20 @@ if(CMAKE_C_FLAGS MATCHES "-fsanitize=thread")
 else()
   foreach(name rocksdb snappy lz4 zstd bz2 z)
     find_library(ROCKS_${name} NAMES lib${name}.a REQUIRED)
-    target_link_libraries(rocksdb_static INTERFACE ${ROCKS_${name}})
   endforeach()
+  if(ROCKSDB_PREFIX)
+    set(ROCKS_rocksdb ${ROCKSDB_PREFIX}/lib/librocksdb.a)
+    # That build needs a newer C++ library than Debian 12 has.
+    file(GLOB CXX_LIBRARY ${ROCKSDB_PREFIX}/lib/gcc/*/*/libstdc++.a)
+    if(NOT EXISTS ${ROCKS_rocksdb} OR NOT CXX_LIBRARY)
+      message(FATAL_ERROR "${ROCKSDB_PREFIX} lacks librocksdb.a or libstdc++.a")
+    endif()
+    # Only RocksDB's headers come from there, and not those of the other libraries.
+    file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/conda)
+    file(CREATE_LINK ${ROCKSDB_PREFIX}/include/rocksdb ${CMAKE_BINARY_DIR}/conda/rocksdb SYMBOLIC)
+    target_include_directories(rocksdb_static SYSTEM INTERFACE ${CMAKE_BINARY_DIR}/conda)
+  endif()
+  target_link_libraries(rocksdb_static INTERFACE
+    ${ROCKS_rocksdb} ${ROCKS_snappy} ${ROCKS_lz4} ${ROCKS_zstd} ${ROCKS_bz2} ${ROCKS_z})
 endif()
+target_link_libraries(rocksdb_static INTERFACE ${CXX_LIBRARY})
