@@ -50,8 +50,8 @@ static uint64_t store_bytes(const char *path, uint64_t enough)
     return bytes;
 }
 
-/* During a compaction, input and output files coexist. The usual output is 24 write buffers: 12
- * from level 0 and 12 from the next level. See disk_space.h for larger ones. */
+/* During a compaction, input and output files coexist. The usual output is up to 24 write buffers:
+ * 12 from level 0 if it is behind, and 12 from the next level. See disk_space.h for larger ones. */
 enum { COMPACTION_BUFFERS = 24 };
 
 /* Return the free space that compaction needs. With less, a compaction could fill the disk, and the

@@ -4,10 +4,10 @@
 Two clusters run one after the other. The first has default settings, and its cache holds all data.
 The second is loaded with --keys keys, and its cache holds about a tenth of them.
 
-The total of a workload is the median of its rounds, and includes the flushes and compactions that
-follow. With --baseline, another build takes turns with this one, and so does one Kvrocks node on
-the large data if it is on PATH. One more round runs under perf, which yields the shares of the
-causes. Each sample counts toward one cause: the first that matches a function on its stack, or
+The total of a workload is the mean of its rounds, because only some of them include a flush or a
+compaction. With --baseline, another build takes turns with this one, and so does one Kvrocks node on
+the large data if it is on PATH. perf samples the call stacks of this build in the same rounds.
+Each sample counts toward one cause: the first that matches a function on its stack, or
 else that of the source file of the innermost frame that has one. The results are Markdown tables.
 """
 
@@ -53,11 +53,12 @@ BY_FILE = [
     ("Replication", r"quorum/|ring/"),
     ("Peer messages", r"node/peer/|node/frames\.c"),
     ("RESP and client sessions", r"redis/"),
-    ("Event loop and other", r"node/|storage/"),
+    ("Event loop, other, and truncated stacks", r"node/|storage/"),
 ]
 CAUSES = [name for name, _ in BY_FUNCTION + BY_FILE]
 CACHED_KEYS = 100000
 CACHE_BYTES_PER_KEY = 13.5
+SAMPLE_NS = 10**7  # Frequent samples would slow the nodes.
 QUIET_S = 120
 MIB = 1 << 20
 
@@ -102,9 +103,9 @@ def measure(system, given, arguments):
 
 
 @contextlib.contextmanager
-def recording(system, path, frequency):
+def recording(system, path):
     """Sample the call stacks of a system into the file `path`."""
-    with subprocess.Popen(["perf", "record", "-q", "-g", "-F", str(frequency), "-o", path,
+    with subprocess.Popen(["perf", "record", "-q", "-g", "-c", str(SAMPLE_NS), "-e", "cpu-clock", "-o", path,
                            "-p", ",".join(map(str, system.pids()))]) as perf:
         try:
             yield
@@ -150,19 +151,12 @@ def shares(binary, path):
 
 def run_workload(systems, given, title, arguments, path):
     """Return {name of a system: the Figures of its rounds}, and record the first system into `path`."""
-    rounds, profiled = {name: [] for name in systems}, next(iter(systems.values()))
-    if title == "Load":  # It is long, so a low frequency suffices and does not slow it.
-        for name, system in systems.items():
-            with recording(system, path, 49) if system is profiled else contextlib.nullcontext():
-                rounds[name].append(measure(system, given, arguments))
-        return rounds
-    for number in range(given.rounds):
-        for name in list(systems)[::-1 if number % 2 else 1]:
-            read_files(systems[name])
-            rounds[name].append(measure(systems[name], given, arguments))
-    read_files(profiled)
-    with recording(profiled, path, 999):
-        measure(profiled, given, arguments)
+    rounds = {name: [] for name in systems}
+    with recording(next(iter(systems.values())), path):
+        for number in range(1 if title == "Load" else given.rounds):
+            for name in list(systems)[::-1 if number % 2 else 1]:
+                read_files(systems[name])
+                rounds[name].append(measure(systems[name], given, arguments))
     return rounds
 
 
@@ -173,23 +167,26 @@ def print_tables(results, causes):
     def number(value):
         return f"{value:,.0f}" if value >= 100 else f"{value:.1f}"
 
-    def median(rounds, field):
-        return statistics.median(getattr(figures, field) for figures in rounds)
+    def mean(rounds, field):
+        return statistics.mean(getattr(figures, field) for figures in rounds)
+
+    def ratio(these, those):
+        each = sorted(a.cpu_us / b.cpu_us for a, b in zip(these, those))
+        return f"{mean(these, 'cpu_us') / mean(those, 'cpu_us'):.2f} ({each[0]:.2f} to {each[-1]:.2f})"
 
     ours, *others = next(iter(results.values()))
-    totals = {title: median(rounds[ours], "cpu_us") for title, rounds in results.items()}
+    totals = {title: mean(rounds[ours], "cpu_us") for title, rounds in results.items()}
     row("Microseconds per request", results)
     row("---", ["---:"] * len(results))
     for cause in CAUSES:
         row(cause, [number(causes[title][cause] * totals[title]) for title in results])
     row("**Total**", [f"**{number(total)}**" for total in totals.values()])
     for name in others:
-        row(f"Total of {name}", [number(median(rounds[name], "cpu_us")) for rounds in results.values()])
-        ratios = [sorted(a.cpu_us / b.cpu_us for a, b in zip(rounds[ours], rounds[name])) for rounds in results.values()]
-        row("Ratio to it (range)", [f"{statistics.median(each):.2f} ({each[0]:.2f} to {each[-1]:.2f})" for each in ratios])
+        row(f"Total of {name}", [number(mean(rounds[name], "cpu_us")) for rounds in results.values()])
+        row("Ratio to it (range of the rounds)", [ratio(rounds[ours], rounds[name]) for rounds in results.values()])
     for name, (label, field) in itertools.product([ours, *others], [
             ("Requests/s", "per_second"), ("Bytes from files and sockets", "file_bytes"), ("Bytes from the disk", "disk_bytes")]):
-        row(f"{label}, {name}", [number(median(rounds[name], field)) for rounds in results.values()])
+        row(f"{label}, {name}", [number(mean(rounds[name], field)) for rounds in results.values()])
     print(flush=True)
 
 
