@@ -19,8 +19,11 @@ from cluster import Cluster, check, check_equal, run  # noqa: E402
 
 REQUESTS = 41
 SCRIPT = "return redis.call('SET', KEYS[1], ARGV[1])"
-# The last three are AddressSanitizer's: it maps memory as it likes, and checks the stack at each long jump.
-OMITTED = re.compile(r"futex|epoll_p?wait|sched_yield|restart_syscall|mmap|madvise|sigaltstack")
+OMITTED = re.compile(
+    r"futex|epoll_p?wait|sched_yield|restart_syscall"
+    r"|timer_settime|rt_sigreturn"  # The timer of scripts fires more often on a slower machine.
+    r"|clock_gettime|gettimeofday"  # Only some clock sources need a system call.
+    r"|mmap|madvise|sigaltstack")   # AddressSanitizer maps memory as it likes, and checks the stack at each long jump.
 
 
 def workloads(value):
