@@ -1,16 +1,13 @@
 """Counts the system calls of a request, over all threads of one real node.
 
 One client sends one request after another, so the trace splits into requests at their replies. The
-result is the median, which the node's periodic work does not affect. Calls that only wait or wake
+result is the 10th percentile, because the node's timers only add calls. Calls that only wait or wake
 are left out, because their number depends on the order in which the threads run.
 """
 
 import collections
 import os
 import re
-import signal
-import statistics
-import subprocess
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "..", "e2e", "lib"))
@@ -36,18 +33,11 @@ def workloads(value):
             "EVAL": (lambda i: ("EVAL", SCRIPT, 1, f"old:{i}", value), "OK")}
 
 
-def trace(node, path, send):
-    """Return the lines that strace writes while send() runs."""
-    with subprocess.Popen(["strace", "-f", "-e", "signal=none", "-o", path, "-p", str(node.pid)],
-                          stderr=subprocess.PIPE, text=True) as strace:
-        try:
-            check("attached" in strace.stderr.readline(), "strace has attached to the node")
-            send()
-        finally:
-            strace.send_signal(signal.SIGINT)
-            strace.communicate()
-    with open(path, encoding="ascii", errors="replace") as file:
-        return file.readlines()
+def start_traced(binary, node, path):
+    """Start the node under strace, which may need root to attach later. LeakSanitizer fails in a traced process."""
+    node.launch(["strace", "-D", "-f", "-e", "signal=none", "-o", path, binary, "server", "-c", node.configuration],
+                env={**os.environ, "LSAN_OPTIONS": "detect_leaks=0"})
+    node.wait_serving()
 
 
 def split_into_requests(lines):
@@ -70,16 +60,17 @@ def count(binary, value_size):
         with cluster[0].connect(60) as client:
             client.pipeline([("SET", f"old:{i}", value) for i in range(REQUESTS)])
         cluster.stop()
-        cluster.start()
+        path = os.path.join(cluster.root, "trace")
+        start_traced(binary, cluster[0], path)
         run([binary, "compact", "-p", str(cluster[0].port)])
-        with cluster[0].connect(60) as client:
+        with cluster[0].connect(60) as client, open(path, encoding="ascii", errors="replace") as trace:
             for name, (request, reply) in workloads(value).items():
-                def send():
-                    for i in range(REQUESTS):
-                        check_equal(client.call(*request(i)), reply, name)
-                requests = split_into_requests(trace(cluster[0], os.path.join(cluster.root, "trace"), send))
+                trace.seek(0, os.SEEK_END)
+                for i in range(REQUESTS):
+                    check_equal(client.call(*request(i)), reply, name)
+                requests = split_into_requests(trace)
                 check(len(requests) >= REQUESTS - 2, f"the trace of {name} has only {len(requests)} replies")
-                counts[name] = statistics.median_low(calls.total() for calls in requests)
+                counts[name] = sorted(calls.total() for calls in requests)[len(requests) // 10]
                 typical = next(calls for calls in requests if calls.total() == counts[name])
                 print(f"{name}: " + ", ".join(f"{number} {call}" for call, number in sorted(typical.items())))
     return counts
