@@ -226,8 +226,9 @@ static bool window_is_slow(const struct throttle *throttle)
         return count * PERIOD_MS >= (uint64_t)PERIOD_SAMPLES * THROTTLE_WINDOW_MS;
     }
     uint64_t slow_us = throttle->mean_us + throttle->mean_us / SLOW_DIVISOR + SLACK_US;
-    /* A single late request is to be expected in any window. */
-    return throttle->window.total_us > count * slow_us || throttle->window_late > 1 + count / 100;
+    /* A single late request is to be expected in any window, and decides the mean of a few. */
+    return throttle->window.total_us > count * slow_us + throttle->p99_us ||
+           throttle->window_late > 1 + count / 100;
 }
 
 /* End the window, and return true if it was slow and is not taken for noise. `is_undisturbed` means

@@ -254,6 +254,21 @@ TEST(long_work_does_not_get_used_to_the_delay_that_it_causes)
     model_release(&model);
 }
 
+TEST(a_small_change_in_a_few_requests_does_not_slow_the_work)
+{
+    struct model model;
+
+    model_start(&model);
+    model.latency_us = 0;
+    for (unsigned i = 0; i < 300; i++) { /* Too few to measure a new baseline during a probe. */
+        env_note_request(&model.fixture.env);
+        throttle_on_latency(&model.fixture.env, 1800);
+        (void)run(&model, THROTTLE_WINDOW_MS);
+    }
+    ck_assert_uint_gt(throttle_rate(&model.fixture.env), 10 * MIN_RATE);
+    model_release(&model);
+}
+
 TEST(a_rate_that_is_not_used_does_not_grow)
 {
     struct model model;
@@ -329,5 +344,6 @@ UNIT_MAIN(work_without_clients_has_no_limit,
           stalls_that_also_occur_without_work_do_not_slow_it,
           stalls_that_begin_during_the_work_slow_it_only_for_minutes,
           long_work_does_not_get_used_to_the_delay_that_it_causes,
+          a_small_change_in_a_few_requests_does_not_slow_the_work,
           a_rate_that_is_not_used_does_not_grow, a_node_without_clients_yields_to_those_of_a_member,
           slow_clients_are_reported_only_to_members_that_work, a_write_stall_lowers_the_rate)
