@@ -44,6 +44,14 @@ static const char *catch_up_eta_text(struct clients *clients, const struct quoru
     return arena_printf(&clients->arena, "%u", eta_s);
 }
 
+/* The allocator's total includes RocksDB, which has a figure of its own. */
+static uint64_t heap_bytes(const struct shell_stats *shell)
+{
+    uint64_t used = mem_used();
+
+    return used - MIN(shell->storage.memory_bytes, used);
+}
+
 static uint64_t eta_ms(uint32_t eta_s)
 {
     return eta_s == ETA_UNKNOWN ? FIGURE_UNKNOWN : (uint64_t)eta_s * 1000;

@@ -65,7 +65,7 @@
     SAMPLED(syscalls_write, shell->syscalls_write, COUNTER, RINGFORT, NULL, "Write system calls.") \
     FAMILY(GAUGE, "ringfort_memory_bytes", \
         "Memory in use by the server's heap, which includes the record cache, and by RocksDB.") \
-    SAMPLED(heap_bytes, mem_used(), GAUGE, NONE, "area=heap", NULL) \
+    SAMPLED(heap_bytes, heap_bytes(shell), GAUGE, NONE, "area=heap", NULL) \
     SAMPLED(storage_memory_bytes, shell->storage.memory_bytes, GAUGE, NONE, "area=storage", NULL) \
     FAMILY(GAUGE, "ringfort_client_memory_bytes", \
         "Memory that counts toward maxmemory-clients: running commands, and the buffers of " \
