@@ -10,6 +10,7 @@ scenarios are:
     rebuild    A node restarts with an empty store.
     load       A fourth node joins while clients use half of the measured capacity (half reads).
                The load is open-loop, and its p99 is measured before, during and after the join.
+               Four nodes on one machine have less capacity than three, so it is measured again.
     absence    A node returns after a fifth of the keys were overwritten, and pulls them from the logs.
     one-slot   A node restarts with an empty store, and all keys have the same hash tag.
 
@@ -40,6 +41,7 @@ CONNECTIONS = 16       # Per node.
 POLL_S = 0.2
 LIMIT_S = 900
 STEADY_S = 10          # The load runs for this long before the join, and after it.
+CAPACITY_S = 4
 IDLE_TARGET = 150000   # Keys per second.
 P99_TARGET = 3
 
@@ -168,7 +170,8 @@ def p99_ms(samples, first_s, last_s):
 def join_under_load(cluster, given):
     workload = open_loop.Workload(given.ringfort, [node.port for node in cluster], CONNECTIONS, given.keys, reads=50,
                                   value_size=VALUE_SIZE)
-    rate = given.rate or int(workload.capacity(4) / 2)
+    capacity = workload.capacity(CAPACITY_S)
+    rate = given.rate or int(capacity / 2)
     with open_loop.OpenLoop(workload, LIMIT_S, rate) as load:
         time.sleep(STEADY_S + 1)
         began = time.monotonic()
@@ -179,6 +182,7 @@ def join_under_load(cluster, given):
         samples = load.samples()
     # The clients' share of the CPU time cannot be told apart from the transfer's.
     return {**result, "cpu_us_per_key": None, "requests_per_second": rate,
+            "capacity_before": capacity, "capacity_after": workload.capacity(CAPACITY_S),
             "failed_requests": sum(not sample.succeeded for sample in samples),
             "p99_before_ms": p99_ms(samples, began - STEADY_S, began),
             "p99_during_ms": p99_ms(samples, began, began + result["seconds_with_cleanup"]),
@@ -198,6 +202,7 @@ def print_row(name, result):
         print(f"{'':9} at {cell('requests_per_second', 0)} requests/s: p99 {cell('p99_before_ms', 1)} ms before the join, "
               f"{cell('p99_during_ms', 1)} ms during it, {cell('p99_after_ms', 1)} ms after it; "
               f"{result['failed_requests']} requests failed", flush=True)
+        print(f"{'':9} capacity: {cell('capacity_before', 0)} requests/s with three nodes, {cell('capacity_after', 0)} with four")
         ratio = result["p99_during_ms"] / result["p99_before_ms"]
         print(f"{'':9} target: p99 rises at most {P99_TARGET} times; it rose {ratio:.1f} times: "
               f"{'met' if ratio <= P99_TARGET else 'missed'}", flush=True)
