@@ -232,7 +232,8 @@ CONTROL(132, USERS, users, user_replication_on_frame, &node->user_replication, t
 CONTROL(133, SERVER_QUERY, server_query, server_query_on_request, &node->server_query, true,
     FIELD_BYTES(1, body)
     /* 0: `redis/activity/report.h` has the formats; 1: `redis/command/client_search.h`;
-     * 2: `redis/command/data/channel_list.h`; 3: `redis/command/data/pubsub.h`. */
+     * 2: `redis/command/data/channel_list.h`; 3: `redis/command/data/pubsub.h`;
+     * 4: `redis/session/account.h`. */
     FIELD_NUMBER(2, uint8_t, topic))
 
 /* The server's response. */

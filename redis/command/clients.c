@@ -112,6 +112,7 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->turn = (struct timer){.fire = on_turn, .context = clients};
 
     clients->acl = load_users(options);
+    clients->accounts = accounts_new(clients);
     clients->sessions = sessions_new(io->session_number);
     clients->output = output_new();
     clients->logins = login_new(clients);
@@ -176,6 +177,7 @@ void clients_free(struct clients *clients)
     login_free(clients);
     output_free(clients);
     sessions_free(clients);
+    accounts_free(clients);
     acl_free(clients->acl);
 
     timers_free(clients->timers);
@@ -378,6 +380,7 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
         [SERVER_TOPIC_CLIENTS] = client_search_respond,
         [SERVER_TOPIC_CHANNELS] = channel_list_respond,
         [SERVER_TOPIC_SUBSCRIBERS] = pubsub_numsub_respond,
+        [SERVER_TOPIC_ACCOUNTS] = accounts_on_report,
     };
 
     ASSERT(topic < ARRAY_COUNT(RESPONDERS));
@@ -448,6 +451,7 @@ void clients_on_stats(struct clients *clients, struct now now)
 {
     scripts_tick(clients->scripts, now.ns);
     stored_code_refresh(clients);
+    accounts_report(clients);
 }
 
 unsigned clients_page(struct clients *clients, struct now now, struct bytes path, struct buf *out)

@@ -543,6 +543,8 @@ void dispatch_on_done(struct call *call)
     /* EXEC is one request, whatever it contains. */
     if (call->session == NULL || !multi_queue_is_running(call->session->multi)) {
         command_stats_add_request(clients, call->command, &duration);
+        call->account->unreported[USAGE_RUN_US] += us;
+        call->account->unreported[USAGE_QUEUED_US] += call->timing.queued_us;
         report_latency(call, duration.total_us);
     }
     slowlog_add(call, &duration);

@@ -223,6 +223,7 @@ enum server_topic {
     SERVER_TOPIC_CLIENTS,     /* redis/command/client_search.h */
     SERVER_TOPIC_CHANNELS,    /* redis/command/data/channel_list.h */
     SERVER_TOPIC_SUBSCRIBERS, /* redis/command/data/pubsub.h */
+    SERVER_TOPIC_ACCOUNTS,    /* redis/session/account.h */
     SERVER_TOPICS_COUNT,
 };
 

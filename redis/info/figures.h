@@ -160,6 +160,22 @@
     SAMPLED(pubsub_messages_passed_over, view->messages_passed_over, COUNTER, RINGFORT, \
         "ringfort_pubsub_passed_over_total", "Messages for which later ones have waited in vain.") \
     \
+    TITLE("Users") \
+    PER_MEMBER(user, SOURCE_USER_REQUESTS, USERS, \
+        "One field per user that has sent requests: its name, its requests, the microseconds " \
+        "for which they ran and were queued, and the bytes received and sent. The sums cover " \
+        "all nodes, since this node started.") \
+    VARYING(requests, SOURCE_USER_REQUESTS, COUNTER, "ringfort_cluster_user_requests_total", \
+        "user", "Requests of the user at all nodes. Do not add up these metrics over the nodes.") \
+    VARYING(run_us, SOURCE_USER_RUN, COUNTER, "ringfort_cluster_user_request_seconds_total", \
+        "user", "Time from the start of each of those requests until its reply.") \
+    VARYING(queued_us, SOURCE_USER_QUEUED, COUNTER, "ringfort_cluster_user_queued_seconds_total", \
+        "user", "Time from the arrival of each of those requests until its start.") \
+    VARYING(received, SOURCE_USER_RECEIVED, COUNTER, \
+        "ringfort_cluster_user_received_bytes_total", "user", "Bytes of those requests.") \
+    VARYING(sent, SOURCE_USER_SENT, COUNTER, "ringfort_cluster_user_sent_bytes_total", "user", \
+        "Bytes of replies and messages that all nodes have sent to the user.") \
+    \
     TITLE("Keys and storage") \
     VARYING(keys, SOURCE_KEYS, GAUGE, "ringfort_keys", "db", \
         "Keys of which this node is a replica. Empty databases other than 0 are omitted.") \

@@ -30,6 +30,7 @@ static const struct {
     {"hints", "Hints", NULL},
     {"gossip", "Gossip", NULL},
     {"transactions", "Transactions", NULL},
+    {"users", "Users", NULL},
 };
 
 enum {
@@ -102,9 +103,35 @@ static void put_regions(const struct figures *figures, struct buf *out)
     }
 }
 
-static void put_field(const struct metric *metric, const struct figures *figures, struct buf *out)
+static void put_users(struct clients *clients, struct buf *out)
 {
-    if (metric->source == SOURCE_REGION_MEMBERS) {
+    static const char *const NAMES[USAGES_COUNT] = {
+        [USAGE_REQUESTS] = "requests",     [USAGE_RUN_US] = "usec",
+        [USAGE_QUEUED_US] = "queued_usec", [USAGE_BYTES_RECEIVED] = "bytes_received",
+        [USAGE_BYTES_SENT] = "bytes_sent",
+    };
+    unsigned count = 0;
+
+    LIST_FOR (item, accounts_all(clients)) {
+        const struct account *account = CONTAINER_OF(item, struct account, link);
+        const char *label = account_label(account, &clients->arena);
+        if (label == NULL) {
+            continue;
+        }
+        buf_printf(out, "user%u:name=%s", count++, label);
+        for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+            buf_printf(out, ",%s=%llu", NAMES[usage], (ull)account_total(account, usage));
+        }
+        buf_printf(out, "\r\n");
+    }
+}
+
+static void put_field(struct clients *clients, const struct metric *metric,
+                      const struct figures *figures, struct buf *out)
+{
+    if (metric->source == SOURCE_USER_REQUESTS) {
+        put_users(clients, out);
+    } else if (metric->source == SOURCE_REGION_MEMBERS) {
         put_regions(figures, out);
     } else if (metric->source != SOURCE_FIGURE) {
         put_members(metric, figures->view, out);
@@ -146,7 +173,7 @@ void info_put(const struct session *session, unsigned sections, const struct cou
         }
         for (const struct metric *metric = METRICS; metric->name != NULL; metric++) {
             if (metric->section == 1U << i) {
-                put_field(metric, figures, out);
+                put_field(clients, metric, figures, out);
             }
         }
     }

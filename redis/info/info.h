@@ -26,6 +26,7 @@ enum info_section {
     INFO_HINTS = 1 << 15,
     INFO_GOSSIP = 1 << 16,
     INFO_TRANSACTIONS = 1 << 17,
+    INFO_USERS = 1 << 18,
 };
 
 /* Return the enum info_section bits that the arguments of INFO select. The names "default",

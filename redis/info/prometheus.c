@@ -6,6 +6,7 @@
 #include "redis/info/figures.h"
 #include "redis/info/format.h"
 #include "redis/info/metric_table.h"
+#include "redis/session/account.h"
 
 #include <string.h>
 
@@ -188,6 +189,20 @@ static void put_commands(const struct writer *writer)
     }
 }
 
+static void put_users(const struct writer *writer)
+{
+    enum usage usage = (enum usage)(writer->metric->source - SOURCE_USER_REQUESTS);
+
+    LIST_FOR (item, accounts_all(writer->clients)) {
+        const struct account *account = CONTAINER_OF(item, struct account, link);
+        const char *label = account_label(account, &writer->clients->arena);
+        if (label != NULL) {
+            put_sample(writer, (struct label_values){.first = label},
+                       account_total(account, usage));
+        }
+    }
+}
+
 static void put_member(const struct writer *writer, uint16_t index)
 {
     const struct view_member *member = &writer->figures->view->members[index];
@@ -253,6 +268,11 @@ void prometheus_put(struct clients *clients, struct buf *out)
         [SOURCE_COMMAND_DURATION] = put_commands,
         [SOURCE_COMMAND_FAILED] = put_commands,
         [SOURCE_COMMAND_REJECTED] = put_commands,
+        [SOURCE_USER_REQUESTS] = put_users,
+        [SOURCE_USER_RUN] = put_users,
+        [SOURCE_USER_QUEUED] = put_users,
+        [SOURCE_USER_RECEIVED] = put_users,
+        [SOURCE_USER_SENT] = put_users,
         [SOURCE_MEMBER_LIVE] = put_members,
         [SOURCE_MEMBER_STATE] = put_members,
         [SOURCE_MEMBER_GOSSIP] = put_members,

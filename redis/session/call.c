@@ -117,6 +117,7 @@ static void return_to_pool(struct call *call)
     struct calls *calls = call->clients->calls;
 
     calls->count--;
+    call->account->calls_count--;
     if (calls->pool_count >= POOL_MAX) {
         call_free(call);
         return;
@@ -152,6 +153,7 @@ struct call *call_new(struct session *session, const struct command *command)
     *call = (struct call){
         .clients = clients,
         .session = session,
+        .account = session->account,
         .command = command,
         .resp = session->resp,
         .database = session->database,
@@ -168,6 +170,7 @@ struct call *call_new(struct session *session, const struct command *command)
     session->mode.reply_skip = false;
     list_push_back(&session->calls.list, &call->link);
     session->calls.count++;
+    session->account->calls_count++;
     clients->calls->count++;
     if (session->input.request_size > COUNTED_REQUEST_BYTES) {
         call_count_request(call, session->input.request_size);

@@ -27,6 +27,7 @@ struct call {
     struct list link; /* In session->calls, or in the pool. */
     struct clients *clients;
     struct session *session;       /* NULL once the connection has closed. */
+    struct account *account;       /* That of the session when the call was created. */
     const struct command *command; /* NULL if the request was rejected. */
     enum command_path path;        /* See redis/command/path.h. */
     bool is_streamed;              /* The call is a transaction of its session's stream. */

@@ -111,6 +111,7 @@ struct clients {
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
+    struct accounts *accounts;
     struct sessions *sessions;
     struct output *output;
     struct logins *logins;

@@ -83,6 +83,7 @@ void login_set(struct session *session, struct acl_user *user, bool authenticate
         logins->unauthenticated_count++;
     }
     session->user = user;
+    session->account = accounts_open(session->clients, user);
     session->login.authenticated = authenticated;
 }
 

@@ -54,10 +54,11 @@ static uint64_t in_this_event(const struct clients *clients, struct event_bytes 
     return counted.event_number == clients->event_number ? counted.bytes : 0;
 }
 
-static void count_sent(struct clients *clients, size_t size)
+static void count_sent(const struct session *session, size_t size)
 {
-    clients->stats.out_bytes += size;
-    clients->stats.writes++;
+    session->clients->stats.out_bytes += size;
+    session->clients->stats.writes++;
+    session->account->unreported[USAGE_BYTES_SENT] += size;
 }
 
 /* ---- Replies ---- */
@@ -92,7 +93,7 @@ static void send_replies(struct clients *clients)
     if (!session->closed) {
         session->output.replies =
             (struct event_bytes){clients->event_number, output_event_bytes(session)};
-        count_sent(clients, output->replies.size);
+        count_sent(session, output->replies.size);
         if (output->replies.size < REFBUF_SHARED_MIN) {
             clients->io.send(clients->io.context, session->id, buf_bytes(&output->replies));
         } else {
@@ -119,7 +120,7 @@ void output_pass(struct session *session, struct refbuf *share, struct bytes byt
     if (!session->closed) {
         session->output.replies =
             (struct event_bytes){clients->event_number, output_event_bytes(session) + bytes.size};
-        count_sent(clients, bytes.size);
+        count_sent(session, bytes.size);
         clients->io.pass(clients->io.context, session->id, share, bytes);
     }
 }
@@ -167,7 +168,7 @@ void output_push(struct session *session, struct bytes bytes)
     if (!session->closed) {
         output_release(session);
         output_flush_session(session);
-        count_sent(clients, bytes.size);
+        count_sent(session, bytes.size);
         clients->io.send(clients->io.context, session->id, bytes);
     }
 }
@@ -182,7 +183,7 @@ void output_push_message(struct session *session, struct bytes encoded,
     ASSERT(!session->closed);
     output_release(session);
     output_flush_session(session);
-    count_sent(session->clients, encoded.size + rest_size);
+    count_sent(session, encoded.size + rest_size);
     io->push(io->context, session->id, encoded, rest_size);
     if (message->share != NULL) {
         io->pass(io->context, session->id, message->share, message->message);

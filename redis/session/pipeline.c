@@ -114,6 +114,8 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
         input->consumed = input->request_start;
         return false;
     }
+    session->account->unreported[USAGE_REQUESTS]++;
+    session->account->unreported[USAGE_BYTES_RECEIVED] += size;
     return true;
 }
 

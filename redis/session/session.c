@@ -136,6 +136,7 @@ void session_init_nested(struct session *session, struct clients *clients,
 {
     session->clients = clients;
     session->nested = nested;
+    session->account = accounts_open(clients, acl_default(clients->acl));
     session->listener_mode = listener_mode;
     list_init(&session->calls.list);
     buf_init(&session->watches.keys, CLIENTS_BUF_SIZE_MAX);

@@ -7,6 +7,7 @@
 
 #include "base/list.h"
 #include "quorum/scheduler/overlay.h"
+#include "redis/session/account.h"
 #include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
@@ -150,6 +151,7 @@ struct session {
     bool closing;             /* lifecycle.c: no more requests are parsed. */
     bool changes_users;       /* users.c: the call in flight changes users. */
     struct acl_user *user;    /* login.c */
+    struct account *account;  /* login.c: that of `user`. */
     uint64_t drain_end;       /* hold.c: the offset of the input when the shutdown began. */
     size_t published_size;    /* result.c: the bytes that the last script or EXEC has published. */
     uint32_t delays_count;    /* wait_queue.c: its writes that blocked clients have yet to see. */

@@ -901,6 +901,7 @@ enum run run_config_resetstat(struct invocation *in)
 
     clients->io.quorum_stats(clients->io.context, &quorum);
     command_stats_reset(clients);
+    accounts_reset(clients);
     clients->errors = (struct reply_errors){.count = 0};
     *stats = (struct clients_stats){
         .sample_ns = stats->sample_ns,

@@ -423,6 +423,7 @@ static void on_user_changed(void *context, const struct acl_user *user)
     bool is_starting = !clients_view(clients)->serving;
     bool was_outdated = clients_view(clients)->users != USERS_CURRENT;
 
+    (void)accounts_open(clients, user);
     if (is_starting && acl_catalog_overrides(clients->acl, user->name)) {
         clients_log(clients, LOG_INFO,
                     arena_printf(&clients->arena,
@@ -457,6 +458,7 @@ static void on_user_removing(void *context, const struct acl_user *user)
             disconnect(session);
         }
     }
+    accounts_close(context, user);
 }
 
 bool users_install(struct clients *clients, struct bytes catalog)

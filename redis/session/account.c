@@ -1,0 +1,171 @@
+#include "redis/session/account.h"
+
+#include "base/hash.h"
+#include "redis/acl/acl.h"
+#include "redis/session/env.h"
+
+#include <string.h>
+
+struct accounts {
+    struct list all;
+    struct map by_id; /* Without those of deleted users. */
+};
+
+static uint64_t id_of(const struct acl_user *user)
+{
+    uint8_t hash[32];
+
+    hash_sha256(user->name, hash);
+    return be64_at(hash);
+}
+
+struct accounts *accounts_new(struct clients *clients)
+{
+    struct accounts *accounts = mem_alloc_zero(1, sizeof(*accounts));
+
+    list_init(&accounts->all);
+    map_init(&accounts->by_id);
+    clients->accounts = accounts;
+    LIST_FOR (item, acl_users(clients->acl)) {
+        (void)accounts_open(clients, CONTAINER_OF(item, struct acl_user, link));
+    }
+    return accounts;
+}
+
+static void account_free(struct account *account)
+{
+    list_remove(&account->link);
+    mem_free(account);
+}
+
+void accounts_free(struct clients *clients)
+{
+    LIST_FOR_SAFE (item, after, &clients->accounts->all) {
+        account_free(CONTAINER_OF(item, struct account, link));
+    }
+    map_release(&clients->accounts->by_id);
+    mem_free(clients->accounts);
+}
+
+const struct list *accounts_all(const struct clients *clients)
+{
+    return &clients->accounts->all;
+}
+
+struct account *accounts_open(struct clients *clients, const struct acl_user *user)
+{
+    struct accounts *accounts = clients->accounts;
+    uint64_t id = id_of(user);
+    struct account *account = map_get(&accounts->by_id, id);
+
+    if (account == NULL) {
+        account = mem_alloc_zero(1, sizeof(*account));
+        account->id = id;
+        account->user = user;
+        list_push_back(&accounts->all, &account->link);
+        (void)map_set(&accounts->by_id, id, account);
+    }
+    return account;
+}
+
+void accounts_close(struct clients *clients, const struct acl_user *user)
+{
+    struct account *account = map_remove(&clients->accounts->by_id, id_of(user));
+
+    if (account != NULL) {
+        account->user = NULL;
+    }
+}
+
+/* ---- Reports ---- */
+
+static bool is_zero(const uint64_t usage[USAGES_COUNT])
+{
+    static const uint64_t ZERO[USAGES_COUNT];
+
+    return memcmp(usage, ZERO, sizeof(ZERO)) == 0;
+}
+
+static void put_entry(struct account *account, struct buf *report)
+{
+    buf_put_be64(report, account->id);
+    for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+        buf_put_varint(report, account->unreported[usage]);
+        account->reported[usage] += account->unreported[usage];
+        account->unreported[usage] = 0;
+    }
+}
+
+void accounts_report(struct clients *clients)
+{
+    struct buf report;
+
+    buf_init(&report, SIZE_MAX);
+    LIST_FOR_SAFE (item, after, &clients->accounts->all) {
+        struct account *account = CONTAINER_OF(item, struct account, link);
+        if (account->user == NULL && account->calls_count == 0) {
+            account_free(account);
+        } else if (account->user != NULL && !is_zero(account->unreported)) {
+            put_entry(account, &report);
+        }
+    }
+    if (report.size > 0 && clients_view(clients)->members_count > 1) {
+        const struct server_request request = {SERVER_TOPIC_ACCOUNTS, buf_bytes(&report),
+                                               .timeout_ms = clients->options->request_timeout_ms};
+        clients->io.query(clients->io.context,
+                          &(struct cluster_query){CLUSTER_QUERY_SERVERS, .server = &request});
+    }
+    buf_release(&report);
+}
+
+bool accounts_on_report(struct clients *clients, struct bytes report, struct buf *response)
+{
+    struct reader in = reader_of(report);
+
+    (void)response;
+    while (!in.failed && reader_left(&in) > 0) {
+        /* This node may not know the user yet, or any more. */
+        struct account *account = map_get(&clients->accounts->by_id, reader_be64(&in));
+        for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+            uint64_t growth = reader_varint(&in);
+            if (account != NULL && !in.failed) {
+                account->reported[usage] += growth;
+            }
+        }
+    }
+    return !in.failed;
+}
+
+void accounts_reset(struct clients *clients)
+{
+    LIST_FOR (item, &clients->accounts->all) {
+        struct account *account = CONTAINER_OF(item, struct account, link);
+        /* The sum wraps around to 0, and the other nodes still get the next report. */
+        for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+            account->reported[usage] = 0 - account->unreported[usage];
+        }
+    }
+}
+
+/* ---- Figures ---- */
+
+uint64_t account_total(const struct account *account, enum usage usage)
+{
+    return account->reported[usage] + account->unreported[usage];
+}
+
+const char *account_label(const struct account *account, struct arena *arena)
+{
+    if (account->user == NULL || (is_zero(account->reported) && is_zero(account->unreported))) {
+        return NULL;
+    }
+    struct bytes name = account->user->name;
+    struct buf label = arena_buf(arena, 3 * name.size + 2);
+    for (size_t i = 0; i < name.size; i++) {
+        uint8_t byte = name.data[i];
+        bool is_plain = byte > ' ' && byte < 0x7f && strchr("%,:=", byte) == NULL;
+        buf_printf(&label, is_plain ? "%c" : "%%%02X", byte);
+    }
+    buf_put_u8(&label, '\0');
+    return (const char *)label.data;
+}
