@@ -3,6 +3,7 @@
 
 #include "quorum/anti_entropy/region_lag.h"
 #include "quorum/env/counters.h"
+#include "quorum/vnode/dataset.h"
 
 struct quorum;
 
@@ -24,6 +25,9 @@ struct replica_stats {
 void quorum_stats(const struct quorum *quorum, struct quorum_stats *stats);
 /* Fill in `out`. The cost is proportional to the number of partitions. */
 void quorum_replica_stats(struct quorum *quorum, struct replica_stats *out);
+/* Return the keys and the logical size of each database over the whole cluster, borrowed until the
+ * next call of the quorum. The figures of other nodes' partitions can be a moment old. */
+const struct dataset_totals *quorum_dataset(struct quorum *quorum);
 /* Return the state of a partition. Only replicas exchange their state, so for a partition that
  * this node does not store, `rebuilding` says by member index which members are catching up. */
 struct partition_state quorum_partition_state(struct quorum *quorum, uint16_t partition,

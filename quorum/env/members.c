@@ -101,6 +101,11 @@ bool members_set_racks(struct env *env, const char *const *racks)
     return changed;
 }
 
+uint64_t members_broadcast_interval_ns(const struct env *env, uint32_t least_ms)
+{
+    return MAX(least_ms, (uint32_t)env->options.members_count) * NS_PER_MS;
+}
+
 void members_grow(struct env *env, uint16_t count)
 {
     uint16_t before = env->options.members_count;

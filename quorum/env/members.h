@@ -53,6 +53,9 @@ void member_on_response(struct env *env, uint16_t member, enum latency_kind kind
 /* Return the time in ns after which a live member that has not answered has probably stopped: a few
  * of its heartbeats' round trips, and the length of a stall that a busy process can have. */
 uint64_t member_patience_ns(const struct env *env, uint16_t member);
+/* Return the interval in ns of a message that goes to all members: `least_ms`, or more in a large
+ * cluster, so that a node gets at most a thousand such messages per second. */
+uint64_t members_broadcast_interval_ns(const struct env *env, uint32_t least_ms);
 /* Return true if `member` is this node or is reachable. */
 bool member_is_live(const struct env *env, uint16_t member);
 /* Return the name of a member's region (ring/region.h), borrowed until the members change. */

@@ -33,6 +33,9 @@ enum {
     KEY_PATTERN_MAX = 1024 /* The longest pattern that a scan sends to the replicas. */
 };
 
+/* No count or size of one database in one partition is higher. */
+#define DATABASE_SIZE_MAX (1ULL << 44)
+
 struct key_parts {
     uint16_t slot;
     uint8_t database;

@@ -102,6 +102,14 @@ STRUCT(message_key_count, true,
     FIELD_NUMBER(1, uint64_t, keys)
     FIELD_NUMBER(2, uint64_t, expires) /* Those with a TTL. */)
 
+/* The size of one database in one partition. The limits keep the sums from overflowing. */
+STRUCT(message_size, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_NUMBER(2, uint8_t, database, .max = QUORUM_DATABASES - 1)
+    FIELD_NUMBER(3, uint64_t, keys, .max = DATABASE_SIZE_MAX)
+    FIELD_NUMBER(4, uint64_t, expires, .max = DATABASE_SIZE_MAX) /* The keys with a TTL. */
+    FIELD_NUMBER(5, uint64_t, bytes, .max = DATABASE_SIZE_MAX)   /* The logical size. */)
+
 /* The store epoch of one member. */
 STRUCT(message_store_epoch, true,
     FIELD_NUMBER(1, uint16_t, member)
@@ -700,6 +708,12 @@ MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
     FIELD_NUMBER(2, uint64_t, ballot, .max = INT64_MAX) /* 0 is the coordinator's. */
     FIELD_NUMBER(3, enum txn_verdict, proposal, .min = TXN_ABORT, .max = TXN_COMMIT)
     FIELD_NUMBER(4, uint64_t, wall_ms) /* The sender's wall clock, in Unix ms. */)
+
+/* The sizes of the partitions whose deletes the sender runs, and that the receiver lacks. */
+MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
+        dataset_on_message, &quorum->vnode.dataset, true,
+    /* The entries of a partition are adjacent. Its other databases are empty. */
+    FIELD_LIST(1, message_size, sizes))
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -174,6 +174,28 @@ bool object_same(const struct object *a, const struct object *b)
     return same;
 }
 
+uint64_t value_logical_size(struct bytes key, uint8_t type, struct bytes payload)
+{
+    enum { KEY_OVERHEAD = 32 }; /* About the size of a stored version without its payload. */
+
+    return KEY_OVERHEAD + key.size + payload.size +
+           (type == VALUE_STRING ? 0 : page_head_paged_size(type, payload));
+}
+
+uint64_t object_logical_size(struct bytes key, const struct object *object)
+{
+    uint64_t size = 0;
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (!version_deletes(version)) {
+            size += value_logical_size(size == 0 ? key : (struct bytes){0}, version->type,
+                                       version->payload);
+        }
+    }
+    return size;
+}
+
 bool object_is_empty(const struct object *object)
 {
     return object->versions_count == 0 && object->residual_count == 0;

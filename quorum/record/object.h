@@ -128,6 +128,12 @@ bool object_same(const struct object *a, const struct object *b);
 /* Return true if the object has no versions and no residual dots, and so needs no record. */
 bool object_is_empty(const struct object *object);
 
+/* Return the logical size of one value of the encoded key `key`, in bytes: that of the key, the
+ * payload and its pages, and a fixed overhead. It does not depend on replicas or compression. */
+uint64_t value_logical_size(struct bytes key, uint8_t type, struct bytes payload);
+/* Return the logical size of a key that exists. Concurrent values add up. */
+uint64_t object_logical_size(struct bytes key, const struct object *object);
+
 /* Give a TTL update without payload the payload of a held version with the same origin. An update
  * that the object would drop at once gets an empty payload. Return false if the value is needed and
  * is not here. */

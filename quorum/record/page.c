@@ -128,6 +128,39 @@ bool page_head_has_ended(uint8_t type, struct bytes value, int64_t now_ms)
     return end_ms != 0 && end_ms <= now_ms;
 }
 
+static void skip_varints(struct reader *in, unsigned count)
+{
+    for (; count > 0 && in->at < in->end; in->at++) {
+        count -= *in->at < 0x80;
+    }
+}
+
+/* The root is an inner node, whose entries have the totals of their children
+ * (redis/types/tree/node.h). */
+uint64_t page_head_paged_size(uint8_t type, struct bytes value)
+{
+    enum { ELEMENT_OVERHEAD = 8 };
+    struct reader in = reader_of(value);
+    struct collection_id id;
+    uint64_t size = 0;
+
+    if (type == VALUE_STRING || !page_head_read(&in, &id)) {
+        return 0;
+    }
+    (void)reader_bytes(&in, (size_t)reader_varint(&in)); /* The header. */
+    skip_varints(&in, 2);                                /* The version, and the next page. */
+    bool is_inner = reader_u8(&in) > 0;
+    for (uint64_t left = reader_varint(&in); left > 0 && is_inner && !in.failed; left--) {
+        uint64_t key_size = reader_varint(&in);
+        bool is_inline = key_size <= PAGE_INLINE_MAX;
+        (void)reader_bytes(&in, is_inline ? (size_t)key_size : PAGE_OVERFLOW_PREFIX_SIZE);
+        skip_varints(&in, is_inline ? 2 : 4); /* Page numbers and versions. */
+        size += reader_varint(&in) * ELEMENT_OVERHEAD;
+        size += reader_varint(&in);
+    }
+    return in.failed || size > DATABASE_SIZE_MAX ? 0 : size;
+}
+
 struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name)
 {
     struct buf out = arena_buf(arena, 1 + name.size);

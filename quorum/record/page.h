@@ -4,7 +4,9 @@
  * pages, which are ordinary records of an internal database and are written by the transaction that
  * writes the head. The pages carry the collection's id, which is never used again.
  *
- *     head         flags u8 | if flags & 1: id | if flags & 2: field TTLs | contents
+ *     head         flags u8 | if flags & 1: id | if flags & 2: field TTLs | header | root
+ *     header       size varint | bytes
+ *     root         see redis/types/tree/tree.h
  *     field TTLs   count varint | first i64 | end i64
  *     id           slot u16 | 14 random bytes
  *     page key     slot u16 | KEY_DATABASE_PAGES | hash u32 | 16 | id | KEY_TAG_PAGE | number u64
@@ -18,6 +20,8 @@
 #include "base/arena.h"
 #include "base/bytes.h"
 
+/* A longer key or value of an element has pages of its own, and its node has only a prefix. */
+enum { PAGE_INLINE_MAX = 96 * 1024, PAGE_OVERFLOW_PREFIX_SIZE = 64 };
 enum { COLLECTION_ID_SIZE = 16, PAGE_DESCRIPTOR = 0, FIELD_TTLS_SIZE_MAX = 26 };
 
 struct collection_id {
@@ -50,6 +54,9 @@ struct field_ttls page_head_ttls(uint8_t type, struct bytes value);
 /* Return true if a value is a hash whose fields have all expired by `now_ms`. Clients do not see
  * such a key, although its record stays live until active expiry deletes it. */
 bool page_head_has_ended(uint8_t type, struct bytes value, int64_t now_ms);
+/* Return the logical size of the elements that a value of any enum value_type has in pages: their
+ * bytes, and a few more for each. The result is 0 without pages, and for a malformed head. */
+uint64_t page_head_paged_size(uint8_t type, struct bytes value);
 /* Return the value of a descriptor, allocated from `arena`. */
 struct bytes page_descriptor_encode(struct arena *arena, uint8_t database, struct bytes name);
 /* Decode a descriptor, with `*name` pointing into it. Return false if it is malformed. */

@@ -15,7 +15,7 @@ enum {
     WRITE_BUFFER_DIVISOR = 8,
     SIZE_PER_RECORD = 256, /* The journal has at most one record for this many bytes. */
     RECORDS_MAX = 16384,
-    ENTRY_SIZE_MAX = 48, /* Of the kinds JOURNAL_CONTENT and JOURNAL_COUNTS. */
+    ENTRY_SIZE_MAX = 80, /* Of the kinds JOURNAL_CONTENT and JOURNAL_COUNTS. */
     ENTRIES_KEEP_SIZE = 256 * 1024,
 };
 
@@ -28,7 +28,14 @@ enum {
     HAS_RESIDUAL = 16,
     HAS_COST = 32,
 };
-enum { HAS_KEYS = 1, HAS_EXPIRES = 2, HAS_ENDS = 4, HAS_HIDDEN = 8 };
+enum {
+    HAS_KEYS = 1,
+    HAS_EXPIRES = 2,
+    HAS_ENDS = 4,
+    HAS_HIDDEN = 8,
+    HAS_BYTES = 16,
+    HAS_HIDDEN_SIZES = 32, /* Two fields. */
+};
 
 static void clear_entries(struct journal *journal)
 {
@@ -61,19 +68,26 @@ static uint8_t *put_hash(uint8_t *entry, uint8_t *at, uint8_t bit, uint64_t valu
     return at + 8;
 }
 
-/* As put_hash, for a signed number: a varint whose lowest bit is the sign (zigzag encoding). */
+/* Write a signed number as a varint whose lowest bit is the sign (zigzag encoding). */
+static uint8_t *put_zigzag(uint8_t *at, uint64_t value)
+{
+    uint64_t left = value << 1 ^ (0 - (value >> 63));
+
+    for (; left >= 0x80; left >>= 7) {
+        *at++ = (uint8_t)(left | 0x80);
+    }
+    *at = (uint8_t)left;
+    return at + 1;
+}
+
+/* As put_hash, for a signed number. */
 static uint8_t *put_signed(uint8_t *entry, uint8_t *at, uint8_t bit, uint64_t value)
 {
     if (value == 0) {
         return at;
     }
     entry[0] |= bit;
-    uint64_t left = value << 1 ^ (0 - (value >> 63));
-    for (; left >= 0x80; left >>= 7) {
-        *at++ = (uint8_t)(left | 0x80);
-    }
-    *at = (uint8_t)left;
-    return at + 1;
+    return put_zigzag(at, value);
 }
 
 static uint64_t get_signed(struct reader *in, bool is_present)
@@ -114,7 +128,12 @@ void journal_add_counts(struct journal *journal, uint32_t slot, const struct cou
     uint8_t *at = put_signed(entry, entry + 4, HAS_KEYS, change->keys);
     at = put_signed(entry, at, HAS_EXPIRES, change->expires);
     at = put_signed(entry, at, HAS_ENDS, change->ends_ms);
-    at = put_signed(entry, at, HAS_HIDDEN, change->hidden);
+    at = put_signed(entry, at, HAS_HIDDEN, change->hidden.keys);
+    at = put_signed(entry, at, HAS_BYTES, change->bytes);
+    if ((change->hidden.expires | change->hidden.bytes) != 0) {
+        entry[0] |= HAS_HIDDEN_SIZES;
+        at = put_zigzag(put_zigzag(at, change->hidden.expires), change->hidden.bytes);
+    }
     if (entry[0] != JOURNAL_COUNTS) {
         buf_put(&journal->entries, entry, (size_t)(at - entry));
         group_commit_open(journal->commit);
@@ -193,7 +212,10 @@ bool journal_decode(struct reader *in, struct journal_entry *out)
         out->counts.keys = get_signed(in, (first & HAS_KEYS) != 0);
         out->counts.expires = get_signed(in, (first & HAS_EXPIRES) != 0);
         out->counts.ends_ms = get_signed(in, (first & HAS_ENDS) != 0);
-        out->counts.hidden = get_signed(in, (first & HAS_HIDDEN) != 0);
+        out->counts.hidden.keys = get_signed(in, (first & HAS_HIDDEN) != 0);
+        out->counts.bytes = get_signed(in, (first & HAS_BYTES) != 0);
+        out->counts.hidden.expires = get_signed(in, (first & HAS_HIDDEN_SIZES) != 0);
+        out->counts.hidden.bytes = get_signed(in, (first & HAS_HIDDEN_SIZES) != 0);
     } else if (first == 0 || first > JOURNAL_STORED ||
                (first == JOURNAL_STORED && dotset_decode(&out->dots, in, UINT32_MAX) != OK)) {
         return false;

@@ -29,10 +29,16 @@ struct content {
     uint64_t cost;       /* The sum of version_cost. */
 };
 
+/* The part of the key counts of one database and partition that a range tombstone has deleted. */
+struct hidden_counts {
+    uint64_t keys, expires, bytes;
+};
+
 /* A change of the key counts (summary.h) of one database in one partition, modulo 2^64. */
 struct count_change {
     uint8_t database;
-    uint64_t keys, expires, ends_ms, hidden;
+    uint64_t keys, expires, ends_ms, bytes;
+    struct hidden_counts hidden;
 };
 
 enum journal_kind {

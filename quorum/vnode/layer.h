@@ -5,6 +5,7 @@
 #pragma once
 
 #include "quorum/vnode/checkpoint.h"
+#include "quorum/vnode/dataset.h"
 #include "quorum/vnode/due_index.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
@@ -28,6 +29,7 @@ struct vnode_layer {
     struct readiness readiness;
     struct sweep_schedule schedule;
     struct summary summary;
+    struct dataset dataset;
     struct quarantine quarantine;
     struct orphan_set orphans;
     struct health health;

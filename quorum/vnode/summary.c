@@ -20,6 +20,7 @@ enum { PAGE_SLOTS = SLOTS_COUNT / SUMMARY_PAGES };
 struct key_summary {
     bool live;
     uint64_t end_ms; /* The expiry time; 0: none. */
+    uint64_t bytes;  /* The logical size; 0 unless the key is live. */
     struct content content;
 };
 
@@ -46,6 +47,8 @@ void summary_init(struct summary *summary, struct sweep_schedule *schedule)
     summary->counts = mem_alloc_zero(partitions, sizeof(summary->counts[0]));
     summary->hidden = mem_alloc_zero(partitions, sizeof(summary->hidden[0]));
     summary->recounts = mem_alloc(partitions * sizeof(summary->recounts[0]));
+    summary->is_changed = mem_alloc_zero(partitions, sizeof(summary->is_changed[0]));
+    summary->changed = mem_alloc(partitions * sizeof(summary->changed[0]));
     for (uint32_t p = 0; p < partitions; p++) {
         list_init(&summary->recounts[p]);
     }
@@ -59,6 +62,8 @@ void summary_release(struct summary *summary)
     mem_free(summary->counts);
     mem_free(summary->hidden);
     mem_free(summary->recounts);
+    mem_free(summary->is_changed);
+    mem_free(summary->changed);
 }
 
 /* Cap an expiry time at the year 2248, so that a million of them fit into the sum. */
@@ -170,6 +175,7 @@ static struct key_summary state_of(struct bytes key, const struct object *object
         state.end_ms = MAX(state.end_ms, capped_expiry(version->expiry_ms));
     }
     state.live = state.live && !key_is_internal(key);
+    state.bytes = state.live ? object_logical_size(key, object) : 0;
     return state;
 }
 
@@ -209,16 +215,50 @@ static void counts_add(struct key_counts *counts, struct count_change change)
     counts->keys[change.database] += change.keys;
     counts->expires[change.database] += change.expires;
     counts->ends_ms[change.database] += change.ends_ms;
+    counts->bytes[change.database] += change.bytes;
+}
+
+static void apply_counts(struct summary *summary, uint16_t partition,
+                         const struct count_change *change)
+{
+    struct hidden_counts *hidden = &summary->hidden[partition][change->database];
+
+    counts_add(&summary->counts[partition], *change);
+    hidden->keys += change->hidden.keys;
+    hidden->expires += change->hidden.expires;
+    hidden->bytes += change->hidden.bytes;
+    if (!summary->is_changed[partition]) {
+        summary->is_changed[partition] = true;
+        summary->changed[summary->changed_count++] = partition;
+        if (summary->changed_count == 1) {
+            callback_run(&summary->on_changed, NULL);
+        }
+    }
+}
+
+void summary_watch(struct summary *summary, struct callback on_changed)
+{
+    summary->on_changed = on_changed;
+}
+
+bool summary_take_changed(struct summary *summary, uint16_t *partition)
+{
+    if (summary->changed_count == 0) {
+        return false;
+    }
+    *partition = summary->changed[--summary->changed_count];
+    summary->is_changed[*partition] = false;
+    return true;
 }
 
 static void change_counts(struct summary *summary, uint16_t partition, struct count_change change)
 {
-    if ((change.keys | change.expires | change.ends_ms | change.hidden) == 0) {
+    if ((change.keys | change.expires | change.ends_ms | change.bytes | change.hidden.keys |
+         change.hidden.expires | change.hidden.bytes) == 0) {
         return;
     }
     uint32_t slot = first_slot(summary, partition);
-    counts_add(&summary->counts[partition], change);
-    summary->hidden[partition][change.database] += change.hidden;
+    apply_counts(summary, partition, &change);
     summary->is_dirty[slot / PAGE_SLOTS] = true;
     journal_add_counts(&summary->vnodes->journal, slot, &change);
 }
@@ -232,16 +272,28 @@ static void set_counts(struct summary *summary, uint16_t partition, const struct
                       (struct count_change){.database = d,
                                             .keys = counts->keys[d] - old->keys[d],
                                             .expires = counts->expires[d] - old->expires[d],
-                                            .ends_ms = counts->ends_ms[d] - old->ends_ms[d]});
+                                            .ends_ms = counts->ends_ms[d] - old->ends_ms[d],
+                                            .bytes = counts->bytes[d] - old->bytes[d]});
     }
 }
 
 static void set_hidden(struct summary *summary, uint16_t partition, uint8_t database,
-                       uint64_t count)
+                       struct hidden_counts hidden)
 {
-    change_counts(summary, partition,
-                  (struct count_change){.database = database,
-                                        .hidden = count - summary->hidden[partition][database]});
+    const struct hidden_counts *old = &summary->hidden[partition][database];
+
+    change_counts(
+        summary, partition,
+        (struct count_change){.database = database,
+                              .hidden = {hidden.keys - old->keys, hidden.expires - old->expires,
+                                         hidden.bytes - old->bytes}});
+}
+
+/* Return `count` minus `part`, or 0 if that is negative. A count can fall below zero when a record
+ * is deleted that was never counted. */
+static uint64_t count_without(uint64_t count, uint64_t part)
+{
+    return count > INT64_MAX ? 0 : MIN(count - MIN(part, count), (uint64_t)DATABASE_SIZE_MAX);
 }
 
 static struct count_change count_change_of(struct bytes key, const struct key_summary *was,
@@ -252,7 +304,8 @@ static struct count_change count_change_of(struct bytes key, const struct key_su
     return (struct count_change){.database = key_database(key) % QUORUM_DATABASES,
                                  .keys = (uint64_t)is->live - was->live,
                                  .expires = (uint64_t)(ends_ms != 0) - (ended_ms != 0),
-                                 .ends_ms = ends_ms - ended_ms};
+                                 .ends_ms = ends_ms - ended_ms,
+                                 .bytes = is->bytes - was->bytes};
 }
 
 static void recount_change(struct recount *recount, struct bytes key, const struct key_summary *was,
@@ -289,10 +342,14 @@ void summary_unhide(struct summary *summary, struct bytes key, const struct obje
 {
     uint16_t partition = partition_of_key(summary->env, key);
     uint8_t database = key_database(key) % QUORUM_DATABASES;
-    uint64_t hidden = summary->hidden[partition][database];
+    struct hidden_counts hidden = summary->hidden[partition][database];
+    const struct key_summary was = state_of(key, stored);
 
-    if (state_of(key, stored).live && !state_of(key, visible).live && hidden > 0) {
-        set_hidden(summary, partition, database, hidden - 1);
+    if (was.live && !state_of(key, visible).live) {
+        set_hidden(summary, partition, database,
+                   (struct hidden_counts){count_without(hidden.keys, 1),
+                                          count_without(hidden.expires, was.end_ms != 0),
+                                          count_without(hidden.bytes, was.bytes)});
     }
 }
 
@@ -319,7 +376,10 @@ void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uin
     sweep_schedule_on_range_tombstone(summary->schedule, partition);
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
         if (database == KEY_DATABASE_ALL || database == d) {
-            set_hidden(summary, partition, d, summary->counts[partition].keys[d]);
+            const struct key_counts *counts = &summary->counts[partition];
+            set_hidden(
+                summary, partition, d,
+                (struct hidden_counts){counts->keys[d], counts->expires[d], counts->bytes[d]});
         }
     }
 }
@@ -392,7 +452,7 @@ void summary_on_swept(struct summary *summary, uint16_t partition)
 {
     ASSERT(sweep_schedule_is_swept(summary->schedule, partition));
     for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
-        set_hidden(summary, partition, d, 0);
+        set_hidden(summary, partition, d, (struct hidden_counts){0});
     }
     vnode_recheck_tombstones(&summary->vnodes->partitions[partition]);
 }
@@ -402,9 +462,52 @@ void summary_counts(const struct summary *summary, uint16_t partition, struct ke
     ASSERT(partition < summary->env->options.partitions_count);
     *out = summary->counts[partition];
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
-        uint64_t hidden = summary->hidden[partition][d];
-        out->keys[d] -= MIN(hidden, out->keys[d]);
-        out->expires[d] = hidden > 0 ? 0 : out->expires[d];
+        const struct hidden_counts *hidden = &summary->hidden[partition][d];
+        if ((out->keys[d] | out->expires[d] | out->bytes[d]) == 0) {
+            continue;
+        }
+        uint64_t mean_end_ms = out->ends_ms[d] / MAX(out->expires[d], (uint64_t)1);
+        out->keys[d] = count_without(out->keys[d], hidden->keys);
+        out->expires[d] = MIN(count_without(out->expires[d], hidden->expires), out->keys[d]);
+        out->ends_ms[d] = hidden->keys > 0 ? mean_end_ms * out->expires[d] : out->ends_ms[d];
+        out->bytes[d] = out->keys[d] > 0 ? count_without(out->bytes[d], hidden->bytes) : 0;
+    }
+}
+
+/* Give the keys of a partition that have no size an equal share of the size of its payloads. */
+static void estimate_sizes(struct summary *summary, uint16_t partition)
+{
+    const struct key_counts *counts = &summary->counts[partition];
+    uint64_t keys = 0, cost = 0;
+    uint32_t slot, end;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        keys += counts->bytes[d] == 0 ? count_without(counts->keys[d], 0) : 0;
+    }
+    if (keys == 0) {
+        return;
+    }
+    for (partition_slots(summary->env, partition, &slot, &end); slot < end; slot++) {
+        cost += summary_slot_cost(summary, slot);
+    }
+    uint64_t key_size = value_logical_size((struct bytes){0}, VALUE_STRING, (struct bytes){0}) +
+                        count_without(cost / keys, VERSION_COST);
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (counts->bytes[d] == 0) {
+            change_counts(summary, partition,
+                          (struct count_change){.database = d,
+                                                .bytes = counts->keys[d] * key_size,
+                                                .hidden.bytes =
+                                                    summary->hidden[partition][d].keys * key_size});
+        }
+    }
+    summary_invalidate(summary, partition);
+}
+
+void summary_serve(struct summary *summary)
+{
+    for (uint32_t p = 0; p < summary->env->options.partitions_count; p++) {
+        estimate_sizes(summary, (uint16_t)p);
     }
 }
 
@@ -435,7 +538,7 @@ static void add_slot_entries(struct summary *summary, uint32_t slot)
     for (uint8_t d = 0; slot == first_slot(summary, partition) && d < QUORUM_DATABASES; d++) {
         journal_add_counts(journal, slot,
                            &(struct count_change){d, counts->keys[d], counts->expires[d],
-                                                  counts->ends_ms[d],
+                                                  counts->ends_ms[d], counts->bytes[d],
                                                   summary->hidden[partition][d]});
     }
 }
@@ -463,8 +566,7 @@ void summary_replay(struct summary *summary, const struct journal_entry *entry, 
     if (entry->kind == JOURNAL_CONTENT) {
         content_add(&summary->sums[entry->slot], entry->content, 1);
     } else if (entry->kind == JOURNAL_COUNTS) {
-        counts_add(&summary->counts[partition], entry->counts);
-        summary->hidden[partition][entry->counts.database] += entry->counts.hidden;
+        apply_counts(summary, partition, &entry->counts);
     } else {
         summary->unreliable[entry->slot] = entry->kind == JOURNAL_UNRELIABLE;
     }

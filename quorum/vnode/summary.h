@@ -1,13 +1,14 @@
 /* quorum/vnode/summary.h - per-slot checksums and per-partition key counts, kept current by every
  * write.
  *
- * DBSIZE, partition transfer and the scrub read them. Every change goes into the journal
+ * DBSIZE, dataset.h, partition transfer and the scrub read them. Every change goes into the journal
  * (journal.h), and a checkpoint stores them in pages of 64 slots. They therefore describe what was
  * written, even if the disk has lost some of it, and even after a restart. */
 #pragma once
 
 #include "base/arena.h"
 #include "base/bytes.h"
+#include "base/callback.h"
 #include "base/list.h"
 #include "base/map.h"
 #include "quorum/record/key.h"
@@ -30,6 +31,7 @@ enum { SUMMARY_PAGES = 256 };
 struct key_counts {
     uint64_t keys[QUORUM_DATABASES], expires[QUORUM_DATABASES];
     uint64_t ends_ms[QUORUM_DATABASES]; /* The sum of the expiry times, for the mean TTL. */
+    uint64_t bytes[QUORUM_DATABASES];   /* The sum of object_logical_size. */
 };
 
 /* What a recount has found in one slot. */
@@ -77,8 +79,13 @@ struct summary {
 
     /* By partition. */
     struct key_counts *counts;
-    uint64_t (*hidden)[QUORUM_DATABASES]; /* Counted keys that a range tombstone has deleted. */
+    struct hidden_counts (*hidden)[QUORUM_DATABASES];
     struct list *recounts;
+    bool *is_changed; /* The partition is in `changed`. */
+
+    uint16_t *changed; /* See summary_take_changed. */
+    uint32_t changed_count;
+    struct callback on_changed;
 
     bool is_dirty[SUMMARY_PAGES]; /* By page: it has changed since the last checkpoint. */
 };
@@ -92,6 +99,14 @@ void summary_on_change(struct summary *summary, struct bytes key, const struct o
                        const struct object *after);
 /* Get the key counts of a partition, without the keys that range tombstones have deleted. */
 void summary_counts(const struct summary *summary, uint16_t partition, struct key_counts *out);
+/* Call `on_changed`, without a result, whenever summary_take_changed ceases to return false. */
+void summary_watch(struct summary *summary, struct callback on_changed);
+/* Get a partition whose key counts have changed since it was last returned. Return false if there
+ * is none. */
+bool summary_take_changed(struct summary *summary, uint16_t *partition);
+/* End the recovery. Release 1.0 has counted no sizes, so those of its keys are estimated, and their
+ * partitions are marked for a recount by the scrub. */
+void summary_serve(struct summary *summary);
 /* Hide the counted keys of `database` (or KEY_DATABASE_ALL) after a new range tombstone, and
  * schedule the partition for the sweep. */
 void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uint8_t database);

@@ -143,6 +143,7 @@ const struct figures *figures_take(struct clients *clients)
     figures->alert_list = alerts_list(clients);
     figures->clients = clients->stats;
     figures->errors = clients->errors;
+    figures->dataset = *clients_dataset(clients);
     if (shell != NULL) {
         figures->shell = *shell;
     }

@@ -181,6 +181,13 @@
         "Keys of which this node is a replica. Empty databases other than 0 are omitted.") \
     VARYING(keys_expiring, SOURCE_KEYS_EXPIRING, GAUGE, "ringfort_keys_expiring", "db", \
         "Keys with a TTL of which this node is a replica.") \
+    VARYING(database_keys, SOURCE_DATABASE_KEYS, GAUGE, "ringfort_database_keys", "db", \
+        "Keys in the whole cluster. Every node reports the same figure.") \
+    VARYING(database_bytes, SOURCE_DATABASE_BYTES, GAUGE, "ringfort_database_bytes", "db", \
+        "Logical size of those keys and their values, without replicas and compression.") \
+    PER_MEMBER(database, SOURCE_DATABASE_KEYS, DATABASES, \
+        "One field per database that has keys: its keys, those with a TTL, and their logical " \
+        "size in bytes, in the whole cluster.") \
     SAMPLED(disk_bytes, shell->storage.disk_bytes, GAUGE, RINGFORT, NULL, \
         "Size of the data on disk.") \
     SAMPLED(disk_used_bytes, shell->storage.disk_bytes + shell->storage.unflushed_bytes, GAUGE, \
@@ -387,6 +394,7 @@ struct figures {
     struct reply_errors errors;
     struct quorum_stats quorum;
     struct replica_stats replicas;
+    struct dataset_totals dataset;
     struct shell_stats shell; /* The shell refreshes these once a second. */
 };
 

@@ -31,6 +31,7 @@ static const struct {
     {"gossip", "Gossip", NULL},
     {"transactions", "Transactions", NULL},
     {"users", "Users", NULL},
+    {"databases", "Databases", NULL},
 };
 
 enum {
@@ -103,6 +104,17 @@ static void put_regions(const struct figures *figures, struct buf *out)
     }
 }
 
+static void put_databases(const struct figures *figures, struct buf *out)
+{
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        const struct database_size *size = &figures->dataset.databases[d];
+        if (size->keys > 0) {
+            buf_printf(out, "database%u:keys=%llu,expires=%llu,bytes=%llu\r\n", d, (ull)size->keys,
+                       (ull)size->expires, (ull)size->bytes);
+        }
+    }
+}
+
 static void put_users(struct clients *clients, struct buf *out)
 {
     static const char *const NAMES[USAGES_COUNT] = {
@@ -133,6 +145,8 @@ static void put_field(struct clients *clients, const struct metric *metric,
         put_users(clients, out);
     } else if (metric->source == SOURCE_REGION_MEMBERS) {
         put_regions(figures, out);
+    } else if (metric->source == SOURCE_DATABASE_KEYS) {
+        put_databases(figures, out);
     } else if (metric->source != SOURCE_FIGURE) {
         put_members(metric, figures->view, out);
     } else if (metric->type == METRIC_TEXT) {

@@ -27,6 +27,7 @@ enum info_section {
     INFO_GOSSIP = 1 << 16,
     INFO_TRANSACTIONS = 1 << 17,
     INFO_USERS = 1 << 18,
+    INFO_DATABASES = 1 << 19,
 };
 
 /* Return the enum info_section bits that the arguments of INFO select. The names "default",

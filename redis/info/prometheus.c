@@ -170,6 +170,18 @@ static void put_databases(const struct writer *writer)
     }
 }
 
+static void put_dataset(const struct writer *writer)
+{
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        const struct database_size *size = &writer->figures->dataset.databases[d];
+        if (d == 0 || size->keys > 0) {
+            const char *number = arena_printf(&writer->clients->arena, "%u", d);
+            put_sample(writer, (struct label_values){.first = number},
+                       writer->metric->source == SOURCE_DATABASE_KEYS ? size->keys : size->bytes);
+        }
+    }
+}
+
 /* Commands that were never used are omitted. */
 static void put_commands(const struct writer *writer)
 {
@@ -264,6 +276,8 @@ void prometheus_put(struct clients *clients, struct buf *out)
         [SOURCE_ALERTS] = put_alerts,
         [SOURCE_KEYS] = put_databases,
         [SOURCE_KEYS_EXPIRING] = put_databases,
+        [SOURCE_DATABASE_KEYS] = put_dataset,
+        [SOURCE_DATABASE_BYTES] = put_dataset,
         [SOURCE_COMMAND_CALLS] = put_commands,
         [SOURCE_COMMAND_DURATION] = put_commands,
         [SOURCE_COMMAND_FAILED] = put_commands,

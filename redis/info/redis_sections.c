@@ -250,38 +250,45 @@ static void put_script_memory(const struct clients *clients, struct buf *out)
     buf_printf(out, "number_of_cached_scripts:%llu\r\n", (ull)stats.cached_count);
 }
 
+/* These fields describe the data of the whole cluster, and not the memory of this process. */
+static void put_data_size(const struct clients *clients, struct buf *out)
+{
+    const struct dataset_totals *totals = clients_dataset(clients);
+    uint64_t used = totals->bytes, dataset = used - DATASET_EMPTY_BYTES;
+
+    buf_printf(out, "used_memory:%llu\r\n", (ull)used);
+    put_human(out, "used_memory_human", used);
+    buf_printf(out, "used_memory_peak:%llu\r\n", (ull)totals->peak_bytes);
+    put_human(out, "used_memory_peak_human", totals->peak_bytes);
+    buf_printf(out, "used_memory_peak_perc:%.2f%%\r\n", 100 * ratio(used, totals->peak_bytes));
+    buf_printf(out, "used_memory_overhead:%d\r\nused_memory_startup:%d\r\n", DATASET_EMPTY_BYTES,
+               DATASET_EMPTY_BYTES);
+    buf_printf(out, "used_memory_dataset:%llu\r\nused_memory_dataset_perc:%.2f%%\r\n", (ull)dataset,
+               100 * ratio(dataset, used));
+}
+
 void redis_sections_put_memory(struct clients *clients, struct buf *out)
 {
     const struct shell_stats *shell = clients->io.shell_stats(clients->io.context);
     uint64_t used = mem_used();
-    uint64_t peak = MAX(used, clients->stats.memory_peak);
     uint64_t resident = shell == NULL ? 0 : shell->resident_bytes;
     uint64_t above = resident > used ? resident - used : 0;
     uint64_t total = shell == NULL ? 0 : shell->machine_bytes;
     uint64_t clients_bytes = 0;
-    struct quorum_stats quorum;
 
-    clients->io.quorum_stats(clients->io.context, &quorum);
     LIST_FOR (item, sessions_all(clients)) {
         clients_bytes += limits_session_memory(CONTAINER_OF(item, struct session, link));
     }
-    uint64_t dataset = MIN(quorum.cache_bytes, used);
-    buf_printf(out, "used_memory:%llu\r\n", (ull)used);
-    put_human(out, "used_memory_human", used);
+    put_data_size(clients, out);
     buf_printf(out, "used_memory_rss:%llu\r\n", (ull)resident);
     put_human(out, "used_memory_rss_human", resident);
-    buf_printf(out, "used_memory_peak:%llu\r\n", (ull)peak);
-    put_human(out, "used_memory_peak_human", peak);
-    buf_printf(out, "used_memory_peak_perc:%.2f%%\r\n", 100 * ratio(used, peak));
-    buf_printf(out, "used_memory_overhead:%llu\r\nused_memory_startup:0\r\n",
-               (ull)(used - dataset));
-    buf_printf(out, "used_memory_dataset:%llu\r\nused_memory_dataset_perc:%.2f%%\r\n", (ull)dataset,
-               100 * ratio(dataset, used));
     buf_printf(out, "used_memory_storage:%llu\r\n",
                (ull)(shell == NULL ? 0 : shell->storage.memory_bytes));
     buf_printf(out,
                "allocator_allocated:%llu\r\nallocator_active:%llu\r\nallocator_resident:%llu\r\n",
                (ull)used, (ull)used, (ull)resident);
+    buf_printf(out, "allocator_allocated_peak:%llu\r\n",
+               (ull)MAX(used, clients->stats.memory_peak));
     buf_printf(out, "allocator_rss_ratio:%.2f\r\nallocator_rss_bytes:%llu\r\n",
                ratio(resident, used), (ull)above);
     buf_printf(out, "total_system_memory:%llu\r\n", (ull)total);

@@ -10,6 +10,15 @@ struct quorum *clients_quorum(const struct clients *clients)
     return clients->io.quorum != NULL ? clients->io.quorum(clients->io.context) : NULL;
 }
 
+const struct dataset_totals *clients_dataset(const struct clients *clients)
+{
+    static const struct dataset_totals EMPTY = {.bytes = DATASET_EMPTY_BYTES,
+                                                .peak_bytes = DATASET_EMPTY_BYTES};
+    struct quorum *quorum = clients_quorum(clients);
+
+    return quorum != NULL ? quorum_dataset(quorum) : &EMPTY;
+}
+
 uint64_t clients_read_clock(struct clients *clients)
 {
     clients->clock_ns = clients->io.clock_ns != NULL ? clients->io.clock_ns() : clients->now.ns;

@@ -147,6 +147,8 @@ struct clients {
 const struct cluster_view *clients_view(const struct clients *clients);
 /* Return the replication layer, or NULL in a test that runs without one. */
 struct quorum *clients_quorum(const struct clients *clients);
+/* Return quorum_dataset, or the figures of an empty cluster if there is no replication layer. */
+const struct dataset_totals *clients_dataset(const struct clients *clients);
 /* Return the monotonic time in ns and store it in clients->clock_ns. Unlike clients->now, this
  * clock advances during an event. */
 uint64_t clients_read_clock(struct clients *clients);

@@ -2,13 +2,10 @@
 #include "redis/types/generic/object.h"
 
 #include "quorum/record/key.h"
+#include "quorum/record/object.h"
 #include "redis/types/generic/type_table.h"
 
-enum {
-    SHARED_INTEGERS = 10000, /* As in Redis. */
-    RECORD_OVERHEAD = 96,    /* Bytes for a record, its version, its cache entry and their index. */
-    ELEMENT_OVERHEAD = 2,    /* Bytes for the sizes of an element's key and value. */
-};
+enum { SHARED_INTEGERS = 10000 }; /* As in Redis. */
 
 /* ---- OBJECT ---- */
 
@@ -69,19 +66,6 @@ static bool parse_samples(struct data_call *call)
     return true;
 }
 
-static uint64_t value_usage(struct data_call *call, const struct data_key *key)
-{
-    if (key->value.type == VALUE_STRING) {
-        return key->value.bytes.size;
-    }
-    struct collection *collection = collection_open_found(call, key);
-    if (!collection_has_pages(collection)) {
-        return key->value.bytes.size;
-    }
-    uint64_t size = collection_size(collection) + collection_count(collection) * ELEMENT_OVERHEAD;
-    return key->value.bytes.size + size + size / TREE_PAGE_SIZE * RECORD_OVERHEAD;
-}
-
 void apply_memory_usage(struct data_call *call)
 {
     if (!parse_samples(call)) {
@@ -92,6 +76,7 @@ void apply_memory_usage(struct data_call *call)
         reply_null(call->reply);
         return;
     }
-    size_t key_size = key_encode(data_arena(call), key.database, key.name).size;
-    reply_integer(call->reply, (int64_t)(RECORD_OVERHEAD + key_size + value_usage(call, &key)));
+    struct bytes encoded = key_encode(data_arena(call), key.database, key.name);
+    reply_integer(call->reply,
+                  (int64_t)value_logical_size(encoded, key.value.type, key.value.bytes));
 }

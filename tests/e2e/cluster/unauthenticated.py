@@ -126,7 +126,7 @@ def nothing_sent_to_a_peer_port_changes_anything(cluster):
 
 def memory_of(node):
     with node.connect() as connection:
-        return int(connection.info("memory")["used_memory"])
+        return int(connection.info("memory")["allocator_allocated"])
 
 
 def open_crowd(node, text):

@@ -77,7 +77,7 @@ def check_is_counted(node, name, requests, is_held):
             connection.send(request)
         wait_until(lambda: is_held(client.info("everything")), f"{name}: the node holds the requests")
         after = client.info("everything")
-        used, counted = (int(after[field]) - int(before[field]) for field in ("used_memory", "client_memory_buffers"))
+        used, counted = (int(after[field]) - int(before[field]) for field in ("allocator_allocated", "client_memory_buffers"))
         print(f"{name}: {used} bytes are allocated and {counted} counted", flush=True)
         check(used < 2 * counted, f"{name}: the budget counts the memory")
         for connection in connections:

@@ -84,7 +84,7 @@ def body():
             if name == "version 1":
                 ask_for_much(node.port)
                 with Connection(node.port) as connection:
-                    peak = int(connection.info("memory")["used_memory_peak"]) // MB
+                    peak = int(connection.info("memory")["allocator_allocated_peak"]) // MB
                 check(peak < PEAK_MB_MAX, f"a node with 128 MB has used {peak} MB of them itself")
                 print(f"used at most {peak} MB")
 

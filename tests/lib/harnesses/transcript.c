@@ -639,7 +639,8 @@ static bool set_view(struct world_view *view, struct bytes word, bool on)
     }
     for (unsigned type = 0; type < ARRAY_COUNT(view->messages); type++) {
         const struct message_row *row = message_row(type);
-        if (row != NULL && (all ? type != MESSAGE_REPORT : bytes_equal_nocase(word, row->name))) {
+        if (row != NULL && (all ? type != MESSAGE_REPORT && type != MESSAGE_DATASET
+                                : bytes_equal_nocase(word, row->name))) {
             view->messages[type] = on;
             found = true;
         }

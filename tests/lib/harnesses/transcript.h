@@ -65,7 +65,7 @@
  *     deaf n3 | learn n3        withhold replica set changes from n3, or deliver the latest
  *
  *     show hint acks            print the messages with these names in message_table.h
- *     show messages             print all of those, except the periodic `report`
+ *     show messages             print all of those, except the periodic `report` and `dataset`
  *     show control              print handshakes, and the refusals of connections and message types
  *     show syncs                print the keys that each sync makes durable, and <votes> for
  *                               the log of votes

@@ -40,6 +40,7 @@ static void add_record(void *context, struct bytes key, struct bytes value)
     if (summary_is_live(key, &object)) {
         expected->counts[partition].keys[key_database(key)]++;
         expected->counts[partition].expires[key_database(key)] += expires;
+        expected->counts[partition].bytes[key_database(key)] += object_logical_size(key, &object);
     }
 }
 
@@ -58,6 +59,7 @@ static const char *find_difference(const struct expected *expected)
         const struct key_counts *is = &summary->counts[p], *wanted = &expected->counts[p];
         if (!summary_has_unreliable(summary, (uint16_t)p) &&
             (memcmp(is->keys, wanted->keys, sizeof(is->keys)) != 0 ||
+             memcmp(is->bytes, wanted->bytes, sizeof(is->bytes)) != 0 ||
              memcmp(is->expires, wanted->expires, sizeof(is->expires)) != 0)) {
             return "key counts";
         }

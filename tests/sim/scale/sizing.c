@@ -71,8 +71,8 @@ static bool count_effect(struct cluster *cluster, unsigned index, struct effect 
         for (size_t at = 0; at < bytes.size; at += 4 + be32_at(bytes.data + at)) {
             uint8_t type = bytes.data[at + 4];
             usage->frames++;
-            sizing->messages +=
-                type >= MESSAGE_READ && type < MESSAGE_END && type != MESSAGE_REPORT;
+            sizing->messages += type >= MESSAGE_READ && type < MESSAGE_END &&
+                                type != MESSAGE_REPORT && type != MESSAGE_DATASET;
         }
     }
     return true;
