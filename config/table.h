@@ -257,7 +257,10 @@ OPTION("requests-max", uint32_t, requests_max, RANGE(NUMBER, 1, 10000000), "1000
 OPTION("admitted-requests-max", uint32_t, admitted_requests_max, RANGE(NUMBER, 1, 10000000), "1024",
     SET_AT_RUN_TIME,
     "Admission control: maximum number of client operations that run at once. Further operations "
-    "wait, and connections are served round-robin.", OPTION_INTERNAL)
+    "wait, and users and their connections are served round-robin.", OPTION_INTERNAL)
+OPTION("user-turn-us", uint32_t, user_turn_us, RANGE(NUMBER, 20, 1000000), "100", SET_FOR_CLUSTER,
+    "While several users are active, each starts this many microseconds of work at a time. A "
+    "larger value gives a busy user more throughput, and the others a higher latency.")
 OPTION("script-max-time-ms", uint32_t, script_max_time_ms, RANGE(NUMBER, 1, 3600000), "5000",
     SET_FOR_CLUSTER,
     "A Lua script or function that executes for longer is aborted, and writes nothing.")

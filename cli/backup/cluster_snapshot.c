@@ -447,7 +447,16 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
         if (!snapshot->members[i].is_source) {
             continue;
         }
-        redisReply *reply = redis_client_command(snapshot->members[i].client, "ACL LIST");
+        redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.USERS");
+        if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+            strncmp(reply->str, "NOPERM ", strlen("NOPERM ")) == 0) {
+            fprintf(
+                stderr,
+                "ringfort %s: without permission for RF.USERS, the limits of users are left out\n",
+                snapshot->options.subcommand);
+            freeReplyObject(reply);
+            reply = redis_client_command(snapshot->members[i].client, "ACL LIST");
+        }
         bool is_list = reply != NULL && reply->type == REDIS_REPLY_ARRAY;
         for (size_t j = 0; is_list && j < reply->elements; j++) {
             buf_put(out, reply->element[j]->str, reply->element[j]->len);

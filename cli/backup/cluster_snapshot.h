@@ -39,7 +39,7 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot);
 MUST_CHECK bool cluster_snapshot_take(struct cluster_snapshot *snapshot);
 /* Return the reader of the snapshot. It is valid until the next cluster_snapshot_take. */
 struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot);
-/* Append the rules of all users to `out`, one line of ACL LIST each. Return false after printing an
+/* Append the rules of all users to `out`, one line of RF.USERS each. Return false after printing an
  * error. */
 MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out);
 /* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix

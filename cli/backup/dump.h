@@ -18,7 +18,7 @@ struct dump_options {
     const char *data_path;
     bool is_for_valkey;        /* Field TTLs are written for Valkey 9 instead of Redis 7.4. */
     const char *siblings_path; /* NULL for an export. */
-    struct buf *users;         /* If not NULL, it receives the lines of ACL LIST. */
+    struct buf *users;         /* If not NULL, it receives the lines of RF.USERS. */
     /* If not NULL, this function makes the written files a backup, whose time is then recorded in
      * the cluster. It returns false after printing an error. */
     bool (*complete)(void *context, const struct dump_result *result);

@@ -304,7 +304,8 @@ static struct bytes take_rule(struct bytes *rest)
 static redisReply *set_user(struct restore *restore, struct bytes name, struct bytes rules)
 {
     /* The rule "reset" would add a flag, and the users might then exceed their size limit. */
-    struct bytes resets = BYTES_LITERAL("off resetpass resetkeys resetchannels clearselectors");
+    struct bytes resets = BYTES_LITERAL("off resetpass resetkeys resetchannels clearselectors "
+                                        "max-requests-per-second=0 max-connections=0");
     struct bytes *argv = ARENA_ARRAY(&restore->arena, struct bytes, RULES_PER_COMMAND + 1);
     const struct bytes on_or_off = take_rule(&rules);
     redisReply *reply = NULL;
@@ -326,7 +327,7 @@ static redisReply *set_user(struct restore *restore, struct bytes name, struct b
     return reply;
 }
 
-/* Restore the user in a line of ACL LIST. Changing the two users that give access to the target
+/* Restore the user in a line of RF.USERS. Changing the two users that give access to the target
  * cluster could lock the operator out, or remove the cluster's password. */
 static bool restore_user(struct restore *restore, struct bytes line)
 {

@@ -19,6 +19,11 @@ struct acl {
     struct acl_sources *sources;
 };
 
+const char *const ACL_LIMIT_RULES[ACL_LIMITS_COUNT] = {
+    [ACL_LIMIT_REQUESTS] = "max-requests-per-second=",
+    [ACL_LIMIT_CONNECTIONS] = "max-connections=",
+};
+
 /* ---- Users ---- */
 
 static struct acl_selector *root_selector(const struct acl_user *user)
@@ -72,6 +77,7 @@ static struct acl_user *user_copy(const struct acl_user *from)
     to->on = from->on;
     to->nopass = from->nopass;
     to->sanitize = from->sanitize;
+    memcpy(to->limits, from->limits, sizeof(to->limits));
     buf_put_bytes(&to->passwords, buf_bytes(&from->passwords));
     clear_selectors(to, true);
     LIST_FOR (item, &from->selectors) {
@@ -89,6 +95,7 @@ static void user_replace(struct acl_user *to, struct acl_user *from)
     to->on = from->on;
     to->nopass = from->nopass;
     to->sanitize = from->sanitize;
+    memcpy(to->limits, from->limits, sizeof(to->limits));
     to->has_unknown_rule = from->has_unknown_rule;
     to->passwords = from->passwords;
     from->passwords = passwords;
@@ -196,6 +203,31 @@ static enum acl_error add_selector(struct acl_user *user, struct bytes rules)
     return result;
 }
 
+enum acl_limit acl_limit_of(struct bytes rule)
+{
+    enum acl_limit limit = 0;
+
+    for (; limit < ACL_LIMITS_COUNT; limit++) {
+        size_t size = MIN(rule.size, strlen(ACL_LIMIT_RULES[limit]));
+        if (bytes_equal_nocase((struct bytes){rule.data, size}, ACL_LIMIT_RULES[limit])) {
+            break;
+        }
+    }
+    return limit;
+}
+
+static enum acl_error set_limit(struct acl_user *user, enum acl_limit limit, struct bytes rule)
+{
+    int64_t number;
+
+    if (!bytes_to_i64(acl_skip(rule, strlen(ACL_LIMIT_RULES[limit])), &number) || number < 0 ||
+        number > ACL_LIMIT_MAX) {
+        return ACL_ERROR_BAD_NUMBER;
+    }
+    user->limits[limit] = (uint32_t)number;
+    return ACL_OK;
+}
+
 static enum acl_error user_apply(struct acl_user *user, struct bytes rule)
 {
     struct bytes keyword = acl_until_nul(rule);
@@ -224,6 +256,9 @@ static enum acl_error user_apply(struct acl_user *user, struct bytes rule)
         buf_clear(&user->passwords);
         user->on = user->nopass = false;
         user->sanitize = "sanitize-payload";
+        memset(user->limits, 0, sizeof(user->limits));
+    } else if (acl_limit_of(rule) != ACL_LIMITS_COUNT) {
+        return set_limit(user, acl_limit_of(rule), rule);
     } else {
         return acl_selector_apply(root_selector(user), rule);
     }

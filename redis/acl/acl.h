@@ -3,7 +3,8 @@
  * The rule syntax is that of Redis 7.0: `on >secret ~cache:* %R~shared:* &news +@read`. A user
  * has a root selector and may have more selectors, written in parentheses. A request is allowed
  * if one selector allows all of it. Rules may name Redis commands that Ringfort lacks, so
- * existing ACL files load unchanged.
+ * existing ACL files load unchanged. Ringfort adds the rules of enum acl_limit, such as
+ * `max-connections=100`.
  *
  * Pure. A struct acl owns its users, and the limits below bound their memory. */
 #pragma once
@@ -24,15 +25,23 @@ enum {
     ACL_FIRST_ARGS_SIZE_MAX = 1024,  /* Bytes of a selector's rules like +select|0. */
 };
 
+/* What a user may use of each node. */
+enum acl_limit { ACL_LIMIT_REQUESTS, ACL_LIMIT_CONNECTIONS, ACL_LIMITS_COUNT };
+enum { ACL_LIMIT_MAX = 1000000000 };
+
+/* The rule of each limit, up to its number. */
+extern const char *const ACL_LIMIT_RULES[ACL_LIMITS_COUNT];
+
 struct acl_user {
     struct list link;
     const struct command_table *table; /* Borrowed. */
     const struct acl *acl;             /* The table of users that owns this one. */
     struct bytes name;                 /* Owned. */
     bool on, nopass;
-    bool unrestricted;     /* The root selector allows every request. */
-    bool loaded_from_file; /* The user was defined by acl_load. */
-    bool has_unknown_rule; /* acl_define_user has skipped a rule of a later release. */
+    uint32_t limits[ACL_LIMITS_COUNT]; /* 0: none. */
+    bool unrestricted;                 /* The root selector allows every request. */
+    bool loaded_from_file;             /* The user was defined by acl_load. */
+    bool has_unknown_rule;             /* acl_define_user has skipped a rule of a later release. */
     const char *sanitize;  /* "" or a *sanitize-payload flag, which is only displayed. */
     struct buf passwords;  /* The 32-byte SHA-256 hash of each password. */
     struct list selectors; /* The first element is the root selector. */
@@ -55,6 +64,9 @@ enum acl_denial {
     ACL_DENIED_CHANNEL,
     ACL_OVER_BUDGET, /* Matching the arguments against the user's patterns takes too long. */
 };
+
+/* Return the limit that a rule sets, or ACL_LIMITS_COUNT if the rule is of another kind. */
+enum acl_limit acl_limit_of(struct bytes rule);
 
 /* Return a table with the user "default", which has all permissions and requires `password`
  * unless that is "". The caller frees the table with acl_free. */

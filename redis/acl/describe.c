@@ -151,6 +151,11 @@ void acl_describe(struct acl_user *user)
     for (size_t i = 0; i < user->passwords.size; i++) {
         buf_printf(out, "%s%02x", i % 32 == 0 ? " #" : "", user->passwords.data[i]);
     }
+    for (enum acl_limit limit = 0; limit < ACL_LIMITS_COUNT; limit++) {
+        if (user->limits[limit] != 0) {
+            buf_printf(out, " %s%u", ACL_LIMIT_RULES[limit], (unsigned)user->limits[limit]);
+        }
+    }
     LIST_FOR (item, &user->selectors) {
         buf_put_u8(out, item == user->selectors.next ? ' ' : '\n');
         describe_selector(CONTAINER_OF(item, struct acl_selector, link), out);
@@ -158,18 +163,31 @@ void acl_describe(struct acl_user *user)
     acl_describe_text(user);
 }
 
-void acl_describe_text(struct acl_user *user)
+void acl_describe_rules(const struct acl_user *user, bool with_limits, struct buf *out)
 {
+    struct bytes definition = buf_bytes(&user->definition);
     const char *close = "";
 
-    buf_clear(&user->text);
-    for (size_t i = 0; i < user->definition.size; i++) {
-        if (user->definition.data[i] == '\n') {
-            buf_printf(&user->text, "%s (", close);
+    /* Each word but the first begins with its separator. */
+    for (size_t at = 0, end = 1; at < definition.size; at = end++) {
+        while (end < definition.size && definition.data[end] != ' ' &&
+               definition.data[end] != '\n') {
+            end++;
+        }
+        struct bytes word = {definition.data + at, end - at};
+        if (word.data[0] == '\n') {
+            buf_printf(out, "%s (", close);
+            buf_put_bytes(out, acl_skip(word, 1));
             close = ")";
-        } else {
-            buf_put_u8(&user->text, user->definition.data[i]);
+        } else if (with_limits || acl_limit_of(acl_skip(word, 1)) == ACL_LIMITS_COUNT) {
+            buf_put_bytes(out, word);
         }
     }
-    buf_printf(&user->text, "%s", close);
+    buf_printf(out, "%s", close);
+}
+
+void acl_describe_text(struct acl_user *user)
+{
+    buf_clear(&user->text);
+    acl_describe_rules(user, false /* with_limits */, &user->text);
 }

@@ -14,3 +14,6 @@ void acl_describe_channels(const struct acl_selector *selector, struct buf *out)
 void acl_describe(struct acl_user *user);
 /* Regenerate user->text from user->definition. */
 void acl_describe_text(struct acl_user *user);
+/* Append the rules in user->definition, in the syntax of ACL SETUSER. Without the limits, they are
+ * rules that Redis and its tools know. */
+void acl_describe_rules(const struct acl_user *user, bool with_limits, struct buf *out);

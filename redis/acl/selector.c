@@ -255,6 +255,7 @@ void acl_selector_set_all(struct acl_selector *selector, bool allow)
 const char *const ACL_ERROR_TEXTS[] = {
     [ACL_ERROR_UNKNOWN_NAME] = "Unknown command or category name in ACL",
     [ACL_ERROR_SYNTAX] = "Syntax error",
+    [ACL_ERROR_BAD_NUMBER] = "The limit must be a number up to 1000000000, or 0 for no limit",
     [ACL_ERROR_AFTER_ALL_KEYS] =
         "Adding a pattern after the * pattern (or the 'allkeys' flag) is not valid and "
         "does not have any effect. Try 'resetkeys' to start with an empty list of patterns",

@@ -34,6 +34,7 @@ enum acl_error {
     ACL_ERROR_BAD_HASH,
     ACL_ERROR_SUBCOMMAND_FIRST_ARG,
     ACL_ERROR_LIMIT,
+    ACL_ERROR_BAD_NUMBER,
 };
 /* The message for each enum acl_error. */
 extern const char *const ACL_ERROR_TEXTS[];

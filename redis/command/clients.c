@@ -219,6 +219,17 @@ static void enter(void *context, struct now now)
     activity_on_event(clients);
 }
 
+static void schedule_turn(struct clients *clients)
+{
+    uint64_t at_ns =
+        sessions_first(clients, SESSIONS_YIELDED) != NULL ? 0 : admission_next_ns(clients);
+
+    at_ns = at_ns <= clients->now.ns ? 0 : at_ns;
+    if (at_ns != timer_at_ns(&clients->turn)) {
+        timer_set(clients->timers, &clients->turn, at_ns);
+    }
+}
+
 /* Only the outermost call runs the ready sessions, so that no handler starts inside another. */
 static void leave(void *context)
 {
@@ -234,11 +245,7 @@ static void leave(void *context)
         output_flush(clients);
         sessions_free_closed(clients);
         arena_reset(&clients->arena);
-        if (admission_has_next(clients) || sessions_first(clients, SESSIONS_YIELDED) != NULL) {
-            timer_set_by(clients->timers, &clients->turn, 0);
-        } else {
-            timer_cancel(clients->timers, &clients->turn);
-        }
+        schedule_turn(clients);
     }
     clients->depth--;
 }
@@ -484,9 +491,7 @@ bool clients_accept_traffic(struct clients *clients, struct now now)
 
 void clients_on_suspect_wait(struct clients *clients)
 {
-    if (admission_has_next(clients)) {
-        timer_set_by(clients->timers, &clients->turn, 0);
-    }
+    schedule_turn(clients);
 }
 
 void clients_on_member_down(struct clients *clients)

@@ -312,7 +312,7 @@ enum session_block dispatch_wait_reason(struct invocation *in)
         return BLOCK_PEERS;
     }
     if (command_accesses_data(in->command) &&
-        !admission_try(session, consistency_is_regional(session, &in->consistency))) {
+        !admission_try(in, consistency_is_regional(session, &in->consistency))) {
         return BLOCK_ADMISSION;
     }
     return BLOCK_NONE;

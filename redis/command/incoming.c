@@ -2,6 +2,7 @@
 
 #include "redis/command/dispatch.h"
 #include "redis/command/multi.h"
+#include "redis/session/admission.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
@@ -38,6 +39,25 @@ static enum session_block reject(struct invocation *in, enum command_in_multi ru
     return dispatch_reply(in);
 }
 
+/* Return true if the limits of the session's user apply to a request. They do not apply to AUTH and
+ * the like, because the connection may be that of another user. */
+static bool is_request_of_user(const struct invocation *in)
+{
+    const struct command *command = command_find_called(&in->clients->index, in->argv, 1);
+
+    return login_is_authenticated(in->session) &&
+           (command == NULL || !command->traits.admission.no_auth);
+}
+
+static enum session_block refuse_connection(struct invocation *in)
+{
+    in->clients->stats.connections_rejected++;
+    reply_error(&in->reply, LOGIN_USER_FULL_ERROR);
+    (void)dispatch_reply(in);
+    lifecycle_close_after_replies(in->session);
+    return BLOCK_NONE;
+}
+
 enum session_block incoming_execute(struct session *session, const struct bytes *argv,
                                     uint32_t argc)
 {
@@ -51,6 +71,16 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     }
     if (close_if_http(session, argv[0])) {
         return BLOCK_NONE;
+    }
+    if (!session->login.is_counted && is_request_of_user(&in)) {
+        if (!login_user_has_slot(session, session->user)) {
+            return refuse_connection(&in);
+        }
+        login_count(session);
+    }
+    if (admission_must_wait(session) && is_request_of_user(&in)) {
+        admission_wait(session);
+        return BLOCK_ADMISSION;
     }
     bool accepted = dispatch_check(&in);
     enum command_in_multi rule = in.command == NULL ? IN_MULTI_QUEUED : in.command->in_multi;

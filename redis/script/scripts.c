@@ -146,6 +146,24 @@ static struct execution *run_new(const struct data_call *call)
     return run;
 }
 
+static uint64_t slice_ns(const struct data_host *host)
+{
+    return host->turn_us == 0 ? VM_SLICE_NS : MIN(host->turn_us * NS_PER_US, (uint64_t)VM_SLICE_NS);
+}
+
+/* A user gets at most half of the interpreters that the others have left, so that its long scripts
+ * cannot keep theirs from starting. */
+static bool has_free_interpreter(const struct data_context *context)
+{
+    const struct scripts *scripts = context->host.scripts;
+    unsigned held_count = 0;
+
+    for (unsigned i = 0; context->host.has_users && i < scripts->active_count; i++) {
+        held_count += bytes_equal(scripts->active[i]->shared.context->user, context->user);
+    }
+    return held_count < ACTIVE_MAX - scripts->active_count;
+}
+
 /* Give the command an interpreter. Return false if it must wait for a later turn. */
 static bool run_start(struct execution *run, const struct data_call *call,
                       int (*task)(struct lua_State *))
@@ -153,7 +171,8 @@ static bool run_start(struct execution *run, const struct data_call *call,
     struct scripts *scripts = call->context->host.scripts;
     const struct options *options = call->context->host.options;
 
-    if (scripts->active_count == ACTIVE_MAX || scripts->unyielded_ns >= VM_SLICE_NS) {
+    if (!has_free_interpreter(call->context) ||
+        scripts->unyielded_ns >= slice_ns(&call->context->host)) {
         return false;
     }
     run->shared.argv = call->argv;
@@ -217,7 +236,7 @@ static enum vm_status run_slice(struct execution *run, struct data_call *call,
     }
     uint64_t used_ns = vm_used_ns(run->vm);
     context->suspender = (struct data_suspender){vm_suspend, run->vm};
-    enum vm_status status = vm_resume(run->vm);
+    enum vm_status status = vm_resume(run->vm, slice_ns(&context->host));
     context->suspender = own;
     context->host.scripts->unyielded_ns += vm_used_ns(run->vm) - used_ns;
     /* Only one script runs at a time, so the budget is exceeded by at most one slice's growth. */

@@ -45,7 +45,7 @@ struct vm {
     size_t stack_peak, stack_max;
     uint64_t work;
     volatile uint64_t check_work; /* The value of `work` at which the next check is due. */
-    uint64_t slice_start_ns;
+    uint64_t slice_start_ns, slice_ns;
     uint64_t used_ns, used_max_ns; /* The duration of the task's earlier slices, and the limit. */
     uint32_t cache_count;
     volatile bool is_running; /* Control is on the fiber. */
@@ -89,7 +89,7 @@ static void check_limits(struct vm *vm)
     if (stack_size(vm) > vm->stack_max) {
         suspend(vm, VM_OUT_OF_MEMORY);
     }
-    if (now_ns(vm) - vm->slice_start_ns >= VM_SLICE_NS) {
+    if (now_ns(vm) - vm->slice_start_ns >= vm->slice_ns) {
         suspend(vm, VM_PREEMPTED);
     }
 }
@@ -244,10 +244,11 @@ static void watch(const struct vm *vm, struct vm *running)
     }
 }
 
-enum vm_status vm_resume(struct vm *vm)
+enum vm_status vm_resume(struct vm *vm, uint64_t slice_ns)
 {
     ASSERT(vm->status == VM_WAITING || vm->status == VM_PREEMPTED);
     vm->slice_start_ns = now_ns(vm);
+    vm->slice_ns = slice_ns;
     watch(vm, vm);
     fiber_resume(vm->fiber);
     watch(vm, NULL);

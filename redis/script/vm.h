@@ -62,8 +62,8 @@ bool vm_free_some(struct vm *vm);
 void vm_free(struct vm *vm);
 /* Give a task to a new or finished interpreter. The task starts in vm_resume. */
 void vm_start(struct vm *vm, const struct vm_task *task);
-/* Run the task for at most about VM_SLICE_NS. */
-enum vm_status vm_resume(struct vm *vm);
+/* Run the task for at most about `slice_ns`, which is VM_SLICE_NS or less. */
+enum vm_status vm_resume(struct vm *vm, uint64_t slice_ns);
 /* Return true if the last task has finished and has left nothing that could affect the next. */
 bool vm_is_reusable(const struct vm *vm);
 /* Return the time in ns that the current or last task has run. */

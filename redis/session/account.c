@@ -1,15 +1,33 @@
 #include "redis/session/account.h"
 
 #include "base/hash.h"
+#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/session/env.h"
 
 #include <string.h>
 
+enum {
+    ACTIVE_MS = 2500,    /* Activity outlasts one late report. */
+    REPORT_GAP_MS = 100, /* The least time before an early report. */
+};
+
 struct accounts {
     struct list all;
     struct map by_id; /* Without those of deleted users. */
+    /* The last two users to be active on any node. They include a rival of every user. */
+    struct active_user {
+        uint64_t id, until_ns;
+    } last, previous;
+    uint64_t reported_ns;
+    struct timer early_report;
 };
+
+static void on_early_report(void *context, struct timer *timer)
+{
+    (void)timer;
+    accounts_report(context);
+}
 
 static uint64_t id_of(const struct acl_user *user)
 {
@@ -25,6 +43,7 @@ struct accounts *accounts_new(struct clients *clients)
 
     list_init(&accounts->all);
     map_init(&accounts->by_id);
+    accounts->early_report = (struct timer){.fire = on_early_report, .context = clients};
     clients->accounts = accounts;
     LIST_FOR (item, acl_users(clients->acl)) {
         (void)accounts_open(clients, CONTAINER_OF(item, struct acl_user, link));
@@ -35,6 +54,7 @@ struct accounts *accounts_new(struct clients *clients)
 static void account_free(struct account *account)
 {
     list_remove(&account->link);
+    admission_release_account(account);
     mem_free(account);
 }
 
@@ -62,6 +82,7 @@ struct account *accounts_open(struct clients *clients, const struct acl_user *us
         account = mem_alloc_zero(1, sizeof(*account));
         account->id = id;
         account->user = user;
+        admission_init_account(account);
         list_push_back(&accounts->all, &account->link);
         (void)map_set(&accounts->by_id, id, account);
     }
@@ -77,6 +98,56 @@ void accounts_close(struct clients *clients, const struct acl_user *user)
     }
 }
 
+size_t accounts_count(const struct clients *clients)
+{
+    return clients->accounts->by_id.count;
+}
+
+/* ---- Active users ---- */
+
+static void note_active(struct clients *clients, uint64_t id)
+{
+    struct accounts *accounts = clients->accounts;
+
+    if (accounts->last.id != id) {
+        accounts->previous = accounts->last;
+    }
+    accounts->last = (struct active_user){id, clients->now.ns + ACTIVE_MS * NS_PER_MS};
+}
+
+void account_set_active(struct clients *clients, struct account *account)
+{
+    struct accounts *accounts = clients->accounts;
+
+    if (accounts->by_id.count == 1) {
+        return;
+    }
+    if (account->active_until_ns <= clients->now.ns && clients_view(clients)->members_count > 1) {
+        timer_set_by(clients->timers, &accounts->early_report,
+                     accounts->reported_ns + REPORT_GAP_MS * NS_PER_MS);
+    }
+    note_active(clients, account->id);
+    account->active_until_ns = accounts->last.until_ns;
+    account->was_active = true;
+}
+
+uint64_t account_rivals_until_ns(const struct clients *clients, const struct account *account)
+{
+    const struct accounts *accounts = clients->accounts;
+
+    return accounts->last.id != account->id ? accounts->last.until_ns : accounts->previous.until_ns;
+}
+
+bool account_has_rivals(const struct clients *clients, const struct account *account)
+{
+    return account_rivals_until_ns(clients, account) > clients->now.ns;
+}
+
+bool accounts_are_competing(const struct clients *clients, uint64_t now_ns)
+{
+    return clients->accounts->previous.until_ns > now_ns;
+}
+
 /* ---- Reports ---- */
 
 static bool is_zero(const uint64_t usage[USAGES_COUNT])
@@ -89,6 +160,8 @@ static bool is_zero(const uint64_t usage[USAGES_COUNT])
 static void put_entry(struct account *account, struct buf *report)
 {
     buf_put_be64(report, account->id);
+    buf_put_u8(report, account->was_active);
+    account->was_active = false;
     for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
         buf_put_varint(report, account->unreported[usage]);
         account->reported[usage] += account->unreported[usage];
@@ -105,11 +178,13 @@ void accounts_report(struct clients *clients)
         struct account *account = CONTAINER_OF(item, struct account, link);
         if (account->user == NULL && account->calls_count == 0) {
             account_free(account);
-        } else if (account->user != NULL && !is_zero(account->unreported)) {
+        } else if (account->user != NULL &&
+                   (account->was_active || !is_zero(account->unreported))) {
             put_entry(account, &report);
         }
     }
     if (report.size > 0 && clients_view(clients)->members_count > 1) {
+        clients->accounts->reported_ns = clients->io.now->ns;
         const struct server_request request = {SERVER_TOPIC_ACCOUNTS, buf_bytes(&report),
                                                .timeout_ms = clients->options->request_timeout_ms};
         clients->io.query(clients->io.context,
@@ -124,8 +199,12 @@ bool accounts_on_report(struct clients *clients, struct bytes report, struct buf
 
     (void)response;
     while (!in.failed && reader_left(&in) > 0) {
+        uint64_t id = reader_be64(&in);
         /* This node may not know the user yet, or any more. */
-        struct account *account = map_get(&clients->accounts->by_id, reader_be64(&in));
+        struct account *account = map_get(&clients->accounts->by_id, id);
+        if (reader_u8(&in) != 0) {
+            note_active(clients, id);
+        }
         for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
             uint64_t growth = reader_varint(&in);
             if (account != NULL && !in.failed) {

@@ -5,14 +5,18 @@
  * of one per user and member, and no sum falls when a member restarts. Like any counter, the sums
  * begin when the node starts. They lack the reports of members that were unreachable at the time.
  *
+ * A user is *active* for a short time after each of its commands on data. The reports carry that
+ * too, because a command can cause work on any node. A user that becomes active is reported early.
+ *
  *     report   entry...
- *     entry    id of the user u64 | one varint for each enum usage
+ *     entry    id of the user u64 | is active u8 | one varint for each enum usage
  *
  * Pure. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/list.h"
+#include "redis/session/admission.h"
 
 struct acl_user;
 struct arena;
@@ -34,8 +38,12 @@ struct account {
     uint64_t id;                 /* A hash of the user's name, which is the same on all nodes. */
     const struct acl_user *user; /* NULL once the user has been deleted. */
     uint32_t calls_count;        /* call.c: the calls that refer to the account. */
-    uint64_t unreported[USAGES_COUNT]; /* Of this node, since its last report. */
-    uint64_t reported[USAGES_COUNT];   /* Of all nodes. */
+    uint32_t connections_count;  /* login.c: the sessions that count toward the user's limit. */
+    uint64_t active_until_ns;    /* On this node. */
+    bool was_active;             /* On this node, since its last report. */
+    struct account_admission admission; /* admission.c */
+    uint64_t unreported[USAGES_COUNT];  /* Of this node, since its last report. */
+    uint64_t reported[USAGES_COUNT];    /* Of all nodes. */
 };
 
 /* Return a new clients->accounts, with an account for each user of clients->acl. */
@@ -50,12 +58,23 @@ struct account *accounts_open(struct clients *clients, const struct acl_user *us
  * account is freed by a later accounts_report, after its calls have ended. */
 void accounts_close(struct clients *clients, const struct acl_user *user);
 
-/* Send this node's report, unless it would be empty. Call about once a second, between events. */
+/* Send this node's report, unless it would be empty. Call about once a second. */
 void accounts_report(struct clients *clients);
 /* Add the report of another node. Return false if it is malformed. The response is empty. */
 bool accounts_on_report(struct clients *clients, struct bytes report, struct buf *response);
 /* Set the sums that this node shows to 0, for CONFIG RESETSTAT. Other nodes keep theirs. */
 void accounts_reset(struct clients *clients);
+
+/* Record that the user has sent a command on data to this node. */
+void account_set_active(struct clients *clients, struct account *account);
+/* Return the monotonic time until which some other user is active on any node. It may be 0. */
+uint64_t account_rivals_until_ns(const struct clients *clients, const struct account *account);
+/* Return true if that time is still ahead. */
+bool account_has_rivals(const struct clients *clients, const struct account *account);
+/* Return true if several users are active at the monotonic time `now_ns`. */
+bool accounts_are_competing(const struct clients *clients, uint64_t now_ns);
+/* Return the number of users. */
+size_t accounts_count(const struct clients *clients);
 
 /* Return what the user has consumed in the whole cluster. */
 uint64_t account_total(const struct account *account, enum usage usage);

@@ -1,23 +1,42 @@
 #include "redis/session/admission.h"
 
 #include "base/time_units.h"
+#include "redis/acl/acl.h"
+#include "redis/session/call.h"
+#include "redis/session/hold.h"
 #include "redis/session/inflight.h"
+#include "redis/session/invocation.h"
 #include "redis/session/session.h"
 
 enum {
     WINDOW_MIN = 32,
     WINDOW_INITIAL = 128,
     RESULTS_PER_STEP = 8, /* Fast results that move the window by one. */
+    RESERVE_DIVISOR = 4,  /* A user with less than this part of the window in flight has little. */
+    UNIT_US = 4,          /* What one key, or one unit of weight, costs a node. */
+    PARSE_NS = 500,       /* What a request costs before it is executed. */
+    /* A node's cost recurs at each replica, so a smaller factor would leave no time for others. */
+    PAUSE_FACTOR = 4,
+    LEARNING_DIVISOR = 8, /* The weight of a new sample in the moving average is 1/8. */
+    /* A turn is short. If it were spread over all pipelines, each reply would take a system call.
+     */
+    PIPELINE_GRANTS = 16,
 };
 
-/* Regional requests have a second set of these queues, from index QUEUE_KINDS on. */
-enum admission_queue { QUEUE_SINGLE, QUEUE_PIPELINED, QUEUE_LARGE, QUEUE_KINDS };
-enum { QUEUES_COUNT = 2 * QUEUE_KINDS };
+/* Regional requests have a second set of the queues before QUEUE_KINDS, from that index on. */
+enum admission_queue {
+    QUEUE_SINGLE,
+    QUEUE_PIPELINED,
+    QUEUE_LARGE,
+    QUEUE_KINDS,
+    QUEUE_ANY = 2 * QUEUE_KINDS, /* The request has not been examined. */
+};
+
+_Static_assert(QUEUE_ANY + 1 == ADMISSION_QUEUES_COUNT, "each queue has a list");
 
 struct admission {
-    struct list queues[QUEUES_COUNT];
-    unsigned last_served;
-    uint32_t queued_count;
+    struct list waiting;       /* The accounts with queued sessions, in the order of service. */
+    uint32_t queued_counts[3]; /* By queue / QUEUE_KINDS: global, regional, and QUEUE_ANY. */
     uint32_t window;
     uint32_t fast_results; /* Since the last step. */
     uint64_t halved_ns;
@@ -28,9 +47,7 @@ struct admission *admission_new(struct clients *clients)
 {
     struct admission *admission = mem_alloc_zero(1, sizeof(*admission));
 
-    for (size_t i = 0; i < QUEUES_COUNT; i++) {
-        list_init(&admission->queues[i]);
-    }
+    list_init(&admission->waiting);
     admission->window = MIN(clients->options->admitted_requests_max, (uint32_t)WINDOW_INITIAL);
     return admission;
 }
@@ -40,6 +57,20 @@ void admission_free(struct clients *clients)
     mem_free(clients->admission);
 }
 
+void admission_init_account(struct account *account)
+{
+    list_init(&account->admission.link);
+    for (size_t i = 0; i < ADMISSION_QUEUES_COUNT; i++) {
+        list_init(&account->admission.queues[i]);
+    }
+}
+
+void admission_release_account(struct account *account)
+{
+    ASSERT(account->admission.queued_count == 0);
+    mem_free(account->admission.learned_us);
+}
+
 void admission_attach(struct session *session)
 {
     list_init(&session->admission.link);
@@ -47,83 +78,292 @@ void admission_attach(struct session *session)
 
 void admission_detach(struct session *session)
 {
-    if (!list_empty(&session->admission.link)) {
-        list_remove(&session->admission.link);
-        session->clients->admission->queued_count--;
-    }
-}
+    struct session_admission *own = &session->admission;
 
-/* ---- Queues ---- */
-
-static bool window_is_open(const struct clients *clients, bool is_regional, bool large)
-{
-    struct inflight_load load = inflight_load(clients, is_regional);
-
-    return (large ? load.weight : load.running) <
-           clients->admission->window + admission_stalled_count(clients);
-}
-
-static bool has_competitors(const struct admission *admission, bool is_regional, bool large)
-{
-    const struct list *queues = &admission->queues[is_regional ? QUEUE_KINDS : 0];
-
-    return large ? !list_empty(&queues[QUEUE_LARGE])
-                 : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
-}
-
-bool admission_try(struct session *session, bool is_regional)
-{
-    struct admission *admission = session->clients->admission;
-    bool large = inflight_weight_of(session->input.request_size) > 1;
-
-    if (!list_empty(&session->admission.link)) {
-        return false; /* New input made a queued session parse its request again. */
-    }
-    if ((session->admission.granted || !has_competitors(admission, is_regional, large)) &&
-        window_is_open(session->clients, is_regional, large)) {
-        session->admission.granted = false;
-        return true;
-    }
-    enum admission_queue queue = large                     ? QUEUE_LARGE
-                                 : session->input.has_more ? QUEUE_PIPELINED
-                                                           : QUEUE_SINGLE;
-    list_push_back(&admission->queues[(is_regional ? QUEUE_KINDS : 0) + queue],
-                   &session->admission.link);
-    admission->queued_count++;
-    return false;
-}
-
-static bool can_serve(const struct clients *clients, unsigned queue)
-{
-    return !list_empty(&clients->admission->queues[queue]) &&
-           window_is_open(clients, queue >= QUEUE_KINDS, queue % QUEUE_KINDS == QUEUE_LARGE);
-}
-
-bool admission_has_next(const struct clients *clients)
-{
-    for (unsigned i = 0; i < QUEUES_COUNT && clients->admission->queued_count > 0; i++) {
-        if (can_serve(clients, i)) {
-            return true;
+    if (!list_empty(&own->link)) {
+        list_remove(&own->link);
+        session->clients->admission->queued_counts[own->queue / QUEUE_KINDS]--;
+        if (--own->account->admission.queued_count == 0) {
+            list_remove(&own->account->admission.link);
         }
     }
+}
+
+/* A session keeps its place if new input makes it parse its request again. */
+static void enqueue(struct session *session, unsigned queue)
+{
+    struct admission *admission = session->clients->admission;
+    struct account_admission *user = &session->account->admission;
+
+    if (!list_empty(&session->admission.link)) {
+        return;
+    }
+    list_push_back(&user->queues[queue], &session->admission.link);
+    session->admission.account = session->account;
+    session->admission.queue = queue;
+    session->admission.grants = 0;
+    admission->queued_counts[queue / QUEUE_KINDS]++;
+    if (user->queued_count++ == 0) {
+        list_push_back(&admission->waiting, &user->link);
+    }
+}
+
+/* ---- Every request ---- */
+
+/* Return the time in which the user's token bucket gains one request, or 0 if it has no limit. */
+static uint64_t token_ns(const struct account *account)
+{
+    uint32_t limit = account->user->limits[ACL_LIMIT_REQUESTS];
+
+    return limit == 0 ? 0 : NS_PER_SECOND / limit;
+}
+
+/* Return the time from which the user may begin a request. The time of an event changes only after
+ * the event loop has polled. */
+static uint64_t request_ready_ns(const struct clients *clients, const struct account *account)
+{
+    const struct account_admission *user = &account->admission;
+    uint64_t ready_ns =
+        user->busy_ns >= clients->options->user_turn_us * NS_PER_US ? user->polled_ns + 1 : 0;
+
+    if (token_ns(account) > 0 && !hold_is_draining(clients)) {
+        uint64_t full_ns = user->full_ns + token_ns(account);
+        ready_ns = MAX(ready_ns, full_ns - MIN(full_ns, NS_PER_SECOND));
+    }
+    return ready_ns;
+}
+
+bool admission_must_wait(const struct session *session)
+{
+    const struct account *account = session->account;
+
+    return request_ready_ns(session->clients, account) > session->clients->now.ns ||
+           (!list_empty(&account->admission.queues[QUEUE_ANY]) && session->admission.grants == 0);
+}
+
+void admission_wait(struct session *session)
+{
+    enqueue(session, QUEUE_ANY);
+}
+
+void admission_on_request(struct session *session)
+{
+    struct clients *clients = session->clients;
+    struct account_admission *user = &session->account->admission;
+
+    admission_detach(session); /* A queued request may have been rejected when parsed again. */
+    if (session->admission.grants > 0) {
+        session->admission.grants = session->input.has_more ? session->admission.grants - 1 : 0;
+    }
+    if (!session->login.is_counted) {
+        return; /* The connection has yet to show whose it is. */
+    }
+    if (token_ns(session->account) > 0) {
+        user->full_ns = MAX(user->full_ns, clients->now.ns) + token_ns(session->account);
+    }
+    if (account_has_rivals(clients, session->account)) {
+        uint64_t began_ns = clients->clock_ns;
+        user->busy_ns = user->polled_ns == clients->now.ns ? user->busy_ns : 0;
+        user->polled_ns = clients->now.ns;
+        user->busy_ns += PARSE_NS + clients_read_clock(clients) - began_ns;
+    }
+}
+
+/* ---- Costs ---- */
+
+static uint32_t *learned_of(const struct session *session)
+{
+    const struct command_table *commands = session->clients->commands;
+    struct account_admission *user = &session->account->admission;
+
+    if (user->learned_us == NULL) {
+        user->learned_us = mem_alloc_zero(commands->count, sizeof(user->learned_us[0]));
+    }
+    return &user->learned_us[command_number(commands, session->last_command)];
+}
+
+/* Return the estimated cost of a request. For EXEC, `in` is only one of its commands. */
+static uint64_t cost_of(const struct invocation *in)
+{
+    const struct session *session = in->session;
+    uint32_t keys_count = command_keys(in->command, in->argv, in->argc).count;
+    uint32_t commands_count = session->multi != NULL ? session->multi->count : 0;
+    uint64_t units = (uint64_t)inflight_weight_of(session->input.request_size) - 1 +
+                     MAX(keys_count, MAX(commands_count, 1U));
+    uint32_t learned_us = *learned_of(session);
+    /* Nothing bounds the time of a new script, or tells what a scan makes the replicas read. */
+    bool is_unknown = in->command->traits.transaction.script
+                          ? learned_us == 0
+                          : keys_count == 0 && in->command->path == PATH_HANDLER;
+
+    return UNIT_US * units + (learned_us > 0 ? learned_us - 1 : 0) +
+           (is_unknown ? in->clients->options->user_turn_us : 0);
+}
+
+void admission_on_call(struct call *call)
+{
+    call->ticket = call->session->admission.ticket;
+    call->session->admission.ticket.turns = NULL;
+    call->ticket.turns->running_us += call->ticket.cost_us;
+    call->ticket.turns->running_count++;
+}
+
+void admission_end_ticket(struct admission_ticket *ticket)
+{
+    ASSERT(ticket->turns->running_us >= ticket->cost_us);
+    ticket->turns->running_us -= ticket->cost_us;
+    ticket->turns->running_count--;
+    ticket->turns = NULL;
+}
+
+void admission_on_done(struct admission_ticket *ticket, uint64_t reply_size)
+{
+    uint64_t units = inflight_weight_of(MAX(reply_size, ticket->reply_size)) - 1;
+    uint64_t sample_us = 1 + UNIT_US * units + ticket->execution_us;
+    uint64_t before_us = *ticket->learned_us > 0 ? *ticket->learned_us : sample_us;
+    uint64_t average_us = (before_us * (LEARNING_DIVISOR - 1) + sample_us) / LEARNING_DIVISOR;
+
+    *ticket->learned_us = (uint32_t)MIN(average_us, (uint64_t)UINT32_MAX);
+    admission_end_ticket(ticket);
+}
+
+/* ---- Commands on data ---- */
+
+/* Return the time from which the user may start a command, or UINT64_MAX if the window is full. */
+static uint64_t command_ready_ns(const struct clients *clients, const struct account *account,
+                                 bool is_regional, bool is_large)
+{
+    const struct admission_turns *turns = &account->admission.turns[is_regional][is_large];
+    struct inflight_load load = inflight_load(clients, is_regional);
+    uint32_t window = clients->admission->window;
+    uint32_t limit = window + admission_stalled_count(clients);
+    bool has_room = (is_large ? load.weight : load.running) < limit;
+
+    if (!account_has_rivals(clients, account)) {
+        return has_room ? 0 : UINT64_MAX;
+    }
+    if (!has_room &&
+        (turns->running_count * RESERVE_DIVISOR >= window || load.running >= limit + window)) {
+        return UINT64_MAX;
+    }
+    if (turns->used_us < clients->options->user_turn_us) {
+        return 0;
+    }
+    /* The pause also ends when the other users become idle. */
+    return MIN(turns->ended_ns + 1 + PAUSE_FACTOR * turns->running_us * NS_PER_US,
+               account_rivals_until_ns(clients, account));
+}
+
+static bool has_competitors(const struct account *account, bool is_regional, bool is_large)
+{
+    const struct list *queues = &account->admission.queues[is_regional ? QUEUE_KINDS : 0];
+
+    return is_large ? !list_empty(&queues[QUEUE_LARGE])
+                    : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
+}
+
+static void charge(const struct invocation *in, struct admission_turns *turns, uint64_t cost_us)
+{
+    bool is_new_turn = turns->used_us >= in->clients->options->user_turn_us;
+
+    turns->used_us = (is_new_turn ? 0 : turns->used_us) + cost_us;
+    turns->ended_ns = in->clients->now.ns;
+    if (in->path != PATH_BLOCKING) { /* A blocked client causes no work. */
+        in->session->admission.ticket = (struct admission_ticket){
+            .turns = turns, .cost_us = cost_us, .learned_us = learned_of(in->session)};
+    }
+}
+
+bool admission_try(const struct invocation *in, bool is_regional)
+{
+    struct clients *clients = in->clients;
+    struct session *session = in->session;
+    struct account *account = session->account;
+
+    account_set_active(clients, account);
+    if (!list_empty(&session->admission.link)) {
+        return false;
+    }
+    uint64_t cost_us = account_has_rivals(clients, account) ? cost_of(in) : 0;
+    bool is_large = inflight_weight_of(session->input.request_size) > 1 ||
+                    cost_us >= clients->options->user_turn_us;
+    if ((session->admission.grants > 0 || !has_competitors(account, is_regional, is_large)) &&
+        command_ready_ns(clients, account, is_regional, is_large) <= clients->now.ns) {
+        if (cost_us > 0) {
+            charge(in, &account->admission.turns[is_regional][is_large], cost_us);
+        }
+        return true;
+    }
+    unsigned kind = is_large                  ? QUEUE_LARGE
+                    : session->input.has_more ? QUEUE_PIPELINED
+                                              : QUEUE_SINGLE;
+    enqueue(session, (is_regional ? QUEUE_KINDS : 0U) + kind);
     return false;
+}
+
+/* ---- Serving the queues ---- */
+
+static uint64_t queue_ready_ns(const struct clients *clients, const struct account *account,
+                               unsigned queue)
+{
+    if (list_empty(&account->admission.queues[queue])) {
+        return UINT64_MAX;
+    }
+    uint64_t request_ns = request_ready_ns(clients, account);
+    uint64_t command_ns = queue == QUEUE_ANY
+                              ? 0
+                              : command_ready_ns(clients, account, queue >= QUEUE_KINDS,
+                                                 queue % QUEUE_KINDS == QUEUE_LARGE);
+    return MAX(request_ns, command_ns);
+}
+
+uint64_t admission_next_ns(const struct clients *clients)
+{
+    uint64_t next_ns = UINT64_MAX;
+
+    LIST_FOR (item, &clients->admission->waiting) {
+        const struct account *account = CONTAINER_OF(item, struct account, admission.link);
+        for (unsigned queue = 0; queue < ADMISSION_QUEUES_COUNT; queue++) {
+            uint64_t ready_ns = queue_ready_ns(clients, account, queue);
+            next_ns = MIN(next_ns, ready_ns);
+        }
+        if (next_ns <= clients->now.ns) {
+            break;
+        }
+    }
+    return next_ns;
+}
+
+/* Dequeue the first session of a queue, and make its user the last to be served. */
+static struct session *serve(struct clients *clients, struct account *account, unsigned queue)
+{
+    struct account_admission *user = &account->admission;
+    struct session *session =
+        CONTAINER_OF(user->queues[queue].next, struct session, admission.link);
+
+    user->last_served = queue;
+    list_remove(&user->link);
+    list_push_back(&clients->admission->waiting, &user->link);
+    admission_detach(session);
+    session->admission.grants = account_has_rivals(clients, account) ? PIPELINE_GRANTS : 1;
+    if (queue == QUEUE_ANY && token_ns(account) > 0) {
+        session->admission.released_ns = clients->now.ns;
+    }
+    return session;
 }
 
 struct session *admission_next(struct clients *clients)
 {
-    struct admission *admission = clients->admission;
-
-    if (!admission_has_next(clients)) {
-        return NULL;
+    LIST_FOR (item, &clients->admission->waiting) {
+        struct account *account = CONTAINER_OF(item, struct account, admission.link);
+        for (unsigned i = 1; i <= ADMISSION_QUEUES_COUNT; i++) {
+            unsigned queue = (account->admission.last_served + i) % ADMISSION_QUEUES_COUNT;
+            if (queue_ready_ns(clients, account, queue) <= clients->now.ns) {
+                return serve(clients, account, queue);
+            }
+        }
     }
-    do {
-        admission->last_served = (admission->last_served + 1) % QUEUES_COUNT;
-    } while (!can_serve(clients, admission->last_served));
-    struct list *first = admission->queues[admission->last_served].next;
-    struct session *session = CONTAINER_OF(first, struct session, admission.link);
-    admission_detach(session);
-    session->admission.granted = true;
-    return session;
+    return NULL;
 }
 
 /* ---- The window ---- */
@@ -143,7 +383,8 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms)
     } else if (elapsed_ms < timeout_ms / 2 && ++admission->fast_results >= RESULTS_PER_STEP) {
         bool unused = MAX(inflight_load(clients, false).weight,
                           inflight_load(clients, true).weight) < admission->window / 2;
-        if (admission->queued_count > 0 || admission->fanout_waits) {
+        if (admission->queued_counts[0] + admission->queued_counts[1] > 0 ||
+            admission->fanout_waits) {
             admission->window = MIN(admission->window + 1, window_max);
         } else if (unused && admission->window > WINDOW_INITIAL) {
             admission->window--;
@@ -161,16 +402,17 @@ void admission_on_options_changed(struct clients *clients)
     admission->window = MIN(window, clients->options->admitted_requests_max);
 }
 
-bool admission_has_spare(struct clients *clients, bool is_regional)
+bool admission_has_spare(const struct call *call)
 {
+    const struct clients *clients = call->clients;
     struct admission *admission = clients->admission;
+    bool is_regional = call->consistency.regional;
     bool spare =
-        !has_competitors(admission, is_regional, false) &&
-        !has_competitors(admission, is_regional, true) &&
+        admission->queued_counts[is_regional] == 0 &&
         inflight_load(clients, is_regional).weight < admission->window - admission->window / 4;
 
     admission->fanout_waits = admission->fanout_waits || !spare;
-    return spare;
+    return spare && !account_has_rivals(clients, call->account);
 }
 
 uint32_t admission_stalled_count(const struct clients *clients)
@@ -187,5 +429,7 @@ uint32_t admission_window(const struct clients *clients)
 
 uint32_t admission_queued_count(const struct clients *clients)
 {
-    return clients->admission->queued_count;
+    const uint32_t *counts = clients->admission->queued_counts;
+
+    return counts[0] + counts[1] + counts[2];
 }

@@ -1,48 +1,125 @@
-/* redis/session/admission.h - admission control: limits the operations that run at the same time.
+/* redis/session/admission.h - admission control: decides which requests start, and when.
  *
- * An operation's timeout runs from its start. If an overloaded node started every request, most
- * would time out and the work would be wasted. Once the window of running operations is full,
- * sessions therefore queue and are admitted one command at a time. Commands without operations,
- * such as PING, never queue.
- *
- * Sessions with a single request, with a pipeline, and with a large request have separate FIFO
- * queues, served round-robin, so that light clients do not wait behind heavy ones. Large requests
- * are admitted by weight (inflight.h) instead of by number.
- *
- * Regional requests have their own queues, and a window of the same size to themselves. They would
- * otherwise queue behind requests that wait for another region.
+ * **The window.** An operation's timeout runs from its start. If an overloaded node started every
+ * request, most would time out and the work would be wasted. Once the window of running operations
+ * is full, sessions therefore queue. Commands without operations, such as PING, need no room in it.
  *
  * The window adapts like TCP's congestion window (RFC 5681). It halves when an operation times out,
  * and grows up to admitted-requests-max while sessions wait and operations take less than half the
  * timeout. Latency alone is not a signal, because replicas may be far away. An unused window decays
- * (RFC 7661). Pure. */
+ * (RFC 7661).
+ *
+ * **Queues.** Users are served round-robin, and so are the queues of each user. Sessions with a
+ * single request, with a pipeline, and with a large request have separate FIFO queues, so that
+ * light clients do not wait behind heavy ones. Large requests are admitted by weight (inflight.h)
+ * instead of by number. Regional requests have their own queues, and a window of the same size to
+ * themselves. They would otherwise queue behind requests that wait for another region.
+ *
+ * **Turns.** The order of admission is not enough, because a request also waits behind the admitted
+ * ones: in the event loop, at the replicas and at their disks. So while another user is active
+ * anywhere in the cluster (account.h), a user works in turns of user-turn-us:
+ *
+ *   - Its requests of any kind get that much time between two polls of the event loop.
+ *   - It starts commands on data with that estimated cost, and then pauses for a multiple of the
+ *     cost that it still has in flight. It therefore continues at once if the cluster keeps up. If
+ *     its requests are slow, its work in flight grows only with the square root of their latency.
+ *   - A full window does not hold back a user that has little in flight.
+ *
+ * A command's cost follows from its keys and bytes, and from the reply sizes and execution times of
+ * the user's last such commands. It thus includes scripts, also those that other nodes execute.
+ *
+ * **Limits.** A user above its max-requests-per-second waits. The limit is a token bucket that
+ * holds the requests of one second. Pure. */
 #pragma once
 
 #include "base/base.h"
 #include "base/list.h"
 
+struct account;
+struct call;
 struct clients;
+struct invocation;
 struct session;
 
+enum { ADMISSION_QUEUES_COUNT = 7 };
+
+/* The turns of one user's small or large commands, regional or not. Costs are in microseconds. */
+struct admission_turns {
+    uint64_t used_us;  /* The cost of the commands of the current turn. */
+    uint64_t ended_ns; /* When that reached user-turn-us. */
+    uint64_t running_us;
+    uint32_t running_count;
+};
+
+/* What a call adds to the work in flight of its user. */
+struct admission_ticket {
+    struct admission_turns *turns; /* NULL: nothing. */
+    uint64_t cost_us;
+    uint32_t *learned_us; /* The entry of the command in account_admission. */
+    /* Whichever module knows them sets the costs that were not known in advance. */
+    uint32_t execution_us;
+    uint64_t reply_size;
+};
+
+struct account_admission {
+    struct list link; /* Among the users with queued sessions. */
+    struct list queues[ADMISSION_QUEUES_COUNT];
+    unsigned last_served;
+    uint32_t queued_count;
+    struct admission_turns turns[2][2]; /* By whether the commands are regional, and large. */
+    uint64_t polled_ns, busy_ns;        /* The time of an event, and what the user has had of it. */
+    uint64_t full_ns;                   /* When the token bucket is full again. */
+    uint32_t *learned_us; /* By command: 1 + its cost apart from the request, or 0. May be NULL. */
+};
+
 struct session_admission {
-    struct list link; /* In one of the queues. */
-    bool granted;     /* The session has left its queue and may start one command. */
+    struct list link;        /* In one of the queues ... */
+    struct account *account; /* ... of this account. */
+    unsigned queue;
+    unsigned grants;      /* The requests that may pass the other sessions of the user. */
+    uint64_t released_ns; /* When the session last left a queue because of its user's limit. */
+    struct admission_ticket ticket; /* For the call of the request that was just admitted. */
 };
 
 /* Return a new clients->admission. */
 struct admission *admission_new(struct clients *clients);
 /* Free clients->admission. */
 void admission_free(struct clients *clients);
+/* Initialize account->admission, which is zeroed. */
+void admission_init_account(struct account *account);
+/* Free the contents of account->admission. */
+void admission_release_account(struct account *account);
 /* Initialize session->admission. */
 void admission_attach(struct session *session);
 /* Remove the session from its queue, if it is in one. */
 void admission_detach(struct session *session);
 
-/* Return true if the session's current request may start. Otherwise queue the session and return
- * false. */
-bool admission_try(struct session *session, bool is_regional);
-/* Return true if a queued session can be admitted now. */
-bool admission_has_next(const struct clients *clients);
+/* ---- Every request ---- */
+
+/* Return true if the session's user may begin no request now. */
+bool admission_must_wait(const struct session *session);
+/* Queue a session for which admission_must_wait holds. */
+void admission_wait(struct session *session);
+/* Charge the user for a request that has just been executed, starting at clients->clock_ns. */
+void admission_on_request(struct session *session);
+
+/* ---- Commands on data ---- */
+
+/* Return true if the request may start. Otherwise queue its session and return false. */
+bool admission_try(const struct invocation *in, bool is_regional);
+/* Move the session's ticket, which must have `turns`, to its new call. */
+void admission_on_call(struct call *call);
+/* End a ticket that has `turns`, because its call causes no more work. */
+void admission_end_ticket(struct admission_ticket *ticket);
+/* Like admission_end_ticket, but also learn from the costs in the ticket. The reply has at least
+ * `reply_size` bytes. */
+void admission_on_done(struct admission_ticket *ticket, uint64_t reply_size);
+
+/* ---- The queues and the window ---- */
+
+/* Return the monotonic time, possibly in the past, from which a queued session can be admitted.
+ * Return UINT64_MAX if none can be until an operation ends. This visits the users that wait. */
+uint64_t admission_next_ns(const struct clients *clients);
 /* Dequeue and return the next session to admit, or NULL. The caller must run that session. */
 struct session *admission_next(struct clients *clients);
 /* Adapt the window to an operation that has ended after `elapsed_ms`, with any outcome. */
@@ -50,9 +127,10 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms);
 /* Fit the window to admitted-requests-max, which may have changed. */
 void admission_on_options_changed(struct clients *clients);
 
-/* Return true if no session is queued and a quarter of the window is free, so that a multi-key
- * command may start extra operations. A false result counts as demand for a larger window. */
-bool admission_has_spare(struct clients *clients, bool is_regional);
+/* Return true if a multi-key command may start extra operations: no other user is active, no
+ * session is queued, and a quarter of the window is free. The last two count as demand for a larger
+ * window. */
+bool admission_has_spare(const struct call *call);
 /* Return the number of operations that only wait for suspect replicas. These operations use no
  * resources, and do not count against the window. */
 uint32_t admission_stalled_count(const struct clients *clients);

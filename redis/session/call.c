@@ -135,7 +135,8 @@ static void return_to_pool(struct call *call)
 struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns)
 {
     uint64_t clock_ns = session->clients->clock_ns;
-    uint64_t since_ns = MAX(arrived_ns, session->unblocked_clock_ns);
+    uint64_t resumed_ns = MAX(session->unblocked_clock_ns, session->admission.released_ns);
+    uint64_t since_ns = MAX(arrived_ns, resumed_ns);
     bool has_queued = since_ns < clock_ns && !multi_queue_is_running(session->multi);
 
     return (struct call_timing){
@@ -174,6 +175,9 @@ struct call *call_new(struct session *session, const struct command *command)
     clients->calls->count++;
     if (session->input.request_size > COUNTED_REQUEST_BYTES) {
         call_count_request(call, session->input.request_size);
+    }
+    if (session->admission.ticket.turns != NULL) {
+        admission_on_call(call);
     }
     if (session->tracking.client != NULL) {
         tracking_on_call(call);
@@ -283,6 +287,9 @@ bool call_await_turn(struct call *call, uint64_t size, void (*on_wake)(struct ca
         (call_is_oldest(call) && !holds_large_reply(session))) {
         return false;
     }
+    if (call->ticket.turns != NULL) {
+        admission_on_done(&call->ticket, size); /* A slow client must not hold back its user. */
+    }
     call->awaits_turn = true;
     call->on_wake = on_wake;
     return true;
@@ -360,6 +367,9 @@ void call_finish(struct call *call)
     ASSERT(!call->done);
     ASSERT(call->pending == 0);
     call->done = true;
+    if (call->ticket.turns != NULL) {
+        admission_on_done(&call->ticket, call_reply_size(call));
+    }
     if (call->command != NULL) {
         call->clients->hooks.on_done(call);
     }
@@ -428,6 +438,9 @@ void calls_detach(struct session *session)
         call->session = NULL;
         session->clients->io.budget->abandoned += call->request_bytes;
         if (!is_running) {
+            if (call->ticket.turns != NULL) {
+                admission_end_ticket(&call->ticket);
+            }
             call_trace_end(&call->trace, "client left");
             return_to_pool(call);
         }

@@ -8,6 +8,7 @@
 
 #include "base/list.h"
 #include "base/splices.h"
+#include "redis/session/admission.h"
 #include "redis/session/consistency.h"
 #include "redis/session/env.h"
 #include "redis/session/key_order.h"
@@ -47,6 +48,7 @@ struct call {
     struct budget_claim claim;  /* See call_claim. */
     const char *exceeded_limit; /* The name of a limit that the reply would exceed, or NULL. */
     struct consistency_options consistency;
+    struct admission_ticket ticket; /* admission.c */
     struct call_key key;
     struct call_tracking tracking; /* tracking.c */
     struct call_trace trace;       /* call_trace.c. A handler may set its stages. */
@@ -81,7 +83,8 @@ void calls_free(struct clients *clients);
 uint32_t calls_count(const struct clients *clients);
 
 /* Return the timing of a call that starts now, and whose request arrived at `arrived_ns`. The time
- * behind a blocking command, or behind other commands within EXEC, does not count as queueing. */
+ * behind a blocking command, behind other commands within EXEC, or above the user's limit of
+ * requests does not count as queueing. */
 struct call_timing call_timing_start(const struct session *session, uint64_t arrived_ns);
 /* Append a call for the session's current request. `command` is NULL for a request that only gets a
  * prepared reply. The call must be ended with call_finish. */

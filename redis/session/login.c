@@ -56,10 +56,19 @@ void login_attach(struct session *session)
     login_reset(session);
 }
 
+static void uncount(struct session *session)
+{
+    if (session->login.is_counted) {
+        session->login.is_counted = false;
+        session->account->connections_count--;
+    }
+}
+
 void login_detach(struct session *session)
 {
     struct session_login *login = &session->login;
 
+    uncount(session);
     session->clients->logins->unauthenticated_count -= !list_empty(&login->unauthenticated_link);
     list_remove(&login->unauthenticated_link);
     list_remove(&login->delayed_link);
@@ -76,6 +85,7 @@ void login_set(struct session *session, struct acl_user *user, bool authenticate
 {
     struct logins *logins = session->clients->logins;
 
+    uncount(session);
     if (authenticated) {
         login_detach(session);
     } else if (list_empty(&session->login.unauthenticated_link) && !session->closed) {
@@ -119,6 +129,23 @@ bool login_has_slot(const struct clients *clients, const char *address)
 
     ASSERT(uncounted <= sessions_count(clients));
     return sessions_count(clients) - uncounted < slots_for(clients, address);
+}
+
+bool login_user_has_slot(struct session *session, const struct acl_user *user)
+{
+    uint32_t limit = user->limits[ACL_LIMIT_CONNECTIONS];
+
+    return limit == 0 || (session->login.is_counted && session->user == user) ||
+           accounts_open(session->clients, user)->connections_count <
+               limit + (login_is_subcommand(session->address) ? LOGIN_CLI_SLOTS : 0);
+}
+
+void login_count(struct session *session)
+{
+    ASSERT(!session->login.is_counted);
+    ASSERT(!session->closed);
+    session->login.is_counted = true;
+    session->account->connections_count++;
 }
 
 struct session *login_displaced(const struct clients *clients, const char *address)

@@ -3,6 +3,9 @@
  * Only authenticated connections count against max-clients. Unauthenticated connections use the
  * free slots and 32 extra ones; beyond that, a new connection displaces the oldest of them.
  *
+ * A connection counts toward its user's max-connections from its AUTH, or else from its first other
+ * command. A connection that is about to authenticate is thus never taken for one of "default".
+ *
  * Each wrong password adds a second to a leaky bucket for its source address. While the bucket
  * holds more than 10 seconds, attempts from that address are delayed before the password is
  * checked, so that a fast reply does not reveal the right password. Pure. */
@@ -12,6 +15,7 @@
 #include "base/list.h"
 
 #define LOGIN_FULL_ERROR "ERR max number of clients reached"
+#define LOGIN_USER_FULL_ERROR LOGIN_FULL_ERROR " for this user (max-connections)"
 
 /* The subcommands of `ringfort` connect from this loopback address. They get LOGIN_CLI_SLOTS slots
  * beyond max-clients, so that an operator can still reach a full node. */
@@ -24,6 +28,7 @@ struct session;
 
 struct session_login {
     bool authenticated;
+    bool is_counted;             /* The session counts toward max-connections of its user. */
     bool delay_over;             /* The delay has passed, so one password may be checked. */
     unsigned failures;           /* Wrong passwords, up to the number that lengthens the delay. */
     uint64_t retry_ns;           /* The earliest time for the delayed attempt. */
@@ -37,7 +42,8 @@ struct logins *login_new(struct clients *clients);
 void login_free(struct clients *clients);
 /* Initialize session->login, and assign the user as login_reset does. */
 void login_attach(struct session *session);
-/* Remove the session from the lists of unauthenticated and delayed sessions. */
+/* Remove the session from the lists of unauthenticated and delayed sessions, and stop counting it.
+ */
 void login_detach(struct session *session);
 
 /* Return true if the session has authenticated, or if the default user needs no password. */
@@ -53,6 +59,10 @@ bool login_is_subcommand(const char *address);
 struct bytes login_host_of(struct bytes address);
 /* Return true if max-clients allows another authenticated connection from `address` (host:port). */
 bool login_has_slot(const struct clients *clients, const char *address);
+/* Return true if max-connections of `user` allows this session to be one of its connections. */
+bool login_user_has_slot(struct session *session, const struct acl_user *user);
+/* Count the session as a connection of its user, until it is closed or login_set is called. */
+void login_count(struct session *session);
 /* Return the unauthenticated session that must be closed before a connection from `address` is
  * accepted, or NULL if none has to be. Requires login_has_slot. */
 struct session *login_displaced(const struct clients *clients, const char *address);

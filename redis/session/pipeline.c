@@ -116,6 +116,7 @@ static bool execute(struct session *session, size_t before, size_t size, size_t 
     }
     session->account->unreported[USAGE_REQUESTS]++;
     session->account->unreported[USAGE_BYTES_RECEIVED] += size;
+    admission_on_request(session);
     return true;
 }
 

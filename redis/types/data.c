@@ -9,7 +9,8 @@
 
 #include <setjmp.h>
 
-enum { SLICE_WORK = 32 * 1024 };        /* The units of data_charge in about 2 ms. */
+enum { SLICE_WORK = 32 * 1024 }; /* The units of data_charge in about 2 ms. */
+enum { WORK_PER_US = SLICE_WORK / 2000 };
 enum { ARENA_LIMIT_MIN = 1024 * 1024 }; /* Enough for small keys, whatever txn-max-bytes is. */
 enum {
     CLAIM_STEP = 16 * 1024,          /* Memory is claimed ahead by this much. */
@@ -365,7 +366,8 @@ void data_charge(struct data_call *call, uint32_t units)
     check_arena_size(call, 0);
     data_claim_memory(call, 0);
     context->work += MIN(units, (uint32_t)SLICE_WORK);
-    if (context->work >= SLICE_WORK || data_has_failed(context)) {
+    if (context->work >= SLICE_WORK || data_has_failed(context) ||
+        (context->host.turn_us != 0 && context->work >= context->host.turn_us * WORK_PER_US)) {
         data_suspend(context);
     }
 }

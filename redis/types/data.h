@@ -46,7 +46,10 @@ struct data_host {
     /* Return the number of subscribers of a channel: in cluster mode, those of this node. */
     uint64_t (*subscribers_count)(const void *context, bool is_shard, struct bytes channel,
                                   bool cluster_mode);
-    bool orders_messages; /* As clients_io.orders_messages. */
+    uint32_t turn_us; /* If not 0: users are competing, so a time slice is at most this long. */
+    uint64_t (*clock_ns)(void); /* If not NULL, a program reports its time with EFFECT_TIME. */
+    bool has_users;             /* The cluster has several users. */
+    bool orders_messages;       /* As clients_io.orders_messages. */
     /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
     int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
     /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
@@ -96,7 +99,7 @@ struct data_context {
     int64_t now_ms;                 /* The time of the transaction in Unix ms. */
     uint8_t database;  /* Changed by SELECT in a script, and set again for each queued command. */
     bool restricted;   /* The permissions of `user` apply in scripts. */
-    struct bytes user; /* The name of an ACL user. */
+    struct bytes user; /* The name of an ACL user. Empty for "default" without restrictions. */
     bool cluster_mode; /* The client uses the cluster-mode listener. */
     bool monitored;    /* The client's node shows the commands of scripts to MONITOR. */
     bool is_tracked;   /* The client has tracking on, and its node wants EFFECT_TRACKED. */

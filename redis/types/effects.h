@@ -29,6 +29,7 @@ enum side_effect_kind {
     /* The client has tracking on (cache_effects.h). tag: enum cache_use; number: the stored expiry
      * time; first: the encoded key; second: its stored state. */
     EFFECT_TRACKED,
+    EFFECT_TIME, /* While users compete. number: the microseconds for which the program has run. */
     EFFECT_KINDS_COUNT,
 };
 

@@ -1,6 +1,7 @@
 #include "redis/types/program.h"
 
 #include "base/mutant.h"
+#include "base/time_units.h"
 #include "quorum/record/key.h"
 #include "redis/types/blocking.h"
 #include "redis/types/cache_effects.h"
@@ -99,6 +100,8 @@ struct execution {
     struct reply reply;
     struct buf effects;
     size_t outcome_at; /* The offset of the outcome in the output. */
+    uint64_t resumed_ns,
+        used_ns; /* The start of this time slice, and the sum of the earlier ones. */
     bool watch_changed, reports_writes;
 };
 
@@ -219,6 +222,11 @@ static bool begin_command(struct execution *execution)
     return !in->failed;
 }
 
+static uint64_t read_clock(const struct execution *execution)
+{
+    return execution->context.host.clock_ns != NULL ? execution->context.host.clock_ns() : 0;
+}
+
 static void end_command(struct execution *execution)
 {
     struct data_context *context = &execution->context;
@@ -239,6 +247,11 @@ static void end_command(struct execution *execution)
     }
     if (context->is_tracked && reader_done(&execution->commands)) {
         cache_effects_report_writes(context);
+    }
+    if (context->host.clock_ns != NULL && reader_done(&execution->commands)) {
+        uint64_t used_ns = execution->used_ns + read_clock(execution) - execution->resumed_ns;
+        effects_add(context->effects,
+                    &(struct side_effect){.kind = EFFECT_TIME, .number = used_ns / NS_PER_US});
     }
     effects_put_string(output, buf_bytes(&execution->effects));
     buf_clear(&execution->effects);
@@ -306,7 +319,10 @@ enum txn_execution program_execute(const struct data_host *host, struct bytes pr
         context->suspender = (struct data_suspender){runner_suspend, execution->runner};
     }
     execution->reply.buf = output;
+    context->host.turn_us = host->turn_us;
+    execution->resumed_ns = read_clock(execution);
     bool has_ended = data_has_failed(context) || runner_resume(execution->runner);
+    execution->used_ns += read_clock(execution) - execution->resumed_ns;
     if (!has_ended && !data_has_failed(context)) {
         /* Until here the program could still fail, which would free the state of the handler. */
         if (context->awaits_handler && txn_view_begin_wait(view)) {

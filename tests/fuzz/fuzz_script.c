@@ -68,7 +68,7 @@ int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)
     vm_start(vm,
              &(struct vm_task){
                  .main = check_input, .context = &input, .time_max_ms = 4, .memory_max = 1 << 20});
-    while ((status = vm_resume(vm)) == VM_PREEMPTED) {
+    while ((status = vm_resume(vm, VM_SLICE_NS)) == VM_PREEMPTED) {
     }
     ASSERT(status != VM_FAILED);
     vm_free(vm);

@@ -351,7 +351,8 @@ static void check_stream(struct bytes stream, unsigned options)
     storage_close(storage);
 }
 
-/* The tenth wrong password delays later replies, and these checks let no time pass. */
+/* The tenth wrong password delays later replies, as do the limits and turns of users. These checks
+ * let no time pass. */
 static bool may_be_throttled(struct bytes stream)
 {
     unsigned count = 0;
@@ -359,7 +360,8 @@ static bool may_be_throttled(struct bytes stream)
     for (size_t i = 0; i + 4 <= stream.size; i++) {
         count += mentions((struct bytes){stream.data + i, 4}, "auth");
     }
-    return count >= 10;
+    return count >= 10 || (count > 0 && mentions(stream, "setuser")) ||
+           mentions(stream, "max-requests");
 }
 
 int LLVMFuzzerTestOneInput(const uint8_t *data, size_t size)

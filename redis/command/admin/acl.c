@@ -72,6 +72,9 @@ enum run run_acl_users(struct invocation *in)
         if (in->command->variant == 1) {
             buf_put_u8(&text, ' ');
             buf_put_bytes(&text, buf_bytes(&user->text));
+        } else if (in->command->variant == 2) {
+            buf_put_u8(&text, ' ');
+            acl_describe_rules(user, true /* with_limits */, &text);
         }
         reply_bulk(&in->reply, buf_bytes(&text));
     }

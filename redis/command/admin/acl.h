@@ -10,7 +10,8 @@
 bool acl_authorize(struct invocation *in);
 /* ACL WHOAMI: reply with the connection's user name. */
 enum run run_acl_whoami(struct invocation *in);
-/* ACL USERS (variant 0) and ACL LIST (1): reply with the user names, or with each user's rules. */
+/* ACL USERS (variant 0), ACL LIST (1) and RF.USERS (2): reply with the user names, with each user's
+ * rules, or with its rules and limits. */
 enum run run_acl_users(struct invocation *in);
 /* ACL GETUSER name: reply with the user's flags, password hashes and permissions, or with null. */
 enum run run_acl_getuser(struct invocation *in);

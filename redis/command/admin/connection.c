@@ -99,14 +99,17 @@ static bool authenticate(struct invocation *in, struct bytes name, struct bytes 
         reply_error(&in->reply, "WRONGPASS invalid username-password pair or user is disabled.");
         return false;
     }
-    if (!login_is_authenticated(session) && !login_has_slot(in->clients, session->address)) {
+    bool is_full =
+        !login_is_authenticated(session) && !login_has_slot(in->clients, session->address);
+    if (is_full || !login_user_has_slot(session, user)) {
         in->clients->stats.connections_rejected++;
-        reply_error(&in->reply, LOGIN_FULL_ERROR);
+        reply_error(&in->reply, is_full ? LOGIN_FULL_ERROR : LOGIN_USER_FULL_ERROR);
         lifecycle_close_after_replies(session);
         return false;
     }
     bool is_replaced = session->user != user;
     login_set(session, user, true);
+    login_count(session);
     if (is_replaced) {
         tracking_on_user_changed(session, true /* is_replaced */);
         in->reply = call_reply(in->call);

@@ -92,8 +92,7 @@ static bool may_start(const struct call *call)
     uint32_t stalled = fanout->try_all ? admission_stalled_count(call->clients) : 0;
 
     return in_flight < FANOUT_CONCURRENCY + MIN(stalled, (uint32_t)FANOUT_STALLED_MAX) ||
-           (in_flight < FANOUT_CONCURRENCY_MAX &&
-            admission_has_spare(call->clients, call->consistency.regional));
+           (in_flight < FANOUT_CONCURRENCY_MAX && admission_has_spare(call));
 }
 
 void fanout_pump(struct call *call)

@@ -86,7 +86,7 @@ static bool may_use_pattern(struct data_call *call, const char *option)
         reply_error_printf(call->reply, "ERR %s option of SORT denied in Cluster mode.", option);
         return false;
     }
-    if (context->user.size == 0) {
+    if (!context->restricted) {
         return true;
     }
     const struct acl_user *user = acl_find(context->host.acl, context->user);

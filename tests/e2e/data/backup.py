@@ -159,8 +159,9 @@ def fill(cluster):
     with cluster[0].connect(60) as connection:
         for value in "apples", "pears":
             served(connection, "RF.SET", "cart", value)
-        served(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)")
-        return served(connection, "ACL", "GETUSER", "reader")
+        served(connection, "ACL", "SETUSER", "reader", "reset", "on", ">secret", "~app:*", "+get", "(~other:* +set)",
+               "max-connections=9")
+        return served(connection, "RF.USERS")[-1]
 
 
 def export_loads_in_redis(binary, cluster, expected):
@@ -329,7 +330,7 @@ def test(binary, sizes):
             with Connection(port, 60) as connection:
                 check_equal(served(connection, "EXISTS", "later", MARKER), 0, "later writes and the marker")
                 check_equal((siblings(connection), served(connection, "GET", "cart")), ([b"apples", b"pears"], b"pears"), "siblings")
-                wait_until(lambda: connection.call("ACL", "GETUSER", "reader") == user, "the user is restored")
+                wait_until(lambda: user in connection.call("RF.USERS"), "the user is restored")
 
         for nodes in sizes:
             restore(binary, directory, nodes, check_restored)

@@ -52,7 +52,7 @@ TEST(a_rehash_of_colliding_keys_is_suspended_and_abandoned)
                                    .memory_max = 64 << 20});
     /* The allocation of the larger table accounts for one of these suspensions. */
     for (unsigned count = 0; count < 4; count += is_rehashing) {
-        ck_assert_int_eq(vm_resume(vm), VM_PREEMPTED);
+        ck_assert_int_eq(vm_resume(vm, VM_SLICE_NS), VM_PREEMPTED);
     }
     vm_free(vm);
     ck_assert_uint_eq(mem_used(), before);

@@ -84,8 +84,10 @@ TEST(listings_show_only_what_the_user_may_read)
     expect(fake, "RANDOMKEY", "$-1\r\n");
     fake_ask(fake, ADMIN, "SET app:1 v\r\nSUBSCRIBE app:c private");
     for (unsigned i = 0; i < 20; i++) {
+        fake->now.ns++; /* A scan takes a whole turn of its user. */
         expect(fake, "RANDOMKEY", "$5\r\napp:1\r\n");
     }
+    fake->now.ns++;
     expect(fake, "SCAN 0 COUNT 1000", "*2\r\n$1\r\n0\r\n*1\r\n$5\r\napp:1\r\n");
     expect(fake, "PUBSUB CHANNELS", "*1\r\n$5\r\napp:c\r\n");
     expect(fake, "PUBSUB NUMSUB app:c private",

@@ -51,7 +51,7 @@ TEST(results_and_errors_equal_those_of_the_lua_library)
     enum vm_status status;
 
     vm_start(vm, &(struct vm_task){.main = compare, .time_max_ms = 60000, .memory_max = 1 << 24});
-    while ((status = vm_resume(vm)) == VM_PREEMPTED) {
+    while ((status = vm_resume(vm, VM_SLICE_NS)) == VM_PREEMPTED) {
     }
     ck_assert_int_eq(status, VM_FINISHED);
     vm_free(vm);

@@ -102,7 +102,7 @@ TEST(a_truncated_report_is_malformed)
     struct fake *fake = node_with_app();
 
     ck_assert(!clients_respond(fake->clients, fake->now, SERVER_TOPIC_ACCOUNTS,
-                               BYTES_LITERAL("12345678\1\1"), NULL));
+                               BYTES_LITERAL("12345678\0\1\1"), NULL));
     fake_free(fake);
 }
 END_TEST
