@@ -6,6 +6,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/types/generic/type_table.h"
 
 struct applied {
     bool is_done;           /* If false, there is no reply, and the call needs a transaction. */
@@ -20,7 +21,7 @@ static struct applied apply(const struct call *call, const struct op_result *res
     struct clients *clients = call->clients;
     const struct txn_value value = {
         .type = result->type, .bytes = result->value, .expiry_ms = result->expiry_ms};
-    struct data_context context = {.host.options = clients->options,
+    struct data_context context = {.host = {.options = clients->options, .type_of = data_type_of},
                                    .fetched = result->found ? &value : NULL,
                                    .arena = &clients->arena,
                                    .scratch = &clients->arena,

@@ -53,6 +53,7 @@
 #include "redis/types/hash/hash.h"
 #include "redis/types/hash/hash_ttl.h"
 #include "redis/types/list/list.h"
+#include "redis/types/peek.h"
 #include "redis/types/program.h"
 #include "redis/types/set/set.h"
 #include "redis/types/sort/sort.h"

@@ -419,6 +419,13 @@ struct element collection_at(struct collection *collection, uint64_t rank)
     return tree_at(collection->tree, rank, 0);
 }
 
+struct element_start collection_start_at(struct collection *collection, uint64_t rank,
+                                         uint32_t ahead)
+{
+    data_charge(collection->call, 1);
+    return tree_start_at(collection->tree, rank, ahead);
+}
+
 void collection_insert_at(struct collection *collection, uint64_t rank, struct bytes value)
 {
     admit(collection, (struct bytes){0}, value);

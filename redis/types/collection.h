@@ -85,6 +85,10 @@ uint64_t collection_rank(struct collection *collection, struct bytes key);
 
 /* Return an element. */
 struct element collection_at(struct collection *collection, uint64_t rank);
+/* Return an element, of which a large key or value has only its first 64 KB. The caller will ask
+ * for the next `ahead` elements too. */
+struct element_start collection_start_at(struct collection *collection, uint64_t rank,
+                                         uint32_t ahead);
 /* Insert an element with an empty key before `rank`, which may equal the number of elements. */
 void collection_insert_at(struct collection *collection, uint64_t rank, struct bytes value);
 /* Replace the value of an element. */

@@ -8,6 +8,7 @@
 #include "quorum/record/elements.h"
 #include "redis/rdb/object.h"
 #include "redis/types/member.h"
+#include "redis/types/peek.h"
 #include "redis/types/rebuild.h"
 
 /* The output of `serialize`, and its position in the value. */
@@ -51,6 +52,8 @@ struct data_type {
     const struct rdb_sink *digest; /* Adds the contents to its context, a digest (digest.h). */
     /* Return the OBJECT ENCODING of a key that data_get has found. */
     const char *(*encoding)(struct data_call *call, const struct data_key *key);
+    /* Set peek->length, and reply with the requested elements of a key that data_get has found. */
+    void (*peek)(struct peek *peek, const struct data_key *key);
     bool wakes_waiters; /* A command can block until such a key is written (blocking.h). */
     /* NULL if a `quorum` database has no such collections. Otherwise quorum/record/convergent.c
      * must have the rules that merge them. */
@@ -61,7 +64,7 @@ struct data_type {
  * forgotten member NULL. Here too few arguments are an error, and so is a repeated member
  * (-Woverride-init). Each macro must have one parameter for each member. */
 /* clang-format off */
-#define DATA_TYPE(a, b, c, d, e, f, g, h, i, j) {a, b, c, d, e, f, g, h, i, j}
+#define DATA_TYPE(a, b, c, d, e, f, g, h, i, j, k) {a, b, c, d, e, f, g, h, i, j, k}
 #define CONVERGENT_TYPE(a, b, c, d, e) {a, b, c, d, e}
 /* clang-format on */
 

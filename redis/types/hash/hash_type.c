@@ -93,6 +93,26 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
     return is_compact ? "listpack" : "hashtable";
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    struct collection *hash = collection_open_found(peek->call, key);
+
+    peek_select(peek, hash, 0, collection_count(hash) - collection_ttls(hash)->count);
+    peek->length = member_count(peek->call, hash, &HASH_MEMBERS);
+    for (struct element_start element; peek_next(peek, &element);) {
+        const struct member field = member_decode(hash, element.value);
+        if (data_has_expired(peek->call, key, field.expiry_ms)) {
+            continue;
+        }
+        peek_begin_element(peek, field.expiry_ms == 0 ? 2 : 3);
+        peek_put_text(peek, member_name(hash, element.key), element.key_omitted);
+        peek_put_text(peek, field.value, element.value_omitted);
+        if (field.expiry_ms != 0) {
+            reply_integer(peek->call->reply, field.expiry_ms - peek->call->context->now_ms);
+        }
+    }
+}
+
 static struct member_iterator iterate(struct data_call *call, struct collection *collection)
 {
     return member_iterate(call, collection, &HASH_MEMBERS);
@@ -115,6 +135,7 @@ const struct data_type HASH_TYPE = DATA_TYPE(
     .digest_number = 4,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = false,
     .convergent = &CONVERGENT);
 /* clang-format on */

@@ -66,6 +66,17 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
     return size <= LISTPACK_SIZE_MAX ? "listpack" : "quicklist";
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    struct collection *list = collection_open_found(peek->call, key);
+
+    peek_select(peek, list, 0, collection_count(list));
+    for (struct element_start element; peek_next(peek, &element);) {
+        peek_begin_element(peek, 1);
+        peek_put_text(peek, element.value, element.value_omitted);
+    }
+}
+
 /* clang-format off */
 const struct data_type LIST_TYPE = DATA_TYPE(
     .name = "list",
@@ -76,6 +87,7 @@ const struct data_type LIST_TYPE = DATA_TYPE(
     .digest_number = 1,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = true,
     .convergent = NULL);
 /* clang-format on */

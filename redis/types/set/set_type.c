@@ -74,6 +74,17 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
                : "hashtable";
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    struct collection *set = collection_open_found(peek->call, key);
+
+    peek_select(peek, set, 0, collection_count(set));
+    for (struct element_start element; peek_next(peek, &element);) {
+        peek_begin_element(peek, 1);
+        peek_put_text(peek, member_name(set, element.key), element.key_omitted);
+    }
+}
+
 static struct member_iterator iterate(struct data_call *call, struct collection *collection)
 {
     return member_iterate(call, collection, &SET_MEMBERS);
@@ -96,6 +107,7 @@ const struct data_type SET_TYPE = DATA_TYPE(
     .digest_number = 2,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = false,
     .convergent = &CONVERGENT);
 /* clang-format on */

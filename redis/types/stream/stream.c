@@ -4,6 +4,8 @@ enum {
     VARINT_SIZE_MAX = 10,
     HEADER_SIZE_MAX = 3 * STREAM_ID_SIZE + 5 * VARINT_SIZE_MAX,
     ENTRY_KEY_SIZE = 1 + STREAM_ID_SIZE,
+    PEEK_TEXTS = 4,      /* An entry of RF.PEEK has the room of this many texts. */
+    PEEK_TEXT_COST = 16, /* What a text takes of that room besides its bytes. */
 };
 
 /* ---- The stream as a whole ---- */
@@ -340,4 +342,37 @@ uint64_t stream_trim_count(struct stream *stream, const struct stream_trim *trim
         count = round_down_to_nodes(stream, trim->limit == 0 ? count : MIN(count, trim->limit));
     }
     return count;
+}
+
+static void peek_entry(struct stream *stream, struct peek *peek, struct element_start element)
+{
+    struct reply *reply = peek->call->reply;
+    struct reader in = reader_of(element.value);
+    uint64_t count = reader_varint(&in), shown = 0;
+    size_t start = reply->buf->size;
+
+    stream_id_reply(reply, decode_key(stream, element.key));
+    for (size_t used = 0; shown < count && used < PEEK_TEXTS * peek->text_size_max; shown++) {
+        uint64_t size = reader_varint(&in);
+        if (in.failed) {
+            break; /* The text begins in the part of the element that was not read. */
+        }
+        struct bytes text = reader_bytes(&in, MIN(size, (uint64_t)reader_left(&in)));
+        peek_put_text(peek, text, size - text.size);
+        used += PEEK_TEXT_COST + MIN(text.size, peek->text_size_max);
+    }
+    if (shown < count) {
+        reply_integer(reply, (int64_t)(count - shown));
+    }
+    size_t end = reply->buf->size;
+    peek_begin_element(peek, 1 + shown + (shown < count));
+    reply_move_back(reply, end, start);
+}
+
+void stream_peek(struct stream *stream, struct peek *peek)
+{
+    peek_select(peek, stream->collection, tree_rank_of(stream, 0), stream->length);
+    for (struct element_start element; peek_next(peek, &element);) {
+        peek_entry(stream, peek, element);
+    }
 }

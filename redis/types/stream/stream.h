@@ -23,6 +23,7 @@
 #pragma once
 
 #include "redis/types/collection.h"
+#include "redis/types/peek.h"
 #include "redis/types/stream/id.h"
 
 enum stream_tag { STREAM_TAG_GROUP, STREAM_TAG_GROUP_CONTENTS, STREAM_TAG_ENTRY };
@@ -122,3 +123,6 @@ bool stream_next(struct stream_iterator *iterator, struct stream_entry *entry);
 void stream_reply_entry(struct reply *reply, const struct stream_entry *entry);
 /* Append an array of the entries that stream_iterate gives to the command's reply. */
 void stream_reply_entries(struct stream *stream, uint64_t first, uint64_t count, bool backward);
+/* Append the entries that RF.PEEK asks for. Each has its ID, its first fields and values, and the
+ * number of further fields and values if there are any. */
+void stream_peek(struct stream *stream, struct peek *peek);

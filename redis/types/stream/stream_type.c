@@ -327,6 +327,11 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
     return "stream";
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    stream_peek(stream_of(peek->call, collection_open_found(peek->call, key)), peek);
+}
+
 /* clang-format off */
 const struct data_type STREAM_TYPE = DATA_TYPE(
     .name = "stream",
@@ -337,6 +342,7 @@ const struct data_type STREAM_TYPE = DATA_TYPE(
     .digest_number = 6,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = true,
     .convergent = NULL);
 /* clang-format on */

@@ -126,6 +126,17 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
     return key->value.type == VALUE_PAGED_STRING ? "raw" : string_type_encoding(key->value.bytes);
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    const struct string_value string = string_value_of(peek->call, key);
+
+    peek->length = string.size;
+    if (peek->first < string.size) {
+        peek_begin_element(peek, 1);
+        string_value_reply_range(&string, peek->first, MIN(peek->count, string.size - peek->first));
+    }
+}
+
 /* clang-format off */
 const struct data_type STRING_TYPE = DATA_TYPE(
     .name = "string",
@@ -136,6 +147,7 @@ const struct data_type STRING_TYPE = DATA_TYPE(
     .digest_number = 0,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = false,
     .convergent = NULL);
 /* clang-format on */

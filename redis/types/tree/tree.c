@@ -121,6 +121,21 @@ static inline struct bytes text_bytes(struct tree *tree, struct bytes text)
     return overflow == NULL ? text : (struct bytes){overflow->data, text.size};
 }
 
+/* Return the bytes of a key or value of a node that take at most one read. */
+static struct bytes text_start(struct tree *tree, struct bytes text)
+{
+    const struct tree_overflow *overflow = tree_overflow_of(text);
+
+    if (overflow == NULL || overflow->data != NULL) {
+        return text_bytes(tree, text);
+    }
+    struct bytes start = tree->store->read(tree->context, overflow->page, overflow->version);
+    if (start.size != overflow_page_size(overflow, 0)) {
+        fail(tree);
+    }
+    return start;
+}
+
 /* Return enough bytes of a key of a node to compare it with `other`, which may be such a key too.
  */
 static inline struct bytes text_to_compare(struct tree *tree, struct bytes text, struct bytes other)
@@ -384,16 +399,32 @@ bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank)
     return found;
 }
 
-struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead)
+static inline const struct tree_entry *entry_at(struct tree *tree, uint64_t rank, int64_t ahead)
 {
     ASSERT(rank < tree_count(tree));
     if (tree->recent == NULL || rank - tree->recent_first >= tree->recent->count) {
         struct path path;
         seek_rank(tree, rank, ahead, &path);
     }
-    const struct tree_entry *entry = &tree->recent->entries[rank - tree->recent_first];
+    return &tree->recent->entries[rank - tree->recent_first];
+}
+
+struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead)
+{
+    const struct tree_entry *entry = entry_at(tree, rank, ahead);
     struct bytes key = text_bytes(tree, entry->key);
+
     return (struct element){key, text_bytes(tree, entry->value)};
+}
+
+struct element_start tree_start_at(struct tree *tree, uint64_t rank, int64_t ahead)
+{
+    const struct tree_entry *entry = entry_at(tree, rank, ahead);
+    struct bytes key = text_start(tree, entry->key);
+    struct bytes value = text_start(tree, entry->value);
+
+    return (struct element_start){key, value, entry->key.size - key.size,
+                                  entry->value.size - value.size};
 }
 
 /* ---- Growing ---- */

@@ -28,6 +28,12 @@ struct element {
     struct bytes key, value;
 };
 
+/* The beginning of an element, and the numbers of bytes that are missing from its key and value. */
+struct element_start {
+    struct bytes key, value;
+    uint64_t key_omitted, value_omitted;
+};
+
 /* The pages of one tree. Page numbers begin at 1. Any function may suspend or never return. */
 struct tree_store {
     /* Return the contents that `write` received for this page and version. They must stay valid as
@@ -67,6 +73,8 @@ bool tree_find(struct tree *tree, struct bytes key, uint64_t *rank);
 /* Return the element of a rank below tree_count. If its leaf must be read, prefetch the leaves of
  * about `ahead` further elements, or of earlier ones if `ahead` is negative. */
 struct element tree_at(struct tree *tree, uint64_t rank, int64_t ahead);
+/* Like tree_at, but read only the first overflow page of a large key or value. */
+struct element_start tree_start_at(struct tree *tree, uint64_t rank, int64_t ahead);
 
 /* Promise that `bytes` stay valid and unchanged for as long as the tree is used. The functions
  * below then need not copy a part of them. */

@@ -57,7 +57,7 @@ static struct bytes score_key(struct data_call *call, struct zset_entry entry)
     return buf_bytes(&key);
 }
 
-static struct zset_entry decode_score_key(struct collection *zset, struct bytes key)
+struct zset_entry zset_decode_score_key(struct collection *zset, struct bytes key)
 {
     if (key.size < SCORE_PREFIX_SIZE || key.data[0] != SCORE_TAG) {
         collection_fail_corrupt(zset);
@@ -155,7 +155,7 @@ uint64_t zset_count_below(struct collection *zset, double score, bool or_equal)
 
 struct zset_entry zset_at(struct collection *zset, uint64_t rank)
 {
-    return decode_score_key(zset, collection_at(zset, zset_count(zset) + rank).key);
+    return zset_decode_score_key(zset, collection_at(zset, zset_count(zset) + rank).key);
 }
 
 struct zset_iterator zset_iterate(struct collection *zset, struct zset_range range, bool backward)
@@ -171,7 +171,7 @@ bool zset_next(struct zset_iterator *iterator, struct zset_entry *entry)
     if (!collection_next(&iterator->elements, &element)) {
         return false;
     }
-    *entry = decode_score_key(iterator->elements.collection, element.key);
+    *entry = zset_decode_score_key(iterator->elements.collection, element.key);
     return true;
 }
 

@@ -45,6 +45,8 @@ bool zset_remove(struct data_call *call, struct collection *zset, struct bytes m
 struct bytes zset_encode_score(struct data_call *call, double score);
 /* Return the score in the value of an element of the member index. */
 double zset_decode_score(struct collection *zset, struct bytes stored);
+/* Return the member and the score in the key of an element of the score index. */
+struct zset_entry zset_decode_score_key(struct collection *zset, struct bytes key);
 
 /* ---- Ranks. Each rank and range must be within the sorted set. ---- */
 

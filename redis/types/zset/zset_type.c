@@ -75,6 +75,19 @@ static const char *encoding(struct data_call *call, const struct data_key *key)
     return is_compact ? "listpack" : "skiplist";
 }
 
+static void peek_value(struct peek *peek, const struct data_key *key)
+{
+    struct collection *zset = collection_open_found(peek->call, key);
+
+    peek_select(peek, zset, zset_count(zset), zset_count(zset));
+    for (struct element_start element; peek_next(peek, &element);) {
+        const struct zset_entry entry = zset_decode_score_key(zset, element.key);
+        peek_begin_element(peek, 2);
+        peek_put_text(peek, entry.member, element.key_omitted);
+        reply_double(peek->call->reply, entry.score);
+    }
+}
+
 /* ---- In a `quorum` database ---- */
 
 static struct member_iterator iterate(struct data_call *call, struct collection *zset)
@@ -127,6 +140,7 @@ const struct data_type ZSET_TYPE = DATA_TYPE(
     .digest_number = 3,
     .digest = &DIGEST,
     .encoding = encoding,
+    .peek = peek_value,
     .wakes_waiters = true,
     .convergent = &CONVERGENT);
 /* clang-format on */
