@@ -2,6 +2,7 @@
 
 #include "base/glob.h"
 #include "base/hash.h"
+#include "quorum/record/key.h"
 #include "redis/acl/describe.h"
 #include "redis/acl/selector.h"
 #include "redis/resp/spec.h"
@@ -738,6 +739,20 @@ bool acl_reads_every_key(const struct acl_user *user)
         }
     }
     return false;
+}
+
+uint32_t acl_databases(const struct acl_user *user, const struct command_index *index)
+{
+    const struct command *select = command_find_called(index, &BYTES_LITERAL("SELECT"), 1);
+    uint32_t databases = 1, denied_at;
+
+    for (unsigned i = 1; i < QUORUM_DATABASES; i++) {
+        char number[4];
+        snprintf(number, sizeof(number), "%u", i);
+        const struct bytes argv[] = {BYTES_LITERAL("SELECT"), bytes_of(number)};
+        databases |= (uint32_t)(acl_check(user, select, argv, 2, &denied_at) == ACL_ALLOWED) << i;
+    }
+    return databases;
 }
 
 bool acl_is_unconfined(const struct acl_user *user)

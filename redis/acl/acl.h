@@ -14,6 +14,7 @@
 
 struct acl;
 struct command;
+struct command_index;
 struct command_table;
 
 enum {
@@ -122,6 +123,9 @@ bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool i
 bool acl_may_read(const struct acl_user *user, struct bytes key);
 /* Return whether a rule such as `~*` or `%R~*` lets the user read every key. */
 bool acl_reads_every_key(const struct acl_user *user);
+/* Return a bit for each database that the user may SELECT, and for database 0, in which every
+ * connection begins. */
+uint32_t acl_databases(const struct acl_user *user, const struct command_index *index);
 /* Return whether the user may see and stop the running scripts of others: its root selector has
  * the rule `~*`, or could add it with ACL SETUSER. */
 bool acl_is_unconfined(const struct acl_user *user);

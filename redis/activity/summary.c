@@ -145,6 +145,10 @@ static bool may_inspect(const struct clients *clients, const struct acl_user *us
     const struct command *command = command_find_called(&clients->index, argv, 1);
     uint32_t denied_at;
 
+    if (key->database >= QUORUM_DATABASES ||
+        (acl_databases(user, &clients->index) >> key->database & 1) == 0) {
+        return false;
+    }
     if (key->size > argv[1].size) { /* A pattern may match the prefix but not the whole name. */
         return acl_may_read_all_keys(user, command, argv, 2);
     }

@@ -86,6 +86,12 @@ TEST(a_hot_key_is_named_only_to_a_user_who_may_inspect_it)
     ck_assert(!reply_contains(fake, "RF.ACTIVITY", "\"key_hex\":\"6161"));
     fake->now.wall_ms += WINDOW_MS;
     ck_assert(reply_contains(fake, "RF.ACTIVITY", "\"hot_keys\":[]"));
+    expect(fake, "SELECT 1", "+OK\r\n");
+    repeat(fake, "GET a", 200);
+    fake->now.wall_ms += WINDOW_MS;
+    ck_assert(reply_contains(fake, "RF.ACTIVITY", "\"key_hex\":\"61\""));
+    expect(fake, "ACL SETUSER viewer -select", "+OK\r\n");
+    ck_assert(!reply_contains(fake, "RF.ACTIVITY", "\"key_hex\":\"61\""));
     fake_free(fake);
 }
 
