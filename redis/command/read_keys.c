@@ -73,7 +73,7 @@ enum run run_mget(struct invocation *in)
     struct fanout *fanout = fanout_of_keys(in, 1, OP_GET);
 
     invocation_keep_args(in);
-    fanout->keep_values = true;
+    fanout->on_found = fanout_keep_string;
     fanout->on_end = on_end_mget;
     fanout_pump(in->call);
     return RUN_STARTED;
@@ -107,7 +107,7 @@ enum run run_lcs(struct invocation *in)
 
     invocation_keep_args(in);
     fanout->kind = OP_GET;
-    fanout->keep_values = true;
+    fanout->on_found = fanout_keep_string;
     fanout->on_end = on_end_lcs;
     fanout_set_key(in->call, &fanout->parts[0], in->argv[1]);
     fanout_set_key(in->call, &fanout->parts[1], in->argv[2]);

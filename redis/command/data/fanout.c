@@ -136,10 +136,13 @@ static void fanout_fail(struct fanout *fanout, enum outcome outcome, const struc
     }
 }
 
-static void keep_value(struct call *call, struct fanout_part *part, const struct op_result *result)
+void fanout_keep_string(struct call *call, struct fanout_part *part, const struct op_result *result)
 {
     struct fanout *fanout = call->state;
 
+    if (result->type != VALUE_STRING) {
+        return;
+    }
     if (call_keep_bytes(call, result->value.size)) {
         part->value = arena_copy_bytes(&fanout->arena, result->value);
     } else {
@@ -178,9 +181,8 @@ static void on_part(struct call *call, uint32_t index, const struct op_result *r
     if (call->writes) {
         outcome_record_write(call, result);
     }
-    if (result->outcome == OUTCOME_DONE && fanout->keep_values && result->found &&
-        result->type == VALUE_STRING) {
-        keep_value(call, part, result);
+    if (result->outcome == OUTCOME_DONE && result->found && fanout->on_found != NULL) {
+        fanout->on_found(call, part, result);
     }
     if (part->outcome != OUTCOME_DONE) {
         fanout_fail(fanout, part->outcome, result);

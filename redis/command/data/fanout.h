@@ -36,9 +36,10 @@ struct fanout {
     bool pumping;                   /* fanout_pump is running. */
     bool failed;                    /* `first_failure` is set. */
     bool try_all;                   /* Start every part, regardless of timeouts. */
-    bool keep_values;               /* Keep the values read, for the reply. */
     struct op_result first_failure; /* The first failure. Holds no borrowed pointers. */
-    void (*on_end)(struct call *);  /* Replies and finishes the call after the last part. */
+    /* If not NULL, keeps what the reply needs of a key that exists in part->value. */
+    void (*on_found)(struct call *, struct fanout_part *part, const struct op_result *);
+    void (*on_end)(struct call *); /* Replies and finishes the call after the last part. */
 };
 
 /* Create the fan-out state of a call, with `parts_count` zeroed parts. The call owns the state. */
@@ -51,5 +52,8 @@ struct fanout *fanout_of_keys(struct invocation *in, uint32_t step, enum op_kind
 /* Start parts up to the concurrency limit. After the last part, call on_end, which may happen
  * before this function returns and may free the call. */
 void fanout_pump(struct call *call);
+/* The on_found that keeps the value of a string. */
+void fanout_keep_string(struct call *call, struct fanout_part *part,
+                        const struct op_result *result);
 /* Reply with an error and return true if any read failed or the values exceeded a limit. */
 bool fanout_read_failed(struct call *call, struct reply *reply);
