@@ -240,6 +240,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         quorum_recover_scrub(quorum, value);
     } else if (is_named(name, "scrub-sum")) {
         quorum_recover_scrub_sum(quorum, value);
+    } else if (is_named(name, "scrub-largest")) {
+        quorum_recover_largest(quorum, value);
     } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
         suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
     } else if (name.size == 9 && name.data[0] == 't') {

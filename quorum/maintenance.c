@@ -56,6 +56,12 @@ uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uin
     return disk_scan_request_range(&quorum->disk_scan, first, last);
 }
 
+unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
+                             struct large_key out[LARGEST_KEYS_MAX])
+{
+    return disk_scan_largest(&quorum->disk_scan, database, out);
+}
+
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
 {
     ASSERT(partition < quorum->env.options.partitions_count);

@@ -4,6 +4,7 @@
 #pragma once
 
 #include "quorum/env/io.h"
+#include "quorum/scrub/largest.h"
 #include "quorum/scrub/report.h"
 
 struct quorum;
@@ -29,6 +30,9 @@ void quorum_verify(struct quorum *quorum, struct now now, uint32_t first, uint32
 /* Schedule partitions `first` to `last` inclusive to be scrubbed next. Return how many of them this
  * node replicates. */
 uint32_t quorum_scrub(struct quorum *quorum, struct now now, uint16_t first, uint16_t last);
+/* Return the largest keys of a database that this node has scrubbed, as largest_list does. */
+unsigned quorum_largest_keys(const struct quorum *quorum, uint8_t database,
+                             struct large_key out[LARGEST_KEYS_MAX]);
 /* Mark this node's copy of a partition for rebuild, even if it looks intact. See rebuild_request in
  * scrub/compare.h for the result. */
 bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);

@@ -115,6 +115,12 @@ void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value)
     disk_scan_recover_sum(&quorum->disk_scan, value);
 }
 
+void quorum_recover_largest(struct quorum *quorum, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    disk_scan_recover_largest(&quorum->disk_scan, value);
+}
+
 enum err quorum_recover_locks(struct quorum *quorum)
 {
     ASSERT(!quorum->env.serving);

@@ -52,6 +52,8 @@ MUST_CHECK enum err quorum_recover_journal(struct quorum *quorum, uint16_t index
 void quorum_recover_scrub(struct quorum *quorum, struct bytes value);
 /* Restore the partial checksum that belongs to that position, which must be restored first. */
 void quorum_recover_scrub_sum(struct quorum *quorum, struct bytes value);
+/* Restore the largest keys that the scrub has found (meta key "scrub-largest"). */
+void quorum_recover_largest(struct quorum *quorum, struct bytes value);
 /* Restore a segment of the log of votes (meta key "t" + number u64). Segments come in order. */
 MUST_CHECK enum err quorum_recover_votes(struct quorum *quorum, uint64_t number,
                                          struct bytes value);

@@ -8,7 +8,9 @@
  * the disk has lost a record, without the help of another replica.
  *
  * A partition in which a read has failed is scanned next. It counts as corrupt only if the scan
- * fails too, because the first error may have been transient. */
+ * fails too, because the first error may have been transient.
+ *
+ * The scan also collects the largest keys (largest.h), because it reads every key anyway. */
 #include "quorum/scrub/disk_scan.h"
 
 #include "base/mutant.h"
@@ -19,6 +21,7 @@
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
 #include "quorum/vnode/layer.h"
+#include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/slot.h"
@@ -107,6 +110,7 @@ void disk_scan_init(struct disk_scan *disk_scan, struct vnode_layer *layer)
     recount_init(&disk_scan->recount, disk_scan->summary);
     recount_init(&disk_scan->saved, disk_scan->summary);
     buf_init(&disk_scan->stored_key, SIZE_MAX);
+    largest_init(&disk_scan->largest, partitions);
     vnodes_observe(disk_scan->vnodes,
                    (struct vnode_observer){.context = disk_scan,
                                            .on_suspect = disk_scan_request,
@@ -120,6 +124,7 @@ void disk_scan_release(struct disk_scan *disk_scan)
     recount_release(&disk_scan->recount);
     recount_release(&disk_scan->saved);
     buf_release(&disk_scan->stored_key);
+    largest_release(&disk_scan->largest);
 }
 
 bool disk_scan_is_due(const struct disk_scan *disk_scan, uint16_t partition)
@@ -132,6 +137,46 @@ uint64_t disk_scan_age_ms(const struct disk_scan *disk_scan, uint16_t partition)
     int64_t age_ns = (int64_t)disk_scan->env->now.ns - disk_scan->read_ns[partition];
 
     return disk_scan->env->serving ? (uint64_t)MAX(age_ns, (int64_t)0) / NS_PER_MS : 0;
+}
+
+/* -- The largest keys. */
+
+/* Offer a key that the scan has read, even if it has changed since: a busy key always has. */
+static void measure_key(struct disk_scan *disk_scan, struct bytes key, struct object *object)
+{
+    if (key_database(key) >= QUORUM_DATABASES) {
+        return;
+    }
+    range_tombstone_apply(disk_scan->vnodes, key, object, false /* implied */);
+    uint64_t size = object_logical_size(key, object);
+    if (size > 0) {
+        largest_add(&disk_scan->largest, (struct large_key){size, key});
+    }
+}
+
+/* Store the largest keys, because a restart does not repeat the scans that have found them. */
+static void save_largest(struct disk_scan *disk_scan)
+{
+    struct buf record;
+
+    buf_init(&record, SIZE_MAX);
+    if (largest_encode(&disk_scan->largest, &record)) {
+        struct bytes value = buf_bytes(&record);
+        group_commit_put_meta(disk_scan->commit, BYTES_LITERAL("scrub-largest"),
+                              value.size > 0 ? &value : NULL);
+    }
+    buf_release(&record);
+}
+
+void disk_scan_recover_largest(struct disk_scan *disk_scan, struct bytes record)
+{
+    largest_recover(&disk_scan->largest, record);
+}
+
+unsigned disk_scan_largest(const struct disk_scan *disk_scan, uint8_t database,
+                           struct large_key out[LARGEST_KEYS_MAX])
+{
+    return largest_list(&disk_scan->largest, database, out);
 }
 
 /* -- The stored position.
@@ -181,6 +226,7 @@ static void save_position(struct disk_scan *disk_scan, uint32_t partition, struc
     buf_put_bytes(&record, next_key);
     group_commit_set_meta(disk_scan->commit, BYTES_LITERAL("scrub"), buf_bytes(&record));
     buf_release(&record);
+    save_largest(disk_scan);
     disk_scan->unsaved_bytes = 0;
     disk_scan->saved_ns = env->now.ns;
 }
@@ -279,6 +325,7 @@ static void read_entry(struct disk_scan *disk_scan, const struct quorum_scanned 
         if (recount_record(&disk_scan->recount, entry->key, &object)) {
             check_object(disk_scan, entry->key, &object);
         }
+        measure_key(disk_scan, entry->key, &object);
         return;
     }
     if (MUTANT(scrub_checks_nothing)) {
@@ -337,6 +384,9 @@ static void partition_end(struct disk_scan *disk_scan)
         }
     } else if (vnode_transfer_reason(disk_scan->vnodes, partition) != TRANSFER_CORRUPT) {
         disk_scan_request(disk_scan, partition); /* A record was discarded during the scan. */
+    }
+    if (!disk_scan->is_resumed) {
+        largest_forget_partition(&disk_scan->largest, partition);
     }
     env->stats.scrub_scanned_partitions++;
     disk_scan->read_ns[partition] = (int64_t)env->now.ns;
@@ -412,6 +462,7 @@ static void read_begin(struct disk_scan *disk_scan, uint16_t partition, bool is_
     disk_scan->due[partition] = false;
     disk_scan->has_unreadable = disk_scan->has_mismatch = false;
     disk_scan->saved_ns = disk_scan->env->now.ns;
+    largest_begin_partition(&disk_scan->largest, partition);
     disk_scan->is_resumed = is_regular && is_saved_in(disk_scan, partition);
     if (disk_scan->is_resumed) {
         recount_resume(&disk_scan->recount, buf_bytes(&disk_scan->saved.next_key),
@@ -453,6 +504,7 @@ static bool begin_next_partition(struct disk_scan *disk_scan)
             read_begin(disk_scan, (uint16_t)p, true /* is_regular */);
             return true;
         }
+        largest_forget_partition(&disk_scan->largest, (uint16_t)p); /* It may have moved away. */
     }
     return false;
 }
@@ -501,8 +553,8 @@ static void on_timer(void *context, struct timer *timer)
         timer_set(env->background, timer, env->now.ns + WRITTEN_MS * NS_PER_MS);
     } else if (disk_scan->reading) {
         scan_next(disk_scan);
-    } else {
-        (void)begin_next_partition(disk_scan);
+    } else if (!begin_next_partition(disk_scan)) {
+        save_largest(disk_scan);
     }
 }
 

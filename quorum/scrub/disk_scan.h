@@ -4,6 +4,7 @@
 
 #include "base/bytes.h"
 #include "base/timers.h"
+#include "quorum/scrub/largest.h"
 #include "quorum/vnode/summary.h"
 
 struct group_commit;
@@ -36,6 +37,7 @@ struct disk_scan {
     struct recount saved;
     struct content saved_sum; /* The sum of its slot as the disk has it. */
     struct timer timer;
+    struct largest largest;
 
     /* The partition that is being read. */
     bool reading;
@@ -58,6 +60,11 @@ void disk_scan_recover(struct disk_scan *disk_scan, struct bytes record);
 /* Restore the sum of the slot in which the pass stopped, after the position. Without a valid one,
  * the pass continues at the beginning of the partition. */
 void disk_scan_recover_sum(struct disk_scan *disk_scan, struct bytes record);
+/* Restore the largest keys from their meta record. */
+void disk_scan_recover_largest(struct disk_scan *disk_scan, struct bytes record);
+/* Return the largest keys that the scans have found, as largest_list does. */
+unsigned disk_scan_largest(const struct disk_scan *disk_scan, uint8_t database,
+                           struct large_key out[LARGEST_KEYS_MAX]);
 /* Keep the stored position valid for the writes of the open batch, just before it is closed. */
 void disk_scan_on_batch_end(struct disk_scan *disk_scan);
 /* End the recovery. A new store gets its first position, in the open batch. */

@@ -15,6 +15,7 @@
 #include "redis/command/data/access_time.h"
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/field_purge.h"
+#include "redis/command/data/largest_keys.h"
 #include "redis/command/data/pubsub.h"
 #include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
@@ -388,6 +389,8 @@ bool clients_respond(struct clients *clients, struct now now, enum server_topic 
         [SERVER_TOPIC_CHANNELS] = channel_list_respond,
         [SERVER_TOPIC_SUBSCRIBERS] = pubsub_numsub_respond,
         [SERVER_TOPIC_ACCOUNTS] = accounts_on_report,
+        [SERVER_TOPIC_SLOWLOG] = slowlog_respond,
+        [SERVER_TOPIC_LARGEST] = largest_keys_respond,
     };
 
     ASSERT(topic < ARRAY_COUNT(RESPONDERS));

@@ -33,6 +33,7 @@
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/flush.h"
 #include "redis/command/data/key_scan.h"
+#include "redis/command/data/largest_keys.h"
 #include "redis/command/data/pubsub.h"
 #include "redis/command/multi.h"
 #include "redis/command/nested.h"

@@ -224,6 +224,8 @@ enum server_topic {
     SERVER_TOPIC_CHANNELS,    /* redis/command/data/channel_list.h */
     SERVER_TOPIC_SUBSCRIBERS, /* redis/command/data/pubsub.h */
     SERVER_TOPIC_ACCOUNTS,    /* redis/session/account.h */
+    SERVER_TOPIC_SLOWLOG,     /* redis/command/admin/slowlog.h */
+    SERVER_TOPIC_LARGEST,     /* redis/command/data/largest_keys.h */
     SERVER_TOPICS_COUNT,
 };
 

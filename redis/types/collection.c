@@ -333,11 +333,6 @@ uint64_t collection_size(const struct collection *collection)
     return tree_size(collection->tree);
 }
 
-bool collection_has_pages(const struct collection *collection)
-{
-    return tree_has_pages(collection->tree);
-}
-
 struct bytes collection_header(const struct collection *collection)
 {
     return collection->header;

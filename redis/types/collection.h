@@ -56,8 +56,6 @@ void collection_set_expiry(struct collection *collection, int64_t expiry_ms);
 uint64_t collection_count(const struct collection *collection);
 /* Return the bytes of the keys and values of all elements. */
 uint64_t collection_size(const struct collection *collection);
-/* Return true if the collection has pages, and false if it is one record. */
-bool collection_has_pages(const struct collection *collection);
 /* Return the header: a few bytes that the data type keeps in the head. It is empty by default. */
 struct bytes collection_header(const struct collection *collection);
 /* Replace the header. */

@@ -1,7 +1,10 @@
 #include "redis/command/admin/slowlog.h"
 
+#include "redis/acl/acl.h"
 #include "redis/command/admin/monitor.h"
 #include "redis/session/invocation.h"
+#include "redis/session/survey.h"
+#include "redis/types/effects.h"
 
 #include <stdio.h>
 #include <string.h>
@@ -11,6 +14,8 @@ enum {
     ARG_SIZE_MAX = 128,
     LARGE_BYTES = 1024 * 1024, /* Valkey's default for requests and for replies. */
     QUEUED_MIN_US = 10000, /* A command without keys shows its waits if it has queued this long. */
+    CLUSTER_ENTRIES = 50,  /* Of RF.SLOWLOG. */
+    ENTRY_FIELDS = 6,
 };
 
 static const uint32_t SLOW_NEVER = UINT32_MAX;
@@ -23,7 +28,9 @@ struct slowlog_entry {
     uint64_t figure; /* Microseconds in LOG_SLOW, and bytes in the other logs. */
     struct call_duration duration;
     bool has_waits; /* The reply shows the parts of the duration. */
-    int64_t unix_s;
+    int64_t unix_ms;
+    uint8_t database;
+    struct buf user;
     uint32_t args_count;
     struct buf args; /* Each argument as a big-endian u32 size and its bytes. */
     char address[64], name[SESSION_NAME_MAX];
@@ -87,6 +94,7 @@ static void drop_oldest(struct slowlog *log)
     list_remove(&entry->link);
     log->count--;
     buf_release(&entry->args);
+    buf_release(&entry->user);
     mem_free(entry);
 }
 
@@ -108,11 +116,13 @@ static struct slowlog_entry *entry_new(struct clients *clients, struct slowlog *
         list_remove(&entry->link);
         log->count--;
         buf_clear(&entry->args);
+        buf_clear(&entry->user);
         entry->args_count = 0;
         entry->address[0] = entry->name[0] = '\0';
     } else {
         entry = mem_alloc_zero(1, sizeof(*entry));
         buf_init(&entry->args, (size_t)ARGS_MAX * (4 + ARG_SIZE_MAX + 64));
+        buf_init(&entry->user, ACL_NAME_MAX);
     }
     return entry;
 }
@@ -129,7 +139,8 @@ static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
     entry->duration = *duration;
     entry->has_waits = kind == LOG_SLOW && (command_accesses_data(call->command) ||
                                             duration->waits.us[WAIT_QUEUE] >= QUEUED_MIN_US);
-    entry->unix_s = clients->now.wall_ms / 1000;
+    entry->unix_ms = clients->now.wall_ms;
+    entry->database = call->database;
     buf_put_bytes(&entry->args, buf_bytes(&call->slowlog_args));
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
         (void)reader_bytes(&r, reader_be32(&r));
@@ -138,6 +149,7 @@ static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
     if (call->session != NULL) {
         memcpy(entry->address, call->session->address, sizeof(entry->address));
         memcpy(entry->name, call->session->name, sizeof(entry->name));
+        buf_put_bytes(&entry->user, call->session->user->name);
     }
     list_push_front(&log->entries, &entry->link);
     log->count++;
@@ -179,11 +191,11 @@ static void reply_name_and_waits(struct reply *reply, const struct slowlog_entry
     reply_bulk_text(reply, text);
 }
 
-static void reply_entry(struct reply *reply, const struct slowlog_entry *entry)
+/* Append the fields of an entry of SLOWLOG GET. */
+static void reply_fields(struct reply *reply, const struct slowlog_entry *entry)
 {
-    reply_array(reply, 6);
     reply_integer(reply, (int64_t)entry->id);
-    reply_integer(reply, entry->unix_s);
+    reply_integer(reply, entry->unix_ms / 1000);
     reply_integer(reply, (int64_t)entry->figure);
     reply_array(reply, entry->args_count);
     for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
@@ -234,7 +246,8 @@ enum run run_slowlog_get(struct invocation *in)
         if (shown == 0) {
             break;
         }
-        reply_entry(&in->reply, CONTAINER_OF(item, struct slowlog_entry, link));
+        reply_array(&in->reply, ENTRY_FIELDS);
+        reply_fields(&in->reply, CONTAINER_OF(item, struct slowlog_entry, link));
         shown--;
     }
     return RUN_REPLIED;
@@ -259,6 +272,130 @@ enum run run_slowlog_reset(struct invocation *in)
         reply_ok(&in->reply);
     }
     return RUN_REPLIED;
+}
+
+/* ---- RF.SLOWLOG ----
+ *
+ *     request   databases, whose entries are shown whoever has run them | user
+ *     item      id | microseconds | database | n | n waits | user | address | name | arguments
+ *
+ * The rank of an item is its time in Unix ms. A string is its size and its bytes, and the arguments
+ * have the format of an entry. */
+
+static void encode_entry(const struct slowlog_entry *entry, struct buf *out)
+{
+    unsigned waits_count = entry->has_waits ? WAIT_CAUSES_COUNT : 0;
+
+    buf_put_varint(out, entry->id);
+    buf_put_varint(out, entry->figure);
+    buf_put_u8(out, entry->database);
+    buf_put_u8(out, (uint8_t)waits_count);
+    for (unsigned i = 0; i < waits_count; i++) {
+        buf_put_varint(out, entry->duration.waits.us[i]);
+    }
+    effects_put_string(out, buf_bytes(&entry->user));
+    effects_put_string(out, bytes_of(entry->address));
+    effects_put_string(out, bytes_of(entry->name));
+    buf_put_bytes(out, buf_bytes(&entry->args));
+}
+
+bool slowlog_respond(struct clients *clients, struct bytes request, struct buf *out)
+{
+    struct survey_response response = survey_begin_response(request, out);
+    uint64_t databases = reader_varint(&response.request);
+    struct bytes user = effects_read_string(&response.request);
+    struct slowlog *log = log_of(clients, LOG_SLOW);
+    unsigned left = response.request.failed ? 0 : CLUSTER_ENTRIES;
+    struct buf item;
+
+    trim(log, clients->options->slowlog_max_len);
+    buf_init(&item, CLIENTS_BUF_SIZE_MAX);
+    for (struct list *it = log->entries.next; it != &log->entries && left > 0; it = it->next) {
+        const struct slowlog_entry *entry = CONTAINER_OF(it, struct slowlog_entry, link);
+        if ((databases >> entry->database & 1) != 0 || bytes_equal(user, buf_bytes(&entry->user))) {
+            buf_clear(&item);
+            encode_entry(entry, &item);
+            survey_put(&response, (uint64_t)entry->unix_ms, buf_bytes(&item));
+            left--;
+        }
+    }
+    buf_release(&item);
+    return !response.request.failed;
+}
+
+static void read_text(struct reader *in, char *out, size_t size)
+{
+    struct bytes text = effects_read_string(in);
+
+    if (text.size > 0) {
+        memcpy(out, text.data, MIN(text.size, size - 1));
+    }
+}
+
+/* Decode an item into an entry whose buffers are from `arena`. Return false if it is malformed. */
+static bool decode_entry(const struct survey_item *item, struct arena *arena,
+                         struct slowlog_entry *entry)
+{
+    struct reader in = reader_of(item->bytes);
+
+    *entry = (struct slowlog_entry){.unix_ms = (int64_t)item->rank, .id = reader_varint(&in)};
+    entry->figure = reader_varint(&in);
+    entry->database = reader_u8(&in);
+    for (unsigned i = 0, count = reader_u8(&in); i < count; i++) {
+        uint32_t us = (uint32_t)reader_varint(&in);
+        if (i < WAIT_CAUSES_COUNT) {
+            entry->duration.waits.us[i] = us;
+            entry->has_waits = true;
+        }
+    }
+    struct bytes user = effects_read_string(&in);
+    entry->user = arena_buf(arena, user.size + 1);
+    buf_put_bytes(&entry->user, user);
+    read_text(&in, entry->address, sizeof(entry->address));
+    read_text(&in, entry->name, sizeof(entry->name));
+    entry->args = arena_buf(arena, reader_left(&in) + 1);
+    buf_put(&entry->args, in.at, reader_left(&in));
+    for (; reader_left(&in) > 0; entry->args_count++) {
+        (void)reader_bytes(&in, reader_be32(&in));
+    }
+    return !in.failed;
+}
+
+static void on_entries(struct call *call, const struct survey_item *items, size_t count)
+{
+    const struct cluster_view *view = clients_view(call->clients);
+    struct reply reply = call_reply(call);
+    size_t start = reply.buf->size, shown = 0;
+    struct slowlog_entry entry;
+
+    for (size_t i = 0; i < count && shown < CLUSTER_ENTRIES; i++) {
+        if (items[i].member < view->members_count &&
+            decode_entry(&items[i], &call->clients->arena, &entry)) {
+            reply_array(&reply, ENTRY_FIELDS + 3);
+            reply_fields(&reply, &entry);
+            reply_bulk_text(&reply, view->members[items[i].member].name);
+            reply_bulk(&reply, buf_bytes(&entry.user));
+            reply_integer(&reply, entry.database);
+            shown++;
+        }
+    }
+    reply_array_since(&reply, start, shown);
+    call_finish(call);
+}
+
+enum run run_rf_slowlog(struct invocation *in)
+{
+    const struct acl_user *user = in->session->user;
+    struct buf request;
+
+    buf_init(&request, CLIENTS_BUF_SIZE_MAX);
+    buf_put_varint(&request,
+                   acl_reads_every_key(user) ? acl_databases(user, &in->clients->index) : 0);
+    effects_put_string(&request, user->name);
+    survey_start(in->call, &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request),
+                                            slowlog_respond, on_entries});
+    buf_release(&request);
+    return RUN_STARTED;
 }
 
 void slowlog_release(struct clients *clients)

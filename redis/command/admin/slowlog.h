@@ -25,5 +25,12 @@ enum run run_slowlog_get(struct invocation *in);
 enum run run_slowlog_len(struct invocation *in);
 /* SLOWLOG RESET: discard all entries. */
 enum run run_slowlog_reset(struct invocation *in);
+/* RF.SLOWLOG: reply with the newest entries of all nodes, each followed by its node, user and
+ * database. Those of other users are shown only to a user who may read every key of the database.
+ */
+enum run run_rf_slowlog(struct invocation *in);
+/* Respond to another node's RF.SLOWLOG (session/survey.h). Return false if `request` is malformed.
+ */
+bool slowlog_respond(struct clients *clients, struct bytes request, struct buf *out);
 /* Free clients->slowlog. */
 void slowlog_release(struct clients *clients);
