@@ -117,6 +117,19 @@ void json_put_text(struct buf *out, const char *name, const char *text)
     json_put_bytes(out, name, bytes_of(text));
 }
 
+static void put_base64(struct buf *out, struct bytes value)
+{
+    buf_put_u8(out, '"');
+    base64_put(out, value, BASE64_STANDARD);
+    buf_put_u8(out, '"');
+}
+
+void json_put_base64(struct buf *out, const char *name, struct bytes value)
+{
+    put_name(out, name, "");
+    put_base64(out, value);
+}
+
 void json_put_binary(struct buf *out, const char *name, struct bytes value)
 {
     if (is_utf8(value)) {
@@ -124,9 +137,7 @@ void json_put_binary(struct buf *out, const char *name, struct bytes value)
         return;
     }
     put_name(out, name, "_base64");
-    buf_put_u8(out, '"');
-    base64_put(out, value, BASE64_STANDARD);
-    buf_put_u8(out, '"');
+    put_base64(out, value);
 }
 
 void json_put_u64(struct buf *out, const char *name, uint64_t value)

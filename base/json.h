@@ -18,6 +18,8 @@ void json_break_line(struct buf *out);
 /* Append a string. Each byte that is not part of valid UTF-8 becomes U+FFFD. */
 void json_put_bytes(struct buf *out, const char *name, struct bytes text);
 void json_put_text(struct buf *out, const char *name, const char *text);
+/* Append bytes as a string in base64. */
+void json_put_base64(struct buf *out, const char *name, struct bytes value);
 /* Append `"name":"value"` if `value` is valid UTF-8, and otherwise `"name_base64":"..."`. */
 void json_put_binary(struct buf *out, const char *name, struct bytes value);
 /* Append an integer. */

@@ -7,6 +7,7 @@
 
 enum {
     TRACED_ARGUMENTS_MAX = 256,
+    READ_ARGUMENTS_MAX = 8,
     TRACED_SIZE_MAX = 1024 * 1024,
     PREVIEW_SIZE = 1024,        /* Bytes of a value that the response contains. */
     READ_SIZE_MAX = 1024 * 1024 /* The values of a key with a larger version are not read. */
@@ -24,6 +25,70 @@ static void run(struct exchange *exchange, const char *command, const char *argu
 
     exchange_command(exchange, argument != NULL ? 2 : 1, argv);
     exchange_await(exchange, next);
+}
+
+static bool parse_hex(struct arena *arena, const char *hex, struct bytes *out)
+{
+    size_t size = strlen(hex) / 2;
+    uint8_t *bytes = arena_alloc(arena, size + 1);
+
+    if (hex[strspn(hex, "0123456789abcdefABCDEF")] != '\0' || hex[2 * size] != '\0') {
+        return false;
+    }
+    for (size_t i = 0; i < size; i++) {
+        bytes[i] = (uint8_t)(OPENSSL_hexchar2int((uint8_t)hex[2 * i]) << 4 |
+                             OPENSSL_hexchar2int((uint8_t)hex[2 * i + 1]));
+    }
+    *out = (struct bytes){bytes, size};
+    return true;
+}
+
+static char *body_text(struct exchange *exchange)
+{
+    char *text = arena_alloc_zero(&exchange->arena, exchange->body.size + 1);
+
+    return exchange->body.size == 0 ? text : memcpy(text, exchange->body.data, exchange->body.size);
+}
+
+/* Parse arguments in hexadecimal, between commas. Return their number, or 0 if one is malformed or
+ * there are more than `argc_max`. */
+static unsigned parse_command(struct exchange *exchange, char *text, struct bytes *argv,
+                              unsigned argc_max)
+{
+    unsigned argc = 0;
+
+    for (; text != NULL; argc++) {
+        if (argc == argc_max || !parse_hex(&exchange->arena, strsep(&text, ","), &argv[argc])) {
+            return 0;
+        }
+    }
+    return argc;
+}
+
+struct selection {
+    void (*handle)(struct exchange *exchange);
+};
+
+static void on_selected(struct exchange *exchange, redisReply *const *replies)
+{
+    if (exchange_check(exchange, replies[0])) {
+        ((const struct selection *)exchange->state)->handle(exchange);
+    }
+}
+
+/* Call `handle` in the database of the parameter `db`, unless the user may not select that. */
+static void in_database(struct exchange *exchange, void (*handle)(struct exchange *exchange))
+{
+    const char *database = exchange_parameter(exchange, "db");
+
+    if (database == NULL || strcmp(database, "0") == 0) {
+        handle(exchange);
+        return;
+    }
+    struct selection *selection = exchange->state =
+        arena_alloc(&exchange->arena, sizeof(*selection));
+    selection->handle = handle;
+    run(exchange, "SELECT", database, on_selected);
 }
 
 /* ---- The cluster ---- */
@@ -66,46 +131,6 @@ void console_pause(struct exchange *exchange)
 void console_resume(struct exchange *exchange)
 {
     run(exchange, "RF.RESUME", NULL, on_change);
-}
-
-/* ---- The slow log ---- */
-
-static void put_slow_request(struct buf *out, redisReply *const *fields)
-{
-    enum { TIME = 1, DURATION, ARGUMENTS, CLIENT, DETAILS };
-
-    json_begin_object(out, NULL);
-    json_put_i64(out, "time_ms", fields[TIME]->integer * 1000);
-    json_put_i64(out, "duration_us", fields[DURATION]->integer);
-    json_put_binary(out, "client", exchange_reply_bytes(fields[CLIENT]));
-    json_put_binary(out, "details", exchange_reply_bytes(fields[DETAILS]));
-    json_begin_array(out, "arguments");
-    for (size_t i = 0; i < fields[ARGUMENTS]->elements; i++) {
-        json_begin_object(out, NULL);
-        json_put_binary(out, "text", exchange_reply_bytes(fields[ARGUMENTS]->element[i]));
-        json_end_object(out);
-    }
-    json_end_array(out);
-    json_end_object(out);
-}
-
-static void on_slowlog(struct exchange *exchange, redisReply *const *replies)
-{
-    if (!exchange_check(exchange, replies[0])) {
-        return;
-    }
-    struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
-    json_begin_array(out, NULL);
-    for (size_t i = 0; i < replies[0]->elements; i++) {
-        put_slow_request(out, replies[0]->element[i]->element);
-    }
-    json_end_array(out);
-    buf_put_u8(out, '\n');
-}
-
-void console_slowlog(struct exchange *exchange)
-{
-    run(exchange, "SLOWLOG", "GET", on_slowlog);
 }
 
 /* ---- One key ---- */
@@ -168,41 +193,15 @@ static void respond_without_value(struct exchange *exchange, struct bytes proble
     end_key(out);
 }
 
-/* Handle the replies to STRLEN and GETRANGE. */
-static void on_preview(struct exchange *exchange, redisReply *const *replies)
+static void on_values(struct exchange *exchange, redisReply *const *replies)
 {
-    const redisReply *last = replies[replies[0]->type != REDIS_REPLY_ERROR];
-
-    if (last->type == REDIS_REPLY_ERROR) {
-        respond_without_value(exchange, exchange_reply_bytes(last));
+    if (replies[0]->type == REDIS_REPLY_ERROR) {
+        respond_without_value(exchange, exchange_reply_bytes(replies[0]));
         return;
     }
     struct buf *out = begin_key(exchange);
-    json_begin_object(out, "paged");
-    json_put_i64(out, "value_size", replies[0]->integer);
-    json_put_binary(out, "value", exchange_reply_bytes(last));
-    json_end_object(out);
+    (void)put_map(out, "values", replies[0]);
     end_key(out);
-}
-
-static void on_values(struct exchange *exchange, redisReply *const *replies)
-{
-    const struct inspection *inspection = exchange->state;
-
-    if (replies[0]->type != REDIS_REPLY_ERROR) {
-        struct buf *out = begin_key(exchange);
-        (void)put_map(out, "values", replies[0]);
-        end_key(out);
-    } else if (strncmp(replies[0]->str, "WRONGTYPE", 9) == 0) { /* It may be a paged string. */
-        const char *last = arena_printf(&exchange->arena, "%d", PREVIEW_SIZE - 1);
-        exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("STRLEN"), inspection->key});
-        exchange_command(exchange, 4,
-                         (struct bytes[]){BYTES_LITERAL("GETRANGE"), inspection->key,
-                                          BYTES_LITERAL("0"), bytes_of(last)});
-        exchange_await(exchange, on_preview);
-    } else {
-        respond_without_value(exchange, exchange_reply_bytes(replies[0]));
-    }
 }
 
 static void on_placement(struct exchange *exchange, redisReply *const *replies)
@@ -225,52 +224,102 @@ static void on_placement(struct exchange *exchange, redisReply *const *replies)
     exchange_await(exchange, on_values);
 }
 
+/* The key is in hexadecimal, because a browser rewrites paths such as "..". */
 static void explain(struct exchange *exchange)
 {
-    const struct inspection *inspection = exchange->state;
+    struct inspection *inspection = arena_alloc_zero(&exchange->arena, sizeof(*inspection));
+    const char *hex = strcmp(exchange->method, "POST") == 0 ? body_text(exchange)
+                                                            : exchange_parameter(exchange, "hex");
 
+    exchange->state = inspection;
+    if (hex == NULL || !parse_hex(&exchange->arena, hex, &inspection->key)) {
+        exchange_fail(exchange, 400, "ERR",
+                      "the parameter hex, or the body of a POST, must be the key in hexadecimal");
+        return;
+    }
     exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("RF.EXPLAIN"), inspection->key});
     exchange_await(exchange, on_placement);
 }
 
-static void on_selected(struct exchange *exchange, redisReply *const *replies)
-{
-    if (exchange_check(exchange, replies[0])) {
-        explain(exchange);
-    }
-}
-
-static bool parse_hex(struct arena *arena, const char *hex, struct bytes *out)
-{
-    size_t size = strlen(hex) / 2;
-    uint8_t *bytes = arena_alloc(arena, size + 1);
-
-    if (hex[strspn(hex, "0123456789abcdefABCDEF")] != '\0' || hex[2 * size] != '\0') {
-        return false;
-    }
-    for (size_t i = 0; i < size; i++) {
-        bytes[i] = (uint8_t)(OPENSSL_hexchar2int((uint8_t)hex[2 * i]) << 4 |
-                             OPENSSL_hexchar2int((uint8_t)hex[2 * i + 1]));
-    }
-    *out = (struct bytes){bytes, size};
-    return true;
-}
-
-/* The key is a parameter in hexadecimal, because a browser rewrites paths such as "..". */
 void console_key(struct exchange *exchange)
 {
-    struct inspection *inspection = arena_alloc_zero(&exchange->arena, sizeof(*inspection));
-    const char *hex = exchange_parameter(exchange, "hex");
-    const char *database = exchange_parameter(exchange, "db");
+    in_database(exchange, explain);
+}
 
-    exchange->state = inspection;
-    if (hex == NULL || !parse_hex(&exchange->arena, hex, &inspection->key)) {
-        exchange_fail(exchange, 400, "ERR", "the parameter hex must be the key in hexadecimal");
-    } else if (database != NULL && strcmp(database, "0") != 0) {
-        run(exchange, "SELECT", database, on_selected);
+/* ---- Browsing ---- */
+
+/* Append a reply. A string is in base64, and an error is an object with the member "error". */
+static void put_reply(struct buf *out, const redisReply *reply)
+{
+    if (reply->type == REDIS_REPLY_ARRAY) {
+        json_begin_array(out, NULL);
+        for (size_t i = 0; i < reply->elements; i++) {
+            put_reply(out, reply->element[i]);
+        }
+        json_end_array(out);
+    } else if (reply->type == REDIS_REPLY_INTEGER) {
+        json_put_i64(out, NULL, reply->integer);
+    } else if (reply->type == REDIS_REPLY_NIL) {
+        json_put_raw(out, NULL, BYTES_LITERAL("null"));
+    } else if (reply->type == REDIS_REPLY_ERROR) {
+        json_begin_object(out, NULL);
+        json_put_bytes(out, "error", exchange_reply_bytes(reply));
+        json_end_object(out);
     } else {
-        explain(exchange);
+        json_put_base64(out, NULL, exchange_reply_bytes(reply));
     }
+}
+
+static void on_read(struct exchange *exchange, redisReply *const *replies)
+{
+    const unsigned *count = exchange->state;
+    struct buf *out = exchange_respond(exchange, 200, JSON_CONTENT_TYPE);
+
+    json_begin_array(out, NULL);
+    for (unsigned i = 0; i < *count; i++) {
+        put_reply(out, replies[i]);
+    }
+    json_end_array(out);
+    buf_put_u8(out, '\n');
+}
+
+/* Return true for the commands that browsing needs. None of them changes anything. */
+static bool is_browsing(const struct bytes *argv, unsigned argc)
+{
+    static const char *const NAMES[] = {"SCAN",    "TYPE",       "PTTL",
+                                        "RF.PEEK", "RF.LARGEST", "RF.SLOWLOG"};
+
+    for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
+        if (bytes_equal_nocase(argv[0], NAMES[i])) {
+            return true;
+        }
+    }
+    return argc > 1 && bytes_equal_nocase(argv[0], "MEMORY") &&
+           bytes_equal_nocase(argv[1], "USAGE");
+}
+
+static void run_reads(struct exchange *exchange)
+{
+    unsigned *count = exchange->state = arena_alloc_zero(&exchange->arena, sizeof(*count));
+    struct bytes argv[READ_ARGUMENTS_MAX];
+
+    for (char *rest = body_text(exchange); rest != NULL; ++*count) {
+        unsigned argc = parse_command(exchange, strsep(&rest, "\n"), argv, READ_ARGUMENTS_MAX);
+        if (argc == 0 || *count == EXCHANGE_COMMANDS_MAX || !is_browsing(argv, argc)) {
+            exchange_fail(exchange, 400, "ERR",
+                          "the body must have up to 150 lines, each with the arguments of SCAN, "
+                          "TYPE, PTTL, MEMORY USAGE, RF.PEEK, RF.LARGEST or RF.SLOWLOG in "
+                          "hexadecimal, between commas");
+            return;
+        }
+        exchange_command(exchange, argc, argv);
+    }
+    exchange_await(exchange, on_read);
+}
+
+void console_read(struct exchange *exchange)
+{
+    in_database(exchange, run_reads);
 }
 
 /* ---- A trace ---- */
@@ -314,41 +363,25 @@ static void run_traced(struct exchange *exchange)
 {
     struct bytes argv[TRACED_ARGUMENTS_MAX] = {BYTES_LITERAL("RF.WITH"), BYTES_LITERAL("TRACE"),
                                                BYTES_LITERAL("JSON")};
-    unsigned argc = 3;
+    enum { PREFIX = 3 };
 
     if (exchange->body.size == 0 || exchange->body.size > TRACED_SIZE_MAX) {
         exchange_fail(exchange, 400, "ERR", "the body must have from 1 byte to 1 MB");
         return;
     }
-    char *rest =
-        arena_printf(&exchange->arena, "%.*s", (int)exchange->body.size, exchange->body.data);
-    for (; rest != NULL; argc++) {
-        const char *hex = strsep(&rest, ",");
-        if (argc == TRACED_ARGUMENTS_MAX || !parse_hex(&exchange->arena, hex, &argv[argc])) {
-            exchange_fail(exchange, 400, "ERR",
-                          "the body must be up to 253 arguments in hexadecimal, between commas");
-            return;
-        }
+    unsigned argc =
+        parse_command(exchange, body_text(exchange), argv + PREFIX, TRACED_ARGUMENTS_MAX - PREFIX);
+    if (argc == 0) {
+        exchange_fail(exchange, 400, "ERR",
+                      "the body must be up to 253 arguments in hexadecimal, between commas");
+        return;
     }
     exchange->runs_any_command = true;
-    exchange_command(exchange, argc, argv);
+    exchange_command(exchange, PREFIX + argc, argv);
     exchange_await(exchange, on_trace);
-}
-
-static void on_trace_selected(struct exchange *exchange, redisReply *const *replies)
-{
-    if (exchange_check(exchange, replies[0])) {
-        run_traced(exchange);
-    }
 }
 
 void console_trace(struct exchange *exchange)
 {
-    const char *database = exchange_parameter(exchange, "db");
-
-    if (database != NULL && strcmp(database, "0") != 0) {
-        run(exchange, "SELECT", database, on_trace_selected);
-    } else {
-        run_traced(exchange);
-    }
+    in_database(exchange, run_traced);
 }

@@ -21,7 +21,7 @@
 enum {
     EXCHANGE_FIELDS_MAX = 100,       /* Headers, or query parameters, of one request. */
     EXCHANGE_HEADERS_MAX = 8,        /* Headers that a handler may add to the response. */
-    EXCHANGE_COMMANDS_MAX = 16,      /* Commands in flight. */
+    EXCHANGE_COMMANDS_MAX = 150,     /* Commands in flight. */
     EXCHANGE_JOINED_MAX = 16 * 1024, /* Bytes that are copied to join repeated headers. */
 };
 

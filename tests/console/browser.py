@@ -96,7 +96,7 @@ class Browser:
             self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
             self.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
         self.call("Emulation.setEmulatedMedia", features=[{"name": "prefers-color-scheme", "value": theme}])
-        resize(700)
+        resize(800)
         resize(self.evaluate("document.documentElement.scrollHeight"))
         check(self.evaluate("document.documentElement.scrollWidth") <= width, f"the page fits into {width} pixels")
         path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot")["data"]))

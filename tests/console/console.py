@@ -47,11 +47,15 @@ def a_key_shows_its_replicas_and_siblings_as_text(cluster, browser):
         client.pipeline([("RF.SET", HOSTILE_KEY, "<script>alert(1)</script>\u202e"), ("RF.SET", HOSTILE_KEY, b"\xfe" * 5000),
                          ("RF.SET", "cart:1042", '{"items":["kettle"]}'), ("RF.SET", "cart:1042", '{"items":["teapot","cups"]}'),
                          ("HSET", "..", "field", "value")])
+    browser.click("[href='#keys']")
     for key, expected in ((r"<img src=x onerror=alert(1)>\xff\x00", r"<script>alert(1)</script>\xe2\x80\xae"),
-                          ("..", "Only the values of strings"), ("missing", "does not exist"), ("cart:1042", "2 siblings")):
+                          ("..", "1field"), ("missing", "does not exist"), ("cart:1042", "2 siblings")):
         browser.submit("#inspect", key=key)
         browser.wait_for("#inspection", expected)
-        check(all(node.name in browser.text("#inspection table") for node in cluster.nodes), "every replica is listed")
+        for node in cluster.nodes:
+            browser.wait_for("#replicas table", node.name)
+    browser.screenshot(SHOTS / "siblings.png")
+    browser.click("[href='#overview']")
     with cluster[2].connect(60) as client:
         wait_until(lambda: client.pipeline([("EXISTS", HOSTILE_KEY)] * 50) and "<img src=x" in browser.text("#hot-keys"),
                    "the key is hot", 120)
@@ -71,18 +75,19 @@ def nodes_show_their_resources(cluster, browser):
 def the_time_of_a_transaction_is_approximate(cluster, browser):
     with cluster[1].connect(60) as client:
         wait_until(lambda: isinstance(client.call("INCR", "visits"), int), "the key is written")
+    browser.click("[href='#keys']")
     browser.submit("#inspect", key="visits")
-    browser.wait_for("#inspection .sibling", "1 B")
-    for part in ".sibling", "table":
-        text = browser.text(f"#inspection {part}")
-        check("about " in text and "unknown time" not in text, text)
+    browser.wait_for("#replicas table", "about ")
+    check("unknown time" not in browser.text("#replicas"), browser.text("#replicas"))
+    browser.click("[href='#overview']")
 
 
-def slow_requests_are_listed_as_text(cluster, browser):
-    with cluster[0].connect(60) as client:
+def slow_requests_of_another_node_are_listed_as_text(cluster, browser):
+    with cluster[1].connect(60) as client:
         client.pipeline([("CONFIG", "SET", "slowlog-log-slower-than", 0), ("GET", HOSTILE_KEY),
                          ("CONFIG", "SET", "slowlog-log-slower-than", 10_000_000)])
         browser.wait_for("#slowlog", r"GET <img src=x onerror=alert(1)>\xff\x00")
+        browser.wait_for("#slowlog", "n2\tdefault")
         client.call("CONFIG", "SET", "slowlog-log-slower-than", 10_000)
     check_equal(browser.evaluate("document.querySelectorAll('main img').length"), 0, "injected elements")
 
@@ -125,6 +130,8 @@ def load_appears_with_its_history(cluster, browser):
     browser.evaluate("range.value = 60; range.dispatchEvent(new Event('change'))")
     browser.click("#hot-keys button")
     browser.wait_for("#inspection", "Replicas")
+    browser.click("[href='#overview']")
+    browser.wait_for("#hot-keys", "user:")
     browser.screenshot(SHOTS / "load.png")
     browser.screenshot(SHOTS / "load-narrow.png", width=390)
     browser.screenshot(SHOTS / "load-dark.png", theme="dark")
@@ -137,7 +144,6 @@ def a_join_can_be_paused_and_resumed(cluster, browser):
                     "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"]
     node.launch(node.command)
     cluster.nodes.append(node)
-    browser.submit("#inspect", key="cart:1042")
     browser.wait_for("#transfers", "n4 is receiving")
     browser.wait_for("#transfers-summary", "about")
     browser.screenshot(SHOTS / "join.png")
@@ -185,6 +191,122 @@ def a_password_requires_a_login(cluster, browser):
     browser.wait_for("#tiles", "1 of 1")
 
 
+# ---- Keys ----
+
+LONG_KEY = "long:" + "k" * 50_000
+MEMBERS = 200_000
+
+
+def rows(browser, table):
+    return browser.evaluate(f"[...document.querySelectorAll('{table} tbody tr')].map(row => [...row.cells].map(cell => cell.innerText))")
+
+
+def open_key(browser, key, expected):
+    browser.submit("#inspect", key=key)
+    browser.wait_for("#inspection[aria-busy=false]", expected)
+
+
+def fill_with_keys(cluster):
+    profile = '{"id":9007199254740993,"name":"Ada Lovelace","roles":["admin","author"],"address":{"city":"London","zip":"W1"},"cart":[]}'
+    with cluster[1].connect(60) as client:
+        client.pipeline([("SET", f"session:{i}", profile, "EX", 1800 + 60 * i) for i in range(120)] + [
+            ("HSET", "user:1042", "name", "Ada Lovelace", "email", "ada@example.com", "profile", profile, "token", "c0ffee",
+             "<b>bio</b>", "<img src=x onerror=alert(1)>\n" * 40, "avatar", bytes(range(256)) * 8000),
+            ("HEXPIRE", "user:1042", 900, "FIELDS", 1, "token"), ("SADD", "tags", "red", "green", "blue"),
+            ("RPUSH", "queue:mail", *[f'{{"job":{i},"to":"user{i}@example.com"}}' for i in range(3000)]),
+            *[("XADD", "orders", f"{1700000000000 + i}-0", "customer", 1000 + i, "item", "teapot", "price", "24.50") for i in range(70)],
+            ("SETRANGE", "bitmap:seen", 512 * 2**20 - 3, "end"), ("SET", "thumbnail:7", bytes(range(256)) * 300),
+            ("SET", LONG_KEY, "of a long key"), ("SET", HOSTILE_KEY, "<script>alert(1)</script>"), ("SET", "", "of the empty key")])
+        for first in range(0, MEMBERS, 20_000):
+            client.call("ZADD", "leaderboard", *[word for i in range(first, first + 20_000) for word in (i / 2, f"player:{i}")])
+        client.pipeline([("SELECT", 1), ("HSET", "user:1042", "in", "database 1")])
+
+
+def keys_are_listed_in_pages_by_pattern_type_and_database(cluster, browser):
+    fill_with_keys(cluster)
+    browser.call("Page.navigate", url=origin(cluster) + "#keys")
+    browser.wait_for("#key-pages", "1–50 of")
+    browser.submit("#search", pattern="session:*")
+    names = []
+    for expected in "1–50 of", "51–100 of", "101–120 of 120 keys":
+        browser.wait_for("#browser[aria-busy=false] #key-pages", expected)
+        names += [row[0] for row in rows(browser, "#key-list")]
+        browser.click("#key-pages .next")
+    check_equal(sorted(names), sorted(f"session:{i}" for i in range(120)), "the keys of all pages")
+    browser.click("#key-list tbody tr")
+    browser.wait_for("#value", '"id": 9007199254740993,\n')
+    browser.wait_for("#replicas", "agree")
+    browser.screenshot(SHOTS / "keys-json.png")
+    for pattern, kind, expected in ((r"*\xff\x00", "", "<img src=x"), (r"\x2a", "", "No key matches"), ("", "stream", "orders"), ("long:*", "", "kkk…")):
+        browser.submit("#search", pattern=pattern, type=kind)
+        browser.wait_for("#key-list", expected)
+        check(len(rows(browser, "#key-list")) <= 1, f"only one key matches {pattern}")
+    browser.click("#key-list tbody tr")
+    browser.wait_for("#value", "of a long key")
+    browser.wait_for("#replicas", "agree")
+    browser.evaluate("search.reset(); database.value = 1; database.dispatchEvent(new Event('change'))")
+    browser.wait_for("#key-pages", "1–1 of 1 key")
+    open_key(browser, "user:1042", "database 1")
+    browser.evaluate("database.value = 0; database.dispatchEvent(new Event('change'))")
+
+
+def the_largest_keys_appear_after_a_scrub(cluster, browser):
+    browser.click("#lists [value=largest]")
+    browser.wait_for("#key-list", "No large keys")
+    browser.screenshot(SHOTS / "keys-empty.png")
+    run([cluster.binary, "repair", "-p", str(cluster[0].port)], 120)
+    browser.click("#key-pages button")
+    browser.wait_for("#key-list", "leaderboard")
+    check_equal([row[0] for row in rows(browser, "#key-list")[:4]], ["leaderboard", "user:1042", "queue:mail", "thumbnail:7"], "the order")
+
+
+def a_value_of_any_type_is_shown_in_pages(cluster, browser):
+    with cluster[2].connect(60) as client:
+        open_key(browser, "leaderboard", f"{client.call('MEMORY', 'USAGE', 'leaderboard'):,} bytes")
+    browser.click("#value .last")
+    browser.wait_for("#value", f"player:{MEMBERS - 1}\t99999.5")
+    browser.evaluate("document.querySelector('#value input').value = 2001; document.querySelector('#value form').requestSubmit()")
+    browser.wait_for("#value tbody tr", "100,000\tplayer:100000")
+    browser.screenshot(SHOTS / "keys-zset.png", theme="dark")
+    open_key(browser, "user:1042", "ada@example.com")
+    check_equal([row[2] for row in rows(browser, "#value") if row[0] == "token"], ["15 min"], "the TTL of a field")
+    browser.click("#value tbody tr:nth-child(5)")
+    browser.screenshot(SHOTS / "keys.png")
+    browser.screenshot(SHOTS / "keys-narrow.png", width=390)
+    browser.click("#value tbody tr:nth-child(2)")
+    browser.wait_for("#value", "of 2,048,000 bytes")
+    open_key(browser, "bitmap:seen", "536,870,912")
+    browser.click("#value .last")
+    browser.wait_for("#value pre", "1ffffff0  00 00 00 00 00 00 00 00 00 00 00 00 00 65 6e 64")
+    open_key(browser, "thumbnail:7", "00000000  00 01 02")
+    browser.screenshot(SHOTS / "keys-hex.png")
+    open_key(browser, "orders", "1700000000049-0")
+    browser.screenshot(SHOTS / "keys-stream.png")
+    for key, expected in (("queue:mail", "1–50 of 3,000"), ("tags", "blue\t4 B\ngreen"), ("", "of the empty key"),
+                          (r"<img src=x onerror=alert(1)>\xff\x00", "<script>alert(1)</script>")):
+        open_key(browser, key, expected)
+    check_equal(browser.evaluate("document.querySelectorAll('main img, main script').length"), 0, "injected elements")
+
+
+def a_user_sees_only_what_its_acl_allows(cluster, browser):
+    with cluster[0].connect(60) as client:
+        client.pipeline(["ACL SETUSER app on >secret ~user:* ~tags +@read -@hash".split(), "ACL SETUSER default >secret".split()])
+    browser.call("Page.reload")
+    browser.wait_for("#login", "Log in")
+    browser.submit("#login", user="app", password="secret")
+    browser.wait_for("#key-pages", "of 2 keys")
+    check_equal(browser.text("#views"), "", "the link to the overview")
+    open_key(browser, "tags", "green")
+    open_key(browser, "orders", "Not permitted")
+    open_key(browser, "user:1042", "rf.peek|hash")
+    browser.screenshot(SHOTS / "keys-denied.png")
+    browser.click("#lists [value=largest]")
+    browser.wait_for("#key-pages", "last scrub")
+    check({row[0] for row in rows(browser, "#key-list")} <= {"user:1042", "tags"}, browser.text("#key-list"))
+    browser.evaluate("database.value = 1; database.dispatchEvent(new Event('change'))")
+    browser.wait_for("#key-list", "Not permitted")
+
+
 def regions_show_a_cut_and_their_lag(cluster, browser):
     def link(word):
         run([cluster.binary, "demo", word, "--port", str(cluster.base)])
@@ -225,8 +347,11 @@ def body():
     test(Cluster(binary, 3, {"partitions": 256, "transfer-bytes-per-second": 65536}),
          [an_idle_cluster_is_healthy, an_error_in_drawing_is_shown_and_polling_goes_on,
           a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
-          the_time_of_a_transaction_is_approximate, slow_requests_are_listed_as_text, a_trace_is_a_timeline,
+          the_time_of_a_transaction_is_approximate, slow_requests_of_another_node_are_listed_as_text, a_trace_is_a_timeline,
           load_appears_with_its_history, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
+    test(Cluster(binary, 3, {"partitions": 16, "db.1.consistency": "quorum", "scrub-bytes-per-second": "64mb"}),
+         [keys_are_listed_in_pages_by_pattern_type_and_database, the_largest_keys_appear_after_a_scrub,
+          a_value_of_any_type_is_shown_in_pages, a_user_sees_only_what_its_acl_allows])
     test(Cluster(binary, 1, {"requirepass": PASSWORD}), [a_password_requires_a_login])
     test(Cluster(binary, 6, {"regions": 2, "partitions": 256, "db.0.consistency": "quorum", "db.0.scope": "region"}),
          [regions_show_a_cut_and_their_lag])

@@ -1,5 +1,7 @@
 // Requests to the node that served the page. The credentials last as long as the browser tab.
 
+import * as format from "./format.js";
+
 const TIMEOUT_MS = 10000;
 const STORAGE_KEY = "ringfort-authorization";
 
@@ -36,3 +38,31 @@ export async function request(method, path, body) {
 }
 
 export const get = async (path) => (await request("GET", path)).json();
+export const post = async (path, body) => (await request("POST", path, body)).json();
+
+function decodeReply(reply) {
+  if (typeof reply === "string") {
+    return format.fromBase64(reply);
+  }
+  if (reply?.error !== undefined) {
+    return new ApiError(reply.error.startsWith("NOPERM") ? 403 : 400, reply.error);
+  }
+  return Array.isArray(reply) ? reply.map(decodeReply) : reply;
+}
+
+// Run commands that only read, and return their replies. An argument is text, a number or bytes. In a
+// reply, a string is a Uint8Array, and an error is an ApiError.
+export async function readAll(db, commands) {
+  const hexOf = (argument) => format.toHex(typeof argument === "object" ? argument : format.encode(String(argument)));
+  const body = commands.map((command) => command.map(hexOf).join(",")).join("\n");
+  return commands.length === 0 ? [] : (await post(`console/api/read?db=${db}`, body)).map(decodeReply);
+}
+
+// Return the reply to one such command, or throw its error.
+export async function read(db, ...command) {
+  const [reply] = await readAll(db, [command]);
+  if (reply instanceof ApiError) {
+    throw reply;
+  }
+  return reply;
+}

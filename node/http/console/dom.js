@@ -40,3 +40,26 @@ export function bar(fraction) {
   filled.style.width = `${Math.round(100 * (fraction || 0))}%`;
   return element("div.bar", filled);
 }
+
+export function button(spec, label, onClick, isEnabled = true) {
+  const made = Object.assign(element(spec, label), { type: "button", disabled: !isEnabled });
+  made.addEventListener("click", onClick);
+  return made;
+}
+
+// Return a table. A heading is a `spec` and a text.
+export function table(spec, headings, rows) {
+  return element(spec, element("thead", element("tr", ...headings.map((heading) => element(...heading)))), element("tbody", ...rows));
+}
+
+// Return a message that takes the place of missing contents.
+export const placeholder = (title, ...text) => element("div.placeholder", element("b", title), element("p.muted", ...text));
+export const failure = (error) => placeholder(error.status === 403 ? "Not permitted" : "The request has failed", element("span.error", error.message));
+
+const TYPES = ["string", "hash", "list", "set", "zset", "stream"];
+
+export function typeBadge(type) {
+  const made = badge("type", type);
+  made.style.setProperty("--tone", `var(--series-${[0, 1, 2, 3, 4, 7][TYPES.indexOf(type)] ?? 5})`);
+  return made;
+}

@@ -25,6 +25,9 @@ export const duration = known((ms) => {
   return `${Math.round(ms / size)} ${name}`;
 });
 
+// Return a reply of PTTL.
+export const ttl = known((ms) => (ms < 0 ? "none" : duration(ms)));
+
 export const clock = (ms) => new Date(ms).toLocaleTimeString("en-GB");
 
 // Return the time of day, with the date unless that is today.
@@ -36,29 +39,61 @@ export function time(ms) {
 
 // ---- Binary strings ----
 
-const encode = (text) => [...new TextEncoder().encode(text)];
+export const encode = (text) => [...new TextEncoder().encode(text)];
+export const decode = (list) => new TextDecoder("utf-8", { ignoreBOM: true }).decode(Uint8Array.from(list));
 const hexOfByte = (byte) => byte.toString(16).padStart(2, "0");
 const escapeBytes = (list) => list.map((byte) => `\\x${hexOfByte(byte)}`).join("");
+const codesOf = (text) => Uint8Array.from(text, (character) => character.charCodeAt(0));
 
-export const toHex = (list) => list.map(hexOfByte).join("");
+export const toHex = (list) => Array.from(list, hexOfByte).join("");
 export const fromHex = (hex) => (hex.match(/../g) ?? []).map((pair) => parseInt(pair, 16));
+export const fromBase64 = (text) => codesOf(atob(text));
 
 // Return the bytes of the member `name` of a response, which is either text or base64.
 export function bytesOfMember(object, name) {
-  return name in object ? encode(object[name]) : [...atob(object[`${name}_base64`])].map((c) => c.charCodeAt(0));
+  return name in object ? encode(object[name]) : fromBase64(object[`${name}_base64`]);
 }
 
-// Return bytes as text. Invalid UTF-8, and characters that are invisible or change the direction of
-// the text, become \xNN.
-export function escapeBinary(list) {
-  let text;
+// In a string with one character per byte: a run of valid UTF-8 (RFC 3629, section 4), or one other byte.
+const UTF8_RUN = new RegExp("((?:[\\0-\\x7f]|(?:[\\xc2-\\xdf]|\\xe0[\\xa0-\\xbf]|\\xed[\\x80-\\x9f]|(?:[\\xe1-\\xec\\xee\\xef]|" +
+  "\\xf0[\\x90-\\xbf]|[\\xf1-\\xf3][\\x80-\\xbf]|\\xf4[\\x80-\\x8f])[\\x80-\\xbf])[\\x80-\\xbf])+)|[^]", "g");
+
+function escapeMatches(list, pattern) {
+  const escapeRun = (run) => decode(codesOf(run)).replace(pattern, (character) => escapeBytes(encode(character)));
+  return Array.from(list, (byte) => String.fromCharCode(byte)).join("")
+    .replace(UTF8_RUN, (match, run) => (run === undefined ? escapeBytes([match.charCodeAt(0)]) : escapeRun(run)));
+}
+
+// Return bytes as one line of text. Invalid UTF-8, backslashes, and characters that are invisible or
+// change the direction of the text, become \xNN.
+export const escapeBinary = (list) => escapeMatches(list, /[\\\p{C}\p{Zl}\p{Zp}]/gu);
+
+// Like escapeBinary, for reading rather than for typing back: line ends, tabs and backslashes stay.
+export const escapeText = (list) => escapeMatches(list, /(?![\n\t]|\r\n)[\p{C}\p{Zl}\p{Zp}]/gu);
+
+// Return lines of 16 bytes, each with its offset, in hexadecimal and in ASCII.
+export function hexDump(list, offset) {
+  const line = (_, i) => {
+    const part = [...list.slice(16 * i, 16 * i + 16)];
+    const ascii = part.map((byte) => (byte >= 0x20 && byte < 0x7f ? String.fromCharCode(byte) : ".")).join("");
+    return `${(offset + 16 * i).toString(16).padStart(8, "0")}  ${part.map(hexOfByte).join(" ").padEnd(47)}  ${ascii}`;
+  };
+  return Array.from({ length: Math.ceil(list.length / 16) }, line).join("\n");
+}
+
+// Return a JSON object or array with indentation, or null for any other text. The tokens are kept as
+// they are, because JSON.parse rounds large numbers and drops repeated names.
+export function indentJson(text) {
+  let depth = 0;
+  const newLine = (change) => `\n${"  ".repeat(Math.min(depth += change, 20))}`;
+  const spaced = (token) => (/^[[{]$/.test(token) ? token + newLine(1) : /^[\]}]$/.test(token) ? newLine(-1) + token
+    : token === "," ? token + newLine(0) : token === ":" ? ": " : token);
   try {
-    text = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true }).decode(Uint8Array.from(list));
+    JSON.parse(text);
   } catch {
-    const isPlain = (byte) => byte >= 0x20 && byte < 0x7f && byte !== 0x5c;
-    return list.map((byte) => (isPlain(byte) ? String.fromCharCode(byte) : escapeBytes([byte]))).join("");
+    return null;
   }
-  return text.replace(/[\\\p{C}\p{Zl}\p{Zp}]/gu, (character) => escapeBytes(encode(character)));
+  return /^\s*[[{]/.test(text) ? text.match(/"(?:[^"\\]|\\.)*"|\{\}|\[\]|[[\]{},:]|[^\s[\]{},:"]+/g).map(spaced).join("") : null;
 }
 
 // The inverse of escapeBinary.

@@ -1,13 +1,12 @@
-// Shows the replicas and the siblings of one key.
+// Shows one key: its value, its siblings and its replicas.
 
-import { get } from "./api.js";
-import { badge, byId, element } from "./dom.js";
+import { post } from "./api.js";
+import { badge, byId, element, failure, placeholder } from "./dom.js";
 import * as format from "./format.js";
+import { valuePage } from "./value.js";
 
-const form = byId("inspect");
-let serial = 0; // Of the latest inspection. The response to an earlier one is dropped.
-
-const ttl = (ms) => (ms < 0 ? "none" : format.duration(ms));
+let opened = null; // { db, name } of the key that is shown. A response for another key is dropped.
+let serial = 0; // Of the latest request for a page.
 
 // The timestamp of a version that a transaction has written can be two seconds too early. That of a
 // counter belongs to the value that it adds to.
@@ -18,7 +17,7 @@ function replicaRows(replica) {
   const state = replica.response === "read" ? badge("good", "responded")
     : badge("bad", replica.response === "unreadable" ? "unreadable" : replica.live ? "no response" : "down");
   const versions = replica.versions.map((version) =>
-    [element("code", version.dot), version.kind, format.bytes(version.bytes), written(version), ttl(version.ttl_ms)]);
+    [element("code", version.dot), version.kind, format.bytes(version.bytes), written(version), format.ttl(version.ttl_ms)]);
 
   if (versions.length === 0) {
     versions.push([element("span.empty", replica.response === "read" ? "No version" : ""), "", "", "", ""]);
@@ -32,7 +31,7 @@ function replicaRows(replica) {
 function replicas(placement) {
   const responded = placement.replicas.filter((replica) => replica.response === "read");
   const states = new Set(responded.map((replica) => replica.versions.map((version) => version.dot).sort().join()));
-  const headings = ["Replica", "State", "Version", "Type", "Size", "Written", "TTL"].map((text) => element("th", text));
+  const headings = ["Replica", "State", "Version", "Type", "Record", "Written", "TTL"].map((text) => element("th", text));
 
   return [
     element("h3", "Replicas ", element("small", `of slot ${placement.slot} in partition ${placement.partition}, at ${format.clock(Date.now())} `),
@@ -41,54 +40,55 @@ function replicas(placement) {
   ];
 }
 
-function preview(version, note) {
+function sibling(version) {
   const shown = format.bytesOfMember(version, "value");
 
-  return element("div.sibling", element("small", note),
+  return element("div.sibling", element("small", `${version.dot} · ${format.bytes(version.value_size)} · written ${written(version)}`),
                  element("code", format.escapeBinary(shown) + (shown.length < version.value_size ? "…" : "")));
 }
 
-function sibling(version) {
-  return preview(version, `${version.dot} · ${format.bytes(version.value_size)} · written ${written(version)}`);
+function siblings({ siblings: versions = [] } = {}) {
+  return versions.length < 2 ? [] : [element("h3", `${versions.length} siblings`), ...versions.map(sibling)];
 }
 
-function values({ values: read, paged, values_error: error }) {
-  if (paged !== undefined) {
-    return [element("h3", "Value"), preview(paged, `${format.bytes(paged.value_size)} · stored as pages`)];
-  }
-  if (read === undefined) {
-    const reason = error.startsWith("WRONGTYPE") ? "Only the values of strings are shown." : `The value was not read: ${error}`;
-    return [element("h3", "Value"), element("p.empty", reason)];
-  }
-  if (read.siblings.length === 0) {
-    return [element("h3", "Value"), element("p.empty", "The key does not exist.")];
-  }
-  return [element("h3", read.siblings.length === 1 ? "Value" : `${read.siblings.length} siblings`), ...read.siblings.map(sibling)];
-}
-
-async function inspect() {
+async function showPage(key, first) {
   const own = ++serial;
-  const query = new URLSearchParams({ hex: format.toHex(format.unescapeBinary(form.key.value)), db: form.db.value });
-  const content = await get(`console/api/key?${query}`).then(
-    (key) => [...replicas(key.placement), ...values(key)],
-    (error) => [element("p.error", error.message)]);
 
+  byId("inspection").ariaBusy = true;
+  const content = await valuePage(key, first, (other) => showPage(key, other)).catch((error) => [failure(error)]);
   if (own === serial) {
-    byId("inspection").replaceChildren(...content);
+    byId("inspection").ariaBusy = false;
+    byId("value").replaceChildren(...content);
   }
 }
 
-form.addEventListener("submit", (event) => {
-  event.preventDefault();
-  inspect();
-});
+// A user who may not see the replicas still sees the value.
+async function showReplicas(key) {
+  const content = await post(`console/api/key?db=${key.db}`, format.toHex(key.name)).then(
+    ({ placement, values }) => [...siblings(values), ...replicas(placement)],
+    (error) => (error.status === 403 ? [] : [element("h3", "Replicas"), element("p.error", error.message)]));
 
-byId("hot-keys").addEventListener("click", (event) => {
-  const button = event.target.closest("button");
-  if (button !== null) {
-    form.key.value = button.dataset.key;
-    form.db.value = button.dataset.db;
-    form.key.focus();
-    inspect();
+  if (key === opened) {
+    byId("replicas").replaceChildren(...content);
   }
-});
+}
+
+// Show the key with the bytes `name`.
+export function openKey(db, name) {
+  opened = { db, name };
+  byId("inspect").key.value = format.escapeBinary(name);
+  byId("replicas").replaceChildren();
+  showPage(opened, 0);
+  showReplicas(opened);
+}
+
+export function closeKey() {
+  opened = null;
+  serial++;
+  byId("inspect").key.value = "";
+  byId("inspection").ariaBusy = false;
+  byId("value").replaceChildren(placeholder("No key is open", "Choose a key from the list, or enter its name."));
+  byId("replicas").replaceChildren();
+}
+
+closeKey();

@@ -1,10 +1,10 @@
-// The entry point of the console: polling, the login, the pause button and the theme.
+// The entry point of the console: polling, the views, the login, the pause button and the theme.
 
 import * as api from "./api.js";
 import { drawCharts } from "./charts.js";
 import { byId } from "./dom.js";
 import * as format from "./format.js";
-import "./inspector.js";
+import { clearKeys, showKeys } from "./keys.js";
 import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
 import { drawRing } from "./ring.js";
 import "./trace.js";
@@ -16,13 +16,17 @@ const PAUSE_ATTEMPTS = 40;
 
 let latest = null; // { status, activity, ring, slowlog, time } from the last successful poll.
 let history = [];
+let hasOverview = true; // False for a user who may only browse keys.
 
 const sleep = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
 
 function draw() {
-  if (latest !== null && !byId("console").hidden) {
-    drawPanels(latest.status, latest.activity);
-    drawSlowlog(latest.status, latest.slowlog);
+  if (latest === null) {
+    return;
+  }
+  drawPanels(latest.status, latest.activity); // This also sets the title and the header.
+  if (!byId("console").hidden) {
+    drawSlowlog(latest.slowlog);
     drawRing(latest.status, latest.ring);
     drawCharts(history, Number(byId("range").value));
   }
@@ -53,29 +57,45 @@ async function fetchState() {
   const isSameRing = latest?.ring.configuration === status.configuration && status.partitions_moving === 0;
   const ring = isSameRing ? latest.ring : await api.get("console/api/ring");
   // A refused request is not repeated, because each would count as an error and appear in ACL LOG.
-  const slowlog = latest?.slowlog.status === 403 ? latest.slowlog : await api.get("console/api/slowlog").catch((error) => error);
+  const slowlog = latest?.slowlog.status === 403 ? latest.slowlog : await api.read(0, "RF.SLOWLOG").catch((error) => error);
 
   latest = { status, activity, ring, slowlog, time: Date.now() };
   mergeHistory(activity.history);
 }
 
-function show(view, problem = "") {
+// `state` is "login", "nothing" or "console".
+function show(state, problem = "") {
+  const view = state !== "console" ? state : location.hash === "#keys" || !hasOverview ? "keys" : "overview";
+
   byId("login").hidden = view !== "login";
-  byId("console").hidden = byId("range").hidden = view !== "console";
+  byId("console").hidden = byId("range").hidden = view !== "overview";
+  byId("data").hidden = view !== "keys";
+  byId("views").hidden = state !== "console" || !hasOverview;
+  for (const link of byId("views").children) {
+    link.ariaCurrent = link.hash === `#${view}` ? "page" : null;
+  }
   byId("console").classList.toggle("stale", problem !== "");
   byId("logout").hidden = !api.hasCredentials();
   byId("problem").hidden = problem === "";
   byId("problem").textContent = problem;
+  if (view === "keys") {
+    showKeys();
+  }
 }
 
 function showFailure(error) {
-  // A user without permission may have another account, even if the default user needs no password.
-  if (error.status === 401 || error.message.startsWith("NOPERM")) {
-    const reason = error.status === 401 ? "The user name or the password is wrong." : error.message;
-    byId("login-error").textContent = api.hasCredentials() ? reason : "";
+  const isDenied = error.message.startsWith("NOPERM");
+
+  if (isDenied && api.hasCredentials()) {
+    hasOverview = false;
+    byId("identity").textContent = "Your user may not see the state of the cluster.";
+    document.title = "Keys · Ringfort";
+    show("console");
+  } else if (error.status === 401 || isDenied) { // The default user may need no password, but lack permission.
+    byId("login-error").textContent = api.hasCredentials() ? "The user name or the password is wrong." : "";
     api.clearCredentials();
     latest = null;
-    byId("inspection").replaceChildren();
+    clearKeys();
     byId("timeline").replaceChildren();
     document.title = "Log in · Ringfort";
     show("login");
@@ -103,7 +123,7 @@ async function refresh() {
 async function poll() {
   for (;;) {
     const next = sleep(POLL_MS);
-    if (!document.hidden && byId("login").hidden) {
+    if (!document.hidden && byId("login").hidden && hasOverview) {
       await refresh();
     }
     await next;
@@ -117,6 +137,14 @@ byId("login").addEventListener("submit", (event) => {
   api.setCredentials(event.target.user.value, event.target.password.value);
   event.target.password.value = "";
   refresh();
+});
+
+addEventListener("hashchange", () => {
+  if (!byId("views").hidden) {
+    show("console", byId("problem").textContent);
+    scrollTo(0, 0);
+    draw();
+  }
 });
 
 byId("logout").addEventListener("click", () => {

@@ -256,24 +256,24 @@ function drawEvents({ events }) {
 
 // ---- Slow requests ----
 
-function slowRequestRow(request) {
-  const text = (object, name) => format.escapeBinary(format.bytesOfMember(object, name));
-  const waits = [...text(request, "details").matchAll(/(?:^| )(queue|replica|disk|execution)_us=(\d+)/g)].slice(-4)
-    .filter(([, , us]) => us > 0).map(([, cause, us]) => `${cause} ${format.latency(Number(us))}`);
+function slowRequestRow([, seconds, us, words, client, details, node, user, db]) {
+  const waits = [...format.decode(details).matchAll(/(?:^| )(queue|replica|disk|execution)_us=(\d+)/g)].slice(-4)
+    .filter(([, , part]) => part > 0).map(([, cause, part]) => `${cause} ${format.latency(Number(part))}`);
 
   return element("tr",
-    element("td", format.time(request.time_ms)),
-    element("td.number", format.latency(request.duration_us)),
-    element("td.command", element("code", request.arguments.map((argument) => text(argument, "text")).join(" "))),
+    element("td", format.time(seconds * 1000)),
+    element("td.number", format.latency(us)),
+    element("td.command", db > 0 ? element("small.database", `db ${db}`) : "", element("code", words.map(format.escapeBinary).join(" "))),
     element("td", element("small", waits.join(" · "))),
-    element("td", element("small", text(request, "client"))));
+    element("td", format.escapeBinary(node)),
+    element("td.user", format.escapeBinary(user)),
+    element("td", element("small", format.escapeBinary(client))));
 }
 
-// `slowlog` is an array of requests, or the error that has prevented reading them.
-export function drawSlowlog(status, slowlog) {
+// `slowlog` is the reply of RF.SLOWLOG, or the error that has prevented reading it.
+export function drawSlowlog(slowlog) {
   const requests = Array.isArray(slowlog) ? slowlog : [];
 
-  byId("slowlog-note").textContent = `Of the clients of ${status.node}`;
   byId("slowlog-empty").textContent = requests.length > 0 ? "" : slowlog.message ?? "No request has been slow.";
   byId("slowlog-table").hidden = requests.length === 0;
   fill(byId("slowlog-rows"), requests.map(slowRequestRow));

@@ -34,6 +34,14 @@ def get(node, path, user=ADMIN):
     return json.loads(response.data)
 
 
+def hex_of(*words):
+    return ",".join(word.encode().hex() for word in words)
+
+
+def read(node, commands, user=ADMIN, db=0):
+    return json.loads(request(node, f"read?db={db}", user, "POST", None, "\n".join(hex_of(*words) for words in commands)).data)
+
+
 def call(node, *commands):
     with node.connect(60) as client:
         return client.pipeline([("AUTH", "hunter2"), *commands])[1:]
@@ -55,10 +63,10 @@ def data_needs_a_login_and_permission(cluster):
     rules = "on >secret ~public* +rf.status +rf.activity +rf.ring +rf.explain".split()
     wait_until(lambda: call(node, ("ACL", "SETUSER", "viewer", *rules)) == ["OK"], "the user is created")
     for method, path in (("GET", "/status.json"), ("GET", "activity"), ("GET", "ring"), ("GET", "key?hex=00"),
-                         ("GET", "slowlog"), ("POST", "pause"), ("POST", "resume"), ("POST", "trace")):
+                         ("POST", "read"), ("POST", "pause"), ("POST", "resume"), ("POST", "trace")):
         check_equal(request(node, path, None, method).status, 401, f"{path} without a login")
     check_equal(request(node, "activity", "viewer:wrong").status, 401, "a wrong password")
-    check_equal(request(node, "slowlog", VIEWER).status, 403, "the slow log without permission")
+    check(read(node, [["RF.SLOWLOG"]], VIEWER)[0]["error"].startswith("NOPERM"), "the slow log without permission")
     check_equal(request(node, "pause", VIEWER, "POST").status, 403, "pause without permission")
     check_equal(request(node, "pause", ADMIN, "POST", {"Sec-Fetch-Site": "cross-site"}).status, 403, "pause from another site")
     check_equal(request(node, f"key?hex={KEY.hex()}", VIEWER).status, 403, "a key without permission")
@@ -76,9 +84,22 @@ def a_key_has_replicas_and_siblings(cluster):
     key = wait_until(inspect, "the key can be read")
     check_equal(sorted(replica["member"] for replica in key["placement"]["replicas"]), ["n1", "n2", "n3"], "the replicas")
     check_equal({sibling["value_size"] for sibling in key["values"]["siblings"]}, {4, 2000}, "the siblings")
-    wait_until(lambda: call(cluster[1], ("SET", "paged", "0123456789" * 30_000)) == ["OK"], "a large string is written")
-    paged = wait_until(lambda: json.loads(request(cluster[0], f"key?hex={b'paged'.hex()}").data).get("paged"), "it can be read")
-    check_equal(paged, {"value_size": 300_000, "value": ("0123456789" * 103)[:1024]}, "the beginning of a paged string")
+
+
+def browsing_only_reads_and_obeys_the_acl(cluster):
+    node, user = cluster[0], "browser:secret"
+    rules = "on >secret ~public* +@read -@hash +select|2".split()
+    wait_until(lambda: call(node, ("ACL", "SETUSER", "browser", *rules)) == ["OK"], "the user is created")
+    call(node, ("SELECT", 2), ("SET", "public", "text"), ("SET", "secret", "text"), ("HSET", "public:hash", "f", "v"))
+    page, value, *denied = read(node, [["SCAN", "0", "COUNT", "100", "TYPE", "string"], ["RF.PEEK", "STRING", "public", "1", "2"],
+                                       ["RF.PEEK", "STRING", "secret", "0", "2"], ["RF.PEEK", "HASH", "public:hash", "0", "1"]], user, 2)
+    check_equal(([base64.b64decode(name) for name in page[1]], value), ([b"public"], [4, [["ZXg="]]]), "the keys and the value")
+    check_equal([reply["error"][:6] for reply in denied], ["NOPERM"] * 2, "another key and another type")
+    check_equal(request(node, "read?db=3", user, "POST", None, hex_of("TYPE", "public")).status, 403, "another database")
+    for body in ("", "zz", hex_of("MEMORY"), hex_of("MEMORY", "PURGE"), hex_of("SCAN", *"0" * 9), "\n".join([hex_of("TYPE", "k")] * 151),
+                 hex_of("TYPE", "public") + "\n" + hex_of("DEL", "public")):
+        check_equal(request(node, "read?db=2", ADMIN, "POST", None, body).status, 400, body[:40])
+    check_equal(call(node, ("SELECT", 2), ("EXISTS", "public"))[1], 1, "the key is still there")
 
 
 def only_the_time_of_a_transaction_is_approximate(cluster):
@@ -101,10 +122,6 @@ def the_activity_of_one_node_is_visible_on_another(cluster):
 
 def spans_of(otlp):
     return [span for resource in otlp["resourceSpans"] for scope in resource["scopeSpans"] for span in scope["spans"]]
-
-
-def hex_of(*words):
-    return ",".join(word.encode().hex() for word in words)
 
 
 def a_command_is_traced_with_the_permissions_of_the_user(cluster):
@@ -163,7 +180,8 @@ def a_dead_node_makes_every_partition_under_replicated(cluster):
 def body():
     with Cluster(arguments().ringfort, 3, OPTIONS) as cluster:
         run_claims([the_page_is_self_contained_and_has_a_policy, data_needs_a_login_and_permission, a_key_has_replicas_and_siblings,
-                    only_the_time_of_a_transaction_is_approximate, a_command_is_traced_with_the_permissions_of_the_user,
+                    browsing_only_reads_and_obeys_the_acl, only_the_time_of_a_transaction_is_approximate,
+                    a_command_is_traced_with_the_permissions_of_the_user,
                     a_traced_write_whose_reply_cannot_be_shown_says_that_it_ran,
                     a_traced_command_stops_blocking_when_the_browser_leaves, a_sampled_trace_reaches_the_file,
                     the_activity_of_one_node_is_visible_on_another, a_dead_node_makes_every_partition_under_replicated], cluster)
