@@ -3,6 +3,7 @@
 #include "base/json.h"
 #include "redis/acl/acl.h"
 #include "redis/info/figures.h"
+#include "redis/session/account.h"
 
 #include <stdio.h>
 #include <stdlib.h>
@@ -243,6 +244,44 @@ static void put_events(struct summary *summary, struct buf *out)
     json_end_array(out);
 }
 
+/* ---- Users and databases. Every node has the figures of the whole cluster. ---- */
+
+static void put_users(struct clients *clients, struct buf *out)
+{
+    json_begin_array(out, "users");
+    LIST_FOR (item, accounts_all(clients)) {
+        const struct account *account = CONTAINER_OF(item, struct account, link);
+        const char *label = account_label(account, &clients->arena);
+        if (label == NULL) {
+            continue;
+        }
+        json_begin_object(out, NULL);
+        json_put_text(out, "name", label);
+        for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+            json_put_u64(out, USAGE_NAMES[usage], account_total(account, usage));
+        }
+        json_end_object(out);
+    }
+    json_end_array(out);
+}
+
+static void put_databases(const struct clients *clients, struct buf *out)
+{
+    const struct dataset_totals *totals = clients_dataset(clients);
+
+    json_put_u64(out, "used_memory", totals->bytes);
+    json_begin_array(out, "databases");
+    for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
+        const struct database_size *size = &totals->databases[i];
+        json_begin_object(out, NULL);
+        json_put_u64(out, "keys", size->keys);
+        json_put_u64(out, "expires", size->expires);
+        json_put_u64(out, "bytes", size->bytes);
+        json_end_object(out);
+    }
+    json_end_array(out);
+}
+
 void summary_put_json(struct clients *clients, const struct report_request *request,
                       const struct bytes *reports, unsigned count, const struct acl_user *user,
                       struct buf *out)
@@ -279,6 +318,8 @@ void summary_put_json(struct clients *clients, const struct report_request *requ
     put_history(&summary, out);
     put_hot_keys(&summary, user, out);
     put_events(&summary, out);
+    put_users(clients, out);
+    put_databases(clients, out);
     json_end_object(out);
     buf_put_u8(out, '\n');
     buf_release(&own);

@@ -117,11 +117,6 @@ static void put_databases(const struct figures *figures, struct buf *out)
 
 static void put_users(struct clients *clients, struct buf *out)
 {
-    static const char *const NAMES[USAGES_COUNT] = {
-        [USAGE_REQUESTS] = "requests",     [USAGE_RUN_US] = "usec",
-        [USAGE_QUEUED_US] = "queued_usec", [USAGE_BYTES_RECEIVED] = "bytes_received",
-        [USAGE_BYTES_SENT] = "bytes_sent",
-    };
     unsigned count = 0;
 
     LIST_FOR (item, accounts_all(clients)) {
@@ -132,7 +127,7 @@ static void put_users(struct clients *clients, struct buf *out)
         }
         buf_printf(out, "user%u:name=%s", count++, label);
         for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
-            buf_printf(out, ",%s=%llu", NAMES[usage], (ull)account_total(account, usage));
+            buf_printf(out, ",%s=%llu", USAGE_NAMES[usage], (ull)account_total(account, usage));
         }
         buf_printf(out, "\r\n");
     }

@@ -12,6 +12,12 @@ enum {
     REPORT_GAP_MS = 100, /* The least time before an early report. */
 };
 
+const char *const USAGE_NAMES[USAGES_COUNT] = {
+    [USAGE_REQUESTS] = "requests",     [USAGE_RUN_US] = "usec",
+    [USAGE_QUEUED_US] = "queued_usec", [USAGE_BYTES_RECEIVED] = "bytes_received",
+    [USAGE_BYTES_SENT] = "bytes_sent",
+};
+
 struct accounts {
     struct list all;
     struct map by_id; /* Without those of deleted users. */

@@ -32,6 +32,9 @@ enum usage {
     USAGES_COUNT,
 };
 
+/* The names in INFO and RF.ACTIVITY. */
+extern const char *const USAGE_NAMES[USAGES_COUNT];
+
 /* Any module may add to `unreported`. */
 struct account {
     struct list link;            /* In accounts_all. */

@@ -26,6 +26,10 @@ def bench(cluster, *more):
     return [cluster.binary, "bench", "--nodes", nodes, "--prefix", "user:", "--keys", "20000", "--quiet", *more]
 
 
+def rows(browser, table):
+    return browser.evaluate(f"[...document.querySelectorAll('{table} tbody tr')].map(row => [...row.cells].map(cell => cell.innerText))")
+
+
 def an_idle_cluster_is_healthy(cluster, browser):
     browser.call("Page.navigate", url=origin(cluster))
     browser.wait_for("#health", "Healthy")
@@ -137,6 +141,19 @@ def load_appears_with_its_history(cluster, browser):
     browser.screenshot(SHOTS / "load-dark.png", theme="dark")
 
 
+def users_and_databases_show_the_whole_cluster(cluster, browser):
+    with cluster[1].connect(60) as client:
+        client.pipeline(["ACL SETUSER <i>reports on nopass ~* +@all".split(), ("AUTH", "<i>reports", "x"), ("SELECT", 2),
+                         *[("SET", f"report:{i}", "x" * 10_000, "EX", 3600) for i in range(100)]])
+        wait_until(lambda: client.pipeline([("GET", "report:1")] * 20) and
+                   any(row[0] == "<i>reports" and "KB" in row[6] for row in rows(browser, "#users")), "the replies of n2 appear", 120)
+    browser.wait_for("#databases", "Database 2\t100\t100%")
+    browser.screenshot(SHOTS / "usage.png")
+    browser.click("#databases [data-db='2']")
+    browser.wait_for("#key-list", "report:1")
+    browser.click("[href='#overview']")
+
+
 def a_join_can_be_paused_and_resumed(cluster, browser):
     node = DemoNode(cluster, 4)
     node.log = os.path.join(cluster.root, "n4.log")
@@ -197,10 +214,6 @@ LONG_KEY = "long:" + "k" * 50_000
 MEMBERS = 200_000
 
 
-def rows(browser, table):
-    return browser.evaluate(f"[...document.querySelectorAll('{table} tbody tr')].map(row => [...row.cells].map(cell => cell.innerText))")
-
-
 def open_key(browser, key, expected):
     browser.submit("#inspect", key=key)
     browser.wait_for("#inspection[aria-busy=false]", expected)
@@ -219,7 +232,8 @@ def fill_with_keys(cluster):
             ("SET", LONG_KEY, "of a long key"), ("SET", HOSTILE_KEY, "<script>alert(1)</script>"), ("SET", "", "of the empty key")])
         for first in range(0, MEMBERS, 20_000):
             client.call("ZADD", "leaderboard", *[word for i in range(first, first + 20_000) for word in (i / 2, f"player:{i}")])
-        client.pipeline([("SELECT", 1), ("HSET", "user:1042", "in", "database 1")])
+        client.pipeline([("SELECT", 1), ("HSET", "user:1042", "in", "database 1"),
+                         ("SELECT", 3), *[("SET", f"{i}{LONG_KEY}", 1) for i in range(200)]])
 
 
 def keys_are_listed_in_pages_by_pattern_type_and_database(cluster, browser):
@@ -247,6 +261,8 @@ def keys_are_listed_in_pages_by_pattern_type_and_database(cluster, browser):
     browser.evaluate("search.reset(); database.value = 1; database.dispatchEvent(new Event('change'))")
     browser.wait_for("#key-pages", "1–1 of 1 key")
     open_key(browser, "user:1042", "database 1")
+    browser.evaluate("database.value = 3; database.dispatchEvent(new Event('change'))")
+    browser.wait_for("#key-list", "long:kkk")  # These names do not fit into one response.
     browser.evaluate("database.value = 0; database.dispatchEvent(new Event('change'))")
 
 
@@ -348,7 +364,7 @@ def body():
          [an_idle_cluster_is_healthy, an_error_in_drawing_is_shown_and_polling_goes_on,
           a_key_shows_its_replicas_and_siblings_as_text, nodes_show_their_resources,
           the_time_of_a_transaction_is_approximate, slow_requests_of_another_node_are_listed_as_text, a_trace_is_a_timeline,
-          load_appears_with_its_history, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
+          load_appears_with_its_history, users_and_databases_show_the_whole_cluster, a_join_can_be_paused_and_resumed, dead_nodes_are_never_healthy])
     test(Cluster(binary, 3, {"partitions": 16, "db.1.consistency": "quorum", "scrub-bytes-per-second": "64mb"}),
          [keys_are_listed_in_pages_by_pattern_type_and_database, the_largest_keys_appear_after_a_scrub,
           a_value_of_any_type_is_shown_in_pages, a_user_sees_only_what_its_acl_allows])

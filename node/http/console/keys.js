@@ -11,6 +11,7 @@ const SCAN_COUNT_MAX = 50000;
 const SEARCH_MS = 3000; // A search stops after this time, until the user continues it.
 const CURSOR_END = 2n ** 46n;
 const NAME_SHOWN = 200;
+const DESCRIBED_BYTES = 256 * 1024;
 
 const form = byId("search");
 const database = byId("database");
@@ -84,7 +85,11 @@ async function scan(search, wanted, isCurrent) {
   }
 }
 
+// Return the keys with these names. Long names need several requests, because a body has a limit.
 async function describe(db, names) {
+  if (names.length > 1 && names.reduce((size, name) => size + name.length, 0) > DESCRIBED_BYTES) {
+    return [...await describe(db, names.slice(0, names.length >> 1)), ...await describe(db, names.slice(names.length >> 1))];
+  }
   const replies = await readAll(db, names.flatMap((name) => [["TYPE", name], ["PTTL", name], ["MEMORY", "USAGE", name]]));
   return names.map((name, i) => {
     const [type, ttl, size] = replies.slice(3 * i, 3 * i + 3).map((reply) => (reply instanceof Error ? undefined : reply));

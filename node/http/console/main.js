@@ -8,6 +8,7 @@ import { clearKeys, showKeys } from "./keys.js";
 import { drawPanels, drawSlowlog, requestRate } from "./panels.js";
 import { drawRing } from "./ring.js";
 import "./trace.js";
+import { addUsageSample, drawUsage } from "./usage.js";
 
 const POLL_MS = 2000;
 const HISTORY_S = 900;
@@ -25,6 +26,7 @@ function draw() {
     return;
   }
   drawPanels(latest.status, latest.activity); // This also sets the title and the header.
+  drawUsage(latest.activity);
   if (!byId("console").hidden) {
     drawSlowlog(latest.slowlog);
     drawRing(latest.status, latest.ring);
@@ -61,6 +63,7 @@ async function fetchState() {
 
   latest = { status, activity, ring, slowlog, time: Date.now() };
   mergeHistory(activity.history);
+  addUsageSample(activity);
 }
 
 // `state` is "login", "nothing" or "console".

@@ -71,12 +71,7 @@ function drawTiles(status, activity) {
   const live = status.members.filter((member) => member.live).length;
   const { partitions_under_replicated: degraded, partitions_without_quorum: unavailable } = status;
   const ofAll = `of ${format.plural(status.map.length, "partition")}`;
-  // Each key is counted once per replica, and only by the nodes that have reported.
-  const reports = reportsByName(activity);
-  const isComplete = (report) => report?.keys !== undefined && report.partitions_behind === 0;
-  const counted = status.members.filter((member) => isComplete(reports.get(member.name)) && member.partitions_incoming === 0);
-  const replicas = sum(counted.map((member) => member.partitions));
-  const keys = replicas > 0 ? (sum(counted.map((member) => reports.get(member.name).keys)) * status.map.length) / replicas : null;
+  const keys = sum(activity.databases.map((database) => database.keys));
 
   fill(byId("tiles"), [
     tile(status.members.some(isDown) ? "bad" : "", "Live nodes", `${live} of ${status.members.length}`,
@@ -86,7 +81,7 @@ function drawTiles(status, activity) {
     tile("", "Requests per second", format.integer(requestRate(last)),
          `${format.integer(last.rejected + last.uncertain + last.client_errors)} errors per second`),
     tile("", "Latency, p99", format.latency(last.p99_us || null), `median ${format.latency(last.p50_us || null)}`),
-    tile("", "Keys, estimated", format.compact(keys), `${format.bytes(sum(activity.nodes.map((node) => node.disk_used_bytes)))} on all disks`),
+    tile("", "Keys", format.compact(keys), `${format.bytes(sum(activity.nodes.map((node) => node.disk_used_bytes)))} on all disks`),
   ]);
 }
 

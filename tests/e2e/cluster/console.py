@@ -51,7 +51,7 @@ def the_page_is_self_contained_and_has_a_policy(cluster):
     page = request(cluster[0], "/", None)
     policy = page.getheader("Content-Security-Policy")
     check("default-src 'none'" in policy and "script-src 'self';" in policy and "unsafe" not in policy, policy)
-    paths = re.findall(r'(?:src|href)="([^"]*)"', page.data.decode())
+    paths = re.findall(r'(?:src|href)="([^"#]*)"', page.data.decode())
     check("console/chart.min.js" in paths, "the page loads the chart library")
     for path in paths:
         check_equal(request(cluster[0], "/" + path, None).status, 200, path)
