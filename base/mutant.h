@@ -107,6 +107,9 @@
     X(page_copy_shared, 0, "COPY gives the new key its own pages")                                 \
     X(due_only_for_new_keys, 0, "every stored expiry time has an entry in the due index")          \
     X(field_due_not_moved, 0, "the entry of a hash in the due index follows its first field")      \
+    X(eviction_ignores_change, 0, "an eviction fails if the key has changed since it was sampled") \
+    X(eviction_ignores_database, 0, "the policy of a database overrides that of the cluster")      \
+    X(eviction_outranks_writes, 0, "an eviction without a transaction loses to any later write")   \
     X(field_expiry_no_retry, 0, "a replica repeats an expiry of fields that has not succeeded")    \
     X(page_gc_no_queue, 0, "a head that is dropped leads to its pages within seconds")             \
     /* MSET. */                                                                                    \

@@ -5,12 +5,14 @@
 #include <string.h>
 
 /* clang-format off */
-#define DATABASE(i) "db." #i ".r", "db." #i ".w", "db." #i ".sloppy-quorum", "db." #i ".scope"
+#define DATABASE(i) "db." #i ".r", "db." #i ".w", "db." #i ".sloppy-quorum", "db." #i ".scope", \
+    "db." #i ".maxmemory", "db." #i ".maxmemory-policy"
 
 /* The cluster's configuration (ring/configuration.h) has partitions, n, r, w and consistency. */
 static const char *const KEYS[] = {
     "cluster-name", "max-value-bytes", "scope", "sloppy-quorum", "notify-keyspace-events",
     "quorum-collection-max-bytes", "sentinel-master-names", "txn-token-ttl-s",
+    "maxmemory", "maxmemory-policy",
     DATABASE(0), DATABASE(1), DATABASE(2), DATABASE(3), DATABASE(4), DATABASE(5), DATABASE(6),
     DATABASE(7), DATABASE(8), DATABASE(9), DATABASE(10), DATABASE(11), DATABASE(12), DATABASE(13),
     DATABASE(14), DATABASE(15),

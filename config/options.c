@@ -2,6 +2,7 @@
 
 #include "config/address.h"
 #include "config/parse.h"
+#include "config/redis_settings.h"
 #include "config/tls_options.h"
 #include "ring/host.h"
 
@@ -24,6 +25,7 @@ enum kind {
     KIND_OR_AUTO,     /* A KIND_NUMBER, or "auto", stored as 0. */
     KIND_REPLICAS,    /* A KIND_NUMBER, or a count per region. */
     KIND_SIZE,        /* A 64-bit size with an optional unit; "auto" if that is the default. */
+    KIND_MEMORY,      /* A size with the units of Redis, which is shown in bytes. */
     KIND_SWITCH,      /* A bool: yes or no. */
     KIND_CHOICE,      /* An enum: one of `choices`. */
     KIND_CONSISTENCY, /* db.N.consistency; the field is a struct options_database. */
@@ -84,7 +86,11 @@ _Static_assert(sizeof(unsigned) == 4, "counts have 32 bits");
     OVERRIDE(i, "sloppy-quorum", databases[i].sloppy, SET_FOR_CLUSTER, \
              CHOICE("default", "yes", "no")) \
     OVERRIDE(i, "scope", databases[i].scope, SET_FOR_CLUSTER, \
-             CHOICE("default", "global", "region"))
+             CHOICE("default", "global", "region")) \
+    ROW("db." #i ".maxmemory", databases[i].maxmemory, FORM(MEMORY), "0", SET_FOR_CLUSTER, \
+        "Limit of the logical size of database " #i ", besides maxmemory. 0 means no limit.") \
+    OVERRIDE(i, "maxmemory-policy", databases[i].policy, SET_FOR_CLUSTER, \
+             CHOICE(OPTIONS_POLICIES, "default"))
 
 static const struct option OPTIONS[] = {
 #include "config/table.h"
@@ -188,6 +194,18 @@ static enum err set_size(const struct option *option, void *field, const char *v
     snprintf(allowed, sizeof(allowed), "a size from %s to %s (kb, mb and gb are powers of 1024)",
              min, max);
     return refuse(error, option->name, allowed, value);
+}
+
+static enum err set_memory(const struct option *option, uint64_t *field, const char *value,
+                           struct buf *error)
+{
+    int64_t number;
+
+    if (!redis_settings_parse_size(bytes_of(value), &number)) {
+        return refuse(error, option->name, "a size such as 500mb or 2gb, or 0", value);
+    }
+    *field = (uint64_t)number;
+    return OK;
 }
 
 static enum err set_choice(const struct option *option, void *field, const char *value,
@@ -329,6 +347,8 @@ static enum err set(struct options *options, const struct option *option, const 
         return set_replicas(options, option, value, error);
     case KIND_SIZE:
         return set_size(option, field, value, error);
+    case KIND_MEMORY:
+        return set_memory(option, field, value, error);
     case KIND_SWITCH:
         if (strcmp(value, "yes") != 0 && strcmp(value, "no") != 0) {
             return refuse(error, option->name, "yes or no", value);
@@ -489,6 +509,8 @@ const char *options_get(const struct options *options, const char *key, struct a
             return "auto";
         }
         return size_text(*(const uint64_t *)field, arena_alloc(arena, 32));
+    case KIND_MEMORY:
+        return arena_printf(arena, "%llu", (unsigned long long)*(const uint64_t *)field);
     case KIND_SWITCH:
         return *(const bool *)field ? "yes" : "no";
     case KIND_CHOICE:
@@ -565,6 +587,7 @@ void options_put_allowed(unsigned index, struct buf *out)
         [KIND_OR_DEFAULT] = ", or default",
         [KIND_OR_AUTO] = ", or auto",
         [KIND_REPLICAS] = ", or list of region=count",
+        [KIND_MEMORY] = "size",
         [KIND_SWITCH] = "yes or no",
         [KIND_TEXT] = "text",
         [KIND_SECRET] = "text",
@@ -721,6 +744,34 @@ bool options_any_regional(const struct options *options)
         }
     }
     return false;
+}
+
+const char *options_policy_name(enum eviction_policy policy)
+{
+    static const char *const NAMES[] = {OPTIONS_POLICIES};
+
+    ASSERT(policy < ARRAY_COUNT(NAMES));
+    return NAMES[policy];
+}
+
+bool options_any_evicts(const struct options *options)
+{
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        if (options_policy(options, i) != POLICY_NO_EVICTION) {
+            return true;
+        }
+    }
+    return false;
+}
+
+bool options_any_maxmemory(const struct options *options)
+{
+    uint64_t any = options->maxmemory;
+
+    for (unsigned i = 0; i < OPTIONS_DATABASES_COUNT; i++) {
+        any |= options->databases[i].maxmemory;
+    }
+    return any != 0;
 }
 
 static enum err check_scope(const struct options *options, struct buf *error)

@@ -25,6 +25,21 @@ enum consistency { CONSISTENCY_LINEARIZABLE, CONSISTENCY_QUORUM };
 enum sloppy_option { SLOPPY_DEFAULT, SLOPPY_YES, SLOPPY_NO }; /* db.N.sloppy-quorum */
 enum scope { SCOPE_GLOBAL, SCOPE_REGION };
 enum database_scope { DATABASE_SCOPE_DEFAULT, DATABASE_SCOPE_GLOBAL, DATABASE_SCOPE_REGION };
+/* The values of maxmemory-policy, in the order of OPTIONS_POLICIES. */
+enum eviction_policy {
+    POLICY_VOLATILE_LRU,
+    POLICY_VOLATILE_LFU,
+    POLICY_VOLATILE_RANDOM,
+    POLICY_VOLATILE_TTL,
+    POLICY_ALLKEYS_LRU,
+    POLICY_ALLKEYS_LFU,
+    POLICY_ALLKEYS_RANDOM,
+    POLICY_NO_EVICTION,
+    POLICY_DEFAULT, /* Only for db.N.maxmemory-policy. */
+};
+#define OPTIONS_POLICIES                                                                           \
+    "volatile-lru", "volatile-lfu", "volatile-random", "volatile-ttl", "allkeys-lru",              \
+        "allkeys-lfu", "allkeys-random", "noeviction"
 enum sync_mode { SYNC_ALWAYS, SYNC_INTERVAL, SYNC_OS };
 enum debug_command_option { DEBUG_COMMAND_NO, DEBUG_COMMAND_YES, DEBUG_COMMAND_LOCAL };
 /* Classes of notify-keyspace-events. Bit i is letter i of "g$lshzxetdnKEm", as in Redis. */
@@ -36,6 +51,7 @@ enum notify_class {
     NOTIFY_HASH = 1 << 4,
     NOTIFY_ZSET = 1 << 5,
     NOTIFY_EXPIRED = 1 << 6,
+    NOTIFY_EVICTED = 1 << 7,
     NOTIFY_STREAM = 1 << 8,
     NOTIFY_ALL = (1 << 10) - 1, /* The letter A: every class below NOTIFY_NEW. */
     NOTIFY_NEW = 1 << 10,
@@ -77,6 +93,8 @@ struct options_database {
     enum consistency consistency;
     enum sloppy_option sloppy;
     enum database_scope scope;
+    uint64_t maxmemory; /* 0: only the limit of the cluster applies. */
+    enum eviction_policy policy;
 };
 
 /* Largest value of the output limits. It stands for Redis's "no limit". */
@@ -192,3 +210,36 @@ uint64_t options_pause_bytes(const struct options *options, uint32_t connections
  * disk-reserve, divided among the instances. UINT64_MAX, which means unknown, is returned
  * unchanged. */
 uint64_t options_usable_disk_bytes(const struct options *options, uint64_t free_bytes);
+
+/* Return the policy that applies to `database`, which is never POLICY_DEFAULT. */
+static inline enum eviction_policy options_policy(const struct options *options, unsigned database)
+{
+    enum eviction_policy own = options->databases[database].policy;
+
+    return own == POLICY_DEFAULT ? options->policy : own;
+}
+
+/* Return true if the policy evicts only keys with a TTL. */
+static inline bool policy_is_volatile(enum eviction_policy policy)
+{
+    return policy <= POLICY_VOLATILE_TTL;
+}
+
+/* Return true if the policy evicts the least frequently used keys. */
+static inline bool policy_is_lfu(enum eviction_policy policy)
+{
+    return policy == POLICY_VOLATILE_LFU || policy == POLICY_ALLKEYS_LFU;
+}
+
+/* Return true if the policy depends on the reads of a key. */
+static inline bool policy_tracks_use(enum eviction_policy policy)
+{
+    return policy == POLICY_VOLATILE_LRU || policy == POLICY_ALLKEYS_LRU || policy_is_lfu(policy);
+}
+
+/* Return the name of a policy other than POLICY_DEFAULT. */
+const char *options_policy_name(enum eviction_policy policy);
+/* Return true if the policy of some database evicts. */
+bool options_any_evicts(const struct options *options);
+/* Return true if the cluster or some database has a limit of size. */
+bool options_any_maxmemory(const struct options *options);

@@ -44,14 +44,9 @@ static const struct redis_setting SETTINGS[] = {
     {"lazyfree-lazy-server-del", NULL, "no", SETTING_BOOL, 0},
     {"lazyfree-lazy-user-del", NULL, "yes", SETTING_BOOL, 0},
     {"lazyfree-lazy-user-flush", NULL, "no", SETTING_BOOL, 0},
-    {"lfu-decay-time", NULL, "1", SETTING_INT32, 0},
-    {"lfu-log-factor", NULL, "10", SETTING_INT32, 0},
     {"masterauth", NULL, "", SETTING_SECRET, 0},
     {"masteruser", NULL, "", SETTING_TEXT, 0},
-    {"maxmemory", NULL, "0", SETTING_MEMORY, 0},
     {"maxmemory-eviction-tenacity", NULL, "10", SETTING_INT32, 0},
-    {"maxmemory-policy", NULL, "noeviction", SETTING_POLICY, 0},
-    {"maxmemory-samples", NULL, "5", SETTING_INT32, 1},
     {"min-replicas-max-lag", "min-slaves-max-lag", "10", SETTING_INT32, 0},
     {"rdb-del-sync-files", NULL, "no", SETTING_BOOL, 0},
     {"rdb-save-incremental-fsync", NULL, "yes", SETTING_BOOL, 0},
@@ -263,14 +258,6 @@ static const char *problem_with(enum redis_setting_kind kind, struct bytes text)
                    : NULL;
     case SETTING_SAVE:
         return is_save(text) ? NULL : "Invalid save parameters";
-    case SETTING_POLICY:
-        return is_one_of(text, "volatile-lru", "volatile-lfu", "volatile-random") ||
-                       is_one_of(text, "allkeys-lru", "allkeys-lfu", "allkeys-random") ||
-                       is_one_of(text, "volatile-ttl", "noeviction", NULL)
-                   ? NULL
-                   : "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
-                     "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
-                     "noeviction";
     case SETTING_INT64:
     case SETTING_INT32:
     case SETTING_MEMORY:

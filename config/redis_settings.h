@@ -11,7 +11,7 @@
 
 struct options;
 
-enum { REDIS_SETTINGS_IGNORED_COUNT = 63, REDIS_SETTING_VALUE_SIZE = 64 };
+enum { REDIS_SETTINGS_IGNORED_COUNT = 58, REDIS_SETTING_VALUE_SIZE = 64 };
 
 enum redis_setting_kind {
     /* Ignored settings, by the values that they accept. */
@@ -22,7 +22,6 @@ enum redis_setting_kind {
     SETTING_LOAD,
     SETTING_FILE_NAME,
     SETTING_SAVE,
-    SETTING_POLICY,
     SETTING_TEXT,
     SETTING_SECRET, /* Reported as "(set)". */
     /* Read-only settings. */

@@ -92,6 +92,26 @@ OPTION("sloppy-quorum", bool, sloppy_quorum, FORM(SWITCH), "no", SET_FOR_CLUSTER
 OPTION("scope", enum scope, scope, CHOICE("global", "region"), "global", SET_FOR_CLUSTER,
     "With consistency quorum: the replicas that count toward R and W. With region, a request waits "
     "only for replicas in the region of the client's node.")
+OPTION("maxmemory", uint64_t, maxmemory, FORM(MEMORY), "0", SET_FOR_CLUSTER,
+    "Limit of the logical size of the whole cluster's data, which INFO reports as used_memory. It "
+    "counts each key once, and is not a limit of memory. 0 means no limit.")
+OPTION("maxmemory-policy", enum eviction_policy, policy, CHOICE(OPTIONS_POLICIES), "noeviction",
+    SET_FOR_CLUSTER,
+    "Which keys are evicted above maxmemory, or when a disk nears its reserve. With noeviction, "
+    "commands that add data fail instead.")
+OPTION("maxmemory-samples", uint32_t, maxmemory_samples, RANGE(NUMBER, 1, INT32_MAX), "5",
+    SET_FOR_CLUSTER,
+    "Number of keys that are compared for each eviction. More than 64 have no further effect.")
+OPTION("lfu-log-factor", uint32_t, lfu_log_factor, RANGE(NUMBER, 0, INT32_MAX), "10",
+    SET_FOR_CLUSTER,
+    "How slowly the frequency counter of the LFU policies grows, as in Redis.")
+OPTION("lfu-decay-time", uint32_t, lfu_decay_minutes, RANGE(NUMBER, 0, INT32_MAX), "1",
+    SET_FOR_CLUSTER,
+    "Minutes without a use after which that counter falls by one. 0 means never.")
+OPTION("access-table-bytes", uint64_t, access_table_bytes, RANGE(SIZE, 256 * KB, 8 * GB), "16mb",
+    SET_AT_RESTART,
+    "Memory in which a node remembers the use of keys, at 8 bytes for each. It is allocated only "
+    "for an LRU or LFU policy.")
 OPTION("digest-reads", bool, digest_reads, FORM(SWITCH), "yes", SET_AT_RUN_TIME,
     "Let replicas confirm an uncached value from a digest in memory, so that only one node reads "
     "its disk. With no, a read also detects at once a disk that returns a replaced value.",

@@ -5,7 +5,7 @@
 #include "quorum/maintenance.h"
 #include "quorum/quorum.h"
 #include "redis/acl/catalog.h"
-#include "redis/command/data/field_purge.h"
+#include "redis/command/data/purge.h"
 #include "redis/session/session.h"
 
 #include <string.h>
@@ -390,15 +390,19 @@ static void io_suspect_wait(void *context)
     clients_on_suspect_wait(node_of(context)->clients);
 }
 
-static void io_expired(void *context, struct bytes key)
+static void io_removed(void *context, struct bytes key, enum purge_kind kind)
 {
-    clients_on_expired(node_of(context)->clients, env_of(context)->now, key);
+    clients_on_removed(node_of(context)->clients, env_of(context)->now, key, kind);
 }
 
-static void io_purge_program(void *context, struct bytes key, int64_t until_ms, uint64_t size,
-                             struct buf *program)
+static bool io_has_settings(void *context)
 {
-    field_purge_put_program(node_of(context)->clients, key, until_ms, size, program);
+    return clients_view(node_of(context)->clients)->users == USERS_CURRENT;
+}
+
+static void io_purge_program(void *context, const struct purge *purge, struct buf *program)
+{
+    purge_put_program(node_of(context)->clients, purge, program);
 }
 
 static struct purge_result io_purged(void *context, const struct txn_result *result)
@@ -431,7 +435,8 @@ static struct quorum_io quorum_io_of(struct node *node)
         .edit = io_edit,
         .behind = io_newer_epoch,
         .suspect_wait = io_suspect_wait,
-        .expired = io_expired,
+        .removed = io_removed,
+        .has_settings = io_has_settings,
         .purge_program = io_purge_program,
         .purged = io_purged,
         .key_changed = io_key_changed,

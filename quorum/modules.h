@@ -7,6 +7,7 @@
 #include "quorum/anti_entropy/exchange.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
+#include "quorum/gc/eviction.h"
 #include "quorum/gc/flush_sweep.h"
 #include "quorum/gc/page_gc.h"
 #include "quorum/gc/sweep.h"
@@ -49,6 +50,7 @@ struct quorum {
     struct page_gc page_gc;
     struct sweep sweep;
     struct flush_sweep flush_sweep;
+    struct eviction eviction;
     struct anti_entropy anti_entropy;
     struct disk_scan disk_scan;
     struct scrub scrub;

@@ -42,6 +42,7 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
     sweep_init(&quorum->sweep, &quorum->vnode, &quorum->coordinator, &quorum->scheduler);
     flush_sweep_init(&quorum->flush_sweep, &quorum->sweep);
+    eviction_init(&quorum->eviction, &quorum->vnode, &quorum->coordinator, &quorum->scheduler);
     anti_entropy_init(&quorum->anti_entropy, &quorum->vnode, &quorum->transfers, &quorum->sweep,
                       &quorum->coordinator);
     disk_scan_init(&quorum->disk_scan, &quorum->vnode);
@@ -58,6 +59,7 @@ void quorum_free(struct quorum *quorum)
     scrub_release(&quorum->scrub);
     disk_scan_release(&quorum->disk_scan);
     anti_entropy_release(&quorum->anti_entropy);
+    eviction_release(&quorum->eviction);
     flush_sweep_release(&quorum->flush_sweep);
     sweep_release(&quorum->sweep);
     page_gc_release(&quorum->page_gc);
@@ -145,6 +147,7 @@ void quorum_serve(struct quorum *quorum, struct now now)
         readiness_reset(&quorum->vnode.readiness, (uint16_t)p, false /* wait */);
     }
     anti_entropy_run_now(&quorum->anti_entropy);
+    eviction_wake(&quorum->eviction);
     env_leave(&quorum->env);
 }
 
@@ -191,6 +194,9 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
     uint64_t outer = tracer_enter(&quorum->env.tracer, query->span);
     switch (query->kind) {
     case CLUSTER_QUERY_OPERATION:
+        if (query->op->wants_access) {
+            access_flush(&quorum->vnode.access);
+        }
         txn_scheduler_start_op(&quorum->scheduler, query->op, query->waiter);
         break;
     case CLUSTER_QUERY_TRANSACTION:
@@ -304,6 +310,7 @@ void quorum_on_options_changed(struct quorum *quorum, struct now now, const stru
         anti_entropy_run_now(&quorum->anti_entropy);
     }
     hint_on_options_changed(&quorum->hints);
+    eviction_wake(&quorum->eviction);
     env_leave(&quorum->env);
 }
 
@@ -315,6 +322,38 @@ void quorum_observe_latency(struct quorum *quorum, uint64_t took_us)
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
 {
     write_stall_set(&quorum->env, write_stall);
+}
+
+void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes)
+{
+    env_set_now(&quorum->env, now);
+    size_limits_on_disk(&quorum->eviction.limits, free_bytes);
+    eviction_wake(&quorum->eviction);
+}
+
+bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database)
+{
+    return size_limits_refuse(&quorum->eviction.limits, database);
+}
+
+bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
+                        uint64_t running_bytes)
+{
+    env_set_now(&quorum->env, now);
+    return size_limits_admit(&quorum->eviction.limits, database, bytes, running_bytes);
+}
+
+void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position)
+{
+    env_set_now(&quorum->env, now);
+    access_touch(&quorum->vnode.access, database, position);
+}
+
+struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,
+                                int64_t written_ms)
+{
+    env_set_now(&quorum->env, now);
+    return access_of(&quorum->vnode.access, key, written_ms);
 }
 
 void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes)

@@ -86,6 +86,20 @@ void quorum_on_options_changed(struct quorum *quorum, struct now now, const stru
 void quorum_observe_latency(struct quorum *quorum, uint64_t took_us);
 /* Record whether the storage engine currently delays or stops writes. */
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
+/* Record the free space of this node's disk in bytes, for eviction; UINT64_MAX: it is unknown. */
+void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes);
+/* Return true if the commands that add data to `database` must be refused (gc/size_limit.h). */
+bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database);
+/* Return true if a write that adds about `bytes` to `database` may start now, while this node has
+ * such writes of `running_bytes` in flight. Otherwise the caller must ask again soon. */
+bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
+                        uint64_t running_bytes);
+/* Record that a client uses a key (vnode/access.h). `position` is the result of key_position. */
+void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position);
+/* Return what this node knows of the use of an encoded key that was last written at `written_ms`.
+ */
+struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,
+                                int64_t written_ms);
 /* Set the size limit of the record cache, in bytes. A lower limit takes effect gradually. */
 void quorum_set_cache_bytes(struct quorum *quorum, uint64_t bytes);
 /* Return the bytes by which the records of each of QUORUM_RANGES_COUNT slot ranges have shrunk

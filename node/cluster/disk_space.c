@@ -90,6 +90,7 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
     enum disk_space level =
         disk_space_level(disk->level, env->shell.disk_free_bytes, env->options.disk_reserve_bytes);
 
+    quorum_set_disk_free(env->quorum, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
     if (level == disk->level ||
         (level < disk->level && node_env_since_ms(env, disk->worsened_ns) < HOLD_MS)) {

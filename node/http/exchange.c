@@ -191,6 +191,7 @@ bool exchange_check(struct exchange *exchange, const redisReply *reply)
         {"BUSY ", 503},
         {"UNCERTAIN ", 504},
         {"MISCONF ", 507},
+        {"OOM ", 507},
     };
     unsigned status = 400;
 

@@ -11,6 +11,7 @@
 #include "quorum/env/members.h"
 #include "quorum/record/page.h"
 #include "quorum/vnode/group_commit.h"
+#include "quorum/vnode/layer.h"
 #include "quorum/vnode/locks.h"
 #include "quorum/vnode/orphan_set.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -90,6 +91,10 @@ void get_fill_result(struct coordinator *coordinator, struct request *request,
     result->timestamp = winner->timestamp;
     result->dot = winner->dot;
     result->type = winner->type;
+    if (request->op.wants_access) {
+        result->access = access_of(&coordinator->rounds->layer->access, request->op.key,
+                                   object_written_ms(&merged->object));
+    }
     if (winner->type == VALUE_HASH && page_head_ttls(winner->type, winner->payload).count > 0) {
         result->wall_ms = wall_clock_reported_ms(coordinator->env); /* The caller hides fields. */
     }
@@ -666,8 +671,8 @@ const struct operation *operation_of(const struct request *request)
     if (request->op.step == OP_STEP_WRITE) {
         return &COPY; /* It decides only if it has become a read. */
     }
-    if (request->op.compacts) {
-        return &OPERATION_COMPACT;
+    if (request->op.compacts || request->op.evicts) {
+        return request->op.evicts ? &OPERATION_EVICT : &OPERATION_COMPACT;
     }
     /* FLUSHDB is a SET of the reserved key that holds a partition's range tombstone. */
     return op_is_write(kind) && key_is_range_tombstone(request->op.key) ? &FLUSH : OPERATIONS[kind];

@@ -1,5 +1,5 @@
 /* quorum/coordinator/quorum_database.c - the operations that only a `quorum` database needs:
- * convergent counters and TTL updates. */
+ * convergent counters, TTL updates and eviction. */
 #include "quorum/coordinator/quorum_database.h"
 
 #include "base/mutant.h"
@@ -369,9 +369,21 @@ static bool is_expired(const struct object *object, const struct version *versio
            version->kind != VERSION_CONVERGENT;
 }
 
-/* The `build` step of active expiry: a tombstone that replaces the expired versions.
- * The tombstone ranks directly above the newest expired version, like a TTL update of that version.
- * Any later write therefore wins over the tombstone. */
+/* Return a tombstone that ranks directly above `version`, like a TTL update of it. Any later write
+ * therefore wins over the tombstone. */
+static struct version tombstone_above(const struct version *version, struct dot dot)
+{
+    return (struct version){
+        .dot = dot,
+        .kind = VERSION_TOMBSTONE,
+        .flags = VERSION_HAS_ORIGIN,
+        .timestamp = version->timestamp,
+        .origin = version_origin(version),
+        .revision = version->revision + 1,
+    };
+}
+
+/* The `build` step of active expiry: a tombstone that replaces the expired versions. */
 static struct new_version increment_build_expiry(struct coordinator *coordinator,
                                                  struct request *request,
                                                  const struct query_result *found)
@@ -390,14 +402,55 @@ static struct new_version increment_build_expiry(struct coordinator *coordinator
         }
     }
     ASSERT(newest != NULL); /* increment_decide_expiry has found one. */
-    write.version = (struct version){
-        .dot = next_dot(coordinator, request),
-        .kind = VERSION_TOMBSTONE,
-        .flags = VERSION_HAS_ORIGIN,
-        .timestamp = newest->timestamp,
-        .origin = version_origin(newest),
-        .revision = newest->revision + 1,
-    };
+    write.version = tombstone_above(newest, next_dot(coordinator, request));
+    return write;
+}
+
+/* -- Eviction (gc/eviction.h). */
+
+static bool was_sampled(const struct op *op, struct dot dot)
+{
+    for (uint32_t i = 0; i < op->context_count; i++) {
+        if (dot_equal(op->context[i].dot, dot)) {
+            return true;
+        }
+    }
+    return false;
+}
+
+/* The `decide` step. Nothing is written if the key is gone, or has a version that was not sampled.
+ */
+static enum decision evict_decide(struct coordinator *coordinator, struct request *request,
+                                  const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
+
+    for (uint32_t i = 0; i < object->versions_count && !MUTANT(eviction_ignores_change); i++) {
+        if (!was_sampled(&request->op, object->versions[i].dot)) {
+            return DECISION_REPLY;
+        }
+    }
+    return object_shown(object, request->wall_ms, &coordinator->env->step) != NULL ? DECISION_WRITE
+                                                                                   : DECISION_REPLY;
+}
+
+/* The `build` step: a tombstone that replaces all versions. */
+static struct new_version evict_build(struct coordinator *coordinator, struct request *request,
+                                      const struct query_result *found)
+{
+    const struct object *object = &found->merged.object;
+    struct new_version write = put_build(coordinator, request, found);
+    const struct version *newest = object->versions;
+
+    ASSERT(object->versions_count > 0);
+    for (uint32_t i = 1; i < object->versions_count; i++) {
+        newest =
+            version_compare_rank(&object->versions[i], newest) > 0 ? &object->versions[i] : newest;
+    }
+    if (!MUTANT(eviction_outranks_writes)) {
+        write.version = tombstone_above(newest, write.version.dot);
+    }
+    request->result.removed = 1;
     return write;
 }
 
@@ -556,3 +609,4 @@ const struct operation OPERATION_DELETE_EXPIRED = {.decide = increment_decide_ex
                                                    .build = increment_build_expiry};
 const struct operation OPERATION_TTL_UPDATE = {
     .decide = ttl_update_decide, .build = ttl_update_build, .amend = ttl_update_amend};
+const struct operation OPERATION_EVICT = {.decide = evict_decide, .build = evict_build};

@@ -225,10 +225,10 @@ static void deliver_result(struct env *env, const struct request *request)
         return;
     }
     callback_run(&request->waiter, result);
-    if (request->op.kind == OP_DELETE_EXPIRED && result->outcome == OUTCOME_DONE &&
-        result->dot.counter != 0 && !result->found) {
+    if (request->op.kind == OP_DELETE_EXPIRED && !request->op.evicts &&
+        result->outcome == OUTCOME_DONE && result->dot.counter != 0 && !result->found) {
         env->stats.versions_expired++;
-        env->options.io.expired(env->options.io.context, request->op.key);
+        env->options.io.removed(env->options.io.context, request->op.key, PURGE_EXPIRED_KEY);
     }
 }
 

@@ -193,6 +193,12 @@
         "Tombstones deleted.") \
     STORED(versions_expired, COUNTER, RINGFORT, "ringfort_expired_versions_total", \
         "Versions deleted because their TTL had passed.") \
+    STORED(keys_evicted, COUNTER, RINGFORT, "ringfort_evicted_keys_total", \
+        "Keys that this node has evicted. Each eviction counts on one node.") \
+    STORED(evictions_failed, COUNTER, RINGFORT, "ringfort_evictions_failed_total", \
+        "Evictions that found their key changed, or had no quorum.") \
+    STORED(eviction_records_read, COUNTER, RINGFORT, NULL, \
+        "Records and entries of the due index that were read to find keys to evict.") \
     SAMPLED(expiry_lag_ms, sweep_schedule_lag_ms(&quorum->vnode.schedule), GAUGE, RINGFORT, NULL, \
         "How long the oldest expired key has been waiting for its deletion.") \
     STORED(tombstones_deferred, COUNTER, RINGFORT, "ringfort_tombstones_deferred_total", \

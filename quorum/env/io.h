@@ -13,6 +13,7 @@ struct edit;
 struct edit_input;
 struct message;
 struct feed_event;
+struct txn_stamp;
 struct txn_view;
 
 enum {
@@ -47,10 +48,22 @@ struct quorum_scanned {
     struct bytes key, value;
 };
 
-/* What one transaction of active expiry has done to a hash. */
+/* What background work removes. */
+enum purge_kind { PURGE_EXPIRED_KEY, PURGE_EXPIRED_FIELDS, PURGE_EVICTED_KEY };
+
+/* A background transaction, which removes expired fields or evicts a key. */
+struct purge {
+    enum purge_kind kind;
+    struct bytes key;
+    int64_t until_ms;              /* Fields: those that have expired by this time. */
+    uint64_t size;                 /* Fields: about how many bytes of memory may be used. */
+    const struct txn_stamp *stamp; /* An eviction does nothing unless the key has this stamp. */
+};
+
+/* What such a transaction has done. */
 struct purge_result {
-    uint64_t removed_count;
     bool has_more; /* Further fields have expired. */
+    bool has_evicted;
 };
 
 /* The callbacks of the quorum. They run only inside a quorum_* call, and borrow all arguments. */
@@ -87,12 +100,14 @@ struct quorum_io {
     void (*behind)(void *context, uint16_t member, uint16_t partition, uint64_t epoch);
     /* quorum_suspect_waits has increased. The function must not call the quorum. May be NULL. */
     void (*suspect_wait)(void *context);
-    /* The local copy of a key has expired. */
-    void (*expired)(void *context, struct bytes key);
-    /* Append the program of a transaction that removes fields of the hash `key` that have expired
-     * by `until_ms`, with about `size` bytes of memory. The function must not call the quorum. */
-    void (*purge_program)(void *context, struct bytes key, int64_t until_ms, uint64_t size,
-                          struct buf *program);
+    /* The local copy of a key has expired, or this node has evicted the key without a transaction.
+     */
+    void (*removed)(void *context, struct bytes key, enum purge_kind kind);
+    /* Return true if the options have the cluster's current settings, so that eviction may follow
+     * them. May be NULL if no policy evicts. */
+    bool (*has_settings)(void *context);
+    /* Append the program of a background transaction. The function must not call the quorum. */
+    void (*purge_program)(void *context, const struct purge *purge, struct buf *program);
     /* Such a program has committed with `result`, which may come from a peer. */
     struct purge_result (*purged)(void *context, const struct txn_result *result);
     /* A key of quorum_subscribe may have changed. */

@@ -28,8 +28,10 @@ static void start(struct field_expiry *expiry, uint32_t index)
     purge->began_ns = expiry->env->now.ns;
     purge->resume_ns = 0;
     buf_init(&program, SIZE_MAX);
-    io->purge_program(io->context, key, purge->until_ms,
-                      MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), &program);
+    io->purge_program(io->context,
+                      &(struct purge){PURGE_EXPIRED_FIELDS, key, purge->until_ms,
+                                      MAX(SIZE_SHARED / expiry->count, (uint32_t)SIZE_MIN), NULL},
+                      &program);
     const struct txn_request request = {
         .program = buf_bytes(&program), .keys = &key, .keys_count = 1, .timeout_ms = TIMEOUT_MS};
     txn_scheduler_start(expiry->scheduler, &request, (struct callback){on_result, expiry, index});

@@ -271,7 +271,7 @@ static void clean_key(struct sweep *sweep, struct bytes key, struct object *befo
         compact(sweep, index, key);
     }
     if (gone) { /* This comes last, because the callback may start commands on this key. */
-        env->options.io.expired(env->options.io.context, key);
+        env->options.io.removed(env->options.io.context, key, PURGE_EXPIRED_KEY);
     }
 }
 

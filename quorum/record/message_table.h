@@ -178,6 +178,7 @@ FIELDS_OF(op, accept_op(it),
     /* 0 the whole operation, 1 only its query phase, 2 only its write phase. */
     FIELD_NUMBER(21, enum op_step, step, .max = OP_STEP_WRITE)
     FIELD_STRUCT(22, rank, rank) /* Step 2: that of the new version. */
+    FIELD_NUMBER(23, bool, wants_access)
     FIELD_NUMBER(30, bool, regional) /* Only the replicas in the sender's region count. */)
 
 /* What a request has waited for, in microseconds. */
@@ -221,7 +222,9 @@ FIELDS_OF(op_result, true,
     FIELD_LIST(23, replica_view, replicas)
     FIELD_STRUCT(24, key_state, state)
     FIELD_NUMBER(25, uint64_t, wall_ms) /* With field TTLs: the sender's time, in Unix ms. */
-    FIELD_NUMBER(26, bool, needs_write) /* The query phase has ended, and the write must follow. */)
+    FIELD_NUMBER(26, bool, needs_write) /* The query phase has ended, and the write must follow. */
+    FIELD_NUMBER(27, int64_t, access.used_ms) /* The last use of the key, in Unix ms. */
+    FIELD_NUMBER(28, uint8_t, access.frequency))
 
 /* The identity of the value that a transaction has read. */
 FIELDS_OF(txn_stamp, true,
@@ -713,7 +716,15 @@ MESSAGE(58, TXN_ACCEPT, txn_accept, NO_KEY, EPOCH_ANY,
 MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
         dataset_on_message, &quorum->vnode.dataset, true,
     /* The entries of a partition are adjacent. Its other databases are empty. */
-    FIELD_LIST(1, message_size, sizes))
+    FIELD_LIST(1, message_size, sizes)
+    FIELD_NUMBER(2, uint64_t, evicted) /* The keys that the sender has evicted since its start. */
+    FIELD_NUMBER(3, bool, is_short)    /* Its disk is about to reach the reserve. */)
+
+/* Clients of the sender have used keys of which the receiver is a replica. */
+MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
+        access_on_message, &quorum->vnode.access, true,
+    /* For each use: the slot (14 bits), the hash of the key (32 bits) and the database (4 bits). */
+    FIELD_NUMBERS(1, uint64_t, ids))
 
 #undef MESSAGE
 #undef MESSAGE_OF

@@ -17,7 +17,7 @@ enum op_kind {
     OP_CAUSAL_DEL,
     OP_EXPIRE,          /* Updates the TTL: see enum ttl_flag. */
     OP_INCREMENT,       /* The INCR family; `value` is the amount. */
-    OP_DELETE_EXPIRED,  /* Deletes expired counters, or compacts a convergent collection. */
+    OP_DELETE_EXPIRED,  /* Deletes expired counters, compacts a convergent collection, or evicts. */
     OP_EXPLAIN,         /* Returns each replica's versions, for diagnosis. */
     OP_BULK_WRITE,      /* `value` is a batch (bulk.h), and `key` is its first key. */
     OP_EDIT,            /* Changes a convergent collection; `value` is for quorum_io.edit. */
@@ -66,6 +66,8 @@ struct op {
     bool wants_state;  /* A read: the result carries `state`. */
     bool removes;      /* OP_EDIT: the command only removes, so it may use the disk's reserve. */
     bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */
+    bool evicts;       /* OP_DELETE_EXPIRED: delete the key if it has only the `context`. */
+    bool wants_access; /* OP_GET: the result carries `access`. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */
@@ -76,6 +78,12 @@ struct op {
     uint32_t context_count;
     enum op_step step;
     struct rank rank;
+};
+
+/* What a node knows of the use of a key: vnode/access.h. */
+struct key_access {
+    int64_t used_ms;   /* The last read or write, in Unix ms. */
+    uint8_t frequency; /* The counter of the LFU policies. */
 };
 
 /* One replica in the result of OP_EXPLAIN. */
@@ -116,7 +124,8 @@ struct op_result {
     uint32_t context_count;
     const struct replica_view *replicas; /* EXPLAIN: one entry per replica. */
     uint32_t replicas_count;
-    struct key_state state; /* With `wants_state`: what the read has found. */
+    struct key_state state;   /* With `wants_state`: what the read has found. */
+    struct key_access access; /* With `wants_access`. */
 };
 
 /* Return true if an operation of this kind may change the key. */

@@ -60,6 +60,11 @@ int64_t rank_written_ms(struct rank rank)
     return timestamp_ms + (ends_gap && timestamp_ms > 0 ? RANK_GAP_MS : 0);
 }
 
+int64_t object_written_ms(const struct object *object)
+{
+    return rank_written_ms(rank_highest(object->versions, object->versions_count));
+}
+
 struct rank rank_for_forwarding(uint64_t actor, uint64_t timestamp)
 {
     return (struct rank){timestamp, {actor, DOT_COUNTER_ISSUED_MAX - timestamp % (1ULL << 48)}, 0};

@@ -42,6 +42,8 @@ bool rank_is_plain(struct rank rank);
  * result is up to RANK_GAP_MS early if a transaction has changed a value of about that age.
  * Return 0 if the rank has no time, as in the keys that transactions of older builds created. */
 int64_t rank_written_ms(struct rank rank);
+/* Return rank_written_ms of the newest version of `object`, or 0 if it has none. */
+int64_t object_written_ms(const struct object *object);
 /* Return the rank of a plain write that the node with `actor` forwards at `timestamp`, which that
  * node uses only once. Its origin has a counter that no actor ever reaches. */
 struct rank rank_for_forwarding(uint64_t actor, uint64_t timestamp);

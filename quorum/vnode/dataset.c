@@ -28,7 +28,22 @@ static void set_size(struct dataset *dataset, uint16_t partition, uint8_t databa
     total->expires += size.expires - old->expires;
     total->bytes += size.bytes - old->bytes;
     dataset->totals.bytes += size.bytes - old->bytes;
+    if (dataset->rows[partition].is_local) {
+        dataset->totals.local_bytes += size.bytes - old->bytes;
+        dataset->totals.local_freed_bytes += old->bytes - MIN(size.bytes, old->bytes);
+    }
     *old = size;
+}
+
+static void set_local(struct dataset *dataset, uint16_t partition, bool is_own)
+{
+    struct dataset_row *row = &dataset->rows[partition];
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES && row->is_local != is_own; d++) {
+        dataset->totals.local_bytes +=
+            is_own ? row->databases[d].bytes : 0 - row->databases[d].bytes;
+    }
+    row->is_local = is_own;
 }
 
 /* Return true if the replica, which may be -1 for none, is expected to have every key. */
@@ -47,7 +62,7 @@ static void read_summary(struct dataset *dataset, uint16_t partition)
 {
     struct key_counts counts;
 
-    dataset->rows[partition].is_local = is_local(dataset, partition);
+    set_local(dataset, partition, is_local(dataset, partition));
     if (dataset->rows[partition].is_local) {
         summary_counts(dataset->summary, partition, &counts);
         for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
@@ -71,8 +86,13 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset)
 void dataset_on_message(struct dataset *dataset, uint16_t from, const struct message *message)
 {
     const struct message_dataset *report = &message->dataset;
+    uint64_t *heard_count = &dataset->peers[from].evicted_count;
 
-    (void)from;
+    /* A lower count is that of a new process. */
+    dataset->totals.evicted_count +=
+        report->evicted - (report->evicted >= *heard_count ? *heard_count : 0);
+    *heard_count = report->evicted;
+    dataset->peers[from].is_short = report->is_short;
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
         if (size->partition >= dataset->env->options.partitions_count ||
@@ -80,7 +100,7 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
             continue;
         }
         if (i == 0 || size->partition != size[-1].partition) {
-            dataset->rows[size->partition].is_local = false;
+            set_local(dataset, size->partition, false);
             for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
                 set_size(dataset, size->partition, d, (struct database_size){0});
             }
@@ -88,6 +108,7 @@ void dataset_on_message(struct dataset *dataset, uint16_t from, const struct mes
         set_size(dataset, size->partition, size->database,
                  (struct database_size){size->keys, size->expires, size->bytes});
     }
+    callback_run(&dataset->on_changed, NULL);
 }
 
 /* -- Reports. */
@@ -112,7 +133,8 @@ static uint64_t digest_of(const struct dataset *dataset, uint16_t member,
                           const struct message_dataset *report)
 {
     const struct env *env = dataset->env;
-    uint64_t digest = env->members[member].live_since_ns + env->now.ns / (REPEAT_MS * NS_PER_MS);
+    uint64_t digest = env->members[member].live_since_ns + 2 * report->evicted + report->is_short +
+                      env->now.ns / (REPEAT_MS * NS_PER_MS);
 
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
@@ -139,13 +161,17 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
     struct message message = {
         .type = MESSAGE_DATASET,
         .dataset = {.sizes = (const void *)sizes.data,
-                    .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size))}};
+                    .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size)),
+                    .evicted = dataset->evicted_count,
+                    .is_short = dataset_is_short(dataset, dataset->env->options.self)}};
     uint64_t digest = digest_of(dataset, member, &message.dataset);
-    if (sizes.size > 0 && digest != dataset->sent_digests[member]) {
+    if ((sizes.size > 0 || options_any_evicts(dataset->env->config) ||
+         dataset->evicted_count > 0) &&
+        digest != dataset->peers[member].sent_digest) {
         send_message(dataset->env, member, &message);
     }
     dataset->has_receivers |= sizes.size > 0;
-    dataset->sent_digests[member] = digest;
+    dataset->peers[member].sent_digest = digest;
     buf_release(&sizes);
 }
 
@@ -161,6 +187,7 @@ static void on_timer(void *context, struct timer *timer)
         uint16_t partition = (uint16_t)i;
         if (dataset->rows[partition].is_local != is_local(dataset, partition)) {
             read_summary(dataset, partition);
+            callback_run(&dataset->on_changed, NULL);
         }
         if (dataset->rows[partition].is_local && vnode_runs_deletes(dataset->vnodes, partition)) {
             reported[count++] = partition;
@@ -175,16 +202,51 @@ static void on_timer(void *context, struct timer *timer)
     timer_set(env->background, timer, env->now.ns + CHECK_MS * NS_PER_MS);
 }
 
+static void report_within(struct dataset *dataset, uint32_t delay_ms)
+{
+    struct env *env = dataset->env;
+
+    timer_set_by(env->background, &dataset->timer,
+                 env->now.ns + members_broadcast_interval_ns(env, delay_ms));
+}
+
 static void on_changed(void *context, uint64_t token, const void *result)
 {
     struct dataset *dataset = context;
-    struct env *env = dataset->env;
 
     (void)token, (void)result;
     if (dataset->has_receivers) {
-        timer_set_by(env->background, &dataset->timer,
-                     env->now.ns + members_broadcast_interval_ns(env, CHANGED_MS));
+        report_within(dataset, options_any_maxmemory(dataset->env->config) ? DATASET_LIMITED_MS
+                                                                           : CHANGED_MS);
     }
+    callback_run(&dataset->on_changed, NULL);
+}
+
+void dataset_watch(struct dataset *dataset, struct callback watcher)
+{
+    dataset->on_changed = watcher;
+}
+
+void dataset_count_eviction(struct dataset *dataset)
+{
+    dataset->evicted_count++;
+    dataset->totals.evicted_count++;
+    report_within(dataset, CHANGED_MS);
+}
+
+void dataset_set_short(struct dataset *dataset, bool is_short)
+{
+    struct dataset_peer *self = &dataset->peers[dataset->env->options.self];
+
+    if (self->is_short != is_short) {
+        self->is_short = is_short;
+        report_within(dataset, 0);
+    }
+}
+
+bool dataset_is_short(const struct dataset *dataset, uint16_t member)
+{
+    return dataset->peers[member].is_short;
 }
 
 void dataset_init(struct dataset *dataset, struct summary *summary)
@@ -198,7 +260,7 @@ void dataset_init(struct dataset *dataset, struct summary *summary)
         .rows = mem_alloc_zero(env->options.partitions_count, sizeof(struct dataset_row)),
         .totals.bytes = DATASET_EMPTY_BYTES,
         .timer = {.fire = on_timer, .context = dataset, .rank = TIMER_RANK_SWEEP},
-        .sent_digests = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(uint64_t)),
+        .peers = mem_alloc_zero(CONFIGURATION_MEMBERS_MAX, sizeof(struct dataset_peer)),
     };
     summary_watch(summary, (struct callback){on_changed, dataset, 0});
     timer_set(env->background, &dataset->timer, 0);
@@ -207,5 +269,5 @@ void dataset_init(struct dataset *dataset, struct summary *summary)
 void dataset_release(struct dataset *dataset)
 {
     mem_free(dataset->rows);
-    mem_free(dataset->sent_digests);
+    mem_free(dataset->peers);
 }

@@ -8,6 +8,7 @@
  * The cost follows the number of partitions and members, and not that of keys. Pure. */
 #pragma once
 
+#include "base/callback.h"
 #include "base/timers.h"
 #include "quorum/record/key.h"
 
@@ -18,6 +19,8 @@ struct vnodes;
 
 /* The size of a cluster without keys. Tools expect that used_memory is never 0. */
 enum { DATASET_EMPTY_BYTES = 1024 };
+/* A change is reported after this time if there is a limit, in a small cluster. */
+enum { DATASET_LIMITED_MS = 10 };
 
 /* The figures of one database, in a partition or in the cluster. */
 struct database_size {
@@ -29,8 +32,12 @@ struct database_size {
 /* The figures of the cluster. */
 struct dataset_totals {
     struct database_size databases[QUORUM_DATABASES];
-    uint64_t bytes;      /* Of all databases, plus DATASET_EMPTY_BYTES. */
-    uint64_t peak_bytes; /* The highest value of `bytes` that this node has seen. */
+    uint64_t bytes;         /* Of all databases, plus DATASET_EMPTY_BYTES. */
+    uint64_t peak_bytes;    /* The highest value of `bytes` that this node has seen. */
+    uint64_t evicted_count; /* The keys that any node has evicted, as far as this one has heard. */
+
+    uint64_t local_bytes;       /* The part of `bytes` that this node's replicas hold. */
+    uint64_t local_freed_bytes; /* The sum of all amounts by which those replicas have shrunk. */
 };
 
 struct dataset_row {
@@ -47,9 +54,15 @@ struct dataset {
     struct dataset_row *rows; /* By partition. */
     struct dataset_totals totals;
 
-    struct timer timer;     /* Sends the reports. */
-    bool has_receivers;     /* Some member lacks a partition on which this node reports. */
-    uint64_t *sent_digests; /* By member: of the last report. */
+    struct timer timer;         /* Sends the reports. */
+    bool has_receivers;         /* Some member lacks a partition on which this node reports. */
+    uint64_t evicted_count;     /* By this node. */
+    struct dataset_peer {       /* By member, which may be this node. */
+        bool is_short;          /* See dataset_set_short. */
+        uint64_t sent_digest;   /* Of the last report to the member. */
+        uint64_t evicted_count; /* In its last report. */
+    } * peers;
+    struct callback on_changed;
 };
 
 /* Initialize for an empty cluster. `summary` must outlive the struct. */
@@ -58,5 +71,14 @@ void dataset_init(struct dataset *dataset, struct summary *summary);
 void dataset_release(struct dataset *dataset);
 /* Return the current figures, borrowed until the next call of the module. */
 const struct dataset_totals *dataset_totals(struct dataset *dataset);
+/* Call `watcher`, without a result, when the figures may differ from those that dataset_totals
+ * has last returned. The callback must not call the module. */
+void dataset_watch(struct dataset *dataset, struct callback watcher);
+/* Count a key that this node has evicted, and tell the other nodes soon. */
+void dataset_count_eviction(struct dataset *dataset);
+/* Record whether this node's disk is about to reach its reserve, and tell the other nodes soon. */
+void dataset_set_short(struct dataset *dataset, bool is_short);
+/* Return true if a member, which may be this node, has last reported that. */
+bool dataset_is_short(const struct dataset *dataset, uint16_t member);
 /* Handle a MESSAGE_DATASET. Entries for unknown partitions are ignored. */
 void dataset_on_message(struct dataset *dataset, uint16_t from, const struct message *message);

@@ -98,7 +98,7 @@ struct bytes due_index_encode(struct due_index *index, struct due_entry entry)
     return buf_bytes(&index->scratch);
 }
 
-static bool decode(struct bytes stored, struct due_entry *entry)
+bool due_index_decode(struct bytes stored, struct due_entry *entry)
 {
     enum { HEADER_SIZE = 10 };
     struct key_parts parts;
@@ -197,7 +197,7 @@ static void on_next_found(void *context, uint64_t id, enum err err,
     struct due_entry entry;
 
     (void)id, (void)more;
-    if (err == OK && count > 0 && !decode(entries[0].key, &entry)) {
+    if (err == OK && count > 0 && !due_index_decode(entries[0].key, &entry)) {
         group_commit_put(reader->index->commit, QUORUM_FAMILY_DUE, entries[0].key, NULL);
     } else if (err == OK) {
         reader->end = count > 0 ? entry.time : reader->end;
@@ -251,7 +251,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     reader->pending = 1;
     reader->more = more;
     for (size_t i = 0; i < count; i++) {
-        if (decode(entries[i].key, &entry)) {
+        if (due_index_decode(entries[i].key, &entry)) {
             last = entry;
             queue->active_ns = index->env->now.ns;
             reader->pending++;

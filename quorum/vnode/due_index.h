@@ -96,6 +96,8 @@ int64_t due_index_cursor(const struct due_index *index, uint16_t queue);
 uint64_t due_index_added_count(const struct due_index *index);
 /* Return the key under which an entry is stored. It is valid until the next call of the module. */
 struct bytes due_index_encode(struct due_index *index, struct due_entry entry);
+/* Decode such a key, with `entry->key` pointing into it. Return false if it is malformed. */
+MUST_CHECK bool due_index_decode(struct bytes stored, struct due_entry *entry);
 
 /* Read up to `count_max` (> 0) entries of `queue` whose time is at most `until`. The reader must be
  * idle, no other reader may be in the queue, and its cursor must be at most `until`. The callbacks

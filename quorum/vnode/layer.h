@@ -4,6 +4,7 @@
  * modules that they use. */
 #pragma once
 
+#include "quorum/vnode/access.h"
 #include "quorum/vnode/checkpoint.h"
 #include "quorum/vnode/dataset.h"
 #include "quorum/vnode/due_index.h"
@@ -30,6 +31,7 @@ struct vnode_layer {
     struct sweep_schedule schedule;
     struct summary summary;
     struct dataset dataset;
+    struct access_table access;
     struct quarantine quarantine;
     struct orphan_set orphans;
     struct health health;

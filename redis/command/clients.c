@@ -12,11 +12,10 @@
 #include "redis/command/blocked.h"
 #include "redis/command/client_search.h"
 #include "redis/command/convergent.h"
-#include "redis/command/data/access_time.h"
 #include "redis/command/data/channel_list.h"
-#include "redis/command/data/field_purge.h"
 #include "redis/command/data/largest_keys.h"
 #include "redis/command/data/pubsub.h"
+#include "redis/command/data/purge.h"
 #include "redis/command/data/stored_code.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/incoming.h"
@@ -139,7 +138,6 @@ struct clients *clients_new(struct options *options, const struct clients_io *io
     clients->activity = activity_new(clients);
     clients->dispatcher = dispatch_new();
     clients->blocked = blocked_new(clients);
-    clients->access_times = access_time_new();
     clients->config = config_state_new(clients);
     return clients;
 }
@@ -159,7 +157,6 @@ void clients_free(struct clients *clients)
     acl_log_release(clients);
     slowlog_release(clients);
     config_state_free(clients);
-    access_time_free(clients);
     dispatch_free(clients);
     activity_free(clients);
     audit_free(clients);
@@ -434,10 +431,11 @@ void clients_on_peers_writable(struct clients *clients, struct now now)
     }
 }
 
-void clients_on_expired(struct clients *clients, struct now now, struct bytes key)
+void clients_on_removed(struct clients *clients, struct now now, struct bytes key,
+                        enum purge_kind kind)
 {
     enter(clients, now);
-    keyspace_events_on_expired(clients, key);
+    keyspace_events_on_removed(clients, key, kind);
     leave(clients);
 }
 
@@ -445,7 +443,7 @@ struct purge_result clients_on_purged(struct clients *clients, struct now now,
                                       const struct txn_result *result)
 {
     enter(clients, now);
-    struct purge_result purged = field_purge_on_result(clients, result);
+    struct purge_result purged = purge_on_result(clients, result);
     leave(clients);
     return purged;
 }

@@ -88,9 +88,10 @@ void clients_on_published(struct clients *clients, struct now now,
                           const struct publication *message);
 /* Retry the blocked publishers, because clients_io.may_publish may now return true. */
 void clients_on_peers_writable(struct clients *clients, struct now now);
-/* Report that this replica has found an encoded key to be expired. */
-void clients_on_expired(struct clients *clients, struct now now, struct bytes key);
-/* Publish the events of a transaction that has removed expired hash fields (quorum_io.purged). */
+/* Publish the event of a key that has expired or was evicted (quorum_io.removed). */
+void clients_on_removed(struct clients *clients, struct now now, struct bytes key,
+                        enum purge_kind kind);
+/* Publish the events of a background transaction (quorum_io.purged). */
 struct purge_result clients_on_purged(struct clients *clients, struct now now,
                                       const struct txn_result *result);
 /* Return the numbers of this node's clients. */

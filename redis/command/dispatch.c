@@ -25,6 +25,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/key_order.h"
 #include "redis/session/login.h"
+#include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/pubsub.h"
 #include "redis/session/routing.h"
@@ -173,7 +174,9 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
     const struct shell_stats *shell = in->clients->io.shell_stats(in->clients->io.context);
     const struct options *options = in->clients->options;
 
-    if (any_member_has_space(view) || shell == NULL) {
+    /* The writer of a cache first waits for eviction. */
+    if (any_member_has_space(view) || shell == NULL ||
+        options_policy(options, in->session->database) != POLICY_NO_EVICTION) {
         return true;
     }
     reply_error_printf(&in->reply,
@@ -183,6 +186,15 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
                        shell->disk_free_bytes == 0 ? " (or no inodes)" : "", options->data_dir,
                        (unsigned long long)options->disk_reserve_bytes >> 20);
     return false;
+}
+
+static bool check_maxmemory(struct invocation *in)
+{
+    if (maxmemory_refuses(in->clients, in->session->database)) {
+        reply_error(&in->reply, ERROR_OOM);
+        return false;
+    }
+    return true;
 }
 
 /* A starting node holds every command until it knows the users. After that, a node with unconfirmed
@@ -217,7 +229,8 @@ static bool check_node(struct invocation *in)
         return false;
     }
     if (hold_may_serve(in->session, in->call, view)) {
-        return !in->command->traits.access.denyoom || check_disk_space(in, view);
+        return !in->command->traits.access.denyoom ||
+               (check_maxmemory(in) && check_disk_space(in, view));
     }
     in->must_hold = hold_should_wait(in->session, in->call, view);
     if (!in->must_hold) {
@@ -311,6 +324,9 @@ enum session_block dispatch_wait_reason(struct invocation *in)
         !pubsub_may_publish(session, published_size)) {
         return BLOCK_PEERS;
     }
+    if (command_adds_data(in->command) && !maxmemory_admits(session)) {
+        return BLOCK_EVICTION;
+    }
     if (command_accesses_data(in->command) &&
         !admission_try(in, consistency_is_regional(session, &in->consistency))) {
         return BLOCK_ADMISSION;
@@ -324,6 +340,9 @@ static struct call *call_of(const struct invocation *in)
 
     call->path = in->path;
     call->is_streamed = in->is_streamed;
+    if (command_adds_data(in->command)) {
+        maxmemory_on_start(call);
+    }
     return call;
 }
 
@@ -447,6 +466,17 @@ static void run_handler(struct invocation *in)
     }
 }
 
+/* Return true if the use of the command's key must be recorded here. A transaction records its
+ * own, and the time of a SET is in its record. */
+static bool uses_key(const struct invocation *in)
+{
+    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING || in->path == PATH_WRITE) {
+        return false;
+    }
+    return in->command->traits.access.writes ||
+           (in->command->traits.reporting.resets_idle && !in->session->mode.no_touch);
+}
+
 static void start_call(struct invocation *in)
 {
     struct session *session = in->session;
@@ -455,7 +485,7 @@ static void start_call(struct invocation *in)
     if (in->keyed) {
         uint64_t position = key_position(in->key);
         key_order_hold(in->call, position);
-        if (in->command->traits.reporting.resets_idle && !session->mode.no_touch) {
+        if (uses_key(in)) {
             access_time_record(in->clients, session->database, position);
         }
     }

@@ -10,6 +10,7 @@
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
+#include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/pipeline.h"
 #include "redis/types/connection.h"
@@ -219,7 +220,8 @@ static bool survey_queue(const struct invocation *exec, struct survey *survey)
         if (!command_accesses_data(in->command)) {
             continue;
         }
-        if (survey->data_count++ == 0 || in->command->traits.access.writes) {
+        if (survey->data_count++ == 0 ||
+            (in->command->traits.access.writes && !command_adds_data(survey->waiter.command))) {
             survey->waiter = *in;
         }
         if (!command_fits_transaction(in->command) ||
@@ -365,12 +367,16 @@ static void on_committed(struct call *call, const struct bytes *results)
     call_finish(call);
 }
 
-static void commit(struct invocation *in, const struct consistency_options *consistency)
+static void commit(struct invocation *in, const struct consistency_options *consistency,
+                   bool adds_data)
 {
     struct cursor cursor = cursor_of(in);
 
     in->call = call_new(in->session, in->command);
     in->call->consistency = *consistency;
+    if (adds_data) {
+        maxmemory_on_start(in->call);
+    }
     call_trace_attach(in->call, call_trace_begin(in, 0 /* queued_us */));
     struct transact *transact = transact_new(in, buf_bytes(&in->session->watches.keys));
     for (uint32_t index = 0; cursor_next(&cursor);) {
@@ -417,7 +423,7 @@ enum session_block multi_begin_exec(struct invocation *in)
     multi->exec = in->command;
     multi->timing = call_timing_start(session, session->input.arrived_ns);
     if (multi->is_atomic) {
-        commit(in, &consistency);
+        commit(in, &consistency, command_adds_data(survey.waiter.command));
     }
     return multi_continue_exec(in);
 }

@@ -6,6 +6,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
+#include "redis/types/generic/object.h"
 #include "redis/types/generic/type_table.h"
 
 struct applied {
@@ -118,14 +119,20 @@ enum run run_read_head(struct invocation *in)
     return start_read(in, in->argc > 2 && in->command->arity != 3);
 }
 
-static void on_idletime(struct call *call, uint32_t part, const struct op_result *result)
+static void on_access(struct call *call, uint32_t part, const struct op_result *result)
 {
+    struct clients *clients = call->clients;
     struct reply reply = call_reply(call);
+    uint32_t argc;
+    struct bytes name = command_args_unpack(&clients->arena, buf_bytes(&call->args), &argc)[2];
 
     ASSERT(part == 0);
     if (outcome_check(&reply, result, false)) {
         if (result->found) {
-            reply_integer(&reply, access_time_idle_of_result(call, call->key.position, result));
+            struct bytes key = key_encode(&clients->arena, call->database, name);
+            object_reply_access(&reply, call->command,
+                                options_policy(clients->options, call->database),
+                                access_time_of_result(clients, key, result), clients->now.wall_ms);
         } else {
             reply_null(&reply);
         }
@@ -133,7 +140,11 @@ static void on_idletime(struct call *call, uint32_t part, const struct op_result
     call_finish(call);
 }
 
-enum run run_object_idletime(struct invocation *in)
+enum run run_object_access(struct invocation *in)
 {
-    return operation_read_key(in, on_idletime);
+    struct op op = operation_for_request(in, OP_GET);
+
+    op.wants_access = true;
+    invocation_keep_args(in);
+    return operation_run(in, &op, on_access);
 }

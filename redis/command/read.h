@@ -18,5 +18,5 @@ void read_again_as_transaction(struct call *call, uint32_t hits, uint32_t misses
 /* Do that for a read that has found a head, and will reply with about `size` bytes. A large reply
  * first waits for its turn (call_await_turn). */
 void read_pages(struct call *call, uint64_t size);
-/* OBJECT IDLETIME key: reply with the seconds since the last access, or with null. */
-enum run run_object_idletime(struct invocation *in);
+/* OBJECT IDLETIME and OBJECT FREQ. */
+enum run run_object_access(struct invocation *in);

@@ -187,7 +187,10 @@
         "Logical size of those keys and their values, without replicas and compression.") \
     PER_MEMBER(database, SOURCE_DATABASE_KEYS, DATABASES, \
         "One field per database that has keys: its keys, those with a TTL, and their logical " \
-        "size in bytes, in the whole cluster.") \
+        "size in bytes, in the whole cluster, with its own limit and its eviction " \
+        "policy.") \
+    SAMPLED(maxmemory_bytes, clients->options->maxmemory, GAUGE, NONE, "ringfort_maxmemory_bytes", \
+        "Limit of the logical size of all databases together; 0: none.") \
     SAMPLED(disk_bytes, shell->storage.disk_bytes, GAUGE, RINGFORT, NULL, \
         "Size of the data on disk.") \
     SAMPLED(disk_used_bytes, shell->storage.disk_bytes + shell->storage.unflushed_bytes, GAUGE, \

@@ -16,7 +16,7 @@ static const struct {
     {"clients", "Clients", NULL},
     {"memory", "Memory", redis_sections_put_memory},
     {"persistence", "Persistence", redis_sections_put_persistence},
-    {"stats", "Stats", redis_sections_put_stats},
+    {"stats", "Stats", NULL},
     {"replication", "Replication", NULL},
     {"cpu", "CPU", redis_sections_put_cpu},
     {"modules", "Modules", NULL},
@@ -104,13 +104,17 @@ static void put_regions(const struct figures *figures, struct buf *out)
     }
 }
 
-static void put_databases(const struct figures *figures, struct buf *out)
+static void put_databases(const struct options *options, const struct figures *figures,
+                          struct buf *out)
 {
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         const struct database_size *size = &figures->dataset.databases[d];
         if (size->keys > 0) {
-            buf_printf(out, "database%u:keys=%llu,expires=%llu,bytes=%llu\r\n", d, (ull)size->keys,
-                       (ull)size->expires, (ull)size->bytes);
+            buf_printf(out,
+                       "database%u:keys=%llu,expires=%llu,bytes=%llu,maxmemory=%llu,policy=%s\r\n",
+                       d, (ull)size->keys, (ull)size->expires, (ull)size->bytes,
+                       (ull)options->databases[d].maxmemory,
+                       options_policy_name(options_policy(options, d)));
         }
     }
 }
@@ -141,7 +145,7 @@ static void put_field(struct clients *clients, const struct metric *metric,
     } else if (metric->source == SOURCE_REGION_MEMBERS) {
         put_regions(figures, out);
     } else if (metric->source == SOURCE_DATABASE_KEYS) {
-        put_databases(figures, out);
+        put_databases(clients->options, figures, out);
     } else if (metric->source != SOURCE_FIGURE) {
         put_members(metric, figures->view, out);
     } else if (metric->type == METRIC_TEXT) {
@@ -173,6 +177,8 @@ void info_put(const struct session *session, unsigned sections, const struct cou
             redis_sections_put_server(clients, listener_mode, out);
         } else if (1U << i == INFO_CLIENTS) {
             redis_sections_put_clients(clients, others, out);
+        } else if (1U << i == INFO_STATS) {
+            redis_sections_put_stats(clients, listener_mode, out);
         } else if (1U << i == INFO_REPLICATION) {
             redis_sections_put_replication(session, out);
         } else if (1U << i == INFO_CLUSTER) {

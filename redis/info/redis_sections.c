@@ -40,8 +40,8 @@ static const char STATS[] =
 static const char MEMORY[] =
     "used_memory_scripts_eval:0 number_of_functions:0 number_of_libraries:0 "
     "used_memory_vm_functions:0 "
-    "used_memory_functions:0 used_memory_scripts:0 used_memory_scripts_human:0B maxmemory:0 "
-    "maxmemory_human:0B maxmemory_policy:noeviction allocator_frag_ratio:1.00 "
+    "used_memory_functions:0 used_memory_scripts:0 used_memory_scripts_human:0B "
+    "allocator_frag_ratio:1.00 "
     "allocator_frag_bytes:0 rss_overhead_ratio:1.00 rss_overhead_bytes:0 "
     "mem_not_counted_for_evict:0 mem_replication_backlog:0 mem_total_replication_buffers:0 "
     "mem_clients_slaves:0 mem_cluster_links:0 mem_aof_buffer:0 mem_allocator:jemalloc "
@@ -265,6 +265,9 @@ static void put_data_size(const struct clients *clients, struct buf *out)
                DATASET_EMPTY_BYTES);
     buf_printf(out, "used_memory_dataset:%llu\r\nused_memory_dataset_perc:%.2f%%\r\n", (ull)dataset,
                100 * ratio(dataset, used));
+    buf_printf(out, "maxmemory:%llu\r\n", (ull)clients->options->maxmemory);
+    put_human(out, "maxmemory_human", clients->options->maxmemory);
+    buf_printf(out, "maxmemory_policy:%s\r\n", options_policy_name(clients->options->policy));
 }
 
 void redis_sections_put_memory(struct clients *clients, struct buf *out)
@@ -318,7 +321,17 @@ void redis_sections_put_persistence(struct clients *clients, struct buf *out)
     put_constants(out, PERSISTENCE);
 }
 
-void redis_sections_put_stats(struct clients *clients, struct buf *out)
+/* Tools add up the nodes of a cluster, but take a standalone server for the whole. */
+static uint64_t evicted_keys_of(const struct clients *clients, enum listener_mode listener_mode,
+                                const struct quorum_stats *quorum)
+{
+    return listener_mode == LISTENER_STANDALONE
+               ? clients_dataset(clients)->evicted_count - clients->stats.evicted_before.anywhere
+               : quorum->keys_evicted - clients->stats.evicted_before.here;
+}
+
+void redis_sections_put_stats(struct clients *clients, enum listener_mode listener_mode,
+                              struct buf *out)
 {
     const struct clients_stats *stats = &clients->stats;
     struct quorum_stats quorum;
@@ -333,8 +346,9 @@ void redis_sections_put_stats(struct clients *clients, struct buf *out)
                stats->in_kbps, stats->out_kbps);
     buf_printf(out, "rejected_connections:%llu\r\nsync_full:0\r\nsync_partial_ok:0\r\n",
                (ull)stats->connections_rejected);
-    buf_printf(out, "expired_keys:%llu\r\nevicted_keys:0\r\nevicted_clients:%llu\r\n",
-               (ull)(quorum.versions_expired - stats->expired_before), (ull)stats->evicted);
+    buf_printf(out, "expired_keys:%llu\r\nevicted_keys:%llu\r\nevicted_clients:%llu\r\n",
+               (ull)(quorum.versions_expired - stats->expired_before),
+               (ull)evicted_keys_of(clients, listener_mode, &quorum), (ull)stats->evicted);
     buf_printf(out, "expired_fields:%llu\r\nexpired_subkeys:%llu\r\n", (ull)stats->expired_fields,
                (ull)stats->expired_fields); /* The names in Valkey and in Redis. */
     buf_printf(out, "keyspace_hits:%llu\r\nkeyspace_misses:%llu\r\n", (ull)stats->hits,

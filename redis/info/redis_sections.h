@@ -20,7 +20,8 @@ void redis_sections_put_memory(struct clients *clients, struct buf *out);
  * server with an append-only file. */
 void redis_sections_put_persistence(struct clients *clients, struct buf *out);
 /* Append the counters of connections, commands, traffic, expiry and pub/sub. */
-void redis_sections_put_stats(struct clients *clients, struct buf *out);
+void redis_sections_put_stats(struct clients *clients, enum listener_mode listener_mode,
+                              struct buf *out);
 /* Append the fields of a Redis primary without replicas, or of a replica if the session expects
  * one (redis/session/sentinel.h). */
 void redis_sections_put_replication(const struct session *session, struct buf *out);

@@ -30,7 +30,7 @@ struct command_traits {
     /* A node that is not serving refuses reads and writes. */
     struct {
         bool reads, writes;
-        bool denyoom;   /* A write that adds data, and is refused below disk-reserve. */
+        bool denyoom;   /* A write that adds data, and is refused at maxmemory or disk-reserve. */
         bool publishes; /* Publishes argument 2 on the channel in argument 1. */
     } access;
     /* On a convergent collection (redis/types/generic/convergent.h). */
@@ -230,3 +230,10 @@ void command_args_pack(struct buf *out, const struct bytes *argv, uint32_t argc)
 /* Return the arguments in the output of command_args_pack, and their number in `*argc`. The array
  * is allocated in `arena` and points into `packed`. */
 const struct bytes *command_args_unpack(struct arena *arena, struct bytes packed, uint32_t *argc);
+
+/* Return true if the command is likely to add data, so that eviction must keep up with it. */
+static inline bool command_adds_data(const struct command *command)
+{
+    return command->traits.access.denyoom ||
+           (command->traits.transaction.script && command->traits.access.writes);
+}

@@ -163,9 +163,15 @@ bool sandbox_apply_flags(lua_State *lua, unsigned flags, uint32_t keys_count)
     }
     run->read_only = (flags & SANDBOX_NO_WRITES) != 0;
     run->allows_oom = (flags & SANDBOX_ALLOW_OOM) != 0;
-    if (!run->read_only && !run->allows_oom) {
-        require_space(lua, keys_count);
+    if (run->read_only || run->allows_oom) {
+        return true;
     }
+    if (data_is_out_of_memory(run->context)) {
+        run->context->skipped_count++;
+        reply_error(&run->reply, ERROR_OOM);
+        return false;
+    }
+    require_space(lua, keys_count);
     return true;
 }
 

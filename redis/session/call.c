@@ -4,6 +4,7 @@
 #include "redis/session/hold.h"
 #include "redis/session/key_order.h"
 #include "redis/session/lifecycle.h"
+#include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 #include "redis/session/output.h"
 #include "redis/session/session.h"
@@ -117,6 +118,7 @@ static void return_to_pool(struct call *call)
     struct calls *calls = call->clients->calls;
 
     calls->count--;
+    maxmemory_on_finish(call); /* The call may have been dropped before it began. */
     call->account->calls_count--;
     if (calls->pool_count >= POOL_MAX) {
         call_free(call);
@@ -370,6 +372,7 @@ void call_finish(struct call *call)
     if (call->ticket.turns != NULL) {
         admission_on_done(&call->ticket, call_reply_size(call));
     }
+    maxmemory_on_finish(call);
     if (call->command != NULL) {
         call->clients->hooks.on_done(call);
     }

@@ -40,6 +40,7 @@ struct call {
     bool timed_out;       /* This call, or the one before it on its key, found no quorum in time. */
     bool lacks_memory;    /* call_claim has failed. */
     bool awaits_turn;     /* See call_await_turn. */
+    bool adds_data;       /* maxmemory.c */
     uint8_t fallbacks;    /* The most fallback acknowledgements among its writes. */
     uint32_t pending;     /* Operations in flight. */
     uint64_t value_bytes; /* The largest value that the call has read or written. */

@@ -34,6 +34,7 @@ enum session_block {
     BLOCK_PAUSE,     /* CLIENT PAUSE is in effect. */
     BLOCK_START,     /* The node is starting or stopping. */
     BLOCK_ADMISSION, /* The session is queued by admission control. */
+    BLOCK_EVICTION,  /* The request adds data, and eviction is behind. */
     BLOCK_LOGIN,     /* The password check is delayed. */
     BLOCK_PEERS,     /* The links to other nodes cannot take another message. */
     BLOCK_WAITERS,   /* Blocked clients have yet to see a write of the session. */
@@ -71,6 +72,9 @@ struct clients_stats {
     uint64_t reads, writes;  /* Buffers received from and sent to clients. */
     uint64_t evicted;        /* Connections closed to free memory. */
     uint64_t expired_before; /* Versions that had expired before the last reset. */
+    struct {
+        uint64_t here, anywhere;
+    } evicted_before;        /* Keys that had been evicted by then. */
     uint64_t expired_fields; /* Hash fields that this node's transactions removed as expired. */
     uint64_t denied_auth, denied_commands, denied_keys, denied_channels; /* As in ACL LOG. */
     uint32_t clients_peak;
@@ -107,7 +111,11 @@ struct clients {
     struct timer turn; /* Begins an event for the sessions that have yielded or can be admitted. */
     struct timer idle_check;     /* limits.c */
     struct timer upload_timeout; /* pipeline.c */
-    struct prng sampler;         /* call_trace.c */
+    struct maxmemory {           /* maxmemory.c */
+        struct timer retry;
+        uint64_t running_bytes[QUORUM_DATABASES];
+    } maxmemory;
+    struct prng sampler; /* call_trace.c */
 
     /* Modules in redis/acl/ and redis/session/. */
     struct acl *acl;
@@ -135,7 +143,6 @@ struct clients {
     struct dispatcher *dispatcher;
     struct blocked *blocked;
     struct wait_queues *wait_queues; /* wait_queue.c */
-    struct access_time *access_times;
     struct config_state *config;
     struct activity *activity;
     struct slowlog *slowlog; /* Each of the three logs creates itself when it is first used. */

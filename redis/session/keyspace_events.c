@@ -196,15 +196,18 @@ void keyspace_events_end(struct keyspace_event *event, struct call *call,
     mem_free(event);
 }
 
-void keyspace_events_on_expired(struct clients *clients, struct bytes key)
+void keyspace_events_on_removed(struct clients *clients, struct bytes key, enum purge_kind kind)
 {
+    enum notify_class class = kind == PURGE_EVICTED_KEY ? NOTIFY_EVICTED : NOTIFY_EXPIRED;
     struct key_parts parts;
 
-    if ((enabled_classes(clients) & NOTIFY_EXPIRED) == 0 || key_decode(key, &parts) != OK) {
+    if ((enabled_classes(clients) & class) == 0 || key_decode(key, &parts) != OK) {
         return;
     }
     const struct cluster_view *view = clients_view(clients);
-    if (view->place != NULL && slot_map_global_primary(view, parts.slot) == view->self) {
-        publish(clients, NOTIFY_EXPIRED, "expired", parts.database, parts.user);
+    if (kind == PURGE_EVICTED_KEY) {
+        publish(clients, class, "evicted", parts.database, parts.user);
+    } else if (view->place != NULL && slot_map_global_primary(view, parts.slot) == view->self) {
+        publish(clients, class, "expired", parts.database, parts.user);
     }
 }

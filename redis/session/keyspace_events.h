@@ -25,6 +25,6 @@ struct keyspace_event *keyspace_events_begin(const struct call *call, struct op 
  * may be half written. */
 void keyspace_events_end(struct keyspace_event *event, struct call *call,
                          const struct op_result *result);
-/* Publish "expired" for an encoded key if this node is the primary of its slot. Every replica sees
- * the expiry, so the event appears once as long as the nodes agree on the primary. */
-void keyspace_events_on_expired(struct clients *clients, struct bytes key);
+/* Publish "expired" or "evicted" for the encoded key. Every replica reports an expiry, so only the
+ * primary of the key's slot publishes that. */
+void keyspace_events_on_removed(struct clients *clients, struct bytes key, enum purge_kind kind);

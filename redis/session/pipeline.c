@@ -383,6 +383,8 @@ static void schedule(struct session *session)
         session_enqueue(session, SESSIONS_YIELDED); /* No other event would wake the session. */
     } else if (block == BLOCK_PEERS) {
         session_enqueue(session, SESSIONS_PUBLISHING);
+    } else if (block == BLOCK_EVICTION) {
+        session_enqueue(session, SESSIONS_SLOWED);
     }
     bool must_pause = block == BLOCK_FULL || is_backed_up || session->queued_bytes > 0;
     /* The socket of a blocked client is always read, so that a disconnection is noticed. */

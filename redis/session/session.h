@@ -31,6 +31,7 @@ enum session_queue {
     SESSIONS_YIELDED,    /* Run in the next event, after their output has been written. */
     SESSIONS_PUBLISHING, /* Run when the links to other nodes can take messages again. */
     SESSIONS_UPLOADING,  /* Run when the memory budget has room for the rest of a large request. */
+    SESSIONS_SLOWED,     /* Run when eviction may have made room: maxmemory.h. */
     SESSION_QUEUES_COUNT,
 };
 

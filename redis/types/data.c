@@ -147,12 +147,28 @@ static bool has_space(struct data_call *call, enum disk_space fullest)
     return true;
 }
 
+bool data_is_out_of_memory(const struct data_context *context)
+{
+    return context->host.is_out_of_memory != NULL &&
+           context->host.is_out_of_memory(context->host.context, context->database);
+}
+
 static bool check_space(struct data_call *call)
 {
     struct data_context *context = call->context;
 
-    if (!call->command->traits.access.denyoom || context->is_undo ||
-        has_space(call, call->may_use_reserve ? DISK_SPACE_LOW : DISK_SPACE_OK)) {
+    if (!call->command->traits.access.denyoom || context->is_undo) {
+        return true;
+    }
+    if (!call->may_use_reserve && data_is_out_of_memory(context)) {
+        if (!call->from_script) {
+            data_abort(context, BYTES_LITERAL(ERROR_OOM));
+        }
+        call->lacks_space = true;
+        reply_error(call->reply, ERROR_OOM);
+        return false;
+    }
+    if (has_space(call, call->may_use_reserve ? DISK_SPACE_LOW : DISK_SPACE_OK)) {
         return true;
     }
     if (!call->from_script || call->may_use_reserve) {

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "config/options.h"
+#include "quorum/record/op.h"
 #include "quorum/record/value_type.h"
 #include "quorum/scheduler/view.h"
 #include "redis/resp/reply.h"
@@ -22,6 +23,7 @@ enum { DATA_RECORD_LIMIT_MIN = 256 * 1024 };
 #define ERROR_SYNTAX "ERR syntax error"
 #define ERROR_NOT_INTEGER "ERR value is not an integer or out of range"
 #define ERROR_WRONG_TYPE "WRONGTYPE Operation against a key holding the wrong kind of value"
+#define ERROR_OOM "OOM command not allowed when used memory > 'maxmemory'."
 /* These two follow the name of what a `quorum` database refuses. */
 #define ERROR_SINGLE_WINNER                                                                        \
     "promises a single winner, but in a quorum database two concurrent calls could both succeed; " \
@@ -50,8 +52,10 @@ struct data_host {
     uint64_t (*clock_ns)(void); /* If not NULL, a program reports its time with EFFECT_TIME. */
     bool has_users;             /* The cluster has several users. */
     bool orders_messages;       /* As clients_io.orders_messages. */
-    /* Return the seconds since this node saw the encoded key used, or since `written_ms`. */
-    int64_t (*idle_s)(const void *context, struct bytes key, int64_t written_ms);
+    /* Return what this node knows of the use of an encoded key with this time of its last write. */
+    struct key_access (*access)(const void *context, struct bytes key, int64_t written_ms);
+    /* Return true if the commands that add data must be refused. May be NULL. */
+    bool (*is_out_of_memory)(const void *context, uint8_t database);
     /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
     void (*run_handler)(struct data_call *call);
     /* Start the handler for which run_handler has suspended the program. */
@@ -133,7 +137,7 @@ struct data_call {
     bool from_script;          /* The caller is redis.call. */
     bool read_only;            /* The script may not write: EVAL_RO, or the flag no-writes. */
     bool may_use_reserve;      /* The script has the flag allow-oom, or has begun to write. */
-    bool lacks_space;          /* Set by data_execute if it replies with -MISCONF. */
+    bool lacks_space;          /* Set by data_execute if it replies with -MISCONF or -OOM. */
     struct reply *reply;       /* Its `errors` and `failed` may be NULL. */
     struct collection *opened; /* The collection that the command opened last. */
     uint64_t expired_count;    /* The expired hash fields that the command has removed. */
@@ -146,7 +150,8 @@ struct data_call {
  *
  * A command with `denyoom` needs disks above disk-reserve, or with `may_use_reserve` above
  * DISK_SPACE_CRITICAL. Otherwise the transaction fails with OUTCOME_DISK_FULL, except that a script
- * without `may_use_reserve` gets an error reply, as it does from Redis. */
+ * without `may_use_reserve` gets an error reply, as it does from Redis. At maxmemory, such a script
+ * gets ERROR_OOM, and a command outside a script aborts the transaction with it. */
 void data_execute(struct data_call *call);
 /* Run call->command, which only reads, over context->fetched, without a view or a fiber. Return
  * false, with nothing appended to the reply, if the command needs a transaction after all: for a
@@ -155,6 +160,8 @@ MUST_CHECK bool data_execute_fetched(struct data_call *call);
 /* Return txn_view_has_space for the key `name` of the current database. This resets
  * context->scratch, as the start of a command does. */
 bool data_has_space(struct data_context *context, struct bytes name, enum disk_space fullest);
+/* Return true if the commands that add data to the current database must fail with ERROR_OOM. */
+bool data_is_out_of_memory(const struct data_context *context);
 /* Return true if the transaction has failed, so that its suspended command must not be resumed. */
 bool data_has_failed(const struct data_context *context);
 

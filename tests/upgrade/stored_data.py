@@ -161,6 +161,14 @@ def check_replies(node, recording, source):
     count("upgrade_golden_replies", len(expected))
 
 
+def has_exact_size(node):
+    """Release 1.0 has stored no sizes, so they are estimated until the scrub has read the keys."""
+    info, keys = call_all(node, [("INFO", "databases"), ("KEYS", "*")])
+    size = sum(call_all(node, [("MEMORY", "USAGE", key) for key in keys]))
+    siblings_size = int(re.search(rb"database0:.*?bytes=(\d+)", info)[1]) - size  # MEMORY USAGE shows one value of a key.
+    return 0 <= siblings_size < 100
+
+
 def verify(binary, recording, directories=None):
     """`directories` is another recording that has the same data."""
     with RegionalCluster(binary, directories or recording) as cluster:
@@ -170,6 +178,7 @@ def verify(binary, recording, directories=None):
         wait_until(lambda: hints_pending(cluster.nodes) == 0, "the recorded hints are delivered")
         for node in cluster.nodes:
             check_replies(node, recording, "data directories")
+        wait_until(lambda: has_exact_size(first), "the sizes are counted")
         for index in range(len(cluster.nodes)):
             cluster.subcommand("repair", index=index)  # It computes the stored checksums again, and compares them with the peers.
 

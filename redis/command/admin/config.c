@@ -382,8 +382,16 @@ static bool require_current_value(struct invocation *in, const char *name, const
     return strcmp(current, value) == 0;
 }
 
-/* Return Redis's error text for an invalid number, boolean or percentile list. Return NULL for an
- * option of another type. */
+/* Return true if `key` is the option `name`, or that of a database. */
+static bool has_base_name(const char *key, const char *name)
+{
+    const char *dot = strrchr(key, '.');
+
+    return strcmp(dot != NULL ? dot + 1 : key, name) == 0;
+}
+
+/* Return Redis's error text for an invalid value. Return NULL for an option of a type that Redis
+ * does not have. */
 static const char *redis_error_text(const char *key, const char *current, struct bytes value,
                                     struct arena *arena)
 {
@@ -399,6 +407,14 @@ static const char *redis_error_text(const char *key, const char *current, struct
             }
         }
         return "latency-tracking-info-percentiles parameters should sit between [0.0,100.0]";
+    }
+    if (has_base_name(key, "maxmemory")) {
+        return "argument must be a memory value";
+    }
+    if (has_base_name(key, "maxmemory-policy")) {
+        return "argument(s) must be one of the following: volatile-lru, volatile-lfu, "
+               "volatile-random, volatile-ttl, allkeys-lru, allkeys-lfu, allkeys-random, "
+               "noeviction";
     }
     if (!options_range(key, &min, &max)) {
         return NULL;
@@ -496,6 +512,8 @@ static bool set_pair(struct invocation *in, struct changed *changed, struct byte
     } else if (strcmp(name, "loglevel") == 0) {
         return set_option(in, changed, name, "log-level",
                           log_level_of(lower_text(arena, value_bytes)));
+    } else if (has_base_name(name, "maxmemory-policy")) {
+        return set_option(in, changed, name, name, lower_text(arena, value_bytes));
     } else if (computed != NULL) {
         return require_current_value(
             in, name, value, computed,
@@ -725,12 +743,6 @@ static void install_one(struct clients *clients, struct options *options, struct
                                  "%s is '%s' from CONFIG SET, which overrides the configuration's "
                                  "'%s' until RF.CONFIG RESET",
                                  name, text, own));
-    } else if (command_has_word("maxmemory maxmemory-policy", bytes_of(name)) &&
-               strcmp(text, own) != 0) {
-        clients_log(clients, LOG_WARNING,
-                    arena_printf(arena,
-                                 "%s has no effect: keys are never evicted, so a cache needs TTLs",
-                                 name));
     }
 }
 
@@ -906,6 +918,7 @@ enum run run_config_resetstat(struct invocation *in)
     *stats = (struct clients_stats){
         .sample_ns = stats->sample_ns,
         .expired_before = quorum.versions_expired,
+        .evicted_before = {quorum.keys_evicted, clients_dataset(clients)->evicted_count},
         .clients_peak = sessions_count(clients),
         .memory_peak = mem_used(),
     };

@@ -595,8 +595,9 @@ static void on_object(struct call *call, uint32_t part, const struct op_result *
     struct bytes user = command_args_unpack(arena, buf_bytes(&call->args), &argc)[2];
 
     ASSERT(part == 0);
-    *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) = access_time_idle_of_result(
-        call, key_position(key_encode(arena, call->database, user)), result);
+    *(int64_t *)call_set_state(call, mem_alloc(sizeof(int64_t)), NULL) = object_idle_s(
+        access_time_of_result(call->clients, key_encode(arena, call->database, user), result),
+        call->clients->now.wall_ms);
     if (result->outcome != OUTCOME_DONE) {
         struct reply reply = call_reply(call);
         (void)outcome_check(&reply, result, false);

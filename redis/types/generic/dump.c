@@ -75,7 +75,7 @@ bool dump_restore_is_plain(const struct bytes *argv, uint32_t argc)
 }
 
 /* Return the error in the options, or NULL. IDLETIME and FREQ are validated and ignored, because
- * Ringfort evicts no keys. */
+ * records have no place for them. */
 static const char *parse_options(const struct data_call *call, bool *absolute)
 {
     bool has_idle = false, has_frequency = false;

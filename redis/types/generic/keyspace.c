@@ -22,6 +22,20 @@ void apply_del(struct data_call *call)
     reply_integer(call->reply, count);
 }
 
+void apply_rf_evict(struct data_call *call)
+{
+    const struct options *options = call->context->host.options;
+    const struct data_key key = data_get(call, call->argv[1], 0);
+
+    if (!key.found || options_policy(options, key.database) == POLICY_NO_EVICTION) {
+        reply_null(call->reply);
+        return;
+    }
+    data_delete(call, &key);
+    data_notify(call, NOTIFY_EVICTED, "evicted", &key);
+    reply_ok(call->reply);
+}
+
 void apply_exists(struct data_call *call)
 {
     int64_t count = 0;

@@ -17,13 +17,35 @@ int64_t object_string_references(struct bytes value)
     return shared ? INT32_MAX : 1;
 }
 
-static int64_t idle_s(struct data_call *call, const struct data_key *key)
+int64_t object_idle_s(struct key_access access, int64_t now_ms)
+{
+    return (now_ms - MIN(MAX(access.used_ms, (int64_t)0), now_ms)) / 1000;
+}
+
+void object_reply_access(struct reply *reply, const struct command *command,
+                         enum eviction_policy policy, struct key_access access, int64_t now_ms)
+{
+    bool is_lfu = policy_is_lfu(policy);
+
+    if (is_lfu == (command->variant == OBJECT_FREQ)) {
+        reply_integer(reply, is_lfu ? access.frequency : object_idle_s(access, now_ms));
+        return;
+    }
+    reply_error_printf(reply,
+                       "ERR An LFU maxmemory policy is %s not tracked. Please note that when "
+                       "switching between policies at runtime LRU and LFU data will take some time "
+                       "to adjust.",
+                       is_lfu ? "selected, idle time" : "not selected, access frequency");
+}
+
+static void reply_access(struct data_call *call, const struct data_key *key)
 {
     const struct data_host *host = &call->context->host;
     struct bytes encoded = key_encode(data_arena(call), key->database, key->name);
+    int64_t written_ms = txn_view_written_ms(data_view(call->context), encoded);
 
-    return host->idle_s(host->context, encoded,
-                        txn_view_written_ms(data_view(call->context), encoded));
+    object_reply_access(call->reply, call->command, options_policy(host->options, key->database),
+                        host->access(host->context, encoded, written_ms), call->context->now_ms);
 }
 
 void apply_object(struct data_call *call)
@@ -35,15 +57,10 @@ void apply_object(struct data_call *call)
         reply_null(call->reply);
     } else if (call->command->variant == OBJECT_ENCODING) {
         reply_bulk_text(call->reply, data_type_of(key.value.type)->encoding(call, &key));
-    } else if (call->command->variant == OBJECT_IDLETIME) {
-        reply_integer(call->reply, idle_s(call, &key));
     } else if (call->command->variant == OBJECT_REFCOUNT) {
         reply_integer(call->reply, is_small_string ? object_string_references(key.value.bytes) : 1);
     } else {
-        reply_error(call->reply,
-                    "ERR An LFU maxmemory policy is not selected, access frequency not tracked. "
-                    "Please note that when switching between policies at runtime LRU and LFU data "
-                    "will take some time to adjust.");
+        reply_access(call, &key);
     }
 }
 

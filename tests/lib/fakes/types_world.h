@@ -29,10 +29,11 @@ static inline uint64_t no_subscribers(const void *context, bool is_shard, struct
     return 0;
 }
 
-static inline int64_t never_idle(const void *context, struct bytes key, int64_t written_ms)
+static inline struct key_access never_idle(const void *context, struct bytes key,
+                                           int64_t written_ms)
 {
     MAYBE(context == NULL || key.size == 0 || written_ms == 0);
-    return 0;
+    return (struct key_access){.used_ms = INT64_MAX};
 }
 
 static inline struct world *world_new(void)
@@ -45,7 +46,7 @@ static inline struct world *world_new(void)
                                      .index = &world->index,
                                      .runners = runners_new(),
                                      .type_of = data_type_of,
-                                     .idle_s = never_idle,
+                                     .access = never_idle,
                                      .subscribers_count = no_subscribers};
     prng_init(&world->prng, 1);
     world->view = txn_view_new(&(struct txn_view_options){.now_ms = 1000000, .prng = &world->prng});

@@ -766,9 +766,15 @@ static bool do_load(struct world *world, const struct line *line)
         }
     }
     end = MIN(end + 1, line->count);
+    struct arena arena; /* The load takes many steps. */
+    arena_init(&arena, 4096);
+    struct bytes *words = ARENA_ARRAY(&arena, struct bytes, line->count - end + 1);
+    for (size_t i = end; i < line->count; i++) {
+        words[i - end] = arena_copy_bytes(&arena, padded(world, line->words[i]));
+    }
     world_load(world, nodes, count, (unsigned)ms,
-               line_is(line, "burst", line->count) ? 0 : NS_PER_MS, line->words + end,
-               line->count - end);
+               line_is(line, "burst", line->count) ? 0 : NS_PER_MS, words, line->count - end);
+    arena_release(&arena);
     return true;
 }
 

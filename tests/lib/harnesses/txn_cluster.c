@@ -167,9 +167,9 @@ static void on_log(void *context, enum log_level level, const char *text)
     (void)context, (void)level, (void)text;
 }
 
-static void on_expired(void *context, struct bytes key)
+static void on_removed(void *context, struct bytes key, enum purge_kind kind)
 {
-    (void)key;
+    (void)key, (void)kind;
     ((struct txn_cluster_node *)context)->cluster->expired_count++;
 }
 
@@ -277,7 +277,7 @@ static void start_node(struct txn_cluster_node *node, uint32_t lost_epoch)
                .put = on_put,
                .log = on_log,
                .key_changed = on_key_changed,
-               .expired = on_expired},
+               .removed = on_removed},
     };
 
     node->quorum = quorum_new(&cluster->config, &options);

@@ -74,7 +74,7 @@ struct txn_cluster {
     size_t queue_first, queue_end;
     struct envelope *parked;
     size_t parked_count;
-    unsigned expired_count; /* Calls of io.expired. */
+    unsigned expired_count; /* Calls of io.removed. */
 };
 
 /* Start `count` connected nodes with the given N, R and W. */

@@ -273,6 +273,12 @@ TEST(every_key_has_its_default)
         {"notify-keyspace-events", ""},
         {"enable-debug-command", "no"},
         {"scope", "global"},
+        {"maxmemory", "0"},
+        {"maxmemory-policy", "noeviction"},
+        {"maxmemory-samples", "5"},
+        {"lfu-log-factor", "10"},
+        {"lfu-decay-time", "1"},
+        {"access-table-bytes", "16mb"},
         {"db.0.r", "default"},
         {"db.15.w", "default"},
         {"db.7.consistency", "default"},
@@ -288,7 +294,7 @@ TEST(every_key_has_its_default)
         databases += strncmp(options_key(count), "db.", 3) == 0 ? 1 : 0;
         ck_assert_ptr_nonnull(options_help(count));
     }
-    ck_assert_uint_eq(databases, 80);
+    ck_assert_uint_eq(databases, 112);
     ck_assert_uint_eq(count - databases,
                       ARRAY_COUNT(NUMBERS) + ARRAY_COUNT(SIZES) + ARRAY_COUNT(defaults) - 4);
     ck_assert_ptr_null(options_help(count));

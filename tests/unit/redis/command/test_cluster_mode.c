@@ -339,7 +339,7 @@ TEST(config_set_accepts_what_frameworks_ask_for_but_no_more_durability)
     fake_open(fake, 1, LISTENER_STANDALONE);
     expect(fake, "CONFIG SET maxmemory 1mb maxmemory-policy allkeys-lru save \"900 1\"", "+OK\r\n");
     expect(fake, "CONFIG GET maxmemory", "*2\r\n$9\r\nmaxmemory\r\n$7\r\n1048576\r\n");
-    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO memory"), "policy:noeviction"));
+    ck_assert_ptr_nonnull(strstr(fake_ask(fake, 1, "INFO memory"), "policy:allkeys-lru"));
     expect(fake, "CONFIG SET appendonly no appendfsync no", "+OK\r\n");
     expect(fake, "CONFIG GET appendfsync", "*2\r\n$11\r\nappendfsync\r\n$8\r\neverysec\r\n");
     expect_prefix(fake, "CONFIG SET appendfsync always", "-ERR CONFIG SET failed");

@@ -574,7 +574,8 @@ TEST(the_primary_of_a_slot_publishes_its_expiry_events)
                 place_replicas(&fake->place, slot_partition(slot_of(name), 64 /* partitions */));
             unsigned primary = replicas[0] != down ? replicas[0] : replicas[1];
             fake->published = 0;
-            clients_on_expired(fake->clients, fake->now, key_encode(&fake->kept, 0, name));
+            clients_on_removed(fake->clients, fake->now, key_encode(&fake->kept, 0, name),
+                               PURGE_EXPIRED_KEY);
             ck_assert_uint_eq(fake->published, primary == fake->view.self);
         }
     }

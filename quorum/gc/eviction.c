@@ -1,0 +1,468 @@
+/* quorum/gc/eviction.c - deletes keys while the data exceeds a limit. */
+#include "quorum/gc/eviction.h"
+
+#include "base/time_units.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/record/counter.h"
+#include "quorum/scheduler/scheduler.h"
+#include "quorum/txn/record.h"
+#include "quorum/vnode/layer.h"
+
+#include <stdlib.h>
+
+enum {
+    CHECK_MS = 2,       /* A change of the size is compared with the limits after this time. */
+    RETRY_MS = 100,     /* The pause while this node cannot evict, and after a failure. */
+    STRAGGLER_MS = 200, /* A slower delete does not delay the next share. */
+    TIMEOUT_MS = 2000,
+    SAMPLE_MIN = 16,     /* A small sample costs little more than a tiny one. */
+    DELETES_DIVISOR = 8, /* The deletes take at most this part of requests-max. */
+};
+
+/* A sampled key. */
+struct candidate {
+    struct bytes key;
+    uint64_t score; /* The highest is evicted first. */
+    uint64_t bytes;
+    struct txn_stamp stamp;
+    struct seen_dot *versions;
+    uint32_t versions_count;
+};
+
+static void wake_after(struct eviction *eviction, uint32_t delay_ms)
+{
+    struct env *env = eviction->env;
+
+    timer_set_by(env->background, &eviction->timer,
+                 MAX(env->now.ns + delay_ms * NS_PER_MS, eviction->resume_ns));
+}
+
+static void pause_rounds(struct eviction *eviction)
+{
+    eviction->resume_ns = eviction->env->now.ns + RETRY_MS * NS_PER_MS;
+    timer_set(eviction->env->background, &eviction->timer, eviction->resume_ns);
+}
+
+/* Return when the evictions that other nodes have finished by now are certainly reported. */
+static uint64_t reported_ns(const struct env *env)
+{
+    return env->now.ns + 2 * members_broadcast_interval_ns(env, DATASET_LIMITED_MS);
+}
+
+/* -- Deletes. */
+
+static uint32_t deletes_max(const struct env *env)
+{
+    return MIN(MAX(env->config->requests_max / DELETES_DIVISOR, 1U), (uint32_t)EVICTIONS_MAX);
+}
+
+static void end_delete(struct eviction *eviction, struct eviction_delete *delete,
+                       enum outcome outcome, bool has_evicted)
+{
+    struct eviction_share *share = &eviction->shares[delete->limit];
+
+    buf_clear_shrink(&delete->key, 1024);
+    eviction->deletes_count--;
+    share->running_bytes -= delete->bytes;
+    if (share->running_bytes == 0) {
+        share->settled_ns = reported_ns(eviction->env);
+    }
+    if (has_evicted) {
+        eviction->env->stats.keys_evicted++;
+        dataset_count_eviction(&eviction->layer->dataset);
+    } else {
+        eviction->env->stats.evictions_failed++;
+    }
+    if (outcome == OUTCOME_DONE) {
+        wake_after(eviction, 0);
+    } else {
+        pause_rounds(eviction);
+    }
+}
+
+static void on_committed(void *context, uint64_t index, const void *answer)
+{
+    const struct txn_result *result = answer;
+    struct eviction *eviction = context;
+    const struct quorum_io *io = &eviction->env->options.io;
+    bool has_evicted =
+        result->outcome == OUTCOME_DONE && io->purged(io->context, result).has_evicted;
+
+    end_delete(eviction, &eviction->deletes[index], result->outcome, has_evicted);
+}
+
+static void on_written(void *context, uint64_t index, const void *answer)
+{
+    const struct op_result *result = answer;
+    struct eviction *eviction = context;
+    struct eviction_delete *delete = &eviction->deletes[index];
+    const struct quorum_io *io = &eviction->env->options.io;
+    bool has_evicted = result->outcome == OUTCOME_DONE && result->removed > 0;
+
+    if (has_evicted) {
+        io->removed(io->context, buf_bytes(&delete->key), PURGE_EVICTED_KEY);
+    }
+    end_delete(eviction, delete, result->outcome, has_evicted);
+}
+
+static void start_transaction(struct eviction *eviction, const struct candidate *victim,
+                              uint32_t index)
+{
+    const struct quorum_io *io = &eviction->env->options.io;
+    const struct purge purge = {PURGE_EVICTED_KEY, victim->key, .stamp = &victim->stamp};
+    struct buf program;
+
+    buf_init(&program, SIZE_MAX);
+    io->purge_program(io->context, &purge, &program);
+    const struct txn_request request = {.program = buf_bytes(&program),
+                                        .keys = &victim->key,
+                                        .keys_count = 1,
+                                        .timeout_ms = TIMEOUT_MS};
+    txn_scheduler_start(eviction->scheduler, &request,
+                        (struct callback){on_committed, eviction, index});
+    buf_release(&program);
+}
+
+/* Return R for the query of a delete: the default if that meets every acknowledged write of the
+ * database, and otherwise all replicas that are ready. */
+static uint8_t replicas_to_query(const struct eviction *eviction, uint16_t partition,
+                                 uint8_t database)
+{
+    const struct env *env = eviction->env;
+    const struct replica_list *replicas = &env->replicas[partition];
+    unsigned w = env->config->databases[database].w;
+    uint32_t ready = 0;
+
+    if (env->r + (w != 0 ? w : env->w) > env->n &&
+        !options_database_sloppy(env->config, database) &&
+        !options_database_regional(env->config, database)) {
+        return 0;
+    }
+    for (unsigned i = 0; i < replicas->count; i++) {
+        ready |= (uint32_t)replica_is_ready(&eviction->layer->vnodes, partition, i) << i;
+    }
+    return (uint8_t)MIN(replica_count(ready & replicas->new),
+                        replica_count(ready & (replicas->old != 0 ? replicas->old : ready)));
+}
+
+/* A region that is cut off evicts its regional databases by itself. */
+static void start_write(struct eviction *eviction, const struct candidate *victim, uint32_t index)
+{
+    uint16_t partition = partition_of_key(eviction->env, victim->key);
+    uint8_t database = key_database(victim->key);
+    bool is_regional = options_database_regional(eviction->env->config, database) &&
+                       !vnode_has_quorum(&eviction->layer->vnodes, partition);
+    const struct op op = {.kind = OP_DELETE_EXPIRED,
+                          .evicts = true,
+                          .regional = is_regional,
+                          .r = is_regional ? 0 : replicas_to_query(eviction, partition, database),
+                          .timeout_ms = TIMEOUT_MS,
+                          .key = victim->key,
+                          .context = victim->versions,
+                          .context_count = victim->versions_count};
+
+    coordinator_start(eviction->coordinator, &op, (struct callback){on_written, eviction, index});
+}
+
+/* Start to delete a key, unless that is in progress. A slot must be free. */
+static void start_delete(struct eviction *eviction, const struct candidate *victim)
+{
+    struct eviction_share *share = &eviction->shares[eviction->turn];
+    uint32_t index = EVICTIONS_MAX;
+
+    for (uint32_t i = EVICTIONS_MAX; i-- > 0;) {
+        if (bytes_equal(buf_bytes(&eviction->deletes[i].key), victim->key)) {
+            return;
+        }
+        index = eviction->deletes[i].key.size == 0 ? i : index;
+    }
+    ASSERT(index < EVICTIONS_MAX);
+    buf_put_bytes(&eviction->deletes[index].key, victim->key);
+    eviction->deletes[index].bytes = victim->bytes;
+    eviction->deletes[index].limit = (uint8_t)eviction->turn;
+    eviction->deletes_count++;
+    share->spent_bytes += victim->bytes;
+    share->running_bytes += victim->bytes;
+    share->settled_ns = reported_ns(eviction->env) + STRAGGLER_MS * NS_PER_MS;
+    if (options_has_transactions(eviction->env->config, key_database(victim->key))) {
+        start_transaction(eviction, victim, index);
+    } else {
+        start_write(eviction, victim, index);
+    }
+}
+
+/* -- Choosing the victims. */
+
+static uint64_t score_of(struct eviction *eviction, struct bytes key, const struct object *object)
+{
+    enum { IDLE_BITS = 48 };
+    struct env *env = eviction->env;
+    enum eviction_policy policy = eviction->round.policy;
+
+    if (policy == POLICY_VOLATILE_TTL) {
+        const struct version *shown = object_shown(object, env->now.wall_ms, &env->step);
+        return UINT64_MAX - (uint64_t)object_expiry(object, shown);
+    }
+    if (!policy_tracks_use(policy)) {
+        return prng_next(&env->prng);
+    }
+    struct key_access access = access_of(&eviction->layer->access, key, object_written_ms(object));
+    uint64_t idle_ms = (uint64_t)(env->now.wall_ms - access.used_ms) % (1ULL << IDLE_BITS);
+    uint64_t rarity = policy_is_lfu(policy) ? UINT8_MAX - access.frequency : 0;
+    return rarity << IDLE_BITS | idle_ms;
+}
+
+static void on_key(void *context, struct bytes key, const struct object *object)
+{
+    struct eviction *eviction = context;
+    struct env *env = eviction->env;
+    struct arena *arena = &eviction->round.arena;
+    struct candidate candidate = {
+        .key = arena_copy_bytes(arena, key),
+        .score = score_of(eviction, key, object),
+        .bytes = object_logical_size(key, object),
+        .stamp = txn_record_of(key, object, env->now.wall_ms, &env->step).stamp,
+        .versions = ARENA_ARRAY(arena, struct seen_dot, object->versions_count),
+        .versions_count = object->versions_count,
+    };
+
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        candidate.versions[i] = (struct seen_dot){.dot = object->versions[i].dot};
+    }
+    buf_put(&eviction->round.candidates, &candidate, sizeof(candidate));
+}
+
+static int compare_candidates(const void *left, const void *right)
+{
+    const struct candidate *a = left, *b = right;
+
+    return a->score != b->score ? (a->score < b->score) - (a->score > b->score)
+                                : bytes_compare(a->key, b->key);
+}
+
+static uint32_t samples_of(const struct eviction *eviction)
+{
+    enum eviction_policy policy = eviction->round.policy;
+    bool is_random = policy == POLICY_VOLATILE_RANDOM || policy == POLICY_ALLKEYS_RANDOM;
+
+    return is_random ? 1 : MIN(eviction->env->config->maxmemory_samples, 64U);
+}
+
+/* The limit or the policy may have changed while the sample was read. */
+static bool is_still_wanted(struct eviction *eviction, const struct candidate *victim)
+{
+    uint8_t database = key_database(victim->key);
+
+    return (size_limit_of(&eviction->limits, eviction->turn).databases >> database & 1) != 0 &&
+           (options_policy(eviction->env->config, database) == eviction->round.policy);
+}
+
+static void on_sampled(void *context)
+{
+    struct eviction *eviction = context;
+    struct eviction_round *round = &eviction->round;
+    struct eviction_share *share = &eviction->shares[eviction->turn];
+    struct candidate *candidates = (void *)round->candidates.data;
+    size_t count = round->candidates.size / sizeof(*candidates);
+    size_t victims_count = MIN(MAX(count / samples_of(eviction), (size_t)1), round->victims_max);
+
+    if (count == 0) {
+        pause_rounds(eviction);
+        return;
+    }
+    qsort(candidates, count, sizeof(*candidates), compare_candidates);
+    for (size_t i = 0; i < victims_count && is_still_wanted(eviction, &candidates[i]); i++) {
+        if (i > 0 && share->spent_bytes + candidates[i].bytes > round->share_bytes) {
+            share->spent_bytes = MAX(share->spent_bytes, round->share_bytes);
+            break;
+        }
+        start_delete(eviction, &candidates[i]);
+    }
+    wake_after(eviction, 0);
+}
+
+/* -- Rounds. */
+
+/* Mark the partitions in which this node evicts for a limit. Return false if it has missed writes,
+ * so that its figures may be wrong. */
+static bool choose_partitions(struct eviction *eviction, unsigned limit)
+{
+    struct vnode_layer *layer = eviction->layer;
+
+    for (uint32_t i = 0; i < eviction->env->options.partitions_count; i++) {
+        uint16_t partition = (uint16_t)i;
+        bool is_served =
+            layer->dataset.rows[partition].is_local && vnode_is_served(&layer->vnodes, partition);
+        if (is_served && readiness_is_behind(&layer->readiness, partition)) {
+            return false;
+        }
+        eviction->round.partitions[partition] =
+            is_served && (limit == LIMIT_DISK || vnode_runs_deletes(&layer->vnodes, partition));
+    }
+    return true;
+}
+
+/* The keys of a round, over the whole cluster. */
+struct group {
+    uint16_t databases;
+    uint64_t evictable_count;
+    double mean_bytes; /* Of a key. */
+};
+
+/* Scores of different policies cannot be compared, so a round takes those of `databases` that have
+ * one policy. That policy is drawn in proportion to the keys. */
+static struct group choose_group(struct eviction *eviction, uint16_t databases)
+{
+    struct env *env = eviction->env;
+    const struct database_size *sizes = dataset_totals(&eviction->layer->dataset)->databases;
+    uint64_t counts[QUORUM_DATABASES], seen_count = 0, keys = 0, bytes = 0;
+    struct group group = {0};
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        counts[d] = (databases >> d & 1) != 0 ? size_limit_evictable(env, d, &sizes[d]) : 0;
+        seen_count += counts[d];
+        if (counts[d] > 0 && prng_below(&env->prng, seen_count) < counts[d]) {
+            eviction->round.policy = options_policy(env->config, d);
+        }
+    }
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        if (counts[d] > 0 && options_policy(env->config, d) == eviction->round.policy) {
+            group.databases |= (uint16_t)(1U << d);
+            group.evictable_count += counts[d];
+            keys += sizes[d].keys;
+            bytes += sizes[d].bytes;
+        }
+    }
+    ASSERT(group.databases != 0);
+    group.mean_bytes = MAX((double)bytes / (double)MAX(keys, (uint64_t)1), 1.0);
+    return group;
+}
+
+/* Return what all nodes together evict before they look at the size again. Half of the excess is
+ * safe even if a node looks too early. A further amount within the slack makes room for the writes
+ * that arrive meanwhile. */
+static uint64_t cycle_bytes(const struct size_limit *limit)
+{
+    uint64_t excess_bytes = limit->used_bytes - limit->max_bytes;
+
+    return excess_bytes / 2 + MIN(excess_bytes, limit->max_bytes / LIMIT_SLACK_DIVISOR);
+}
+
+/* Begin a round for the limit `turn`, which is exceeded. Otherwise set the timer and return false.
+ */
+static bool begin_round(struct eviction *eviction, const struct size_limit *limit)
+{
+    struct env *env = eviction->env;
+    struct eviction_round *round = &eviction->round;
+    struct eviction_share *share = &eviction->shares[eviction->turn];
+    const struct group group = choose_group(eviction, limit->databases);
+    struct sample_request request = {group.databases, round->partitions, 0};
+
+    if (!choose_partitions(eviction, eviction->turn)) {
+        pause_rounds(eviction);
+        return false;
+    }
+    uint64_t own_count = sampler_count(&eviction->sampler, &request);
+    double part = own_count == 0 ? 0
+                  : eviction->turn == LIMIT_DISK
+                      ? 1.0 / env->n /* All replicas may be short. */
+                      : (double)own_count / (double)group.evictable_count;
+    round->share_bytes = (uint64_t)((double)cycle_bytes(limit) * part);
+    double keys = (double)(round->share_bytes - MIN(share->spent_bytes, round->share_bytes)) /
+                  group.mean_bytes;
+    if (keys < 1 && (share->spent_bytes > 0 || prng_double(&env->prng) >= MAX(keys, part))) {
+        share->spent_bytes = UINT64_MAX;
+        share->settled_ns = share->settled_ns > env->now.ns ? share->settled_ns : reported_ns(env);
+        timer_set_by(env->background, &eviction->timer, share->settled_ns);
+        return false;
+    }
+    round->victims_max =
+        (uint32_t)MIN(MAX(keys, 1.0), (double)(deletes_max(env) - eviction->deletes_count));
+    request.count = round->victims_max * samples_of(eviction);
+    request.count =
+        samples_of(eviction) > 1 ? MAX(request.count, (uint32_t)SAMPLE_MIN) : request.count;
+    buf_clear(&round->candidates);
+    arena_reset(&round->arena);
+    sampler_start(&eviction->sampler, &request);
+    return true;
+}
+
+/* The end of a sample or of a delete sets the timer again. */
+static void on_timer(void *context, struct timer *timer)
+{
+    struct eviction *eviction = context;
+    struct env *env = eviction->env;
+
+    if (sampler_is_busy(&eviction->sampler) || eviction->deletes_count > deletes_max(env) / 2 ||
+        env->drain_ns != UINT64_MAX) {
+        return;
+    }
+    for (unsigned i = 0; i < LIMITS_COUNT && env->now.ns >= eviction->resume_ns; i++) {
+        eviction->turn = (eviction->turn + 1) % LIMITS_COUNT;
+        const struct size_limit limit = size_limit_of(&eviction->limits, eviction->turn);
+        struct eviction_share *share = &eviction->shares[eviction->turn];
+        if (env->now.ns >= share->settled_ns) {
+            share->spent_bytes = share->running_bytes;
+        }
+        if (limit.databases == 0) {
+            continue;
+        }
+        if (!env->options.io.has_settings(env->options.io.context)) {
+            pause_rounds(eviction);
+        } else if (share->spent_bytes == UINT64_MAX) {
+            timer_set_by(env->background, timer, share->settled_ns);
+        } else if (begin_round(eviction, &limit)) {
+            return;
+        }
+    }
+    if (env->now.ns < eviction->resume_ns) {
+        timer_set(env->background, timer, eviction->resume_ns);
+    }
+}
+
+void eviction_wake(struct eviction *eviction)
+{
+    if (options_any_evicts(eviction->env->config)) {
+        wake_after(eviction, CHECK_MS);
+    }
+}
+
+static void on_changed(void *context, uint64_t token, const void *result)
+{
+    (void)token, (void)result;
+    eviction_wake(context);
+}
+
+void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
+                   struct coordinator *coordinator, struct txn_scheduler *scheduler)
+{
+    *eviction = (struct eviction){
+        .env = layer->env,
+        .layer = layer,
+        .coordinator = coordinator,
+        .scheduler = scheduler,
+        .timer = {.fire = on_timer, .context = eviction, .rank = TIMER_RANK_SWEEP},
+        .round.partitions = mem_alloc_zero(layer->env->options.partitions_count, sizeof(bool)),
+    };
+    size_limits_init(&eviction->limits, &layer->dataset);
+    sampler_init(&eviction->sampler, layer, (struct sampler_events){on_key, on_sampled, eviction});
+    buf_init(&eviction->round.candidates, SIZE_MAX);
+    arena_init(&eviction->round.arena, 4096);
+    for (uint32_t i = 0; i < EVICTIONS_MAX; i++) {
+        buf_init(&eviction->deletes[i].key, SIZE_MAX);
+    }
+    dataset_watch(&layer->dataset, (struct callback){on_changed, eviction, 0});
+}
+
+void eviction_release(struct eviction *eviction)
+{
+    for (uint32_t i = 0; i < EVICTIONS_MAX; i++) {
+        buf_release(&eviction->deletes[i].key);
+    }
+    arena_release(&eviction->round.arena);
+    buf_release(&eviction->round.candidates);
+    sampler_release(&eviction->sampler);
+    mem_free(eviction->round.partitions);
+}

@@ -1,0 +1,72 @@
+/* quorum/gc/eviction.h - deletes keys while the data exceeds a limit (size_limit.h).
+ *
+ * Each partition is evicted by the replica that runs its deletes. A node takes the part of the
+ * excess that corresponds to its part of the keys, so the nodes do not evict for the same bytes. It
+ * evicts about half of that, and then waits until it can have heard of the others' evictions. A
+ * share of less than one key is a probability. A node that is short of disk space evicts from all
+ * its replicas.
+ *
+ * A round reads `maxmemory-samples` keys for each eviction (sampler.h), and deletes the worst of
+ * them by the policy. The delete is conditional on the version that was sampled. In a database with
+ * transactions it is a transaction that watches the key (quorum_io.purge_program). In any other it
+ * is a quorum write that ranks just above that version, so a later write wins even if the quorum
+ * has missed it.
+ *
+ * Nothing is stored: a failed eviction is not repeated, and the excess leads to another. Pure. */
+#pragma once
+
+#include "base/arena.h"
+#include "config/options.h"
+#include "quorum/gc/sampler.h"
+#include "quorum/gc/size_limit.h"
+
+struct coordinator;
+struct txn_scheduler;
+
+enum { EVICTIONS_MAX = 256 }; /* In flight. */
+
+/* The struct must not move after eviction_init. */
+struct eviction {
+    struct env *env;
+    struct vnode_layer *layer;
+    struct coordinator *coordinator;
+    struct txn_scheduler *scheduler;
+    struct size_limits limits;
+    struct sampler sampler;
+
+    struct timer timer; /* Begins a round. */
+    uint64_t resume_ns; /* No round begins earlier. */
+    unsigned turn;      /* The limit that was served last. */
+
+    /* By limit. */
+    struct eviction_share {
+        uint64_t spent_bytes;   /* What this node has evicted since the excess was last reliable. */
+        uint64_t running_bytes; /* The part of that which is in flight. */
+        uint64_t settled_ns;    /* When the excess will reflect the evictions of all nodes. */
+    } shares[LIMITS_COUNT];
+
+    /* The current round, which serves the limit `turn`. */
+    struct eviction_round {
+        enum eviction_policy policy;
+        uint64_t share_bytes;
+        uint32_t victims_max;
+        bool *partitions;      /* By partition: it is sampled. */
+        struct buf candidates; /* Each is a struct candidate. */
+        struct arena arena;    /* The memory that they point to. */
+    } round;
+
+    struct eviction_delete {
+        struct buf key; /* Empty if the slot is free. */
+        uint64_t bytes;
+        uint8_t limit;
+    } deletes[EVICTIONS_MAX];
+    uint32_t deletes_count;
+};
+
+/* Initialize the module. All arguments must outlive it. */
+void eviction_init(struct eviction *eviction, struct vnode_layer *layer,
+                   struct coordinator *coordinator, struct txn_scheduler *scheduler);
+/* Free all memory. The scheduler and the coordinator must call no waiter afterwards. */
+void eviction_release(struct eviction *eviction);
+/* Compare the data with the limits soon, because the options or the free space have changed. */
+void eviction_wake(struct eviction *eviction);

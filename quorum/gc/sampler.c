@@ -1,0 +1,368 @@
+/* quorum/gc/sampler.c - reads a sample of the local keys of some databases, for eviction. */
+#include "quorum/gc/sampler.h"
+
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/range_scan.h"
+#include "quorum/gc/size_limit.h"
+#include "quorum/record/counter.h"
+#include "quorum/vnode/layer.h"
+#include "quorum/vnode/range_tombstone.h"
+
+enum {
+    SCANS_MAX = 16, /* In flight. */
+    PLACES_MIN = 4, /* Neighbours can be alike, so a sample comes from at least so many places. */
+    NEIGHBOURS_MAX = 16, /* The keys that are taken from one place. */
+    SCAN_ENTRIES_MIN = 2,
+    SCAN_ENTRIES_MAX = 128,
+    SCAN_BYTES_MAX = 256 * 1024,
+    RARE = 16, /* Keys with a TTL are rare if there are this many keys for each. */
+    /* The unit of work is one small record. */
+    WORK_PER_KEY = 64,
+    WORK_MIN = 1024,
+    WORK_OF_SEEK = 4,
+    WORK_BYTES = 4096,
+};
+
+struct sample_cursor {
+    uint64_t position; /* As key_position. One outside the partition stands for its beginning. */
+    bool is_busy;
+};
+
+struct sample_source {
+    uint32_t cursor;     /* partition * QUORUM_DATABASES + database. */
+    uint64_t weight_end; /* The keys of this source and of all before it. */
+};
+
+static void advance(struct sampler *sampler);
+
+static bool has_database(const struct sample_request *request, unsigned database)
+{
+    return database < QUORUM_DATABASES && (request->databases >> database & 1) != 0;
+}
+
+static void offer(struct sampler *sampler, struct bytes key, const struct object *object)
+{
+    struct env *env = sampler->env;
+    const struct version *shown = object_shown(object, env->now.wall_ms, &env->step);
+
+    if (shown != NULL && (!sampler->is_volatile || object_expiry(object, shown) != 0)) {
+        sampler->found_count++;
+        sampler->events.on_key(sampler->events.context, key, object);
+    }
+}
+
+static void end_read(struct sampler *sampler)
+{
+    ASSERT(sampler->reads_count > 0);
+    sampler->reads_count--;
+    advance(sampler);
+}
+
+/* -- Scans of the records. */
+
+static uint32_t neighbours_of(const struct sampler *sampler)
+{
+    return MIN(MAX(sampler->request.count / PLACES_MIN, 1U), (uint32_t)NEIGHBOURS_MAX);
+}
+
+/* Handle one record of a scan for `database`, and return the position at which the next begins. */
+static uint64_t read_record(struct sampler *sampler, uint8_t database,
+                            const struct quorum_scanned *entry)
+{
+    struct key_parts parts;
+    struct object object;
+
+    if (key_database(entry->key) != database) {
+        return (uint64_t)(key_slot(entry->key) + (key_database(entry->key) > database)) << 32;
+    }
+    if (key_decode(entry->key, &parts) == OK && parts.tag == KEY_TAG_STRING &&
+        object_decode(entry->value, entry->key, &sampler->env->step, &object) == OK) {
+        range_tombstone_apply(&sampler->layer->vnodes, entry->key, &object, true /* implied */);
+        offer(sampler, entry->key, &object);
+    }
+    return key_position(entry->key) + 1;
+}
+
+static void on_records(void *context, uint64_t id, enum err err,
+                       const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct sampler *sampler = context;
+    struct sample_cursor *cursor = &sampler->cursors[id];
+    uint8_t database = id % QUORUM_DATABASES;
+    uint32_t enough_count = sampler->found_count + neighbours_of(sampler), used = 0;
+    uint32_t *scan_max = &sampler->scan_max[database];
+    bool has_own = false;
+
+    cursor->is_busy = false;
+    if (range_scan_omit_malformed(sampler->env, err, &entries, &count, more) != OK) {
+        cursor->position += 1ULL << 32; /* The scrub deals with the damage. */
+        end_read(sampler);
+        return;
+    }
+    sampler->env->stats.eviction_records_read += count;
+    for (size_t i = 0; i < count; i++) {
+        sampler->work += 1 + entries[i].value.size / WORK_BYTES;
+        if (sampler->found_count < enough_count) {
+            has_own |= key_database(entries[i].key) == database;
+            cursor->position = read_record(sampler, database, &entries[i]);
+            used++;
+        }
+    }
+    if (!more && used == count) {
+        cursor->position = UINT64_MAX;
+    }
+    /* Tombstones call for longer scans, and other databases for shorter ones. */
+    if (sampler->found_count == enough_count) {
+        *scan_max = used;
+    } else if (more) {
+        *scan_max = has_own ? MIN(2 * MAX(*scan_max, 1U), (uint32_t)SCAN_ENTRIES_MAX) : 0;
+    }
+    end_read(sampler);
+}
+
+static uint32_t pick_cursor(struct sampler *sampler)
+{
+    const struct sample_source *sources = (const void *)sampler->sources.data;
+    size_t low = 0, high = sampler->sources.size / sizeof(*sources) - 1;
+    uint64_t weight = prng_below(&sampler->env->prng, sources[high].weight_end);
+
+    while (low < high) {
+        size_t middle = (low + high) / 2;
+        if (sources[middle].weight_end > weight) {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    return sources[low].cursor;
+}
+
+/* Start a scan at a random cursor. Return false if that one is in use. */
+static bool scan_records(struct sampler *sampler)
+{
+    struct env *env = sampler->env;
+    uint32_t index = pick_cursor(sampler), first, end;
+    struct sample_cursor *cursor = &sampler->cursors[index];
+    uint8_t database = index % QUORUM_DATABASES, from[KEY_PREFIX_SIZE] = {[2] = database};
+
+    if (cursor->is_busy) {
+        return false;
+    }
+    partition_slots(env, (uint16_t)(index / QUORUM_DATABASES), &first, &end);
+    if (cursor->position >> 32 < first || cursor->position >> 32 >= end) {
+        cursor->position = (uint64_t)first << 32;
+    }
+    be16_set(from, (uint16_t)(cursor->position >> 32));
+    be32_set(from + 3, (uint32_t)cursor->position);
+    cursor->is_busy = true;
+    sampler->reads_count++;
+    sampler->work += WORK_OF_SEEK;
+    range_scan(env, (struct scan_waiter){on_records, sampler, index},
+               (struct scan_range){{from, sizeof(from)},
+                                   key_at_slot(&env->step, end),
+                                   MAX(sampler->scan_max[database], (uint32_t)SCAN_ENTRIES_MIN),
+                                   SCAN_BYTES_MAX});
+    return true;
+}
+
+/* -- Scans of the due index. */
+
+static void offer_cached(struct sampler *sampler, struct bytes key)
+{
+    struct object object;
+    uint64_t sequence;
+
+    if (store_peek(&sampler->layer->store, key, &object, &sequence)) {
+        offer(sampler, key, &object);
+    }
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    (void)waiter, (void)err; /* A record that cannot be read is not in the cache. */
+    offer_cached(context, key);
+    end_read(context);
+}
+
+static void read_due_entry(struct sampler *sampler, struct bytes stored)
+{
+    const struct load_waiter waiter = {.on_load = on_load, .context = sampler};
+    struct due_entry entry;
+
+    if (!due_index_decode(stored, &entry) ||
+        !has_database(&sampler->request, key_database(entry.key)) ||
+        !sampler->request.partitions[partition_of_key(sampler->env, entry.key)]) {
+        return;
+    }
+    sampler->work += WORK_OF_SEEK;
+    if (store_start_load(&sampler->layer->store, entry.key, &waiter)) {
+        sampler->reads_count++;
+    } else {
+        offer_cached(sampler, entry.key);
+    }
+}
+
+static void on_due_entries(void *context, uint64_t id, enum err err,
+                           const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct sampler *sampler = context;
+    struct buf *cursor = &sampler->due_cursors[sampler->database];
+    size_t used = 0;
+
+    (void)id;
+    count = err == OK ? count : 0;
+    sampler->work += count;
+    sampler->env->stats.eviction_records_read += count;
+    /* This scan is among the reads. */
+    while (used < count && sampler->found_count + sampler->reads_count <= sampler->request.count) {
+        read_due_entry(sampler, entries[used++].key);
+    }
+    buf_clear(cursor);
+    if (used > 0 && (more || used < count)) { /* A zero byte gives the next possible key. */
+        buf_put_bytes(cursor, entries[used - 1].key);
+        buf_put_u8(cursor, 0);
+    } else {
+        sampler->turns_left--;
+    }
+    end_read(sampler);
+}
+
+static void scan_index(struct sampler *sampler)
+{
+    struct env *env = sampler->env;
+    struct due_index *index = &sampler->layer->due;
+    struct bytes from = buf_bytes(&sampler->due_cursors[sampler->database]);
+    int64_t first_ms = MIN(due_index_cursor(index, DUE_EXPIRY), DUE_TIME_MAX);
+    const struct bytes to = arena_copy_bytes(
+        &env->step, due_index_encode(index, (struct due_entry){.queue = DUE_EXPIRY + 1}));
+
+    if (from.size == 0) {
+        from = due_index_encode(index, (struct due_entry){.queue = DUE_EXPIRY, .time = first_ms});
+    }
+    sampler->reads_count++;
+    sampler->work += WORK_OF_SEEK;
+    range_scan_family(env, QUORUM_FAMILY_DUE, (struct scan_waiter){on_due_entries, sampler, 0},
+                      (struct scan_range){from, to, SCAN_ENTRIES_MAX, SCAN_BYTES_MAX});
+}
+
+/* -- A sample. */
+
+static bool wants_more(const struct sampler *sampler)
+{
+    uint64_t work_max = MAX((uint64_t)sampler->request.count * WORK_PER_KEY, (uint64_t)WORK_MIN);
+
+    return sampler->found_count + sampler->reads_count * neighbours_of(sampler) <
+               sampler->request.count &&
+           sampler->work < work_max && sampler->turns_left > 0;
+}
+
+static void advance(struct sampler *sampler)
+{
+    if (!sampler->uses_index) {
+        while (sampler->reads_count < SCANS_MAX && wants_more(sampler) && scan_records(sampler)) {
+        }
+    } else if (sampler->reads_count == 0 && wants_more(sampler)) {
+        scan_index(sampler);
+    }
+    if (sampler->reads_count > 0) {
+        return;
+    }
+    /* The keys that expire first are at the beginning of the index. */
+    if (sampler->found_count > 0 &&
+        options_policy(sampler->env->config, sampler->database) == POLICY_VOLATILE_TTL) {
+        buf_clear(&sampler->due_cursors[sampler->database]);
+    }
+    sampler->events.on_end(sampler->events.context);
+}
+
+/* Return the keys that a request could find, and append their sources unless `sources` is NULL. */
+static uint64_t list_sources(const struct sampler *sampler, const struct sample_request *request,
+                             struct buf *sources)
+{
+    const struct dataset_row *rows = sampler->layer->dataset.rows;
+    uint64_t total = 0;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        for (uint32_t p = 0; has_database(request, d) && p < sampler->env->options.partitions_count;
+             p++) {
+            uint64_t count = request->partitions[p]
+                                 ? size_limit_evictable(sampler->env, d, &rows[p].databases[d])
+                                 : 0;
+            total += count;
+            if (count > 0 && sources != NULL) {
+                const struct sample_source source = {p * QUORUM_DATABASES + d, total};
+                buf_put(sources, &source, sizeof(source));
+            }
+        }
+    }
+    return total;
+}
+
+uint64_t sampler_count(const struct sampler *sampler, const struct sample_request *request)
+{
+    return list_sources(sampler, request, NULL);
+}
+
+/* Return true if the `wanted_count` keys with a TTL are cheaper to find in the due index. */
+static bool prefers_index(const struct sampler *sampler, uint64_t wanted_count)
+{
+    const struct dataset_row *rows = sampler->layer->dataset.rows;
+    uint64_t records_count = 0, entries_count = 0;
+
+    for (uint32_t p = 0; p < sampler->env->options.partitions_count; p++) {
+        for (uint8_t d = 0; d < QUORUM_DATABASES && rows[p].is_local; d++) {
+            bool is_read = sampler->request.partitions[p] && has_database(&sampler->request, d) &&
+                           rows[p].databases[d].expires > 0;
+            records_count += is_read ? rows[p].databases[d].keys : 0;
+            entries_count += rows[p].databases[d].expires;
+        }
+    }
+    return records_count > RARE * wanted_count && entries_count < records_count;
+}
+
+void sampler_start(struct sampler *sampler, const struct sample_request *request)
+{
+    const struct env *env = sampler->env;
+
+    ASSERT(!sampler_is_busy(sampler));
+    ASSERT(request->count > 0);
+    if (sampler->cursors == NULL) {
+        sampler->cursors = mem_alloc_zero((size_t)env->options.partitions_count * QUORUM_DATABASES,
+                                          sizeof(struct sample_cursor));
+    }
+    buf_clear(&sampler->sources);
+    uint64_t count = list_sources(sampler, request, &sampler->sources);
+    ASSERT(count > 0);
+    sampler->request = *request;
+    sampler->database = (uint8_t)__builtin_ctz(request->databases);
+    sampler->is_volatile = policy_is_volatile(options_policy(env->config, sampler->database));
+    sampler->uses_index = sampler->is_volatile && prefers_index(sampler, count);
+    sampler->turns_left = 1 + (sampler->due_cursors[sampler->database].size > 0);
+    sampler->found_count = 0;
+    sampler->work = 0;
+    advance(sampler);
+}
+
+bool sampler_is_busy(const struct sampler *sampler)
+{
+    return sampler->reads_count > 0;
+}
+
+void sampler_init(struct sampler *sampler, struct vnode_layer *layer, struct sampler_events events)
+{
+    *sampler = (struct sampler){.env = layer->env, .layer = layer, .events = events};
+    buf_init(&sampler->sources, SIZE_MAX);
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        buf_init(&sampler->due_cursors[d], SIZE_MAX);
+    }
+}
+
+void sampler_release(struct sampler *sampler)
+{
+    mem_free(sampler->cursors);
+    buf_release(&sampler->sources);
+    for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
+        buf_release(&sampler->due_cursors[d]);
+    }
+}

@@ -1,0 +1,233 @@
+/* quorum/vnode/access.c - when keys were last used, and how often. */
+#include "quorum/vnode/access.h"
+
+#include "base/time_units.h"
+#include "quorum/env/env.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "ring/slot.h"
+
+enum {
+    WAYS_COUNT = 4,
+    SETS_FEW = 8192,   /* While no policy needs the table. */
+    TICK_SHIFT = 24,   /* A tick has about 17 ms, so 32 bits last for two years. */
+    FREQUENCY_NEW = 5, /* As in Redis, so that a new key is not the first to go. */
+    FREQUENCY_MAX = 255,
+    SEND_MS = 10,
+    TOUCHES_MAX = 4096, /* Of one batch. */
+};
+
+struct access_entry {
+    uint32_t tag : 24; /* 0: the entry is free. */
+    uint32_t frequency : 8;
+    uint32_t tick;
+};
+
+struct access_set {
+    struct access_entry entries[WAYS_COUNT];
+};
+
+/* -- The table. A key's id is its position, followed by four bits for the database. */
+
+static uint64_t id_of(uint8_t database, uint64_t position)
+{
+    return position * QUORUM_DATABASES + database % QUORUM_DATABASES;
+}
+
+static uint16_t partition_of_id(const struct env *env, uint64_t id)
+{
+    return slot_partition((uint16_t)((id / QUORUM_DATABASES >> 32) % SLOTS_COUNT),
+                          env->options.partitions_count);
+}
+
+/* The multiplication is Fibonacci hashing (Knuth, volume 3, section 6.4). */
+static struct access_set *set_of(const struct access_table *table, uint64_t id, uint32_t *tag)
+{
+    uint64_t hash = id * 0x9e3779b97f4a7c15ULL;
+
+    *tag = MAX((uint32_t)(hash >> 40), 1U);
+    return &table->sets[hash >> 12 & (table->sets_count - 1)];
+}
+
+static uint32_t ticks_since(const struct access_table *table, const struct access_entry *entry)
+{
+    return (uint32_t)(table->env->now.ns >> TICK_SHIFT) - entry->tick;
+}
+
+static int64_t idle_ms_of(const struct access_table *table, const struct access_entry *entry)
+{
+    return (int64_t)(((uint64_t)ticks_since(table, entry) << TICK_SHIFT) / NS_PER_MS);
+}
+
+static uint8_t decayed(const struct access_table *table, unsigned frequency, int64_t idle_ms)
+{
+    int64_t period_ms = (int64_t)table->env->config->lfu_decay_minutes * 60 * 1000;
+
+    return (uint8_t)(period_ms == 0 ? frequency
+                                    : frequency - MIN(idle_ms / period_ms, (int64_t)frequency));
+}
+
+static uint8_t frequency_of(const struct access_table *table, const struct access_entry *entry)
+{
+    return decayed(table, entry->frequency, idle_ms_of(table, entry));
+}
+
+/* Return the entry with `tag`, or else replace the least valuable one of the set. */
+static struct access_entry *claim(struct access_table *table, struct access_set *set, uint32_t tag,
+                                  bool is_lfu)
+{
+    struct access_entry *worst = set->entries;
+    uint64_t worst_score = 0;
+
+    for (struct access_entry *entry = set->entries; entry < set->entries + WAYS_COUNT; entry++) {
+        if (entry->tag == tag) {
+            return entry;
+        }
+        uint64_t rarity = is_lfu ? FREQUENCY_MAX - frequency_of(table, entry) : 0;
+        uint64_t score = entry->tag == 0 ? UINT64_MAX : rarity << 32 | ticks_since(table, entry);
+        if (score > worst_score) {
+            worst = entry;
+            worst_score = score;
+        }
+    }
+    *worst = (struct access_entry){tag & 0xffffff, FREQUENCY_NEW,
+                                   (uint32_t)(table->env->now.ns >> TICK_SHIFT)};
+    return worst;
+}
+
+static void record(struct access_table *table, uint64_t id, bool is_lfu)
+{
+    struct env *env = table->env;
+    uint32_t tag;
+    struct access_set *set = set_of(table, id, &tag);
+    struct access_entry *entry = claim(table, set, tag, is_lfu);
+
+    if (is_lfu) {
+        uint8_t frequency = frequency_of(table, entry);
+        uint64_t above = (uint64_t)MAX(frequency - FREQUENCY_NEW, 0);
+        bool grows = frequency < FREQUENCY_MAX &&
+                     prng_chance(&env->prng, above * env->config->lfu_log_factor + 1);
+        entry->frequency = (uint8_t)(frequency + grows);
+    }
+    entry->tick = (uint32_t)(env->now.ns >> TICK_SHIFT);
+}
+
+/* Record a use of a local key for a policy. The first one gives the table its full size. */
+static void record_for_policy(struct access_table *table, uint64_t id)
+{
+    const struct options *config = table->env->config;
+    uint64_t count = config->access_table_bytes / sizeof(struct access_set);
+
+    if (count >= 2 * table->sets_count) {
+        mem_free(table->sets);
+        table->sets_count = (size_t)1 << (63 - __builtin_clzll(count));
+        table->sets = mem_alloc_zero(table->sets_count, sizeof(struct access_set));
+    }
+    record(table, id, policy_is_lfu(options_policy(config, id % QUORUM_DATABASES)));
+}
+
+struct key_access access_of(const struct access_table *table, struct bytes key, int64_t written_ms)
+{
+    int64_t now_ms = table->env->now.wall_ms;
+    uint32_t tag;
+    const struct access_set *set = set_of(table, id_of(key_database(key), key_position(key)), &tag);
+    unsigned frequency = FREQUENCY_NEW;
+    int64_t idle_ms = now_ms - MIN(MAX(written_ms, (int64_t)0), now_ms);
+
+    for (unsigned i = 0; i < WAYS_COUNT; i++) {
+        if (set->entries[i].tag == tag) {
+            frequency = MAX((unsigned)set->entries[i].frequency, frequency);
+            idle_ms = MIN(idle_ms, idle_ms_of(table, &set->entries[i]));
+        }
+    }
+    return (struct key_access){now_ms - idle_ms, decayed(table, frequency, idle_ms)};
+}
+
+/* -- Passing uses to the replicas. */
+
+void access_flush(struct access_table *table)
+{
+    struct env *env = table->env;
+    const uint64_t *ids = (const void *)table->touches.data;
+    uint16_t members = env->options.members_count;
+
+    if (table->touches.size == 0) {
+        return;
+    }
+    struct buf *batches = mem_alloc_zero(members, sizeof(*batches));
+    for (uint16_t member = 0; member < members; member++) {
+        buf_init(&batches[member], SIZE_MAX);
+    }
+    for (size_t i = 0; i < table->touches.size / sizeof(*ids); i++) {
+        const struct replica_list *replicas = &env->replicas[partition_of_id(env, ids[i])];
+        for (unsigned j = 0; j < replicas->count; j++) {
+            buf_put(&batches[replicas->members[j]], &ids[i], sizeof(*ids));
+        }
+    }
+    for (uint16_t member = 0; member < members; member++) {
+        struct message message = {.type = MESSAGE_TOUCH,
+                                  .touch = {(const void *)batches[member].data,
+                                            (uint32_t)(batches[member].size / sizeof(*ids))}};
+        if (message.touch.ids_count > 0 && member != env->options.self &&
+            member_is_live(env, member)) {
+            send_message(env, member, &message);
+        }
+        buf_release(&batches[member]);
+    }
+    mem_free(batches);
+    buf_clear(&table->touches);
+    table->sent_ns = env->now.ns;
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    (void)timer;
+    access_flush(context);
+}
+
+void access_touch(struct access_table *table, uint8_t database, uint64_t position)
+{
+    struct env *env = table->env;
+    uint64_t id = id_of(database, position);
+
+    if (!policy_tracks_use(options_policy(env->config, database))) {
+        record(table, id, false /* is_lfu */);
+        return;
+    }
+    if (env->replicas[partition_of_id(env, id)].self >= 0) {
+        record_for_policy(table, id);
+    }
+    if (table->touches.size == 0) {
+        timer_set(env->background, &table->timer,
+                  table->sent_ns + members_broadcast_interval_ns(env, SEND_MS));
+    }
+    buf_put(&table->touches, &id, sizeof(id));
+    if (table->touches.size == TOUCHES_MAX * sizeof(id)) {
+        access_flush(table);
+    }
+}
+
+void access_on_message(struct access_table *table, uint16_t from, const struct message *message)
+{
+    (void)from;
+    for (uint32_t i = 0; i < message->touch.ids_count; i++) {
+        record_for_policy(table, message->touch.ids[i]);
+    }
+}
+
+void access_init(struct access_table *table, struct env *env)
+{
+    *table = (struct access_table){
+        .env = env,
+        .sets = mem_alloc_zero(SETS_FEW, sizeof(struct access_set)),
+        .sets_count = SETS_FEW,
+        .timer = {.fire = on_timer, .context = table, .rank = TIMER_RANK_SWEEP},
+    };
+    buf_init(&table->touches, TOUCHES_MAX * sizeof(uint64_t));
+}
+
+void access_release(struct access_table *table)
+{
+    mem_free(table->sets);
+    buf_release(&table->touches);
+}

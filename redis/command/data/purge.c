@@ -1,0 +1,65 @@
+/* redis/command/data/purge.c - the background transactions of expiry and eviction. */
+#include "redis/command/data/purge.h"
+
+#include "base/mutant.h"
+#include "quorum/record/key.h"
+#include "redis/rdb/scalar.h"
+#include "redis/session/keyspace_events.h"
+#include "redis/types/effects.h"
+#include "redis/types/program.h"
+
+void purge_put_program(const struct clients *clients, const struct purge *purge,
+                       struct buf *program)
+{
+    char digits[2][RDB_INTEGER_TEXT_SIZE];
+    bool evicts = purge->kind == PURGE_EVICTED_KEY;
+    struct key_parts parts;
+    bool is_valid = key_decode(purge->key, &parts) == OK;
+    struct buf watches;
+
+    buf_init(&watches, SIZE_MAX);
+    if (is_valid && evicts && !MUTANT(eviction_ignores_change)) {
+        program_add_watch(&watches,
+                          &(struct program_watch){parts.database, parts.user, *purge->stamp});
+    }
+    program_begin(program,
+                  &(struct program_header){.resp = 2,
+                                           .notify_events = keyspace_events_enabled(clients),
+                                           .watches = buf_bytes(&watches)});
+    buf_release(&watches);
+    if (is_valid) {
+        const struct bytes argv[] = {bytes_of(evicts ? "RF.EVICT" : "RF.HPURGE"), parts.user,
+                                     rdb_format_integer(purge->until_ms, digits[0]),
+                                     rdb_format_integer((int64_t)purge->size, digits[1])};
+        program_add(program, parts.database, argv, evicts ? 2 : ARRAY_COUNT(argv));
+    }
+}
+
+struct purge_result purge_on_result(struct clients *clients, const struct txn_result *outcome)
+{
+    struct purge_result purged = {0};
+    struct program_output parsed;
+    struct program_result result;
+    struct side_effect effect;
+    struct publisher publisher = pubsub_begin(clients, NULL, outcome->publication);
+
+    if (!program_output_parse(outcome->output, &parsed) || parsed.outcome != PROGRAM_RAN) {
+        return purged;
+    }
+    struct reader results = reader_of(parsed.body);
+    if (!program_next_result(&results, &result)) {
+        return purged;
+    }
+    for (struct reader in = reader_of(result.effects); effects_next(&in, &effect);) {
+        if (effect.kind == EFFECT_EVENT) {
+            keyspace_events_publish(&publisher, (uint32_t)effect.number, effect.first, effect.tag,
+                                    effect.second);
+        } else if (effect.kind == EFFECT_EXPIRED_FIELDS) {
+            clients->stats.expired_fields += effect.number;
+        }
+    }
+    pubsub_end(&publisher);
+    purged.has_more = bytes_equal(result.reply, BYTES_LITERAL(":1\r\n"));
+    purged.has_evicted = bytes_equal(result.reply, BYTES_LITERAL("+OK\r\n"));
+    return purged;
+}

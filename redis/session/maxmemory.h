@@ -1,0 +1,25 @@
+/* redis/session/maxmemory.h - refuses or slows the commands that add data, near a limit of size.
+ *
+ * quorum/gc/size_limit.h has the rules. A session whose command must wait stays in a queue, from
+ * which a few sessions per millisecond try again in turn. Without a limit and without an evicting
+ * policy, nothing is counted. Pure. */
+#pragma once
+
+#include "redis/session/call.h"
+#include "redis/session/env.h"
+
+/* Return true if the commands that add data to `database` must be refused with ERROR_OOM. */
+bool maxmemory_refuses(const struct clients *clients, uint8_t database);
+/* Return true if the session's current request, which adds data, may start. Otherwise the caller
+ * blocks the session with BLOCK_EVICTION. */
+bool maxmemory_admits(struct session *session);
+/* Count `call`, which adds data, as in flight until maxmemory_on_finish. */
+void maxmemory_on_start(struct call *call);
+/* Stop counting a call. It need not have been counted. */
+static inline void maxmemory_on_finish(struct call *call)
+{
+    if (call->adds_data) {
+        call->adds_data = false;
+        call->clients->maxmemory.running_bytes[call->database] -= call->request_size;
+    }
+}
