@@ -145,6 +145,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     caches_begin(sim);
     scans_begin(sim);
     messages_begin(sim);
+    evictions_begin(sim);
     faults_begin(sim);
     regions_begin(sim);
     replica_moves_begin(sim);
@@ -162,6 +163,7 @@ static void end(struct sim *sim)
     caches_release(sim);
     scans_release(sim);
     messages_release(sim);
+    evictions_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);
@@ -322,6 +324,7 @@ void sim_run(const struct sim_run_options *options, struct marks *marks, struct 
         clone_end(sim);
         drain(sim);
         messages_check(sim);
+        evictions_check(sim);
         converge(sim);
         caches_check(sim);
         convergent_check(sim);

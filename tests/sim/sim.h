@@ -12,6 +12,7 @@
 #include "node/node.h"
 #include "tests/sim/check/collections.h"
 #include "tests/sim/check/convergent.h"
+#include "tests/sim/check/evictions.h"
 #include "tests/sim/check/hints.h"
 #include "tests/sim/check/invariants.h"
 #include "tests/sim/check/transactions.h"
@@ -68,6 +69,7 @@ struct sim_event {
     X(LIVENESS, "liveness after faults")                                                           \
     X(CLEAN, "no errors without faults")                                                           \
     X(BYSTANDER, "no errors when another node fails")                                              \
+    X(EVICTION, "eviction takes only what its policy allows, and keeps the limits")                \
     X(MESSAGES, "messages arrive once and in order")                                               \
     X(FATAL, "unexpected fatal error")                                                             \
     X(BUSY_LOOP, "busy loop")                                                                      \
@@ -115,6 +117,7 @@ struct sim {
     struct sim_caches *caches;         /* NULL if the run has none. */
     struct sim_scans *scans;           /* NULL if the run has none. */
     struct sim_messages *messages;     /* Likewise. */
+    struct sim_evictions *evictions;   /* Likewise. */
     struct sim_convergent *convergent; /* Likewise. */
     struct sim_regions *regions;       /* Likewise. */
     struct sim_invariants invariants;

@@ -809,6 +809,28 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
     swarm->slow_reads = false;
 }
 
+/* No fault loses acknowledged data, so a missing key can only have been evicted. */
+static void profile_evictions(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    const uint32_t faults = 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP |
+                            1U << FAULT_PAUSE | 1U << FAULT_PARTITION | 1U << FAULT_LINK |
+                            1U << FAULT_RESET | 1U << FAULT_STALL | 1U << FAULT_DISK_SLOW;
+
+    if (any_shape) {
+        swarm->shape = (struct shape){(unsigned)PICK(prng, 3, 3, 4, 5), 3, 2, 2};
+    }
+    swarm->has_evictions = true;
+    swarm->database = 0;
+    only_keys(swarm, KEY_PLAIN, 2);
+    only_faults(swarm, faults & (uint32_t)prng_next(prng));
+    wide_limits(swarm);
+    busy(swarm, 100);
+    swarm->faults_from_ns = 1000 * NS_PER_MS;
+    swarm->faults_gap_ns = MAX(swarm->faults_gap_ns, 400 * NS_PER_MS);
+    swarm->net = (struct delay){100 * NS_PER_US, PICK(prng, 500, 5000) * NS_PER_US, 10, 10};
+    swarm->disk_sync = (struct delay){100 * NS_PER_US, PICK(prng, 200, 5000) * NS_PER_US, 1, 0};
+}
+
 /* Few other commands run, and the clocks often agree well enough for TTLs. See draw_convergent. */
 static void profile_convergent(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
@@ -965,6 +987,7 @@ static const struct {
     [PROFILE_OUTDATED] = {"outdated", profile_outdated},
     [PROFILE_SCANS] = {"scans", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
+    [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
 };
 
 const char *profile_name(enum profile profile)

@@ -53,6 +53,7 @@ enum profile {
     PROFILE_REGIONS,         /* Regions are split, stopped, added and removed. */
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
     PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
+    PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
     PROFILES_COUNT,
 };
 

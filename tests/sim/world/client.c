@@ -177,6 +177,10 @@ static void send_setup(struct sim *sim, struct sim_client *client)
 
 void client_on_open(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= EVICTIONS_FIRST_CLIENT) {
+        evictions_on_open(sim, index);
+        return;
+    }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_open(sim, index);
         return;
@@ -217,6 +221,10 @@ static void take_reply(struct sim *sim, struct sim_client *client, const struct 
 
 void client_on_bytes(struct sim *sim, unsigned index, uint64_t conn, struct bytes bytes)
 {
+    if (index >= EVICTIONS_FIRST_CLIENT) {
+        evictions_on_bytes(sim, index, bytes);
+        return;
+    }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_bytes(sim, index, bytes);
         return;
@@ -264,6 +272,10 @@ static void reset_client(struct sim *sim, struct sim_client *client)
 
 void client_on_closed(struct sim *sim, unsigned index, uint64_t conn)
 {
+    if (index >= EVICTIONS_FIRST_CLIENT) {
+        evictions_on_closed(sim, index);
+        return;
+    }
     if (index >= MESSAGES_FIRST_CLIENT) {
         messages_on_closed(sim, index);
         return;

@@ -137,6 +137,7 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     if (swarm->layout.count > 0) {
         set_regions(sim, node, options);
     }
+    evictions_configure(sim, options);
     options->request_timeout_ms = swarm->request_timeout_ms;
     options->anti_entropy_interval_ms = swarm->anti_entropy_interval_ms;
     options->hedge_ms = swarm->hedge_ms;

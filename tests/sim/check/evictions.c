@@ -1,0 +1,231 @@
+/* tests/sim/check/evictions.c - clients of databases with a limit, and the check of eviction. */
+#include "tests/sim/check/evictions.h"
+
+#include <string.h>
+
+#include "base/time_units.h"
+#include "quorum/stats.h"
+#include "tests/sim/sim.h"
+
+enum {
+    CLIENTS_COUNT = 6,
+    CACHE = 10,
+    QUORUM_CACHE,
+    KEPT,
+    LIMIT_BYTES = 600,
+    PAUSE_MS = 15,
+    SETTLE_MS = 30000,
+};
+
+enum step { STEP_SELECT, STEP_CREATE, STEP_OVERWRITE, STEP_READ, STEP_DELETE };
+
+struct writer {
+    struct sim_event event;
+    uint64_t connection; /* 0: there is none. */
+    struct resp_client parser;
+    unsigned node, database;
+    enum step step;
+    unsigned key; /* The number of the current key. */
+};
+
+struct sim_evictions {
+    struct prng prng;
+    struct arena arena;
+    unsigned keys_count;
+    struct writer writers[CLIENTS_COUNT];
+};
+
+void evictions_configure(const struct sim *sim, struct options *options)
+{
+    if (!sim->swarm.has_evictions) {
+        return;
+    }
+    options->policy = (enum eviction_policy)(sim->swarm.seed % (POLICY_VOLATILE_TTL + 1));
+    options->access_table_bytes = 256 * 1024;
+    for (unsigned d = 0; d < OPTIONS_DATABASES_COUNT; d++) {
+        struct options_database *database = &options->databases[d];
+        bool is_cache = d == CACHE || d == QUORUM_CACHE;
+        database->policy = is_cache ? POLICY_DEFAULT : POLICY_NO_EVICTION;
+        database->maxmemory = is_cache ? LIMIT_BYTES : d == KEPT;
+        if (d == QUORUM_CACHE || d == KEPT) {
+            database->consistency_set = true;
+            database->consistency = CONSISTENCY_QUORUM;
+        }
+    }
+}
+
+static void send_step(struct sim *sim, struct writer *writer)
+{
+    static const char *const COMMANDS[][2] = {
+        [STEP_SELECT] = {"SELECT ", ""},    [STEP_CREATE] = {"SET k", " v EX 100000"},
+        [STEP_OVERWRITE] = {"SET k", " v"}, [STEP_READ] = {"GET k", ""},
+        [STEP_DELETE] = {"DEL k", ""},
+    };
+    struct sim_evictions *evictions = sim->evictions;
+
+    writer->key = writer->step == STEP_CREATE ? ++evictions->keys_count : writer->key;
+    arena_reset(&evictions->arena);
+    const char *line = arena_printf(&evictions->arena, "%s%u%s", COMMANDS[writer->step][0],
+                                    writer->step == STEP_SELECT ? writer->database : writer->key,
+                                    COMMANDS[writer->step][1]);
+    trace_line(&sim->trace, sim->now_ns, "n%u, database %u < %s", writer->node + 1,
+               writer->database, line);
+    net_send(sim, writer->connection, bytes_of(arena_printf(&evictions->arena, "%s\r\n", line)));
+}
+
+static void run_writer(struct sim *sim, struct sim_event *event)
+{
+    struct writer *writer = CONTAINER_OF(event, struct writer, event);
+    unsigned index = EVICTIONS_FIRST_CLIENT + (unsigned)(writer - sim->evictions->writers);
+
+    if (sim->faults_ended) {
+        return;
+    }
+    if (writer->connection != 0) {
+        send_step(sim, writer);
+        return;
+    }
+    writer->node = (unsigned)prng_below(&sim->evictions->prng, sim->swarm.shape.nodes);
+    writer->connection = net_connect(sim, index, writer->node, LISTENER_STANDALONE);
+}
+
+static void pause_writer(struct sim *sim, struct writer *writer)
+{
+    sim_cancel(sim, &writer->event);
+    sim_after(sim, &writer->event, prng_below(&sim->evictions->prng, 2 * PAUSE_MS * NS_PER_MS));
+}
+
+static struct writer *writer_of(struct sim *sim, unsigned index)
+{
+    return &sim->evictions->writers[index - EVICTIONS_FIRST_CLIENT];
+}
+
+void evictions_on_open(struct sim *sim, unsigned index)
+{
+    writer_of(sim, index)->step = STEP_SELECT;
+    send_step(sim, writer_of(sim, index));
+}
+
+void evictions_on_closed(struct sim *sim, unsigned index)
+{
+    struct writer *writer = writer_of(sim, index);
+
+    writer->connection = 0;
+    resp_client_release(&writer->parser);
+    resp_client_init(&writer->parser, 1 << 20);
+    pause_writer(sim, writer);
+}
+
+/* A key is given up after an error, because its write may take effect later. */
+static enum step next_step(struct sim *sim, const struct writer *writer,
+                           const struct resp_value *reply)
+{
+    if (reply->type == RESP_ERROR) {
+        return writer->step == STEP_SELECT ? STEP_SELECT : STEP_CREATE;
+    }
+    if (writer->step == STEP_READ && !bytes_equal(reply->text, BYTES_LITERAL("v"))) {
+        sim_fail(sim, CHECK_EVICTION, "key k%u of database %u was evicted", writer->key,
+                 writer->database);
+    }
+    if (writer->step == STEP_CREATE) {
+        return writer->database == KEPT                ? STEP_READ
+               : prng_chance(&sim->evictions->prng, 2) ? STEP_OVERWRITE
+                                                       : STEP_CREATE;
+    }
+    return writer->step == STEP_DELETE ? STEP_CREATE : writer->step + 1;
+}
+
+void evictions_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
+{
+    struct writer *writer = writer_of(sim, index);
+    struct resp_value reply;
+    enum err err = resp_client_feed(&writer->parser, bytes);
+
+    err = err == OK ? resp_client_next(&writer->parser, &sim->evictions->arena, &reply) : err;
+    if (err == OK) {
+        writer->step = next_step(sim, writer, &reply);
+        pause_writer(sim, writer);
+    } else if (err != ERR_INCOMPLETE) {
+        sim_fail(sim, CHECK_REPLY, "a client of a cache has received invalid RESP");
+    }
+}
+
+void evictions_begin(struct sim *sim)
+{
+    static const unsigned DATABASES[CLIENTS_COUNT] = {CACHE,        CACHE,        QUORUM_CACHE,
+                                                      QUORUM_CACHE, QUORUM_CACHE, KEPT};
+
+    if (!sim->swarm.has_evictions) {
+        return;
+    }
+    struct sim_evictions *evictions = sim->evictions = mem_alloc_zero(1, sizeof(*evictions));
+    prng_init(&evictions->prng, sim->swarm.seed ^ 0x4556494354ULL);
+    arena_init(&evictions->arena, 1024);
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        struct writer *writer = &evictions->writers[i];
+        writer->database = DATABASES[i];
+        writer->event.run = run_writer;
+        resp_client_init(&writer->parser, 1 << 20);
+        sim_after(sim, &writer->event, 300 * NS_PER_MS);
+    }
+}
+
+/* Return what has yet to settle, or NULL. */
+static const char *find_unsettled(const struct sim *sim)
+{
+    const struct database_size *first = NULL;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (sim->nodes[i].core == NULL || node_quorum(sim->nodes[i].core) == NULL) {
+            return "a node is down";
+        }
+        /* The call only brings the figures up to date. */
+        struct quorum *quorum = (struct quorum *)(uintptr_t)node_quorum(sim->nodes[i].core);
+        const struct database_size *sizes = quorum_dataset(quorum)->databases;
+        first = first != NULL ? first : sizes;
+        if (memcmp(first, sizes, QUORUM_DATABASES * sizeof(*sizes)) != 0) {
+            return "the nodes disagree about the sizes of the databases";
+        }
+        for (unsigned d = CACHE; d <= QUORUM_CACHE; d++) {
+            if (sizes[d].bytes > LIMIT_BYTES && sizes[d].expires > 0) {
+                return "a database stays above its limit";
+            }
+        }
+    }
+    return NULL;
+}
+
+void evictions_check(struct sim *sim)
+{
+    uint64_t until_ns = sim->now_ns + SETTLE_MS * NS_PER_MS;
+
+    if (sim->evictions == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        if (sim->evictions->writers[i].connection != 0) {
+            net_close(sim, sim->evictions->writers[i].connection);
+        }
+    }
+    while (sim->failed == CHECK_NONE && find_unsettled(sim) != NULL) {
+        if (sim->now_ns >= until_ns) {
+            sim_fail(sim, CHECK_EVICTION, "%s", find_unsettled(sim));
+        }
+        sim_until(sim, sim->now_ns + 200 * NS_PER_MS);
+    }
+}
+
+void evictions_release(struct sim *sim)
+{
+    struct sim_evictions *evictions = sim->evictions;
+
+    if (evictions == NULL) {
+        return;
+    }
+    for (unsigned i = 0; i < CLIENTS_COUNT; i++) {
+        sim_cancel(sim, &evictions->writers[i].event);
+        resp_client_release(&evictions->writers[i].parser);
+    }
+    arena_release(&evictions->arena);
+    mem_free(evictions);
+}
