@@ -12,7 +12,7 @@ import sys
 
 SAME = ("requirepass", "timeout", "notify-keyspace-events", "latency-monitor-threshold", "slowlog-log-slower-than",
         "slowlog-max-len", "latency-tracking", "latency-tracking-info-percentiles", "enable-debug-command",
-        "maxmemory-clients")
+        "maxmemory-clients", "maxmemory", "maxmemory-policy")
 
 
 def read(path):

@@ -38,7 +38,7 @@ KINDS = ("unit/", "integration/redis-")  # Units that work with an external serv
 OPTIONS = {"enable-debug-command": "yes", "request-timeout-ms": 20000, "sync": "os",
            "script-max-time-ms": 30000, "txn-max-time-ms": 60000}
 # These units start their own servers, which server.py provides.
-OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits")
+OWN = ("unit/auth", "unit/acl", "unit/acl-v2", "unit/limits", "unit/maxmemory")
 # Ringfort does not have Redis's encodings of collections, and CONFIG SET of their thresholds has no
 # effect. Only these units, which are about strings, check OBJECT ENCODING.
 CHECK_ENCODING = ("unit/type/string", "unit/type/incr", "unit/bitops")
