@@ -52,6 +52,9 @@ class Installation:
             self._install("package.json",
                           ["npm", "install", "--no-package-lock", "--ignore-scripts", "--no-audit", "--no-fund"])
             return [require("node"), shutil.copy(script, self.directory)]  # Imports resolve only next to node_modules.
+        if script.suffix == ".sh":
+            require(script.stem.split("_")[0])  # The name begins with that of the program.
+            return ["sh", script]
         return [require({".rb": "ruby", ".php": "php"}[script.suffix]), script]
 
     def _install(self, manifest, command):
