@@ -62,6 +62,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
                        enum outcome outcome, bool has_evicted)
 {
     struct eviction_share *share = &eviction->shares[delete->limit];
+    uint8_t database = key_database(buf_bytes(&delete->key));
 
     buf_clear_shrink(&delete->key, 1024);
     eviction->deletes_count--;
@@ -71,7 +72,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
     }
     if (has_evicted) {
         eviction->env->stats.keys_evicted++;
-        dataset_count_eviction(&eviction->layer->dataset);
+        dataset_count_eviction(&eviction->layer->dataset, database);
     } else {
         eviction->env->stats.evictions_failed++;
     }

@@ -717,8 +717,9 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
         dataset_on_message, &quorum->vnode.dataset, true,
     /* The entries of a partition are adjacent. Its other databases are empty. */
     FIELD_LIST(1, message_size, sizes)
-    FIELD_NUMBER(2, uint64_t, evicted) /* The keys that the sender has evicted since its start. */
-    FIELD_NUMBER(3, bool, is_short)    /* Its disk is about to reach the reserve. */)
+    /* By database: the keys that the sender has evicted since its start. Missing ones are 0. */
+    FIELD_NUMBERS(2, uint64_t, evicted)
+    FIELD_NUMBER(3, bool, is_short) /* Its disk is about to reach the reserve. */)
 
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,

@@ -83,15 +83,24 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset)
     return totals;
 }
 
+/* Take the number of keys that a member has evicted. A lower count is that of a new process. */
+static void set_evicted(struct dataset *dataset, uint16_t member, uint8_t database, uint64_t count)
+{
+    uint64_t *known = &dataset->peers[member].evicted_counts[database];
+    uint64_t growth = count - (count >= *known ? *known : 0);
+
+    dataset->totals.evicted_count += growth;
+    dataset->totals.evicted_counts[database] += growth;
+    *known = count;
+}
+
 void dataset_on_message(struct dataset *dataset, uint16_t from, const struct message *message)
 {
     const struct message_dataset *report = &message->dataset;
-    uint64_t *heard_count = &dataset->peers[from].evicted_count;
 
-    /* A lower count is that of a new process. */
-    dataset->totals.evicted_count +=
-        report->evicted - (report->evicted >= *heard_count ? *heard_count : 0);
-    *heard_count = report->evicted;
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        set_evicted(dataset, from, d, d < report->evicted_count ? report->evicted[d] : 0);
+    }
     dataset->peers[from].is_short = report->is_short;
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
@@ -133,8 +142,8 @@ static uint64_t digest_of(const struct dataset *dataset, uint16_t member,
                           const struct message_dataset *report)
 {
     const struct env *env = dataset->env;
-    uint64_t digest = env->members[member].live_since_ns + 2 * report->evicted + report->is_short +
-                      env->now.ns / (REPEAT_MS * NS_PER_MS);
+    uint64_t digest = env->members[member].live_since_ns + 2 * dataset->evicted_count +
+                      report->is_short + env->now.ns / (REPEAT_MS * NS_PER_MS);
 
     for (uint32_t i = 0; i < report->sizes_count; i++) {
         const struct message_size *size = &report->sizes[i];
@@ -162,7 +171,8 @@ static void report_to(struct dataset *dataset, uint16_t member, const uint16_t *
         .type = MESSAGE_DATASET,
         .dataset = {.sizes = (const void *)sizes.data,
                     .sizes_count = (uint32_t)(sizes.size / sizeof(struct message_size)),
-                    .evicted = dataset->evicted_count,
+                    .evicted = dataset->peers[dataset->env->options.self].evicted_counts,
+                    .evicted_count = dataset->evicted_count > 0 ? QUORUM_DATABASES : 0,
                     .is_short = dataset_is_short(dataset, dataset->env->options.self)}};
     uint64_t digest = digest_of(dataset, member, &message.dataset);
     if ((sizes.size > 0 || options_any_evicts(dataset->env->config) ||
@@ -227,10 +237,13 @@ void dataset_watch(struct dataset *dataset, struct callback watcher)
     dataset->on_changed = watcher;
 }
 
-void dataset_count_eviction(struct dataset *dataset)
+void dataset_count_eviction(struct dataset *dataset, uint8_t database)
 {
+    uint16_t self = dataset->env->options.self;
+
+    ASSERT(database < QUORUM_DATABASES);
     dataset->evicted_count++;
-    dataset->totals.evicted_count++;
+    set_evicted(dataset, self, database, dataset->peers[self].evicted_counts[database] + 1);
     report_within(dataset, CHANGED_MS);
 }
 

@@ -35,6 +35,7 @@ struct dataset_totals {
     uint64_t bytes;         /* Of all databases, plus DATASET_EMPTY_BYTES. */
     uint64_t peak_bytes;    /* The highest value of `bytes` that this node has seen. */
     uint64_t evicted_count; /* The keys that any node has evicted, as far as this one has heard. */
+    uint64_t evicted_counts[QUORUM_DATABASES]; /* The same, by database. */
 
     uint64_t local_bytes;       /* The part of `bytes` that this node's replicas hold. */
     uint64_t local_freed_bytes; /* The sum of all amounts by which those replicas have shrunk. */
@@ -54,13 +55,13 @@ struct dataset {
     struct dataset_row *rows; /* By partition. */
     struct dataset_totals totals;
 
-    struct timer timer;         /* Sends the reports. */
-    bool has_receivers;         /* Some member lacks a partition on which this node reports. */
-    uint64_t evicted_count;     /* By this node. */
-    struct dataset_peer {       /* By member, which may be this node. */
-        bool is_short;          /* See dataset_set_short. */
-        uint64_t sent_digest;   /* Of the last report to the member. */
-        uint64_t evicted_count; /* In its last report. */
+    struct timer timer;       /* Sends the reports. */
+    bool has_receivers;       /* Some member lacks a partition on which this node reports. */
+    uint64_t evicted_count;   /* By this node. */
+    struct dataset_peer {     /* By member, which may be this node. */
+        bool is_short;        /* See dataset_set_short. */
+        uint64_t sent_digest; /* Of the last report to the member. */
+        uint64_t evicted_counts[QUORUM_DATABASES]; /* In its last report. */
     } * peers;
     struct callback on_changed;
 };
@@ -74,8 +75,8 @@ const struct dataset_totals *dataset_totals(struct dataset *dataset);
 /* Call `watcher`, without a result, when the figures may differ from those that dataset_totals
  * has last returned. The callback must not call the module. */
 void dataset_watch(struct dataset *dataset, struct callback watcher);
-/* Count a key that this node has evicted, and tell the other nodes soon. */
-void dataset_count_eviction(struct dataset *dataset);
+/* Count a key that this node has evicted from `database`, and tell the other nodes soon. */
+void dataset_count_eviction(struct dataset *dataset, uint8_t database);
 /* Record whether this node's disk is about to reach its reserve, and tell the other nodes soon. */
 void dataset_set_short(struct dataset *dataset, bool is_short);
 /* Return true if a member, which may be this node, has last reported that. */
