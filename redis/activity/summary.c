@@ -270,6 +270,7 @@ static void put_databases(const struct clients *clients, struct buf *out)
     const struct dataset_totals *totals = clients_dataset(clients);
 
     json_put_u64(out, "used_memory", totals->bytes);
+    json_put_u64(out, "maxmemory", clients->options->maxmemory);
     json_begin_array(out, "databases");
     for (unsigned i = 0; i < QUORUM_DATABASES; i++) {
         const struct database_size *size = &totals->databases[i];
@@ -277,6 +278,9 @@ static void put_databases(const struct clients *clients, struct buf *out)
         json_put_u64(out, "keys", size->keys);
         json_put_u64(out, "expires", size->expires);
         json_put_u64(out, "bytes", size->bytes);
+        json_put_u64(out, "maxmemory", clients->options->databases[i].maxmemory);
+        json_put_text(out, "policy", options_policy_name(options_policy(clients->options, i)));
+        json_put_u64(out, "evicted", totals->evicted_counts[i]);
         json_end_object(out);
     }
     json_end_array(out);

@@ -6,6 +6,7 @@
 
 import os
 import pathlib
+import re
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "e2e", "lib"))
@@ -147,10 +148,16 @@ def users_and_databases_show_the_whole_cluster(cluster, browser):
                          *[("SET", f"report:{i}", "x" * 10_000, "EX", 3600) for i in range(100)]])
         wait_until(lambda: client.pipeline([("GET", "report:1")] * 20) and
                    any(row[0] == "<i>reports" and "KB" in row[6] for row in rows(browser, "#users")), "the replies of n2 appear", 120)
-    browser.wait_for("#databases", "Database 2\t100\t100%")
+        browser.wait_for("#databases", "Database 2\t100\t")
+        client.call("CONFIG", "SET", "maxmemory", "1gb", "db.2.maxmemory", "500kb", "db.2.maxmemory-policy", "allkeys-lru")
+    browser.wait_for("#databases-note", "of 1 GB used")
+    wait_until(lambda: [(int(keys) <= 55, int(keys) + int(re.match(r"\d+", evicted)[0]), limit, policy)
+                        for _, keys, _, limit, policy, evicted in rows(browser, "#databases")[1:]] == [(True, 100, "500 KB", "allkeys-lru")],
+               lambda: f"the evictions of all nodes are counted: {rows(browser, '#databases')}", 120)
+    check_equal(rows(browser, "#databases")[0][5], "0", "the evictions of database 0")
     browser.screenshot(SHOTS / "usage.png")
     browser.click("#databases [data-db='2']")
-    browser.wait_for("#key-list", "report:1")
+    browser.wait_for("#key-list", "report:")
     browser.click("[href='#overview']")
 
 

@@ -6,18 +6,18 @@ import * as format from "./format.js";
 const RATE_MS = 10000; // Other nodes report once a second, so a rate needs a longer time than one poll.
 const USERS_SHOWN = 50;
 
-let samples = []; // { time, users } of the recent polls, oldest first. `users` is a Map by name.
+let samples = []; // { time, users, databases } of the recent polls, oldest first. `users` is a Map by name.
 
 const number = (...children) => element("td.number", ...children);
 const heading = (text, title) => ["th.number", Object.assign(element("span", text), { title })];
 
 // ---- Users ----
 
-export function addUsageSample({ users }) {
+export function addUsageSample({ users, databases }) {
   const time = performance.now();
 
   samples = [...samples.filter((sample, i) => (samples[i + 1]?.time ?? time) > time - RATE_MS),
-             { time, users: new Map(users.map((user) => [user.name, user])) }];
+             { time, databases, users: new Map(users.map((user) => [user.name, user])) }];
 }
 
 // Return the growth of a user's counters per second. There is none after only one poll, or if the
@@ -57,20 +57,35 @@ function drawUsers({ users }) {
 
 // ---- Databases ----
 
-function drawDatabases({ databases, used_memory: used }) {
+function evictions(database, db) {
+  const [first, last] = [samples[0], samples.at(-1)];
+  const rate = (1000 * (database.evicted - first.databases[db].evicted)) / (last.time - first.time);
+
+  return number(format.integer(database.evicted), rate > 0 ? element("small", ` ${format.compact(rate)}/s`) : "");
+}
+
+// A bar shows how much of the database's limit is used, or else of the cluster's limit or size.
+function drawDatabases({ databases, used_memory: used, maxmemory }) {
   const row = (database, db) => {
     const link = element("button", `Database ${db}`);
+    const isFull = database.policy === "noeviction" &&
+      ((database.maxmemory > 0 && database.bytes >= database.maxmemory) || (maxmemory > 0 && used >= maxmemory));
     link.dataset.db = db;
-    return element("tr",
+    return element(isFull ? "tr.warning" : "tr",
       element("td", link),
-      number(format.integer(database.keys)),
-      number(format.percent(database.keys > 0 ? (100 * database.expires) / database.keys : null)),
-      number(format.bytes(database.bytes), bar(database.bytes / used)));
+      Object.assign(number(format.integer(database.keys)), { title: `${format.integer(database.expires)} with a TTL` }),
+      number(format.bytes(database.bytes), bar(Math.min(1, database.bytes / (database.maxmemory || maxmemory || used)))),
+      number(format.bytes(database.maxmemory || null)),
+      element("td.muted", database.policy),
+      evictions(database, db));
   };
+  const isShown = (database, db) => db === 0 || database.keys + database.maxmemory + database.evicted > 0;
 
+  byId("databases-note").textContent = maxmemory > 0 ? `${format.bytes(used)} of ${format.bytes(maxmemory)} used` : `${format.bytes(used)}, no overall limit`;
   fill(byId("databases"), [table("table", [
-    ["th", "Database"], ["th.number", "Keys"], ["th.number", "With TTL"], heading("Size", "Of the keys and values, without replicas and compression"),
-  ], databases.flatMap((database, db) => (db === 0 || database.keys > 0 ? [row(database, db)] : [])))]);
+    ["th", "Database"], ["th.number", "Keys"], heading("Size", "Of the keys and values, without replicas and compression"),
+    heading("Limit", "The database's own maxmemory"), ["th", "Policy"], heading("Evicted", "Keys that any node has evicted, as far as this node has heard"),
+  ], databases.flatMap((database, db) => (isShown(database, db) ? [row(database, db)] : [])))]);
   databases.forEach(({ keys }, db) => {
     fill(byId("database").options[db], [new Text(`Database ${db}${keys > 0 ? ` · ${format.compact(keys)} ${keys === 1 ? "key" : "keys"}` : ""}`)]);
   });
