@@ -20,7 +20,10 @@ static unsigned damaged_max(const struct sim *sim)
     if (sim->swarm.layout.count > 0) {
         return 1; /* A regional write is on two disks. */
     }
-    return w < 2 ? 0 : MAX(MIN(w, r), 2U) - 1;
+    /* A cluster that begins with fewer nodes than N has smaller quorums until it has grown. */
+    bool grows =
+        sim->swarm.shape.nodes - sim->swarm.late < sim->swarm.shape.n && sim->swarm.late > 0;
+    return w < 2 ? 0 : grows ? 1 : MAX(MIN(w, r), 2U) - 1;
 }
 
 bool data_loss_is_possible(const struct sim *sim)
