@@ -12,12 +12,15 @@ enum {
     CACHE = 10,
     QUORUM_CACHE,
     KEPT,
-    LIMIT_BYTES = 600,
-    PAUSE_MS = 15,
+    /* One key without a TTL leaves room for two others, so keys are evicted while they are new. The
+     * limit is large, so that its slack lets them be overwritten meanwhile. */
+    LIMIT_BYTES = 12800,
+    FILLER_BYTES = LIMIT_BYTES - 150,
+    PAUSE_MS = 8,
     SETTLE_MS = 30000,
 };
 
-enum step { STEP_SELECT, STEP_CREATE, STEP_OVERWRITE, STEP_READ, STEP_DELETE };
+enum step { STEP_SELECT, STEP_FILL, STEP_CREATE, STEP_OVERWRITE, STEP_READ, STEP_DELETE };
 
 struct writer {
     struct sim_event event;
@@ -65,10 +68,13 @@ static void send_step(struct sim *sim, struct writer *writer)
 
     writer->key = writer->step == STEP_CREATE ? ++evictions->keys_count : writer->key;
     arena_reset(&evictions->arena);
-    const char *line = arena_printf(&evictions->arena, "%s%u%s", COMMANDS[writer->step][0],
-                                    writer->step == STEP_SELECT ? writer->database : writer->key,
-                                    COMMANDS[writer->step][1]);
-    trace_line(&sim->trace, sim->now_ns, "n%u, database %u < %s", writer->node + 1,
+    const char *line =
+        writer->step == STEP_FILL
+            ? arena_printf(&evictions->arena, "SET filler %0*d", FILLER_BYTES, 0)
+            : arena_printf(&evictions->arena, "%s%u%s", COMMANDS[writer->step][0],
+                           writer->step == STEP_SELECT ? writer->database : writer->key,
+                           COMMANDS[writer->step][1]);
+    trace_line(&sim->trace, sim->now_ns, "n%u, database %u < %.40s", writer->node + 1,
                writer->database, line);
     net_send(sim, writer->connection, bytes_of(arena_printf(&evictions->arena, "%s\r\n", line)));
 }
@@ -121,7 +127,12 @@ static enum step next_step(struct sim *sim, const struct writer *writer,
                            const struct resp_value *reply)
 {
     if (reply->type == RESP_ERROR) {
-        return writer->step == STEP_SELECT ? STEP_SELECT : STEP_CREATE;
+        return writer->step == STEP_SELECT                                  ? STEP_SELECT
+               : writer->step <= STEP_CREATE || writer->step == STEP_DELETE ? STEP_CREATE
+                                                                            : STEP_DELETE;
+    }
+    if (writer->step == STEP_SELECT && writer->database == KEPT) {
+        return STEP_CREATE;
     }
     if (writer->step == STEP_READ && !bytes_equal(reply->text, BYTES_LITERAL("v"))) {
         sim_fail(sim, CHECK_EVICTION, "key k%u of database %u was evicted", writer->key,
