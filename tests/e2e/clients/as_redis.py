@@ -285,7 +285,8 @@ def info_and_config_have_what_tools_read(cluster, redis):
             elif line:
                 section.append(line.split(":")[0])
         return out
-    own = {"# Ringfort", "# Repair", "# Hints", "# Gossip", "# Transactions", "# Users"}
+    own = {"# Ringfort", "# Repair", "# Hints", "# Gossip", "# Transactions", "# Users",
+           "# Databases"}
     ours, theirs = sections(cluster[0].port, "everything"), sections(redis, "everything")
     check_equal(set(ours) - own, set(theirs), "sections")
     for name in set(theirs) - {"# Commandstats", "# Errorstats", "# Latencystats", "# Keyspace"}:
