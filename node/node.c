@@ -363,6 +363,7 @@ void node_step(struct node *node, const struct event *event, struct effects *eff
     node_env_begin_step(env,
                         (struct now){event->now_ns, clock_skew_now_ms(&node->clock_skew, event)});
     clock_skew_on_step(&node->clock_skew);
+    node->spare_us = event->spare_us;
     if (env->state != NODE_STOPPED || event->type == EVENT_START) {
         handle(node, event);
     }

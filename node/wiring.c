@@ -659,6 +659,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
     const struct clients_io io = {
         .context = node,
         .now = &node->env.now,
+        .spare_us = &node->spare_us,
         .send = client_send,
         .keep = client_keep,
         .push = client_push,

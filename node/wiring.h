@@ -67,6 +67,7 @@ struct node {
 
     /* The client side; NULL before EVENT_START. */
     struct clients *clients;
+    uint32_t spare_us;                   /* Of the current event. */
     uint64_t (*clock_ns)(void);          /* See node_set_clock. */
     void (*watch_script)(struct vm *vm); /* See node_set_script_timer. */
     struct tls_loader tls_loader;

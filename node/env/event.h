@@ -169,8 +169,9 @@ struct event_durable {
 
 struct event {
     enum event_type type;
-    uint64_t now_ns; /* Monotonic time. */
-    int64_t wall_ms; /* Unix time; it may jump in either direction. */
+    uint32_t spare_us; /* By how much the recent idle time exceeds the busy time, or 0. */
+    uint64_t now_ns;   /* Monotonic time. */
+    int64_t wall_ms;   /* Unix time; it may jump in either direction. */
     union {
         struct event_start start;
         struct event_client_open client_open;

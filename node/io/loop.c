@@ -15,9 +15,10 @@ enum {
 };
 
 static const uint64_t SLICE_NS = LOOP_SLICE_MS * NS_PER_MS;
+static const int64_t SPARE_NS_MAX = 20 * NS_PER_MS; /* Older idle or busy time is forgotten. */
 
-/* End the slice that began at `began_ns`, and detect a pause. */
-static void slice_end(struct loop *loop, uint64_t began_ns)
+/* End the slice that began at `began_ns`, and detect a pause. Return the time. */
+static uint64_t slice_end(struct loop *loop, uint64_t began_ns)
 {
     uint64_t now_ns = uv_hrtime();
 
@@ -26,6 +27,7 @@ static void slice_end(struct loop *loop, uint64_t began_ns)
     if (now_ns - began_ns >= PAUSE_MS * NS_PER_MS) {
         loop->resumed_ms = now_ns / NS_PER_MS;
     }
+    return now_ns;
 }
 
 bool loop_was_paused(struct loop *loop)
@@ -47,7 +49,7 @@ static void on_iteration_end(uv_prepare_t *handle)
     loop->accepted_count = 0;
     uv_idle_stop(&loop->again);
     loop->callbacks.on_iteration_end(loop->callbacks.context);
-    slice_end(loop, began_ns);
+    loop->polled_ns = slice_end(loop, began_ns);
 }
 
 static void on_again(uv_idle_t *handle)
@@ -141,6 +143,18 @@ void loop_stop(struct loop *loop)
     uv_stop(&loop->uv);
 }
 
+/* Add the iteration and the poll that have just ended to the balance of idle and busy time. */
+static void count_spare_time(struct loop *loop)
+{
+    int64_t idle_ns = loop->waits_for_disk ? 0 : (int64_t)(loop->now_ns - loop->polled_ns);
+    int64_t busy_ns = (int64_t)(loop->now_ns - loop->woken_ns) - idle_ns;
+    int64_t spare_ns = MAX(loop->spare_ns - busy_ns, -SPARE_NS_MAX) + idle_ns;
+
+    loop->spare_ns = MIN(spare_ns, SPARE_NS_MAX);
+    loop->woken_ns = loop->now_ns;
+    loop->polled_ns = 0;
+}
+
 void loop_stamp(struct loop *loop, struct event *event)
 {
     if (!loop->is_time_fresh) {
@@ -149,7 +163,11 @@ void loop_stamp(struct loop *loop, struct event *event)
         loop->wall_ms = (int64_t)wall.tv_sec * 1000 + wall.tv_nsec / (long)NS_PER_MS;
         loop->now_ns = uv_hrtime();
         loop->is_time_fresh = true;
+        if (loop->polled_ns != 0) {
+            count_spare_time(loop);
+        }
     }
+    event->spare_us = (uint32_t)((uint64_t)MAX(loop->spare_ns, (int64_t)0) / NS_PER_US);
     event->now_ns = loop->now_ns;
     event->wall_ms = loop->wall_ms;
 }

@@ -62,9 +62,12 @@ struct loop {
     bool is_time_fresh, is_flushing, is_slicing;
     uint64_t now_ns;
     int64_t wall_ms;
-    uint64_t on_slice_ns;                   /* Duration of the last on_slice. */
-    uint64_t iterations;                    /* Number of iterations started. */
-    uint64_t slice_ns_max;                  /* Duration of the longest slice so far. */
+    uint64_t woken_ns, polled_ns; /* The end of the last poll, and the start of the next or 0. */
+    int64_t spare_ns;             /* The balance of idle and busy time; see loop_stamp. */
+    bool waits_for_disk;          /* Set by on_iteration_end: the next poll is not idle time. */
+    uint64_t on_slice_ns;         /* Duration of the last on_slice. */
+    uint64_t iterations;          /* Number of iterations started. */
+    uint64_t slice_ns_max;        /* Duration of the longest slice so far. */
     uint64_t syscalls_read, syscalls_write; /* System calls on streams. */
     uint64_t handshakes_ns;                 /* Time spent on TLS handshakes in this iteration. */
     struct buf plaintext;                   /* The decrypted input; shared by all streams. */
@@ -90,7 +93,8 @@ void loop_release(struct loop *loop);
 void loop_run(struct loop *loop);
 /* Make loop_run() return after the current iteration. */
 void loop_stop(struct loop *loop);
-/* Set the times of `event`. The clocks are read only once per slice. */
+/* Set the times of `event`. The clocks are read only once per slice. The spare time is by how
+ * much the loop has lately waited longer than it has worked, up to 20 ms. */
 void loop_stamp(struct loop *loop, struct event *event);
 /* Pass an event to on_event; not allowed while effects are executed. The slice may end in this
  * call, so it must be the last action of a callback. During loop_flush() the event is deferred and

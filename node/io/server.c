@@ -418,6 +418,7 @@ static void on_iteration_end(void *context)
     end_batches(server);
     http_flush(&server->http);
     disk_start_reads(&server->disk);
+    server->loop.waits_for_disk = !list_empty(&server->disk.tasks_waiting);
     if (server->is_stopped) {
         start_stop_timeout(server);
         if (disk_is_idle(&server->disk)) {

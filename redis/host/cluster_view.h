@@ -240,7 +240,8 @@ struct server_request {
 /* What the client side can ask of its node. */
 struct clients_io {
     void *context;
-    const struct now *now; /* The time of the current step. */
+    const struct now *now;    /* The time of the current step. */
+    const uint32_t *spare_us; /* The idle time that the node has to spare; 0: it is saturated. */
     /* Append a copy of `bytes` to the client's output. */
     void (*send)(void *context, uint64_t client, struct bytes bytes);
     /* Return a copy of `bytes` that stays valid until the effects of this step are carried out. */

@@ -17,6 +17,7 @@ enum {
     PARSE_NS = 500,       /* What a request costs before it is executed. */
     /* A node's cost recurs at each replica, so a smaller factor would leave no time for others. */
     PAUSE_FACTOR = 4,
+    SPARE_DIVISOR = 4,    /* A turn gets this part of the spare time: more work will follow. */
     LEARNING_DIVISOR = 8, /* The weight of a new sample in the moving average is 1/8. */
     /* A turn is short. If it were spread over all pipelines, each reply would take a system call.
      */
@@ -108,6 +109,13 @@ static void enqueue(struct session *session, unsigned queue)
     }
 }
 
+/* Return the length of a turn. Large commands gain nothing from this node's spare time, because one
+ * of them can keep another node busy for long. */
+static uint64_t turn_us(const struct clients *clients, bool is_large)
+{
+    return clients->options->user_turn_us + (is_large ? 0 : *clients->io.spare_us / SPARE_DIVISOR);
+}
+
 /* ---- Every request ---- */
 
 /* Return the time in which the user's token bucket gains one request, or 0 if it has no limit. */
@@ -124,7 +132,7 @@ static uint64_t request_ready_ns(const struct clients *clients, const struct acc
 {
     const struct account_admission *user = &account->admission;
     uint64_t ready_ns =
-        user->busy_ns >= clients->options->user_turn_us * NS_PER_US ? user->polled_ns + 1 : 0;
+        user->busy_ns >= turn_us(clients, false) * NS_PER_US ? user->polled_ns + 1 : 0;
 
     if (token_ns(account) > 0 && !hold_is_draining(clients)) {
         uint64_t full_ns = user->full_ns + token_ns(account);
@@ -246,11 +254,13 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
         (turns->running_count * RESERVE_DIVISOR >= window || load.running >= limit + window)) {
         return UINT64_MAX;
     }
-    if (turns->used_us < clients->options->user_turn_us) {
+    if (turns->used_us < turn_us(clients, is_large)) {
         return 0;
     }
+    uint64_t pause_us =
+        *clients->io.spare_us > 0 && !is_large ? 0 : PAUSE_FACTOR * turns->running_us;
     /* The pause also ends when the other users become idle. */
-    return MIN(turns->ended_ns + 1 + PAUSE_FACTOR * turns->running_us * NS_PER_US,
+    return MIN(turns->ended_ns + 1 + pause_us * NS_PER_US,
                account_rivals_until_ns(clients, account));
 }
 
@@ -262,9 +272,10 @@ static bool has_competitors(const struct account *account, bool is_regional, boo
                     : !list_empty(&queues[QUEUE_SINGLE]) || !list_empty(&queues[QUEUE_PIPELINED]);
 }
 
-static void charge(const struct invocation *in, struct admission_turns *turns, uint64_t cost_us)
+static void charge(const struct invocation *in, bool is_regional, bool is_large, uint64_t cost_us)
 {
-    bool is_new_turn = turns->used_us >= in->clients->options->user_turn_us;
+    struct admission_turns *turns = &in->session->account->admission.turns[is_regional][is_large];
+    bool is_new_turn = turns->used_us >= turn_us(in->clients, is_large);
 
     turns->used_us = (is_new_turn ? 0 : turns->used_us) + cost_us;
     turns->ended_ns = in->clients->now.ns;
@@ -290,7 +301,7 @@ bool admission_try(const struct invocation *in, bool is_regional)
     if ((session->admission.grants > 0 || !has_competitors(account, is_regional, is_large)) &&
         command_ready_ns(clients, account, is_regional, is_large) <= clients->now.ns) {
         if (cost_us > 0) {
-            charge(in, &account->admission.turns[is_regional][is_large], cost_us);
+            charge(in, is_regional, is_large, cost_us);
         }
         return true;
     }
@@ -412,7 +423,7 @@ bool admission_has_spare(const struct call *call)
         inflight_load(clients, is_regional).weight < admission->window - admission->window / 4;
 
     admission->fanout_waits = admission->fanout_waits || !spare;
-    return spare && !account_has_rivals(clients, call->account);
+    return spare && (*clients->io.spare_us > 0 || !account_has_rivals(clients, call->account));
 }
 
 uint32_t admission_stalled_count(const struct clients *clients)

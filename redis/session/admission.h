@@ -25,6 +25,10 @@
  *     its requests are slow, its work in flight grows only with the square root of their latency.
  *   - A full window does not hold back a user that has little in flight.
  *
+ * A node that is idle more than half of the time is not saturated: its requests wait for fsyncs or
+ * distant replicas, which delays nobody else. The turns of small commands then grow with its spare
+ * time, so that a pipeline still shares one fsync, and no pause follows them.
+ *
  * A command's cost follows from its keys and bytes, and from the reply sizes and execution times of
  * the user's last such commands. It thus includes scripts, also those that other nodes execute.
  *
@@ -46,7 +50,7 @@ enum { ADMISSION_QUEUES_COUNT = 7 };
 /* The turns of one user's small or large commands, regional or not. Costs are in microseconds. */
 struct admission_turns {
     uint64_t used_us;  /* The cost of the commands of the current turn. */
-    uint64_t ended_ns; /* When that reached user-turn-us. */
+    uint64_t ended_ns; /* When the last of them started. */
     uint64_t running_us;
     uint32_t running_count;
 };
@@ -127,9 +131,9 @@ void admission_on_result(struct clients *clients, uint32_t elapsed_ms);
 /* Fit the window to admitted-requests-max, which may have changed. */
 void admission_on_options_changed(struct clients *clients);
 
-/* Return true if a multi-key command may start extra operations: no other user is active, no
- * session is queued, and a quarter of the window is free. The last two count as demand for a larger
- * window. */
+/* Return true if a multi-key command may start extra operations: the node has spare time or no
+ * other user is active, no session is queued, and a quarter of the window is free. The last two
+ * count as demand for a larger window. */
 bool admission_has_spare(const struct call *call);
 /* Return the number of operations that only wait for suspect replicas. These operations use no
  * resources, and do not count against the window. */

@@ -108,6 +108,7 @@ struct fake {
     unsigned accepted;            /* The number of accepted RF.RECOVER requests. */
     struct verify_result verified;
     uint64_t (*clock_ns)(void);
+    uint32_t spare_us;
     struct fake *second; /* If not NULL: the node that responds about the clients of n2. */
 };
 
@@ -823,6 +824,7 @@ static inline void fake_start(struct fake *fake)
         .log = fake_io_log,
         .stop = fake_io_stop,
         .clock_ns = fake->clock_ns,
+        .spare_us = &fake->spare_us,
     };
     fake->budget.limit = &fake->options.clients_max_bytes;
     fake->clients = clients_new(&fake->options, &io, fake->now, 42);

@@ -1,5 +1,6 @@
 /* tests/unit/node/io/test_loop.c - streams over a socket pair: batched writes, bounded queues and
  * graceful closing. */
+#include "base/time_units.h"
 #include "node/io/tcp_stream.h"
 
 #include <string.h>
@@ -542,6 +543,29 @@ TEST(an_overdue_deadline_does_not_wait_unless_it_recurs_without_events)
     ck_assert_uint_eq(iterations, LOOP_OVERDUE_MAX + 2);
 }
 
+/* Stamp an event after an iteration and a poll of the given lengths. */
+static bool has_spare_time_after(uint64_t busy_s, uint64_t idle_s)
+{
+    struct event event = {.type = EVENT_TIMER};
+
+    loop.is_time_fresh = false;
+    loop.polled_ns = uv_hrtime() - idle_s * NS_PER_SECOND;
+    loop.woken_ns = loop.polled_ns - busy_s * NS_PER_SECOND;
+    loop_stamp(&loop, &event);
+    return event.spare_us > 0;
+}
+
+TEST(a_loop_has_spare_time_after_an_idle_poll_unless_reads_queue_for_the_disk)
+{
+    memset(&loop, 0, sizeof(loop));
+    ck_assert(has_spare_time_after(2, 1));
+    loop.waits_for_disk = true;
+    ck_assert(!has_spare_time_after(0, 1));
+    loop.waits_for_disk = false;
+    ck_assert(has_spare_time_after(0, 1));
+}
+END_TEST
+
 enum { FLOOD = 3 * LOOP_ACCEPTS_MAX };
 
 static uv_tcp_t listener, accepted[FLOOD];
@@ -607,4 +631,5 @@ UNIT_MAIN(a_flood_of_connections_does_not_keep_an_iteration_from_ending,
           a_closing_stream_times_out, a_broken_stream_is_reported_once_after_its_last_bytes,
           a_half_closed_stream_can_still_send, a_paused_stream_is_not_read,
           a_fast_sender_is_read_once_per_iteration, small_outputs_are_flushed_first,
+          a_loop_has_spare_time_after_an_idle_poll_unless_reads_queue_for_the_disk,
           input_after_a_pause_gets_a_fresh_timestamp)

@@ -126,6 +126,36 @@ TEST(a_user_whose_work_is_done_waits_only_for_the_event_loop)
 }
 END_TEST
 
+TEST(spare_time_lengthens_the_turns_and_ends_the_pauses)
+{
+    struct fake *fake = shared_node();
+
+    fake->spare_us = 800; /* This triples the turn. */
+    flood(fake);
+    ck_assert_uint_eq(inflight_count(fake->clients), 3 * TURN_GETS);
+    fake->spare_us = 1;
+    pass(fake, 1);
+    ck_assert_uint_eq(inflight_count(fake->clients), 4 * TURN_GETS);
+    fake->spare_us = 0;
+    pass(fake, PAUSE_NS);
+    ck_assert_uint_eq(inflight_count(fake->clients), 4 * TURN_GETS);
+    fake_free(fake);
+}
+END_TEST
+
+TEST(a_user_that_only_monitors_causes_no_turns)
+{
+    struct fake *fake = node_with_users();
+
+    (void)fake_ask(fake, LIGHT, "INFO server");
+    expect_of(fake, LIGHT, "PING", "+PONG\r\n");
+    fake->later = true;
+    flood(fake);
+    ck_assert_uint_eq(inflight_count(fake->clients), admission_window(fake->clients));
+    fake_free(fake);
+}
+END_TEST
+
 TEST(turns_end_when_the_other_user_has_become_idle)
 {
     struct fake *fake = shared_node();
@@ -386,7 +416,8 @@ END_TEST
 UNIT_MAIN(a_lone_user_gets_the_whole_window_and_another_user_still_starts_at_once,
           a_user_pauses_after_each_turn_in_proportion_to_its_work_in_flight,
           a_user_whose_work_is_done_waits_only_for_the_event_loop,
-          turns_end_when_the_other_user_has_become_idle,
+          spare_time_lengthens_the_turns_and_ends_the_pauses,
+          a_user_that_only_monitors_causes_no_turns, turns_end_when_the_other_user_has_become_idle,
           a_user_at_another_node_counts_as_soon_as_it_is_active,
           one_connection_gets_as_much_of_a_full_window_as_forty,
           commands_without_data_share_one_turn_over_all_connections,
