@@ -574,6 +574,24 @@ static uint32_t channels_of(const struct command *command, uint32_t argc, uint32
     return strcmp(command->name, "publish") == 0 || strcmp(command->name, "spublish") == 0;
 }
 
+/* Return false for a command of Ringfort that shows what a denied command of Redis would show.
+ * Rules that were written for Redis, such as `+@read -hgetall`, do not name the former. */
+static bool allows_counterpart(const struct acl_selector *selector, const struct command *command)
+{
+    static const char *const COUNTERPARTS[][2] = {
+        {"rf.largest", "scan"},      {"rf.peek|hash", "hgetall"},  {"rf.peek|list", "lrange"},
+        {"rf.peek|set", "smembers"}, {"rf.peek|stream", "xrange"}, {"rf.peek|string", "get"},
+        {"rf.peek|zset", "zrange"},  {"rf.users", "acl|list"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(COUNTERPARTS); i++) {
+        if (strcmp(command->name, COUNTERPARTS[i][0]) == 0) {
+            return acl_selector_has_command(selector, (unsigned)redis_id(COUNTERPARTS[i][1]));
+        }
+    }
+    return true;
+}
+
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget)
@@ -585,6 +603,9 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
         unsigned id = acl_command_id(selector->table, command);
         if (!acl_selector_has_command(selector, id) &&
             !allows_first_arg(selector, id, command, argv, argc)) {
+            return ACL_DENIED_COMMAND;
+        }
+        if (id >= REDIS_COMMANDS_COUNT && !allows_counterpart(selector, command)) {
             return ACL_DENIED_COMMAND;
         }
     }

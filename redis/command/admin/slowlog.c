@@ -149,7 +149,9 @@ static void add_entry(struct call *call, enum log_kind kind, uint64_t figure,
     if (call->session != NULL) {
         memcpy(entry->address, call->session->address, sizeof(entry->address));
         memcpy(entry->name, call->session->name, sizeof(entry->name));
-        buf_put_bytes(&entry->user, call->session->user->name);
+    }
+    if (call->account->user != NULL) { /* The client of a slow command has often left. */
+        buf_put_bytes(&entry->user, call->account->user->name);
     }
     list_push_front(&log->entries, &entry->link);
     log->count++;
@@ -386,11 +388,15 @@ static void on_entries(struct call *call, const struct survey_item *items, size_
 enum run run_rf_slowlog(struct invocation *in)
 {
     const struct acl_user *user = in->session->user;
+    const struct bytes get[] = {BYTES_LITERAL("SLOWLOG"), BYTES_LITERAL("GET")};
+    const struct command *command = command_find_called(&in->clients->index, get, 2);
+    uint32_t denied_at;
+    bool sees_others =
+        acl_reads_every_key(user) && acl_check(user, command, get, 2, &denied_at) == ACL_ALLOWED;
     struct buf request;
 
     buf_init(&request, CLIENTS_BUF_SIZE_MAX);
-    buf_put_varint(&request,
-                   acl_reads_every_key(user) ? acl_databases(user, &in->clients->index) : 0);
+    buf_put_varint(&request, sees_others ? acl_databases(user, &in->clients->index) : 0);
     effects_put_string(&request, user->name);
     survey_start(in->call, &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request),
                                             slowlog_respond, on_entries});

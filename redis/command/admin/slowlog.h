@@ -26,8 +26,8 @@ enum run run_slowlog_len(struct invocation *in);
 /* SLOWLOG RESET: discard all entries. */
 enum run run_slowlog_reset(struct invocation *in);
 /* RF.SLOWLOG: reply with the newest entries of all nodes, each followed by its node, user and
- * database. Those of other users are shown only to a user who may read every key of the database.
- */
+ * database. Those of other users are shown only to a user who may run SLOWLOG GET and read every
+ * key of the database. */
 enum run run_rf_slowlog(struct invocation *in);
 /* Respond to another node's RF.SLOWLOG (session/survey.h). Return false if `request` is malformed.
  */
