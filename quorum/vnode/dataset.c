@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/vnode/readiness.h"
 #include "quorum/vnode/summary.h"
 #include "quorum/vnode/vnodes.h"
 #include "ring/configuration.h"
@@ -191,6 +192,7 @@ static void on_timer(void *context, struct timer *timer)
     struct env *env = dataset->env;
     uint16_t *reported = ARENA_ARRAY(&env->step, uint16_t, env->options.partitions_count);
     uint32_t count = 0;
+    bool is_behind = false;
 
     (void)dataset_totals(dataset);
     for (uint32_t i = 0; i < env->options.partitions_count; i++) {
@@ -199,7 +201,12 @@ static void on_timer(void *context, struct timer *timer)
             read_summary(dataset, partition);
             callback_run(&dataset->on_changed, NULL);
         }
-        if (dataset->rows[partition].is_local && vnode_runs_deletes(dataset->vnodes, partition)) {
+        if (!dataset->rows[partition].is_local || !vnode_runs_deletes(dataset->vnodes, partition)) {
+            continue;
+        }
+        if (readiness_is_behind(dataset->readiness, partition)) {
+            is_behind = true;
+        } else {
             reported[count++] = partition;
         }
     }
@@ -209,7 +216,8 @@ static void on_timer(void *context, struct timer *timer)
             report_to(dataset, member, reported, count);
         }
     }
-    timer_set(env->background, timer, env->now.ns + CHECK_MS * NS_PER_MS);
+    timer_set(env->background, timer,
+              env->now.ns + members_broadcast_interval_ns(env, is_behind ? CHANGED_MS : CHECK_MS));
 }
 
 static void report_within(struct dataset *dataset, uint32_t delay_ms)
@@ -230,6 +238,11 @@ static void on_changed(void *context, uint64_t token, const void *result)
                                                                            : CHANGED_MS);
     }
     callback_run(&dataset->on_changed, NULL);
+}
+
+void dataset_on_member_live(struct dataset *dataset)
+{
+    report_within(dataset, 0);
 }
 
 void dataset_watch(struct dataset *dataset, struct callback watcher)
@@ -262,7 +275,7 @@ bool dataset_is_short(const struct dataset *dataset, uint16_t member)
     return dataset->peers[member].is_short;
 }
 
-void dataset_init(struct dataset *dataset, struct summary *summary)
+void dataset_init(struct dataset *dataset, struct summary *summary, struct readiness *readiness)
 {
     struct env *env = summary->env;
 
@@ -270,6 +283,7 @@ void dataset_init(struct dataset *dataset, struct summary *summary)
         .env = env,
         .vnodes = summary->vnodes,
         .summary = summary,
+        .readiness = readiness,
         .rows = mem_alloc_zero(env->options.partitions_count, sizeof(struct dataset_row)),
         .totals.bytes = DATASET_EMPTY_BYTES,
         .timer = {.fire = on_timer, .context = dataset, .rank = TIMER_RANK_SWEEP},

@@ -3,7 +3,8 @@
  * Every node has a table with the figures of every partition. It takes those of its own replicas
  * from the summary (summary.h), as they change. The others come in MESSAGE_DATASET from the replica
  * that runs the partition's deletes. A report replaces a row, so no partition counts twice while
- * nodes disagree about that replica, and a partition without one keeps its last figures.
+ * nodes disagree about that replica, and a partition without one keeps its last figures. So
+ * does a partition whose replica is catching up, since others would evict for its deleted keys.
  *
  * The cost follows the number of partitions and members, and not that of keys. Pure. */
 #pragma once
@@ -14,6 +15,7 @@
 
 struct env;
 struct message;
+struct readiness;
 struct summary;
 struct vnodes;
 
@@ -51,6 +53,7 @@ struct dataset {
     struct env *env;
     struct vnodes *vnodes;
     struct summary *summary;
+    struct readiness *readiness;
 
     struct dataset_row *rows; /* By partition. */
     struct dataset_totals totals;
@@ -66,8 +69,8 @@ struct dataset {
     struct callback on_changed;
 };
 
-/* Initialize for an empty cluster. `summary` must outlive the struct. */
-void dataset_init(struct dataset *dataset, struct summary *summary);
+/* Initialize for an empty cluster. The arguments must outlive the struct. */
+void dataset_init(struct dataset *dataset, struct summary *summary, struct readiness *readiness);
 /* Free all memory. */
 void dataset_release(struct dataset *dataset);
 /* Return the current figures, borrowed until the next call of the module. */
@@ -81,5 +84,7 @@ void dataset_count_eviction(struct dataset *dataset, uint8_t database);
 void dataset_set_short(struct dataset *dataset, bool is_short);
 /* Return true if a member, which may be this node, has last reported that. */
 bool dataset_is_short(const struct dataset *dataset, uint16_t member);
+/* Report soon, because a member has become live and may know no sizes. */
+void dataset_on_member_live(struct dataset *dataset);
 /* Handle a MESSAGE_DATASET. Entries for unknown partitions are ignored. */
 void dataset_on_message(struct dataset *dataset, uint16_t from, const struct message *message);

@@ -12,7 +12,7 @@ void vnode_layer_init(struct vnode_layer *layer, struct env *env)
     readiness_init(&layer->readiness, &layer->vnodes);
     sweep_schedule_init(&layer->schedule, &layer->vnodes, &layer->due);
     summary_init(&layer->summary, &layer->schedule);
-    dataset_init(&layer->dataset, &layer->summary);
+    dataset_init(&layer->dataset, &layer->summary, &layer->readiness);
     access_init(&layer->access, env);
     quarantine_init(&layer->quarantine, &layer->summary);
     orphan_set_init(&layer->orphans, &layer->vnodes);
