@@ -190,11 +190,17 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
 
 static bool check_maxmemory(struct invocation *in)
 {
-    if (maxmemory_refuses(in->clients, in->session->database)) {
-        reply_error(&in->reply, ERROR_OOM);
-        return false;
+    struct session *session = in->session;
+
+    if (!maxmemory_refuses(in->clients, session->database)) {
+        return true;
     }
-    return true;
+    in->must_hold = in->call == NULL && session->multi == NULL && session->nested == NULL &&
+                    maxmemory_is_unsettled(session);
+    if (!in->must_hold) {
+        reply_error(&in->reply, ERROR_OOM);
+    }
+    return in->must_hold;
 }
 
 /* A starting node holds every command until it knows the users. After that, a node with unconfirmed
@@ -429,6 +435,9 @@ void dispatch_announce(struct invocation *in)
     activity_on_request(in);
     in->clients->stats.commands++;
     in->call->writes = in->command->traits.access.writes;
+    if (in->call->writes) {
+        in->session->wrote_ns = in->clients->now.ns;
+    }
 }
 
 static enum run run_command(struct invocation *in)
@@ -566,6 +575,9 @@ void dispatch_on_done(struct call *call)
 
     if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
         multi_queue_refuse_watch(call->session);
+    }
+    if (call->session != NULL && (call->writes || call->command->in_multi == IN_MULTI_EXEC)) {
+        call->session->wrote_ns = clients->now.ns;
     }
     audit_end(call);
     command_stats_add(clients, call->command, us, call->failed);

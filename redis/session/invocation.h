@@ -18,7 +18,7 @@ struct invocation {
     const struct command *command;
     const struct bytes *argv; /* Borrowed until the handler returns. argv[0] is the name. */
     uint32_t argc;
-    bool must_hold;         /* The request must wait, because the node is starting or stopping. */
+    bool must_hold;         /* The request must wait a moment, as while the node starts. */
     bool exclusive;         /* The request needs the session to itself. */
     enum command_path path; /* This field and the next two are set by path_choose. */
     enum call_order order;

@@ -1,10 +1,11 @@
 #include "redis/session/maxmemory.h"
 
 #include "base/time_units.h"
+#include "quorum/vnode/dataset.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
 
-enum { RETRY_MS = 1, RETRIES_MAX = 64 };
+enum { RETRY_MS = 1, RETRIES_MAX = 64, SETTLE_INTERVALS = 4 };
 
 static bool has_limit(const struct options *options, uint8_t database)
 {
@@ -21,6 +22,18 @@ bool maxmemory_refuses(const struct clients *clients, uint8_t database)
 {
     return has_limit(clients->options, database) && clients_quorum(clients) != NULL &&
            quorum_is_out_of_memory(clients_quorum(clients), database);
+}
+
+bool maxmemory_is_unsettled(struct session *session)
+{
+    struct clients *clients = session->clients;
+    uint64_t interval_ms = MAX(clients_view(clients)->members_count, (unsigned)DATASET_LIMITED_MS);
+
+    if (session->calls.count == 0 &&
+        clients->now.ns >= session->wrote_ns + SETTLE_INTERVALS * interval_ms * NS_PER_MS) {
+        session->wrote_ns = 0;
+    }
+    return session->wrote_ns != 0;
 }
 
 /* A session with a pipeline takes all the room that there is, so each turn begins with another. */

@@ -10,6 +10,9 @@
 
 /* Return true if the commands that add data to `database` must be refused with ERROR_OOM. */
 bool maxmemory_refuses(const struct clients *clients, uint8_t database);
+/* Return true if the size may not yet reflect the session's own writes, which may have made room.
+ * A refusal must then wait. That ends a few reporting intervals after the session's last call. */
+bool maxmemory_is_unsettled(struct session *session);
 /* Return true if the session's current request, which adds data, may start. Otherwise the caller
  * blocks the session with BLOCK_EVICTION. */
 bool maxmemory_admits(struct session *session);
