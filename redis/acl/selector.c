@@ -581,7 +581,7 @@ static bool allows_counterpart(const struct acl_selector *selector, const struct
     static const char *const COUNTERPARTS[][2] = {
         {"rf.largest", "scan"},      {"rf.peek|hash", "hgetall"},  {"rf.peek|list", "lrange"},
         {"rf.peek|set", "smembers"}, {"rf.peek|stream", "xrange"}, {"rf.peek|string", "get"},
-        {"rf.peek|zset", "zrange"},  {"rf.users", "acl|list"},
+        {"rf.peek|zset", "zrange"},  {"rf.users", "acl|list"},     {"rf.get", "get"},
     };
 
     for (size_t i = 0; i < ARRAY_COUNT(COUNTERPARTS); i++) {

@@ -84,6 +84,10 @@ def a_key_has_replicas_and_siblings(cluster):
     key = wait_until(inspect, "the key can be read")
     check_equal(sorted(replica["member"] for replica in key["placement"]["replicas"]), ["n1", "n2", "n3"], "the replicas")
     check_equal({sibling["value_size"] for sibling in key["values"]["siblings"]}, {4, 2000}, "the siblings")
+    rules = "on >secret ~* +@read -get".split()
+    wait_until(lambda: call(cluster[0], ("ACL", "SETUSER", "no-get", *rules)) == ["OK"], "the user is created")
+    key = json.loads(request(cluster[0], f"key?hex={KEY.hex()}", "no-get:secret").data)
+    check("values" not in key and key["values_error"].startswith("NOPERM"), "the siblings without permission for GET")
 
 
 def browsing_only_reads_and_obeys_the_acl(cluster):
