@@ -8,8 +8,9 @@
 #include <string.h>
 
 enum {
-    ACTIVE_MS = 2500,    /* Activity outlasts one late report. */
-    REPORT_GAP_MS = 100, /* The least time before an early report. */
+    ACTIVE_MS = 100,      /* What one request adds to the activity of its user. */
+    ACTIVE_MS_MAX = 2500, /* The activity of a steady user outlasts one late report. */
+    REPORT_GAP_MS = 100,  /* The least time before an early report. */
 };
 
 const char *const USAGE_NAMES[USAGES_COUNT] = {
@@ -21,7 +22,7 @@ const char *const USAGE_NAMES[USAGES_COUNT] = {
 struct accounts {
     struct list all;
     struct map by_id; /* Without those of deleted users. */
-    /* The last two users to be active on any node. They include a rival of every user. */
+    /* The two users whose activity ends last. They include a rival of every user. */
     struct active_user {
         uint64_t id, until_ns;
     } last, previous;
@@ -111,14 +112,29 @@ size_t accounts_count(const struct clients *clients)
 
 /* ---- Active users ---- */
 
-static void note_active(struct clients *clients, uint64_t id)
+/* Keep a user active for `added_ms` longer. Other users take turns only during that time, so what
+ * they lose follows what this user asks for. */
+static void extend_activity(struct clients *clients, struct account *account, uint64_t added_ms)
 {
     struct accounts *accounts = clients->accounts;
+    uint64_t now_ns = clients->io.now->ns;
+    uint64_t until_ns = MAX(account->active_until_ns, now_ns) + added_ms * NS_PER_MS;
 
-    if (accounts->last.id != id) {
-        accounts->previous = accounts->last;
+    account->active_until_ns = MIN(until_ns, now_ns + ACTIVE_MS_MAX * NS_PER_MS);
+    const struct active_user user = {account->id, account->active_until_ns};
+    if (user.until_ns >= accounts->last.until_ns) {
+        accounts->previous = accounts->last.id != user.id ? accounts->last : accounts->previous;
+        accounts->last = user;
+    } else if (user.until_ns > accounts->previous.until_ns) {
+        accounts->previous = user;
     }
-    accounts->last = (struct active_user){id, clients->now.ns + ACTIVE_MS * NS_PER_MS};
+}
+
+/* Return the activity that the requests of a report add by their duration. Without it, a client
+ * that waits for each reply would lose its protection by being delayed. */
+static uint64_t duration_ms(const uint64_t growth[USAGES_COUNT])
+{
+    return MIN((growth[USAGE_RUN_US] + growth[USAGE_QUEUED_US]) / 1000, (uint64_t)ACTIVE_MS_MAX);
 }
 
 void account_set_active(struct clients *clients, struct account *account)
@@ -128,13 +144,18 @@ void account_set_active(struct clients *clients, struct account *account)
     if (accounts->by_id.count == 1) {
         return;
     }
-    if (account->active_until_ns <= clients->now.ns && clients_view(clients)->members_count > 1) {
+    uint64_t before_ns = account->active_until_ns;
+    uint64_t steady_ns = clients->now.ns + ACTIVE_MS_MAX / 2 * NS_PER_MS;
+    extend_activity(clients, account, ACTIVE_MS);
+    account->was_active = true;
+    /* The other nodes hear at once of a new user, and again when it has earned enough activity to
+     * last until the next regular report. */
+    bool is_new = before_ns == 0 || before_ns + ACTIVE_MS_MAX * NS_PER_MS <= clients->now.ns;
+    bool became_steady = before_ns < steady_ns && account->active_until_ns >= steady_ns;
+    if ((is_new || became_steady) && clients_view(clients)->members_count > 1) {
         timer_set_by(clients->timers, &accounts->early_report,
                      accounts->reported_ns + REPORT_GAP_MS * NS_PER_MS);
     }
-    note_active(clients, account->id);
-    account->active_until_ns = accounts->last.until_ns;
-    account->was_active = true;
 }
 
 uint64_t account_rivals_until_ns(const struct clients *clients, const struct account *account)
@@ -163,8 +184,11 @@ static bool is_zero(const uint64_t usage[USAGES_COUNT])
     return memcmp(usage, ZERO, sizeof(ZERO)) == 0;
 }
 
-static void put_entry(struct account *account, struct buf *report)
+static void put_entry(struct clients *clients, struct account *account, struct buf *report)
 {
+    if (account->was_active) {
+        extend_activity(clients, account, duration_ms(account->unreported));
+    }
     buf_put_be64(report, account->id);
     buf_put_u8(report, account->was_active);
     account->was_active = false;
@@ -186,7 +210,7 @@ void accounts_report(struct clients *clients)
             account_free(account);
         } else if (account->user != NULL &&
                    (account->was_active || !is_zero(account->unreported))) {
-            put_entry(account, &report);
+            put_entry(clients, account, &report);
         }
     }
     if (report.size > 0 && clients_view(clients)->members_count > 1) {
@@ -208,14 +232,20 @@ bool accounts_on_report(struct clients *clients, struct bytes report, struct buf
         uint64_t id = reader_be64(&in);
         /* This node may not know the user yet, or any more. */
         struct account *account = map_get(&clients->accounts->by_id, id);
-        if (reader_u8(&in) != 0) {
-            note_active(clients, id);
+        bool was_active = reader_u8(&in) != 0;
+        uint64_t growth[USAGES_COUNT];
+        for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
+            growth[usage] = reader_varint(&in);
+        }
+        if (account == NULL || in.failed) {
+            continue;
         }
         for (enum usage usage = 0; usage < USAGES_COUNT; usage++) {
-            uint64_t growth = reader_varint(&in);
-            if (account != NULL && !in.failed) {
-                account->reported[usage] += growth;
-            }
+            account->reported[usage] += growth[usage];
+        }
+        if (was_active) {
+            uint64_t count = MIN(growth[USAGE_REQUESTS], (uint64_t)ACTIVE_MS_MAX / ACTIVE_MS);
+            extend_activity(clients, account, count * ACTIVE_MS + duration_ms(growth));
         }
     }
     return !in.failed;

@@ -109,8 +109,8 @@ static void enqueue(struct session *session, unsigned queue)
     }
 }
 
-/* Return the length of a turn. Large commands gain nothing from this node's spare time, because one
- * of them can keep another node busy for long. */
+/* Return the length of a turn. That of large commands does not grow with this node's spare time,
+ * because one of them can keep another node busy for long. */
 static uint64_t turn_us(const struct clients *clients, bool is_large)
 {
     return clients->options->user_turn_us + (is_large ? 0 : *clients->io.spare_us / SPARE_DIVISOR);
@@ -257,8 +257,10 @@ static uint64_t command_ready_ns(const struct clients *clients, const struct acc
     if (turns->used_us < turn_us(clients, is_large)) {
         return 0;
     }
-    uint64_t pause_us =
-        *clients->io.spare_us > 0 && !is_large ? 0 : PAUSE_FACTOR * turns->running_us;
+    uint64_t spare_us = *clients->io.spare_us;
+    uint64_t pause_us = PAUSE_FACTOR * turns->running_us;
+    /* Spare time ends the pause of small commands. Large ones pause for what exceeds it. */
+    pause_us -= spare_us > 0 && !is_large ? pause_us : MIN(pause_us, spare_us);
     /* The pause also ends when the other users become idle. */
     return MIN(turns->ended_ns + 1 + pause_us * NS_PER_US,
                account_rivals_until_ns(clients, account));

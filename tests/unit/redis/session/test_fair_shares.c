@@ -1,5 +1,7 @@
 /* tests/unit/redis/session/test_fair_shares.c - admission control with several users. */
 #include "base/time_units.h"
+#include "redis/acl/acl.h"
+#include "redis/session/account.h"
 #include "redis/session/admission.h"
 #include "redis/session/inflight.h"
 #include "tests/lib/fakes/clients_fake.h"
@@ -163,6 +165,94 @@ TEST(turns_end_when_the_other_user_has_become_idle)
     pass(fake, 3 * NS_PER_SECOND);
     flood(fake);
     ck_assert_uint_eq(inflight_count(fake->clients), admission_window(fake->clients));
+    fake_free(fake);
+}
+END_TEST
+
+/* Let "light" send a GET every `gap_ms` to `there` for ten seconds. Return for how many
+ * milliseconds "heavy" has had to take turns at `here`. */
+static unsigned ms_in_turns(bool is_same_node, unsigned gap_ms, unsigned latency_ms)
+{
+    struct fake *there = node_with_users(), *here = is_same_node ? there : node_with_users();
+    const struct account *heavy = NULL;
+    unsigned count = 0;
+
+    LIST_FOR (item, accounts_all(here->clients)) {
+        const struct account *account = CONTAINER_OF(item, struct account, link);
+        heavy = bytes_equal(account->user->name, BYTES_LITERAL("heavy")) ? account : heavy;
+    }
+    there->second = is_same_node ? NULL : here;
+    for (unsigned ms = 0; ms < 10000; ms++) {
+        if (ms % gap_ms == 0) {
+            there->later = true;
+            fake_send(there, LIGHT, "GET k\r\n");
+            there->later = false;
+        }
+        if (ms % gap_ms == latency_ms) {
+            fake_answer_all(there);
+            ck_assert_str_eq(fake_read(there, LIGHT), "$-1\r\n");
+        }
+        if (ms % 1000 == 999) {
+            clients_on_stats(there->clients, there->now);
+        }
+        pass(there, NS_PER_MS);
+        here->now = there->now;
+        count += account_rivals_until_ns(here->clients, heavy) >= here->now.ns;
+    }
+    fake_free(here);
+    if (!is_same_node) {
+        fake_free(there);
+    }
+    return count;
+}
+
+TEST(the_time_in_turns_follows_what_the_other_user_asks_for)
+{
+    for (int is_same_node = 0; is_same_node <= 1; is_same_node++) {
+        ck_assert_uint_le(ms_in_turns(is_same_node, 1000, 0), 1300);
+        ck_assert_uint_ge(ms_in_turns(is_same_node, 1000, 0), 1000);
+        ck_assert_uint_le(ms_in_turns(is_same_node, 250, 0), 4300);
+        ck_assert_uint_ge(ms_in_turns(is_same_node, 100, 0), 9000);
+        ck_assert_uint_ge(ms_in_turns(is_same_node, 10, 0), 9900);
+    }
+}
+END_TEST
+
+TEST(a_user_that_asks_for_little_because_it_is_delayed_stays_protected)
+{
+    ck_assert_uint_ge(ms_in_turns(true, 700, 699), 8500);
+    ck_assert_uint_ge(ms_in_turns(false, 700, 699), 8500);
+}
+END_TEST
+
+TEST(one_request_of_another_user_holds_a_flood_back_only_briefly)
+{
+    struct fake *fake = shared_node();
+
+    flood(fake);
+    ck_assert_uint_eq(inflight_count(fake->clients), TURN_GETS);
+    pass(fake, 100 * NS_PER_MS);
+    ck_assert_uint_eq(inflight_count(fake->clients), admission_window(fake->clients));
+    fake_free(fake);
+}
+END_TEST
+
+TEST(large_commands_pause_only_for_what_exceeds_the_spare_time)
+{
+    struct fake *fake = shared_node();
+
+    fake->spare_us = 2000; /* The pause after five commands that each cost a turn. */
+    for (uint64_t client = HEAVY; client < HEAVY_END; client++) {
+        fake_send(fake, client, "MGET");
+        for (unsigned i = 0; i < TURN_GETS; i++) {
+            fake_send(fake, client, " k");
+        }
+        fake_send(fake, client, "\r\n");
+    }
+    for (unsigned i = 0; i < 20; i++) {
+        pass(fake, 1);
+    }
+    ck_assert_uint_eq(admission_queued_count(fake->clients), HEAVY_END - HEAVY - 6);
     fake_free(fake);
 }
 END_TEST
@@ -418,6 +508,10 @@ UNIT_MAIN(a_lone_user_gets_the_whole_window_and_another_user_still_starts_at_onc
           a_user_whose_work_is_done_waits_only_for_the_event_loop,
           spare_time_lengthens_the_turns_and_ends_the_pauses,
           a_user_that_only_monitors_causes_no_turns, turns_end_when_the_other_user_has_become_idle,
+          the_time_in_turns_follows_what_the_other_user_asks_for,
+          a_user_that_asks_for_little_because_it_is_delayed_stays_protected,
+          one_request_of_another_user_holds_a_flood_back_only_briefly,
+          large_commands_pause_only_for_what_exceeds_the_spare_time,
           a_user_at_another_node_counts_as_soon_as_it_is_active,
           one_connection_gets_as_much_of_a_full_window_as_forty,
           commands_without_data_share_one_turn_over_all_connections,
