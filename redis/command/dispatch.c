@@ -188,19 +188,16 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
     return false;
 }
 
+/* A script is refused only when it runs, but it must wait as any other command. */
 static bool check_maxmemory(struct invocation *in)
 {
-    struct session *session = in->session;
-
-    if (!maxmemory_refuses(in->clients, session->database)) {
-        return true;
-    }
-    in->must_hold = in->call == NULL && session->multi == NULL && session->nested == NULL &&
-                    maxmemory_is_unsettled(session);
-    if (!in->must_hold) {
+    in->must_hold = in->call == NULL && maxmemory_must_wait(in->session);
+    if (!in->must_hold && in->command->traits.access.denyoom &&
+        maxmemory_refuses_request(in->session)) {
         reply_error(&in->reply, ERROR_OOM);
+        return false;
     }
-    return in->must_hold;
+    return true;
 }
 
 /* A starting node holds every command until it knows the users. After that, a node with unconfirmed
@@ -235,8 +232,9 @@ static bool check_node(struct invocation *in)
         return false;
     }
     if (hold_may_serve(in->session, in->call, view)) {
-        return !in->command->traits.access.denyoom ||
-               (check_maxmemory(in) && check_disk_space(in, view));
+        return !command_adds_data(in->command) ||
+               (check_maxmemory(in) &&
+                (!in->command->traits.access.denyoom || check_disk_space(in, view)));
     }
     in->must_hold = hold_should_wait(in->session, in->call, view);
     if (!in->must_hold) {
@@ -435,7 +433,7 @@ void dispatch_announce(struct invocation *in)
     activity_on_request(in);
     in->clients->stats.commands++;
     in->call->writes = in->command->traits.access.writes;
-    if (in->call->writes) {
+    if (in->call->writes && !command_adds_data(in->command)) {
         in->session->wrote_ns = in->clients->now.ns;
     }
 }
@@ -576,7 +574,8 @@ void dispatch_on_done(struct call *call)
     if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
         multi_queue_refuse_watch(call->session);
     }
-    if (call->session != NULL && (call->writes || call->command->in_multi == IN_MULTI_EXEC)) {
+    if (call->session != NULL && ((call->writes && !command_adds_data(call->command)) ||
+                                  call->command->in_multi == IN_MULTI_EXEC)) {
         call->session->wrote_ns = clients->now.ns;
     }
     audit_end(call);

@@ -6,6 +6,7 @@
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/login.h"
+#include "redis/session/maxmemory.h"
 #include "redis/session/multi_queue.h"
 
 /* A web page can make a browser send HTTP to this port, with commands in the body. As in Redis, the
@@ -92,6 +93,9 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     }
     if (rule == IN_MULTI_EXEC) {
         return multi_begin_exec(&in);
+    }
+    if (in.must_hold && maxmemory_must_wait(session)) { /* Any other hold is left to EXEC. */
+        return dispatch_wait_reason(&in);
     }
     multi_add(&in);
     return dispatch_reply(&in);

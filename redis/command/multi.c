@@ -413,7 +413,9 @@ enum session_block multi_begin_exec(struct invocation *in)
         return multi_abort(in);
     }
     session->input.request_size = multi->commands.size + multi->requests.size; /* For admission. */
-    enum session_block block = multi->is_atomic ? dispatch_wait_reason(&survey.waiter) : BLOCK_NONE;
+    enum session_block block = multi->is_atomic || survey.waiter.must_hold
+                                   ? dispatch_wait_reason(&survey.waiter)
+                                   : BLOCK_NONE;
     if (block != BLOCK_NONE) {
         return block;
     }

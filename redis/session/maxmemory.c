@@ -1,6 +1,7 @@
 #include "redis/session/maxmemory.h"
 
 #include "base/time_units.h"
+#include "quorum/gc/size_limit.h"
 #include "quorum/vnode/dataset.h"
 #include "redis/session/call.h"
 #include "redis/session/session.h"
@@ -24,9 +25,25 @@ bool maxmemory_refuses(const struct clients *clients, uint8_t database)
            quorum_is_out_of_memory(clients_quorum(clients), database);
 }
 
-bool maxmemory_is_unsettled(struct session *session)
+bool maxmemory_refuses_request(const struct session *session)
 {
     struct clients *clients = session->clients;
+
+    if (session->multi == NULL || multi_queue_is_running(session->multi)) {
+        return maxmemory_refuses(clients, session->database);
+    }
+    return clients->options->maxmemory != 0 && clients_quorum(clients) != NULL &&
+           quorum_is_out_of_memory(clients_quorum(clients), LIMIT_CLUSTER);
+}
+
+bool maxmemory_must_wait(struct session *session)
+{
+    struct clients *clients = session->clients;
+
+    if (session->wrote_ns == 0 || !maxmemory_refuses(clients, session->database) ||
+        session->nested != NULL || multi_queue_is_running(session->multi)) {
+        return false;
+    }
     uint64_t interval_ms = MAX(clients_view(clients)->members_count, (unsigned)DATASET_LIMITED_MS);
 
     if (session->calls.count == 0 &&

@@ -10,9 +10,13 @@
 
 /* Return true if the commands that add data to `database` must be refused with ERROR_OOM. */
 bool maxmemory_refuses(const struct clients *clients, uint8_t database);
-/* Return true if the size may not yet reflect the session's own writes, which may have made room.
- * A refusal must then wait. That ends a few reporting intervals after the session's last call. */
-bool maxmemory_is_unsettled(struct session *session);
+/* The same for the session's current request. A queued command may follow a SELECT, so only the
+ * cluster's limit refuses it before it runs. */
+bool maxmemory_refuses_request(const struct session *session);
+/* Return true if the session's current request, which may add data, must wait instead of being
+ * refused, because the size may not yet reflect the session's own deletes. That ends a few
+ * reporting intervals after the session's last call. */
+bool maxmemory_must_wait(struct session *session);
 /* Return true if the session's current request, which adds data, may start. Otherwise the caller
  * blocks the session with BLOCK_EVICTION. */
 bool maxmemory_admits(struct session *session);
