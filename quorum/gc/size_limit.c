@@ -39,7 +39,8 @@ static void check_disks(struct size_limits *limits)
 
 /* A delete frees no space at once, so the free space cannot tell when to stop. It gives the amount
  * to delete in each period instead: nothing at the margin, and half of the data at the reserve. The
- * store compacts a range only when a good part of it is deleted, so less would free nothing. */
+ * store compacts a range only when a good part of it is deleted, so less would free nothing.
+ * Nothing is deleted if the disk would be below its reserve even without the data. */
 void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
 {
     const struct env *env = limits->env;
@@ -51,7 +52,9 @@ void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
         limits->period_end_ns = env->now.ns + DISK_PERIOD_MS * NS_PER_MS;
     }
     uint64_t data_bytes = totals->local_bytes + totals->local_freed_bytes - limits->freed_before;
-    uint64_t margin_bytes = MIN(reserve_bytes, data_bytes * MAX(env->config->instances, 1U)) / 2;
+    uint64_t disk_bytes = data_bytes * MAX(env->config->instances, 1U);
+    bool can_help = disk_bytes > reserve_bytes - MIN(free_bytes, reserve_bytes);
+    uint64_t margin_bytes = can_help ? MIN(reserve_bytes, disk_bytes) / 2 : 0;
     uint64_t above_bytes = MIN(free_bytes - MIN(free_bytes, reserve_bytes), margin_bytes);
     double depth = 1 - (double)above_bytes / (double)MAX(margin_bytes, (uint64_t)1);
 
