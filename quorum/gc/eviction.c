@@ -51,6 +51,21 @@ static uint64_t reported_ns(const struct env *env)
     return env->now.ns + 2 * members_broadcast_interval_ns(env, DATASET_LIMITED_MS);
 }
 
+/* Return when a node whose deletes have just ended may take its next share. A replica of all data
+ * sees the evictions of others without a report. It still waits for them while the excess is large,
+ * because their shares are then large too. */
+static uint64_t next_share_ns(struct eviction *eviction, unsigned index)
+{
+    const struct dataset_totals *totals = dataset_totals(&eviction->layer->dataset);
+    const struct size_limit limit = size_limit_of(&eviction->limits, index);
+    uint64_t excess_bytes = limit.used_bytes - MIN(limit.max_bytes, limit.used_bytes);
+
+    return totals->local_bytes + DATASET_EMPTY_BYTES == totals->bytes &&
+                   excess_bytes <= 2 * (limit.max_bytes / LIMIT_SLACK_DIVISOR)
+               ? eviction->env->now.ns + CHECK_MS * NS_PER_MS
+               : reported_ns(eviction->env);
+}
+
 /* -- Deletes. */
 
 static uint32_t deletes_max(const struct env *env)
@@ -68,7 +83,7 @@ static void end_delete(struct eviction *eviction, struct eviction_delete *delete
     eviction->deletes_count--;
     share->running_bytes -= delete->bytes;
     if (share->running_bytes == 0) {
-        share->settled_ns = reported_ns(eviction->env);
+        share->settled_ns = next_share_ns(eviction, delete->limit);
     }
     if (has_evicted) {
         eviction->env->stats.keys_evicted++;
