@@ -282,7 +282,9 @@ static void on_sampled(void *context)
     struct eviction_share *share = &eviction->shares[eviction->turn];
     struct candidate *candidates = (void *)round->candidates.data;
     size_t count = round->candidates.size / sizeof(*candidates);
-    size_t victims_count = MIN(MAX(count / samples_of(eviction), (size_t)1), round->victims_max);
+    /* A sample that has ended short, as among tombstones, gives up to half of its keys. */
+    size_t victims_count =
+        MIN(MAX(count / MIN(samples_of(eviction), 2U), (size_t)1), round->victims_max);
 
     if (count == 0) {
         pause_rounds(eviction);
