@@ -42,7 +42,7 @@ struct account {
     const struct acl_user *user; /* NULL once the user has been deleted. */
     uint32_t calls_count;        /* call.c: the calls that refer to the account. */
     uint32_t connections_count;  /* login.c: the sessions that count toward the user's limit. */
-    uint64_t active_until_ns;    /* On this node. */
+    uint64_t active_until_ns;    /* On any node. */
     bool was_active;             /* On this node, since its last report. */
     struct account_admission admission; /* admission.c */
     uint64_t unreported[USAGES_COUNT];  /* Of this node, since its last report. */

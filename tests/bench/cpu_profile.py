@@ -48,10 +48,10 @@ BY_FUNCTION = [
     ("Polling and thread wake-ups", r"epoll|futex|eventfd"),
 ]
 BY_FILE = [
-    ("Record cache and loads", r"quorum/vnode/(cache|store)\.c|node/io/disk\.c"),
+    ("Record cache and loads", r"quorum/vnode/(cache|store).c|node/io/disk.c"),
     ("Transactions and data types", r"quorum/(txn|scheduler)/|redis/types/"),
     ("Replication", r"quorum/|ring/"),
-    ("Peer messages", r"node/peer/|node/frames\.c"),
+    ("Peer messages", r"node/peer/|node/frames.c"),
     ("RESP and client sessions", r"redis/"),
     ("Event loop, other, and truncated stacks", r"node/|storage/"),
 ]
