@@ -77,6 +77,8 @@ static void write_script(struct buf *script, unsigned seed, enum subject subject
         unsigned a = 1 + below(&prng, nodes), b = 1 + below(&prng, nodes), dice = below(&prng, 12);
         if (dice == 0 && a != b && cuts) {
             buf_printf(script, "%s n%u n%u\n", below(&prng, 2) == 0 ? "cut" : "heal", a, b);
+        } else if (dice == 1 && a != b) { /* A value may then expire during a query. */
+            buf_printf(script, "delay n%u n%u %u\n", a, b, 1 + below(&prng, 60));
         } else if (dice < 4) {
             buf_printf(script, "skew n%u %u\n", a, below(&prng, APART_MS * (i + 1) / STEPS + 1));
         } else if (dice < 6) {

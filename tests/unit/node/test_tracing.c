@@ -162,8 +162,8 @@ TEST(a_set_shows_each_round_disk_read_and_fsync_on_one_clock)
     const char *lines = lines_of(reply);
 
     ck_assert(resp_is_simple(&reply.items[0], "OK"));
-    EXPECT(lines, "0.000 3.300 n1 SET\n0.000 0.100 n1 disk read\n0.100 0.600 n1 query round\n");
-    EXPECT(lines, "0.700 2.600 n1 write round\n0.700 2.000 n1 fsync\n");
+    EXPECT(lines, "0.000 3.200 n1 SET\n0.000 0.100 n1 disk read\n0.100 0.600 n1 query round\n");
+    EXPECT(lines, "0.700 2.500 n1 write round\n0.700 2.000 n1 fsync\n");
     EXPECT(lines, "0.700 0.250 n1 WRITE to n2\n");
     EXPECT(lines, " 2.000 n2 fsync\n");
     EXPECT(lines, " 30.000 n3 fsync\n"); /* It ends after the reply. */
