@@ -37,7 +37,7 @@ struct dataset_totals {
     uint64_t bytes;         /* Of all databases, plus DATASET_EMPTY_BYTES. */
     uint64_t peak_bytes;    /* The highest value of `bytes` that this node has seen. */
     uint64_t evicted_count; /* The keys that any node has evicted, as far as this one has heard. */
-    uint64_t evicted_counts[QUORUM_DATABASES]; /* The same, by database. */
+    uint64_t evicted_counts[QUORUM_DATABASES]; /* `evicted_count`, by database. */
 
     uint64_t local_bytes;       /* The part of `bytes` that this node's replicas hold. */
     uint64_t local_freed_bytes; /* The sum of all amounts by which those replicas have shrunk. */

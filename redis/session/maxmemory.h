@@ -10,8 +10,8 @@
 
 /* Return true if the commands that add data to `database` must be refused with ERROR_OOM. */
 bool maxmemory_refuses(const struct clients *clients, uint8_t database);
-/* The same for the session's current request. A queued command may follow a SELECT, so only the
- * cluster's limit refuses it before it runs. */
+/* Return true if the session's current request must be refused with ERROR_OOM. A queued command may
+ * follow a SELECT, so only the cluster's limit refuses it before it runs. */
 bool maxmemory_refuses_request(const struct session *session);
 /* Return true if the session's current request, which may add data, must wait instead of being
  * refused, because the size may not yet reflect the session's own deletes. That ends a few
