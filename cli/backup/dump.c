@@ -221,7 +221,7 @@ static bool write_snapshot(struct dump *dump)
 
     *dump->result = (struct dump_result){.wall_ms = sources->wall_ms};
     memcpy(dump->result->cluster_id, sources->cluster_id, sizeof(sources->cluster_id));
-    dump->exporter = exporter_new(dump->reader, dialect_of(dump));
+    dump->exporter = exporter_new(export_pages_of(dump->reader), dialect_of(dump));
     buf_init(&dump->text, SIZE_MAX);
     arena_init(&dump->arena, 4096);
     progress_begin(dump->progress);

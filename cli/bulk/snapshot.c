@@ -229,8 +229,9 @@ static void load_string(struct snapshot *snapshot, const struct rdb_record *reco
     unsigned database = (unsigned)record->database;
     uint32_t argc = record->expiry_ms == 0 ? 3 : 5;
 
-    if (record->is_encoded || record->body.size > MIN((size_t)VALUE_RECORD_MAX,
-                                                      loader_value_size_max(snapshot->loader))) {
+    if (record->form != RDB_STRING_DECODED ||
+        record->body.size >
+            MIN((size_t)VALUE_RECORD_MAX, loader_value_size_max(snapshot->loader))) {
         load_in_parts(snapshot, record);
     } else if (record->body.size >= TREE_PAGE_SIZE) { /* The SET may be a transaction. */
         (void)loader_try(snapshot->loader, database, argv, argc, put_note(snapshot, record),

@@ -121,8 +121,8 @@ static void read_string_value(struct rdb_input *input, struct rdb_record *record
     const uint8_t *start = input->reader.at;
 
     record->decoded_size = rdb_peek_string_size((struct bytes){start, reader_left(&input->reader)});
-    record->is_encoded = record->decoded_size > RDB_FILE_DECODED_MAX;
-    if (record->is_encoded) {
+    if (record->decoded_size > RDB_FILE_DECODED_MAX) {
+        record->form = RDB_STRING_ENCODED;
         rdb_read_parts(input, (struct rdb_part_sink){0});
         record->body = (struct bytes){start, (size_t)(input->reader.at - start)};
     } else {

@@ -28,6 +28,14 @@ enum rdb_record_kind {
     RDB_RECORD_MODULE_DATA, /* State of a module that belongs to no key. */
 };
 
+/* The form of the body of a string. */
+enum rdb_string_form {
+    RDB_STRING_DECODED,
+    RDB_STRING_ENCODED, /* For rdb_read_parts. */
+    /* (offset varint | size varint | bytes)..., with zeros between them. No file has this form. */
+    RDB_STRING_EXTENTS,
+};
+
 /* One record of a file. It is valid until the next call of rdb_file_next. */
 struct rdb_record {
     enum rdb_record_kind kind;
@@ -36,8 +44,8 @@ struct rdb_record {
     int64_t expiry_ms; /* Unix ms; 0: never. */
     uint8_t type_byte;
     enum value_type type;
-    struct bytes body;       /* For rdb_object_read. Of a string or library: the decoded text. */
-    bool is_encoded;         /* The body of this string is for rdb_read_parts instead. */
+    struct bytes body; /* For rdb_object_read. Of a string or library: see `form`. */
+    enum rdb_string_form form;
     uint64_t elements_count; /* Of a collection. */
     uint64_t decoded_size;   /* The bytes in those elements, or in the string. */
     const char *reason;      /* Why the record is unsupported. */

@@ -13,7 +13,7 @@
 enum { PART_SIZE = 2 << 20, ARENA_BLOCK_SIZE = 16 * 1024 };
 
 struct exporter {
-    struct snapshot_reader *reader;
+    struct export_pages supplier;
     enum rdb_dialect dialect;
     struct options limits; /* The limits of a command, which do not apply here. */
     struct data_pages source;
@@ -30,11 +30,22 @@ struct exporter {
     unsigned wanted_count;
 };
 
-struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect)
+static bool get_from_snapshot(void *reader, const struct bytes *keys, unsigned count,
+                              struct arena *arena, struct object *objects)
+{
+    return snapshot_reader_get(reader, keys, count, arena, objects);
+}
+
+struct export_pages export_pages_of(struct snapshot_reader *reader)
+{
+    return (struct export_pages){get_from_snapshot, reader};
+}
+
+struct exporter *exporter_new(struct export_pages pages, enum rdb_dialect dialect)
 {
     struct exporter *exporter = mem_alloc_zero(1, sizeof(*exporter));
 
-    exporter->reader = reader;
+    exporter->supplier = pages;
     exporter->dialect = dialect;
     exporter->limits.client_output_max_bytes = INT64_MAX;
     exporter->limits.txn_bytes_max = INT64_MAX / 4;
@@ -66,8 +77,8 @@ static void read_wanted(struct exporter *exporter)
 {
     struct object objects[SNAPSHOT_GET_KEYS_MAX];
 
-    if (!snapshot_reader_get(exporter->reader, exporter->wanted, exporter->wanted_count,
-                             &exporter->arena, objects)) {
+    if (!exporter->supplier.get(exporter->supplier.context, exporter->wanted,
+                                exporter->wanted_count, &exporter->arena, objects)) {
         longjmp(exporter->on_failure, 1);
     }
     for (unsigned i = 0; i < exporter->wanted_count; i++) {
@@ -245,4 +256,39 @@ bool exporter_convert(struct exporter *exporter, const struct version *head,
     }
     return head->type == VALUE_PAGED_STRING ? convert_string(exporter, &key, sink)
                                             : convert_collection(exporter, &key, sink);
+}
+
+static bool convert_extents(struct exporter *exporter, const struct data_key *key,
+                            struct export_sink sink)
+{
+    for (uint64_t at = 0, size = 1; at < size;) {
+        begin_part(exporter);
+        const struct string_value string = string_value_of(&exporter->call, key);
+        struct extent_iterator extents = string_value_iterate(&string, at, string.size);
+        at = size = string.size;
+        for (struct extent extent; at == size && string_value_next(&extents, &extent);) {
+            buf_put_varint(&exporter->part, extent.offset);
+            buf_put_varint(&exporter->part, extent.bytes.size);
+            buf_put_bytes(&exporter->part, extent.bytes);
+            at = exporter->part.size >= PART_SIZE ? extent_end(extent) : size;
+        }
+        if (!sink.append(sink.context, buf_bytes(&exporter->part))) {
+            return false;
+        }
+    }
+    return true;
+}
+
+bool exporter_extents(struct exporter *exporter, const struct version *head,
+                      struct export_sink sink)
+{
+    const struct data_key key = {.found = true,
+                                 .value = {.type = head->type, .bytes = head->payload}};
+
+    ASSERT(head->type == VALUE_PAGED_STRING);
+    exporter->source = (struct data_pages){read_page, prefetch_page, exporter};
+    if (setjmp(exporter->on_failure) != 0) {
+        return false;
+    }
+    return convert_extents(exporter, &key, sink);
 }

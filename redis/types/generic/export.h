@@ -17,13 +17,27 @@ struct export_sink {
     void *context;
 };
 
-/* Return an exporter that reads pages through `reader`, which is borrowed. It writes the hashes
- * with field TTLs in `dialect`, including the fields that have expired and are still stored. */
-struct exporter *exporter_new(struct snapshot_reader *reader, enum rdb_dialect dialect);
+/* Supplies the pages of one collection, with the contract of snapshot_reader_get. */
+struct export_pages {
+    bool (*get)(void *context, const struct bytes *keys, unsigned count, struct arena *arena,
+                struct object *objects);
+    void *context;
+};
+
+/* Return the pages of the snapshot that `reader` reads. The reader is borrowed. */
+struct export_pages export_pages_of(struct snapshot_reader *reader);
+/* Return an exporter that reads from `pages`. It writes the hashes with field TTLs in `dialect`,
+ * including the fields that have expired and are still stored. */
+struct exporter *exporter_new(struct export_pages pages, enum rdb_dialect dialect);
 /* Free an exporter. */
 void exporter_free(struct exporter *exporter);
 /* Pass the body of the collection or string with this `head`, or of the convergent collection with
  * these elements (quorum/record/elements.h), to `sink`. Return false if the sink
- * did, if the reader has failed, or if a page is missing or malformed. */
+ * did, if the pages cannot be read, or if a page is missing or malformed. */
 MUST_CHECK bool exporter_convert(struct exporter *exporter, const struct version *head,
+                                 struct export_sink sink);
+/* Pass the stored bytes of the VALUE_PAGED_STRING with this `head` to `sink`, in the form
+ * RDB_STRING_EXTENTS (redis/rdb/file.h). Holes cost nothing. The result is that of
+ * exporter_convert. */
+MUST_CHECK bool exporter_extents(struct exporter *exporter, const struct version *head,
                                  struct export_sink sink);

@@ -93,8 +93,13 @@ static enum rdb_result rebuild_value(struct rebuild *rebuild)
 
     /* The string gets its size first, because max-value-bytes limits how much a write may add. */
     add_size(rebuild, record->decoded_size);
-    if (record->is_encoded) {
+    if (record->form == RDB_STRING_ENCODED) {
         rdb_read_parts(rebuild->input, (struct rdb_part_sink){on_string_part, rebuild});
+    } else if (record->form == RDB_STRING_EXTENTS) {
+        for (struct reader *in = &rebuild->input->reader; reader_left(in) > 0;) {
+            uint64_t offset = reader_varint(in);
+            on_string_part(rebuild, offset, reader_bytes(in, (size_t)reader_varint(in)));
+        }
     } else {
         on_string_part(rebuild, 0, record->body);
     }
