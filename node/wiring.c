@@ -344,15 +344,15 @@ static void io_scan(void *context, uint64_t id, struct bytes from, struct bytes 
                     uint32_t entries_max, uint32_t bytes_max)
 {
     node_env_scan(env_of(context), id,
-                  &(struct storage_range){STORAGE_DATA, 0, from, to, entries_max, bytes_max});
+                  &(struct storage_range){STORAGE_DATA, 0, from, to, {0}, entries_max, bytes_max});
 }
 
 static void io_scan_family(void *context, uint64_t id, int family, struct bytes from,
                            struct bytes to, uint32_t entries_max, uint32_t bytes_max)
 {
-    node_env_scan(
-        env_of(context), id,
-        &(struct storage_range){(enum storage_family)family, 0, from, to, entries_max, bytes_max});
+    node_env_scan(env_of(context), id,
+                  &(struct storage_range){
+                      (enum storage_family)family, 0, from, to, {0}, entries_max, bytes_max});
 }
 
 static void io_log(void *context, enum log_level level, const char *text)

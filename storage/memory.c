@@ -3,6 +3,7 @@
 #include <string.h>
 
 #include "base/list.h"
+#include "base/prefix_filter.h"
 #include "base/prng.h"
 #include "storage/memory_table.h"
 
@@ -268,6 +269,21 @@ static struct storage_entry *entries_grow(struct arena *arena, struct storage_en
     return entries;
 }
 
+/* Move `place` to the next record that the filter selects, and return that record or NULL. */
+static const struct memory_record *find_selected(const struct memory_table *table,
+                                                 struct memory_place *place,
+                                                 struct prefix_filter *filter)
+{
+    for (const struct memory_record *record; (record = memory_table_at(table, *place)) != NULL;) {
+        enum prefix_match match = prefix_filter_test(filter, memory_record_key(record));
+        if (match != PREFIX_IS_AHEAD) {
+            return match == PREFIX_MATCHES ? record : NULL;
+        }
+        *place = memory_table_seek(table, filter->prefix);
+    }
+    return NULL;
+}
+
 static enum err scan(struct storage *storage, const struct storage_range *range,
                      struct arena *arena, struct storage_entry **entries, size_t *entries_count,
                      bool *more)
@@ -283,15 +299,16 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     if (err != OK) {
         return err;
     }
+    struct prefix_filter filter = prefix_filter_of(range->prefixes);
     struct memory_place place = memory_table_seek(table, range->from);
-    const struct memory_record *record = memory_table_at(table, place);
+    const struct memory_record *record = find_selected(table, &place, &filter);
     while (!is_past(range, record) && count < range->entries_max && bytes <= range->bytes_max) {
         if (record->is_unreadable) {
             return ERR_CORRUPT;
         }
         if (record->is_lost) {
             memory_table_next(table, &place);
-            record = memory_table_at(table, place);
+            record = find_selected(table, &place, &filter);
             continue;
         }
         if (count == capacity) {
@@ -303,7 +320,7 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
         };
         bytes += (size_t)record->key_size + record->value_size;
         memory_table_next(table, &place);
-        record = memory_table_at(table, place);
+        record = find_selected(table, &place, &filter);
     }
     *entries = found;
     *entries_count = count;

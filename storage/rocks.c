@@ -8,6 +8,7 @@
 #include <time.h>
 
 #include "base/mutant.h"
+#include "base/prefix_filter.h"
 #include "base/time_units.h"
 #include "storage/rocks_compaction.h"
 #include "storage/rocks_db.h"
@@ -300,6 +301,21 @@ static size_t skipped_bytes(const struct scanned *scanned, rocksdb_perfcontext_t
     return scanned->count < 2 || skipped < FREE ? 0 : skipped * BYTES_FOR_EACH;
 }
 
+/* Move the iterator to the next key that the filter selects. Return false if there is none. */
+static bool find_selected(rocksdb_iterator_t *iterator, struct prefix_filter *filter)
+{
+    while (rocksdb_iter_valid(iterator)) {
+        struct bytes key;
+        key.data = (const uint8_t *)rocksdb_iter_key(iterator, &key.size);
+        enum prefix_match match = prefix_filter_test(filter, key);
+        if (match != PREFIX_IS_AHEAD) {
+            return match == PREFIX_MATCHES;
+        }
+        rocksdb_iter_seek(iterator, (const char *)filter->prefix.data, filter->prefix.size);
+    }
+    return false;
+}
+
 static enum err scan(struct storage *storage, const struct storage_range *range,
                      struct arena *arena, struct storage_entry **entries, size_t *entries_count,
                      bool *more)
@@ -319,12 +335,13 @@ static enum err scan(struct storage *storage, const struct storage_range *range,
     uint64_t skipped = rocksdb_perfcontext_metric(context, rocksdb_internal_delete_skipped_count);
     rocksdb_readoptions_t *options = rocksdb_readoptions_create();
     rocksdb_iterator_t *iterator = iterator_of(rocks, range, options);
-    while (rocksdb_iter_valid(iterator) && scanned.count < range->entries_max &&
+    struct prefix_filter filter = prefix_filter_of(range->prefixes);
+    while (find_selected(iterator, &filter) && scanned.count < range->entries_max &&
            scanned.bytes + skipped_bytes(&scanned, context, skipped) <= range->bytes_max) {
         scanned_add(&scanned, arena, iterator);
         rocksdb_iter_next(iterator);
     }
-    bool valid = rocksdb_iter_valid(iterator);
+    bool valid = find_selected(iterator, &filter);
     /* An iterator becomes invalid both at the end and at a corrupt block. */
     rocksdb_iter_get_error(iterator, &status);
     rocksdb_iter_destroy(iterator);

@@ -54,10 +54,11 @@ enum { STORAGE_READS_MAX = 32 }; /* RocksDB processes this many keys together. *
 
 struct storage_range {
     enum storage_family family;
-    uint32_t snapshot;  /* The number of a snapshot (rocks.h), or 0 for the latest commit. */
-    struct bytes from;  /* First key, inclusive. */
-    struct bytes to;    /* Exclusive. Empty means the end of the family. */
-    size_t entries_max; /* Maximum number of entries; greater than 0. */
+    uint32_t snapshot;     /* The number of a snapshot (rocks.h), or 0 for the latest commit. */
+    struct bytes from;     /* First key, inclusive. */
+    struct bytes to;       /* Exclusive. Empty means the end of the family. */
+    struct bytes prefixes; /* Only the keys that this list selects (base/prefix_filter.h). */
+    size_t entries_max;    /* Maximum number of entries; greater than 0. */
     /* The scan stops once keys and values exceed this size (> 0). It may stop sooner, after at
      * least two entries, if it skips thousands of deleted keys. */
     size_t bytes_max;

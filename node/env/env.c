@@ -92,14 +92,12 @@ const char *node_env_copy_text(struct node_env *env, const char *text)
 
 void node_env_scan(struct node_env *env, uint64_t id, const struct storage_range *range)
 {
-    struct bytes from = arena_copy_bytes(&env->step, range->from);
-    struct bytes to = arena_copy_bytes(&env->step, range->to);
-    struct effect *effect = node_env_effect(env, EFFECT_DISK_SCAN);
+    struct storage_range *copy = arena_copy(&env->step, range, sizeof(*range));
 
-    effect->disk_scan.id = id;
-    effect->disk_scan.range = *range;
-    effect->disk_scan.range.from = from;
-    effect->disk_scan.range.to = to;
+    copy->from = arena_copy_bytes(&env->step, range->from);
+    copy->to = arena_copy_bytes(&env->step, range->to);
+    copy->prefixes = arena_copy_bytes(&env->step, range->prefixes);
+    node_env_effect(env, EFFECT_DISK_SCAN)->disk_scan = (struct effect_disk_scan){id, copy};
 }
 
 void node_env_put_meta(struct node_env *env, struct bytes name, const void *data, size_t size)

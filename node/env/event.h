@@ -277,7 +277,7 @@ struct effect_disk_read {
 /* Read a range, including all earlier commits. Answered by EVENT_DISK_SCAN with the same id. */
 struct effect_disk_scan {
     uint64_t id;
-    struct storage_range range;
+    const struct storage_range *range;
 };
 
 /* Add a record to the open write batch. */

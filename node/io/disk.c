@@ -458,6 +458,7 @@ void disk_scan(struct disk *disk, uint64_t id, const struct storage_range *range
     task->range = *range;
     task->range.from = arena_copy_bytes(&task->arena, range->from);
     task->range.to = arena_copy_bytes(&task->arena, range->to);
+    task->range.prefixes = arena_copy_bytes(&task->arena, range->prefixes);
     if (disk->is_batch_open) {
         list_push_back(&disk->scans_waiting, &task->link);
     } else {

@@ -105,7 +105,7 @@ static void execute_disk(struct server *server, const struct effect *effect)
                   effect->disk_read.key);
         break;
     case EFFECT_DISK_SCAN:
-        disk_scan(&server->disk, effect->disk_scan.id, &effect->disk_scan.range);
+        disk_scan(&server->disk, effect->disk_scan.id, effect->disk_scan.range);
         break;
     case EFFECT_DISK_PUT:
         server->unchecked_bytes += effect->disk_put.key.size + effect->disk_put.value.size;

@@ -296,11 +296,12 @@ static struct event *post_read(struct cluster *cluster, unsigned index, enum eve
     const struct host *host = &cluster->hosts[index];
     struct pending *pending =
         post(cluster, index, type == EVENT_DISK_READ ? host->read_ns : host->scan_ns, type,
-             range.from.size + range.to.size);
+             range.from.size + range.to.size + range.prefixes.size);
 
     pending->range = range;
     pending->range.from = keep(pending->data, range.from);
     pending->range.to = keep(pending->data + range.from.size, range.to);
+    pending->range.prefixes = keep(pending->data + range.from.size + range.to.size, range.prefixes);
     return &pending->event;
 }
 
@@ -413,7 +414,7 @@ static void execute(struct cluster *cluster, unsigned index, const struct effect
         return;
     }
     case EFFECT_DISK_SCAN:
-        post_read(cluster, index, EVENT_DISK_SCAN, effect->disk_scan.range)->disk_scan.id =
+        post_read(cluster, index, EVENT_DISK_SCAN, *effect->disk_scan.range)->disk_scan.id =
             effect->disk_scan.id;
         return;
     case EFFECT_DISK_PUT:

@@ -770,9 +770,10 @@ void disk_scan(struct sim *sim, unsigned index, const struct effect_disk_scan *e
 {
     struct sim_request *request = request_new(sim, index, effect->id);
     request->is_scan = true;
-    request->range = effect->range;
-    request->range.from = arena_copy_bytes(&request->arena, effect->range.from);
-    request->range.to = arena_copy_bytes(&request->arena, effect->range.to);
+    request->range = *effect->range;
+    request->range.from = arena_copy_bytes(&request->arena, effect->range->from);
+    request->range.to = arena_copy_bytes(&request->arena, effect->range->to);
+    request->range.prefixes = arena_copy_bytes(&request->arena, effect->range->prefixes);
     request_begin(sim, request, true);
 }
 

@@ -170,7 +170,7 @@ static bool count_records(struct cluster *cluster, unsigned index, struct effect
 {
     (void)cluster;
     if (index == 0 && effect->type == EFFECT_DISK_SCAN) {
-        records_requested += effect->disk_scan.range.entries_max;
+        records_requested += effect->disk_scan.range->entries_max;
     }
     return true;
 }

@@ -15,6 +15,7 @@
 #include <sys/wait.h>
 #include <unistd.h>
 
+#include "base/prefix_filter.h"
 #include "base/prng.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/storage_contract.h"
@@ -187,6 +188,13 @@ static void random_scan(struct storage *rocks, struct storage *memory, struct pr
     range.from = prng_chance(prng, 4) ? (struct bytes){0} : random_key(prng, from);
     range.to = prng_chance(prng, 4) ? (struct bytes){0} : random_key(prng, to);
     arena_init(&arena, 4096);
+    struct buf prefixes = arena_buf(&arena, 128); /* In any order. */
+    for (uint64_t left = prng_chance(prng, 2) ? prng_below(prng, 8) : 0; left > 0; left--) {
+        uint8_t prefix[12];
+        struct bytes key = random_key(prng, prefix);
+        prefix_list_put(&prefixes, (struct bytes){key.data, 1 + prng_below(prng, key.size)});
+    }
+    range.prefixes = buf_bytes(&prefixes);
     ck_assert_int_eq(storage_scan(memory, &range, &arena, &a, &a_count, &a_more), OK);
     ck_assert_int_eq(storage_scan(rocks, &range, &arena, &b, &b_count, &b_more), OK);
     ck_assert_uint_eq(a_count, b_count);
@@ -331,7 +339,8 @@ START_TEST(scan_among_deleted_keys_takes_no_longer_than_among_others)
     for (; more; scans++) {
         struct storage_entry *entries = NULL;
         size_t count = 0;
-        struct storage_range range = {STORAGE_DATA, 0, bytes_of(last), {NULL, 0}, KEYS, BYTES_MAX};
+        struct storage_range range = {
+            .from = bytes_of(last), .entries_max = KEYS, .bytes_max = BYTES_MAX};
         ck_assert_int_eq(storage_scan(storage, &range, &arena, &entries, &count, &more), OK);
         ck_assert_uint_ge(count, more ? 2 : 1);
         ck_assert_uint_le(count, 5);       /* About 2,000 deleted keys use up this byte limit. */
