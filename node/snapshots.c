@@ -8,8 +8,10 @@ enum {
     LEASE_DIVISOR = 4,
     IDLE_MS = 60 * 1000,
     CHECK_MS = 250, /* Between two searches for closed connections. */
-    BATCH_ENTRIES_MAX = 2048,
-    BATCH_BYTES_MAX = 256 * 1024,
+    BATCH_MS = 4000,
+    STEP_UNITS_MAX = 2048,
+    STEP_BYTES_MAX = 256 * 1024,
+    UNIT_SIZE = 1024,
 };
 
 /* The ids of disk requests: this number plus the index of the slot. */
@@ -149,27 +151,81 @@ uint64_t snapshots_take_durable(struct node *node)
 
 /* -- Reading. */
 
-static void start_read(struct node *node, struct snapshot_slot *snapshot,
-                       const struct snapshot_request *request)
+static void scan(struct node *node, struct snapshot_slot *snapshot, struct storage_range range)
 {
-    struct node_env *env = &node->env;
-    uint64_t id = FIRST_ID + number_of(node, snapshot) - 1;
-    struct storage_range range = {.family = STORAGE_DATA,
-                                  .snapshot = number_of(node, snapshot),
-                                  .from = request->key,
-                                  .to = request->end,
-                                  .entries_max = BATCH_ENTRIES_MAX,
-                                  .bytes_max = BATCH_BYTES_MAX};
+    range.snapshot = number_of(node, snapshot);
+    node_env_scan(&node->env, FIRST_ID + range.snapshot - 1, &range);
+}
 
-    snapshot->is_reading = true;
-    if (request->action == SNAPSHOT_GET) {
-        struct buf next = arena_buf(&env->step, request->key.size + 1);
-        buf_put_bytes(&next, request->key);
-        buf_put_u8(&next, 0);
-        range.to = buf_bytes(&next);
-        range.family = txn_log_is_name(request->key) ? STORAGE_META : STORAGE_DATA;
+/* Read the next part of a batch, or wait for the throttle. A batch that is overdue does not wait,
+ * because it must have at least one part. */
+static void continue_batch(void *context, struct timer *timer)
+{
+    struct node *node = context;
+    struct snapshot_slot *snapshot = CONTAINER_OF(timer, struct snapshot_slot, step);
+    const struct snapshot_batch *batch = &snapshot->batch;
+    uint64_t retry_ns = 0;
+    size_t units =
+        node->env.state != NODE_SERVING || node->env.now.ns >= snapshot->until_ns
+            ? 1
+            : quorum_begin_background_step(node->env.quorum, node->env.now, &node->snapshots.stream,
+                                           STEP_UNITS_MAX, &retry_ns);
+
+    if (units == 0) {
+        timer_set(node->env.timers, timer, retry_ns);
+        return;
     }
-    node_env_scan(env, id, &range);
+    size_t bytes_left = batch->selection.bytes_max - batch->bytes;
+    size_t lookups = batch->selection.prefixes.size > 0 ? THROTTLE_LOOKUP_UNITS : 1;
+    size_t entries = MAX(units / lookups, (size_t)1);
+    scan(node, snapshot,
+         (struct storage_range){
+             .family = STORAGE_DATA,
+             .from = buf_bytes(&batch->next),
+             .to = {snapshot->arguments.data, snapshot->end_size},
+             .prefixes = batch->selection.prefixes,
+             .entries_max = MIN(entries, batch->selection.entries_max - batch->entries_count),
+             .bytes_max = MIN(MIN(units * UNIT_SIZE, (size_t)STEP_BYTES_MAX), bytes_left)});
+}
+
+static void start_batch(struct node *node, struct snapshot_slot *snapshot,
+                        const struct snapshot_request *request)
+{
+    struct snapshot_selection selection;
+    struct buf *arguments = &snapshot->arguments;
+
+    buf_init(arguments, SIZE_MAX);
+    buf_put_bytes(arguments, request->end);
+    buf_put_bytes(arguments, request->options);
+    snapshot->end_size = request->end.size;
+    struct bytes options = {request->options.size > 0 ? arguments->data + request->end.size : NULL,
+                            request->options.size};
+    if (!snapshot_selection_decode(options, &selection)) {
+        buf_release(arguments);
+        refuse(snapshot->waiter, "ERR the options of the scan are malformed or exceed a limit");
+        return;
+    }
+    snapshot_batch_init(&snapshot->batch, &selection, request->key);
+    snapshot->is_reading = true;
+    snapshot->until_ns = node_env_after_ns(&node->env, BATCH_MS);
+    snapshot->step.fire = continue_batch;
+    snapshot->step.context = node;
+    continue_batch(node, &snapshot->step);
+}
+
+static void start_get(struct node *node, struct snapshot_slot *snapshot, struct bytes key)
+{
+    struct buf next = arena_buf(&node->env.step, key.size + 1);
+
+    buf_put_bytes(&next, key);
+    buf_put_u8(&next, 0);
+    snapshot->is_reading = true;
+    scan(node, snapshot,
+         (struct storage_range){.family = txn_log_is_name(key) ? STORAGE_META : STORAGE_DATA,
+                                .from = key,
+                                .to = buf_bytes(&next),
+                                .entries_max = 1,
+                                .bytes_max = 1});
 }
 
 void snapshots_on_request(struct node *node, uint64_t client,
@@ -199,38 +255,82 @@ void snapshots_on_request(struct node *node, uint64_t client,
     } else {
         snapshot->action = request->action;
         snapshot->waiter = waiter;
-        start_read(node, snapshot, request);
+        if (request->action == SNAPSHOT_GET) {
+            start_get(node, snapshot, request->key);
+        } else {
+            start_batch(node, snapshot, request);
+        }
     }
 }
 
-static const struct snapshot_slot *end_read(struct node *node, uint64_t id)
+static void release_batch(struct snapshot_slot *snapshot)
 {
-    struct snapshot_slot *snapshot = &node->snapshots.slots[id - FIRST_ID];
+    if (snapshot->is_reading && snapshot->action == SNAPSHOT_SCAN) {
+        snapshot_batch_release(&snapshot->batch);
+        buf_release(&snapshot->arguments);
+    }
+}
+
+void snapshots_release(struct snapshots *snapshots)
+{
+    for (unsigned i = 0; i < STORAGE_SNAPSHOTS_MAX; i++) {
+        release_batch(&snapshots->slots[i]);
+    }
+}
+
+static void end_read(struct node *node, struct snapshot_slot *snapshot,
+                     const struct snapshot_reply *result)
+{
+    struct callback waiter = snapshot->waiter;
 
     ASSERT(snapshot->is_reading);
+    release_batch(snapshot);
     snapshot->is_reading = false;
     snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
-    return snapshot;
+    callback_run(&waiter, result);
+}
+
+static void add_to_batch(struct node *node, struct snapshot_slot *snapshot,
+                         const struct event_disk_scan *scan, const struct quorum_scanned *entries)
+{
+    struct snapshot_batch *batch = &snapshot->batch;
+    size_t bytes = 0;
+    struct buf body;
+
+    for (size_t i = 0; i < scan->entries_count; i++) {
+        bytes += entries[i].key.size + entries[i].value.size;
+    }
+    size_t lookups = MIN(snapshot_selection_count(&batch->selection), scan->entries_count);
+    throttle_end(&node->snapshots.stream,
+                 scan->entries_count + bytes / UNIT_SIZE + lookups * THROTTLE_LOOKUP_UNITS);
+    if (!snapshot_batch_add(batch, entries, scan->entries_count, scan->more) &&
+        node->env.now.ns < snapshot->until_ns && node->env.state == NODE_SERVING) {
+        continue_batch(node, &snapshot->step);
+        return;
+    }
+    buf_init(&body, SIZE_MAX);
+    snapshot_batch_encode(batch, &body);
+    end_read(node, snapshot, &(struct snapshot_reply){.body = buf_bytes(&body)});
+    buf_release(&body);
 }
 
 bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
                        const struct quorum_scanned *entries)
 {
+    struct snapshot_reply result = {0};
+
     if (scan->id < FIRST_ID) {
         return false;
     }
-    const struct snapshot_slot *snapshot = end_read(node, scan->id);
+    struct snapshot_slot *snapshot = &node->snapshots.slots[scan->id - FIRST_ID];
     if (scan->err != OK) {
-        refuse(snapshot->waiter, "ERR this node cannot read its store; see its log");
-    } else if (snapshot->action == SNAPSHOT_GET) {
-        reply(snapshot->waiter,
-              scan->entries_count > 0 ? entries[0].value : (struct bytes){NULL, 0});
-    } else {
-        struct buf batch;
-        buf_init(&batch, SIZE_MAX);
-        snapshot_batch_encode(entries, scan->entries_count, scan->more, &batch);
-        reply(snapshot->waiter, buf_bytes(&batch));
-        buf_release(&batch);
+        result.error = "ERR this node cannot read its store; see its log";
+    } else if (snapshot->action == SNAPSHOT_SCAN) {
+        add_to_batch(node, snapshot, scan, entries);
+        return true;
+    } else if (scan->entries_count > 0) {
+        result.body = entries[0].value;
     }
+    end_read(node, snapshot, &result);
     return true;
 }

@@ -9,10 +9,14 @@
  * so a client that stalls or dies makes no request fail.
  *
  * A connection has at most one snapshot and one read in flight. The snapshot is released when the
- * connection closes, or has not used it for a minute. */
+ * connection closes, or has not used it for a minute.
+ *
+ * A batch is filled in steps that yield to clients (quorum/env/throttle.h). It is sent unfinished
+ * after a few seconds, so that the reader does not take a slow member for a dead one. */
 #pragma once
 
 #include "node/env/env.h"
+#include "quorum/env/throttle.h"
 #include "quorum/snapshot/request.h"
 
 struct node;
@@ -28,10 +32,14 @@ struct snapshot_slot {
     enum snapshot_state state;
     uint64_t client;
     uint64_t sequence; /* The last commit in the snapshot. */
-    uint64_t until_ns; /* HOLDING: the end of the lease. OPEN: the end of the idle time. */
-    bool is_reading;   /* A disk read is in flight. */
+    uint64_t until_ns; /* The end of the lease, of the time for a batch, or of the idle time. */
+    bool is_reading;   /* A request waits for the throttle or the disk. */
     enum snapshot_action action; /* Of the request that waits for its reply. */
     struct callback waiter;      /* Of that request. */
+    struct buf arguments;        /* Its `end`, and then its options. */
+    size_t end_size;
+    struct snapshot_batch batch; /* Its reply so far. */
+    struct timer step;           /* Set while it waits for the throttle. */
 };
 
 /* All zero: no snapshot exists. */
@@ -39,10 +47,13 @@ struct snapshots {
     struct snapshot_slot slots[STORAGE_SNAPSHOTS_MAX];
     unsigned count;     /* The slots that are not free. */
     struct timer timer; /* Set while `count` is positive. */
+    struct throttle_stream stream;
     uint64_t durable;   /* The last commit that the disk has reported as durable. */
     uint64_t delivered; /* The last result of snapshots_take_durable. */
 };
 
+/* Free the memory of the reads in progress, whose waiters are not called. */
+void snapshots_release(struct snapshots *snapshots);
 /* Execute a request of the connection `client`. `waiter` receives a struct snapshot_reply. */
 void snapshots_on_request(struct node *node, uint64_t client,
                           const struct snapshot_request *request, struct callback waiter);

@@ -304,6 +304,7 @@ void wiring_release(struct node *node)
     if (node->env.quorum != NULL) {
         quorum_free(node->env.quorum);
     }
+    snapshots_release(&node->snapshots);
     view_cache_release(&node->view);
     handshake_release(&node->handshake);
     user_replication_release(&node->user_replication);

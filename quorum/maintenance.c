@@ -77,3 +77,19 @@ void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8
     env_set_now(&quorum->env, now);
     snapshot_description_encode(&quorum->txn.voter, cluster_id, out);
 }
+
+uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
+                                      struct throttle_stream *stream, uint32_t units_max,
+                                      uint64_t *retry_ns)
+{
+    struct env *env = &quorum->env;
+    uint32_t units = 0;
+
+    env_enter(env, now);
+    if (throttle_permits(env, stream, retry_ns)) {
+        throttle_begin(env, stream);
+        units = throttle_step_units(env, units_max);
+    }
+    env_leave(env);
+    return units;
+}

@@ -8,6 +8,7 @@
 #include "quorum/scrub/report.h"
 
 struct quorum;
+struct throttle_stream;
 
 /* Return the largest number of actors in the dot set of any partition. */
 unsigned quorum_actors_max(const struct quorum *quorum);
@@ -40,3 +41,8 @@ bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);
  * be empty. */
 void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
                               struct buf *out);
+/* Begin a step of background work in `stream`, and return the units that it should have, from 1 to
+ * `units_max`. Return 0 and set `*retry_ns` if it has to wait (env/throttle.h). */
+uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,
+                                      struct throttle_stream *stream, uint32_t units_max,
+                                      uint64_t *retry_ns);

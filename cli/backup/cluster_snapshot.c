@@ -2,9 +2,13 @@
 
 #include "config/address.h"
 #include "node/io/process.h"
+#include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
+#include <poll.h>
+#include <pthread.h>
 #include <stdio.h>
+#include <uv.h>
 
 enum {
     TAKE_TIMEOUT_MS = 3000,  /* A member that is silent for this long is left out. */
@@ -14,6 +18,9 @@ enum {
     RETRY_MS = 250,
     KEEPALIVE_MS = 5000,
     STRICT_ATTEMPTS = 3, /* In these first attempts, every member must keep its barrier. */
+    PROBES_MAX = 64,     /* At once. */
+    HOLDS_MAX = 1024,    /* The partitions of one command. */
+    HOLD_ATTEMPTS = 5,
 };
 
 struct member {
@@ -21,7 +28,8 @@ struct member {
     int port;
     struct redis_client *client; /* NULL while there is no connection. */
     bool is_source;              /* The member's snapshot is in use. */
-    unsigned unanswered;
+    struct buf unanswered;       /* An enum snapshot_action for each request, oldest first. */
+    uint64_t round_trip_us;
     char problem[256]; /* Why the member is no source. */
 };
 
@@ -45,6 +53,7 @@ static struct member *member_add(struct cluster_snapshot *snapshot, const char *
     struct member *member = &snapshot->members[snapshot->members_count++];
     *member = (struct member){.problem = "its client address is unknown"};
     snprintf(member->name, sizeof(member->name), "%s", name);
+    buf_init(&member->unanswered, SIZE_MAX);
     return member;
 }
 
@@ -58,14 +67,14 @@ static void member_disconnect(struct member *member)
 {
     redis_client_free(member->client);
     member->client = NULL;
-    member->unanswered = 0;
+    member->is_source = false;
+    buf_release(&member->unanswered);
 }
 
-/* Return the next reply if it has `type`; the caller frees it. Otherwise exclude the member. */
-static redisReply *member_read(struct cluster_snapshot *snapshot, struct member *member, int type)
+/* Return `reply` if it has `type`. Otherwise free it, and exclude the member. */
+static redisReply *member_check(struct cluster_snapshot *snapshot, struct member *member,
+                                redisReply *reply, int type)
 {
-    redisReply *reply = redis_client_read_reply(member->client);
-
     if (reply == NULL) {
         snapshot->is_refused |= redis_client_was_refused(member->client);
         member_exclude(member, redis_client_error(member->client));
@@ -81,6 +90,20 @@ static redisReply *member_read(struct cluster_snapshot *snapshot, struct member 
     return reply;
 }
 
+/* Return the next reply if it has `type`; the caller frees it. Otherwise exclude the member. */
+static redisReply *member_read(struct cluster_snapshot *snapshot, struct member *member, int type)
+{
+    return member_check(snapshot, member, redis_client_read_reply(member->client), type);
+}
+
+/* Discard the outstanding replies. The next read reports a failure. */
+static void member_drain(struct member *member)
+{
+    for (; member->unanswered.size > 0; member->unanswered.size--) {
+        freeReplyObject(redis_client_read_reply(member->client));
+    }
+}
+
 static void member_send(struct member *member, const struct snapshot_request *request)
 {
     static const struct {
@@ -88,11 +111,12 @@ static void member_send(struct member *member, const struct snapshot_request *re
         size_t arguments_count;
     } COMMANDS[] = {[SNAPSHOT_CREATE] = {"CREATE", 2},
                     [SNAPSHOT_RESUME] = {"RESUME", 2},
-                    [SNAPSHOT_SCAN] = {"SCAN", 4},
-                    [SNAPSHOT_GET] = {"GET", 3}};
+                    [SNAPSHOT_SCAN] = {"SCAN", 5},
+                    [SNAPSHOT_GET] = {"GET", 3},
+                    [SNAPSHOT_LOG] = {"LOG", 5}};
     const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"),
                                       bytes_of(COMMANDS[request->action].name), request->key,
-                                      request->end};
+                                      request->end, request->options};
 
     redis_client_append(member->client, COMMANDS[request->action].arguments_count, arguments);
 }
@@ -150,24 +174,37 @@ static bool is_from_another(const struct cluster_snapshot *snapshot, unsigned as
     return false;
 }
 
-/* Connect to a member, and make it a source if it responds. A member that hangs must be found now,
- * because waiting for it later would let the others' barriers expire. */
-static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns, int timeout_ms)
-{
-    static const struct bytes MEMBERS[] = {{(const uint8_t *)"RF.SNAPSHOT", 11},
-                                           {(const uint8_t *)"MEMBERS", 7}};
-    struct member *member = &snapshot->members[index];
+/* The work of one thread. */
+struct probe {
+    struct member *member;
+    const struct redis_client_options *options;
+    int timeout_ms;
+    redisReply *list;
+    pthread_t thread;
+    bool has_thread;
+};
 
-    if (member->port == 0) {
-        return;
-    }
+static void *probe_run(void *context)
+{
+    struct probe *probe = context;
+    struct member *member = probe->member;
+
     if (member->client == NULL) {
-        member->client =
-            redis_client_connect(member->host, member->port, &snapshot->options.client);
+        member->client = redis_client_connect(member->host, member->port, probe->options);
     }
-    redis_client_set_timeout(member->client, timeout_ms);
-    redis_client_append(member->client, ARRAY_COUNT(MEMBERS), MEMBERS);
-    redisReply *list = member_read(snapshot, member, REDIS_REPLY_ARRAY);
+    redis_client_set_timeout(member->client, probe->timeout_ms);
+    uint64_t began_ns = uv_hrtime();
+    probe->list = redis_client_command(member->client, "RF.SNAPSHOT MEMBERS");
+    member->round_trip_us = (uv_hrtime() - began_ns) / 1000;
+    return NULL;
+}
+
+static void probe_end(struct cluster_snapshot *snapshot, unsigned index, redisReply *reply)
+{
+    struct member *member = &snapshot->members[index];
+    redisReply *list = member_check(snapshot, member, reply, REDIS_REPLY_ARRAY);
+    bool learns = snapshot->options.nodes == NULL;
+
     member->is_source = list != NULL;
     if (list != NULL && learns && is_from_another(snapshot, index, list)) {
         member_exclude(member, "another member answers at this address");
@@ -176,6 +213,49 @@ static void probe(struct cluster_snapshot *snapshot, unsigned index, bool learns
         learn_members(snapshot, index, list);
     }
     freeReplyObject(list);
+}
+
+/* Connect to up to PROBES_MAX members, and make those that respond sources. Connecting blocks, so
+ * each has a thread. */
+static void probe_range(struct cluster_snapshot *snapshot, unsigned first, unsigned count,
+                        int timeout_ms)
+{
+    struct probe probes[PROBES_MAX];
+
+    for (unsigned i = 0; i < count; i++) {
+        struct member *member = &snapshot->members[first + i];
+        if (member->unanswered.size > 0) {
+            member_disconnect(member);
+        }
+        probes[i] = (struct probe){member->port != 0 ? member : NULL, &snapshot->options.client,
+                                   .timeout_ms = timeout_ms};
+        if (probes[i].member != NULL) {
+            probes[i].has_thread =
+                pthread_create(&probes[i].thread, NULL, probe_run, &probes[i]) == 0;
+        }
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (probes[i].has_thread) {
+            (void)pthread_join(probes[i].thread, NULL);
+        } else if (probes[i].member != NULL) {
+            (void)probe_run(&probes[i]);
+        }
+    }
+    for (unsigned i = 0; i < count; i++) {
+        if (probes[i].member != NULL) {
+            probe_end(snapshot, first + i, probes[i].list);
+        }
+    }
+}
+
+/* A member that hangs must be found before the snapshot, because waiting for it later would let the
+ * others' barriers expire. */
+static void probe_all(struct cluster_snapshot *snapshot)
+{
+    for (unsigned first = 0, count; first < snapshot->members_count; first += count) {
+        count = MIN(snapshot->members_count - first, (unsigned)PROBES_MAX);
+        probe_range(snapshot, first, count, TAKE_TIMEOUT_MS);
+    }
 }
 
 static bool add_listed_nodes(struct cluster_snapshot *snapshot)
@@ -203,7 +283,7 @@ static bool add_first_node(struct cluster_snapshot *snapshot)
 
     snprintf(first->host, sizeof(first->host), "%s", options->host);
     first->port = options->port;
-    probe(snapshot, 0, true /* learns */, READ_TIMEOUT_MS);
+    probe_range(snapshot, 0, 1, READ_TIMEOUT_MS);
     if (!snapshot->members[0].is_source) {
         fprintf(stderr, "ringfort %s: %s:%d: %s\n", options->subcommand, options->host,
                 options->port, snapshot->members[0].problem);
@@ -255,35 +335,74 @@ static void io_send(void *context, unsigned source, const struct snapshot_reques
 
     if (member->is_source) {
         member_send(member, request);
-        member->unanswered++;
+        buf_put_u8(&member->unanswered, (uint8_t)request->action);
     }
 }
 
-/* Return a source's next reply, or NULL after warning that the source has failed. */
-static redisReply *source_read(struct cluster_snapshot *snapshot, struct member *member)
+/* Return the body of a reply to RF.SNAPSHOT LOG. An error ends that log, and not the snapshot. */
+static struct bytes log_page_of(const redisReply *reply, struct arena *arena)
 {
-    redisReply *reply = member_read(snapshot, member, REDIS_REPLY_STRING);
+    bool is_page = reply->type == REDIS_REPLY_ARRAY && reply->elements == 2;
+    size_t size = is_page ? reply->element[1]->len : 0;
+    struct buf page = arena_buf(arena, sizeof(uint64_t) + size);
 
+    buf_put_be64(&page, (uint64_t)(is_page ? reply->element[0]->integer : -1));
+    buf_put(&page, is_page ? reply->element[1]->str : NULL, size);
+    return buf_bytes(&page);
+}
+
+/* Receive a source's oldest reply. `arena` is NULL for that of RESUME. Return false after warning
+ * that the source has failed. */
+static bool source_read(struct cluster_snapshot *snapshot, struct member *member,
+                        struct arena *arena, struct bytes *body)
+{
+    redisReply *reply = redis_client_read_reply(member->client);
+    bool is_log = member->unanswered.data[0] == SNAPSHOT_LOG;
+
+    buf_consume(&member->unanswered, 1);
+    reply =
+        is_log && reply != NULL ? reply : member_check(snapshot, member, reply, REDIS_REPLY_STRING);
     if (reply == NULL) {
         member_disconnect(member); /* Further replies may be in flight. */
         progress_clear(snapshot->progress);
         fprintf(stderr, "ringfort %s: warning: lost %s (%s:%d): %s\n", snapshot->options.subcommand,
                 member->name, member->host, member->port, member->problem);
+        return false;
     }
-    return reply;
+    if (arena != NULL) {
+        *body = is_log ? log_page_of(reply, arena)
+                       : arena_copy_bytes(arena,
+                                          (struct bytes){(const uint8_t *)reply->str, reply->len});
+    }
+    freeReplyObject(reply);
+    return true;
 }
 
-/* Keep the snapshots of the members that hold none of the data being read. */
-static void keep_alive(struct cluster_snapshot *snapshot)
+/* Return true if the member is still a source after the replies to its oldest keep-alives. */
+static bool skip_keepalives(struct cluster_snapshot *snapshot, struct member *member)
 {
-    if (progress_now_ms() < snapshot->keepalive_ms) {
+    while (member->is_source && member->unanswered.size > 0 &&
+           member->unanswered.data[0] == SNAPSHOT_RESUME) {
+        (void)source_read(snapshot, member, NULL, NULL);
+    }
+    return member->is_source;
+}
+
+void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot)
+{
+    if (snapshot->reader.sources == NULL || progress_now_ms() < snapshot->keepalive_ms) {
         return;
     }
     for (unsigned i = 0; i < snapshot->members_count; i++) {
         struct member *member = &snapshot->members[i];
-        if (member->is_source && member->unanswered == 0) {
-            member_send(member, &(struct snapshot_request){.action = SNAPSHOT_RESUME});
-            freeReplyObject(source_read(snapshot, member));
+        if (!skip_keepalives(snapshot, member)) {
+            continue;
+        }
+        io_send(snapshot, i, &(struct snapshot_request){.action = SNAPSHOT_RESUME});
+        /* A member does not execute the request while its earlier replies are backed up. */
+        for (bool goes_on = true; goes_on;) {
+            struct pollfd ready = redis_client_pollfd(member->client);
+            goes_on = poll(&ready, 1, 0) > 0 && redis_client_transfer(member->client);
         }
     }
     snapshot->keepalive_ms = progress_now_ms() + KEEPALIVE_MS;
@@ -294,19 +413,40 @@ static bool io_receive(void *context, unsigned source, struct arena *arena, stru
     struct cluster_snapshot *snapshot = context;
     struct member *member = &snapshot->members[source];
 
-    if (!member->is_source) {
-        return false;
-    }
+    cluster_snapshot_keep_alive(snapshot);
     flush_all(snapshot);
-    redisReply *reply = source_read(snapshot, member);
-    if (reply == NULL) {
-        return false;
+    return skip_keepalives(snapshot, member) && source_read(snapshot, member, arena, body);
+}
+
+void cluster_snapshot_print_failure(struct cluster_snapshot *snapshot, const char *consequence)
+{
+    const struct snapshot_reader *reader = cluster_snapshot_reader(snapshot);
+    const char *subcommand = snapshot->options.subcommand;
+    uint32_t partitions_count = reader->sources->partitions_count;
+    unsigned first = slot_partition_first(reader->failed_partition, partitions_count);
+    unsigned last = slot_partition_first(reader->failed_partition + 1U, partitions_count) - 1U;
+
+    progress_clear(snapshot->progress);
+    if (reader->failure == SNAPSHOT_FAILURE_CORRUPT) {
+        fprintf(stderr,
+                "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort "
+                "repair --slots %u-%u` on them\n",
+                subcommand, first, last, first, last);
+    } else if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
+        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand,
+                first, last, consequence);
     }
-    member->unanswered--;
-    *body = arena_copy_bytes(arena, (struct bytes){(const uint8_t *)reply->str, reply->len});
-    freeReplyObject(reply);
-    keep_alive(snapshot);
-    return true;
+}
+
+bool cluster_snapshot_read(struct cluster_snapshot *snapshot, const struct bytes *cursors,
+                           struct snapshot_changes_visitor visitor)
+{
+    bool is_ok = snapshot_reader_read(cluster_snapshot_reader(snapshot), cursors, visitor);
+
+    if (!is_ok) {
+        cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
+    }
+    return is_ok;
 }
 
 struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot)
@@ -332,9 +472,7 @@ static bool attempt(struct cluster_snapshot *snapshot)
 {
     bool is_in_time = true;
 
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        probe(snapshot, i, snapshot->options.nodes == NULL, TAKE_TIMEOUT_MS);
-    }
+    probe_all(snapshot);
     redisReply **descriptions = mem_alloc_zero(snapshot->members_count, sizeof(*descriptions));
     forget_snapshot(snapshot);
     snapshot_sources_init(&snapshot->sources, snapshot->members_count);
@@ -398,6 +536,7 @@ static void begin_reading(struct cluster_snapshot *snapshot)
     for (unsigned i = 0; i < snapshot->members_count; i++) {
         if (snapshot->members[i].is_source) {
             redis_client_set_timeout(snapshot->members[i].client, READ_TIMEOUT_MS);
+            snapshot->sources.round_trips_us[i] = snapshot->members[i].round_trip_us;
         } else {
             member_disconnect(&snapshot->members[i]);
         }
@@ -447,6 +586,7 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
         if (!snapshot->members[i].is_source) {
             continue;
         }
+        member_drain(&snapshot->members[i]);
         redisReply *reply = redis_client_command(snapshot->members[i].client, "RF.USERS");
         if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
             strncmp(reply->str, "NOPERM ", strlen("NOPERM ")) == 0) {
@@ -476,36 +616,122 @@ bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *
     return false;
 }
 
+/* -- Holds. */
+
+static struct member *nearest_source(struct cluster_snapshot *snapshot)
+{
+    struct member *nearest = NULL;
+
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        struct member *member = &snapshot->members[i];
+        if (member->is_source &&
+            (nearest == NULL || member->round_trip_us < nearest->round_trip_us)) {
+            nearest = member;
+        }
+    }
+    return nearest;
+}
+
+/* Send a command that is safe to repeat until some member replies with a status. */
+static bool command_any(struct cluster_snapshot *snapshot, size_t count,
+                        const struct bytes *arguments)
+{
+    char problem[256] = "no member is available";
+
+    for (unsigned i = 0; i < HOLD_ATTEMPTS && !*snapshot->options.is_interrupted; i++) {
+        if (nearest_source(snapshot) == NULL) {
+            probe_all(snapshot);
+        }
+        struct member *member = nearest_source(snapshot);
+        if (member == NULL) {
+            process_sleep_ms(RETRY_MS);
+            continue;
+        }
+        member_drain(member);
+        redis_client_set_timeout(member->client, READ_TIMEOUT_MS);
+        redis_client_append(member->client, count, arguments);
+        freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
+        if (member->is_source) {
+            return true;
+        }
+        snprintf(problem, sizeof(problem), "%s", member->problem);
+    }
+    progress_clear(snapshot->progress);
+    fprintf(stderr, "ringfort %s: RF.SNAPSHOT %.*s has failed: %s\n", snapshot->options.subcommand,
+            (int)arguments[1].size, arguments[1].data, problem);
+    return false;
+}
+
+bool cluster_snapshot_hold(struct cluster_snapshot *snapshot, const char *name,
+                           const struct bytes *cursors)
+{
+    enum { FIXED = 3 };
+    uint32_t partitions_count = cursors != NULL ? snapshot->sources.partitions_count : 0;
+    struct bytes arguments[FIXED + 2 * HOLDS_MAX] = {BYTES_LITERAL("RF.SNAPSHOT"),
+                                                     BYTES_LITERAL("HOLD"), bytes_of(name)};
+    bool is_ok = cursors != NULL || command_any(snapshot, FIXED, arguments);
+    struct arena arena;
+    size_t count = FIXED;
+
+    arena_init(&arena, 4096);
+    for (uint32_t p = 0; p < partitions_count && is_ok; p++) {
+        if (cursors[p].size > 0) {
+            arguments[count++] = bytes_of(arena_printf(&arena, "%u", p));
+            arguments[count++] = snapshot_cursor_vector(cursors[p]);
+        }
+        if (count == ARRAY_COUNT(arguments) || (count > FIXED && p + 1 == partitions_count)) {
+            is_ok = command_any(snapshot, count, arguments);
+            count = FIXED;
+        }
+    }
+    arena_release(&arena);
+    return is_ok;
+}
+
+bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot, const char *name)
+{
+    const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"), BYTES_LITERAL("RELEASE"),
+                                      bytes_of(name)};
+
+    return command_any(snapshot, ARRAY_COUNT(arguments), arguments);
+}
+
 /* -- The time of the backup. */
 
-static bool record_on_member(struct cluster_snapshot *snapshot, unsigned index, int64_t wall_ms)
+static bool record_on_sources(struct cluster_snapshot *snapshot, int64_t wall_ms)
 {
-    struct member *member = &snapshot->members[index];
+    bool is_recorded = false;
     char digits[32];
 
-    member_disconnect(member); /* The connection may have been idle for long. */
-    probe(snapshot, index, false /* learns */, TAKE_TIMEOUT_MS);
-    if (!member->is_source) {
-        return false;
-    }
     snprintf(digits, sizeof(digits), "%lld", (long long)wall_ms);
     const struct bytes arguments[] = {BYTES_LITERAL("RF.SNAPSHOT"), BYTES_LITERAL("COMPLETE"),
                                       bytes_of(digits)};
-    redis_client_append(member->client, ARRAY_COUNT(arguments), arguments);
-    freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
-    return member->is_source;
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        if (snapshot->members[i].is_source) {
+            redis_client_set_timeout(snapshot->members[i].client, TAKE_TIMEOUT_MS);
+            redis_client_append(snapshot->members[i].client, ARRAY_COUNT(arguments), arguments);
+        }
+    }
+    flush_all(snapshot);
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        struct member *member = &snapshot->members[i];
+        if (member->is_source) {
+            member_drain(member);
+            freeReplyObject(member_read(snapshot, member, REDIS_REPLY_STATUS));
+            is_recorded |= member->is_source;
+        }
+        member_disconnect(member);
+    }
+    return is_recorded;
 }
 
 void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms)
 {
-    bool is_recorded = false;
-
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        if (snapshot->members[i].is_source) {
-            is_recorded |= record_on_member(snapshot, i, wall_ms);
-        }
+    if (record_on_sources(snapshot, wall_ms)) {
+        return;
     }
-    if (!is_recorded) {
+    probe_all(snapshot); /* The connections may have been idle for too long. */
+    if (!record_on_sources(snapshot, wall_ms)) {
         print_excluded(snapshot, "warning: the time of the backup was not recorded on");
     }
 }

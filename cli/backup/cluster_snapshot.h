@@ -39,9 +39,28 @@ void cluster_snapshot_free(struct cluster_snapshot *snapshot);
 MUST_CHECK bool cluster_snapshot_take(struct cluster_snapshot *snapshot);
 /* Return the reader of the snapshot. It is valid until the next cluster_snapshot_take. */
 struct snapshot_reader *cluster_snapshot_reader(struct cluster_snapshot *snapshot);
+/* Call snapshot_reader_read. Return false if the visitor did, or after printing why the reader has
+ * failed. */
+MUST_CHECK bool cluster_snapshot_read(struct cluster_snapshot *snapshot,
+                                      const struct bytes *cursors,
+                                      struct snapshot_changes_visitor visitor);
+/* Print why the reader has failed, if it has. `consequence` ends the message about a lost quorum.
+ */
+void cluster_snapshot_print_failure(struct cluster_snapshot *snapshot, const char *consequence);
+/* Keep the members from releasing the snapshot. Whoever delays the reader, which does this itself,
+ * calls it at least every 30 seconds. */
+void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot);
+/* Make the dot logs keep what the next snapshot of the backup `name` needs. Before each snapshot,
+ * `cursors` is NULL: a partition without a hold then keeps everything from now on. Once a snapshot
+ * is stored, its cursors, by partition, advance the holds; an empty one is skipped. The snapshot
+ * may not be readable afterwards. Return false after printing an error. */
+MUST_CHECK bool cluster_snapshot_hold(struct cluster_snapshot *snapshot, const char *name,
+                                      const struct bytes *cursors);
+/* End the holds of the backup `name`. Return false after printing an error. */
+MUST_CHECK bool cluster_snapshot_release_hold(struct cluster_snapshot *snapshot, const char *name);
 /* Append the rules of all users to `out`, one line of RF.USERS each. Return false after printing an
  * error. */
 MUST_CHECK bool cluster_snapshot_list_users(struct cluster_snapshot *snapshot, struct buf *out);
 /* Tell the members that were read that the backup of the snapshot, which is from `wall_ms` in Unix
- * ms, is complete. Print a warning if none accepts that. */
+ * ms, is complete. Print a warning if none accepts that. This releases the snapshot. */
 void cluster_snapshot_record_backup(struct cluster_snapshot *snapshot, int64_t wall_ms);

@@ -8,7 +8,6 @@
 #include "redis/script/catalog.h"
 #include "redis/types/generic/export.h"
 #include "redis/types/generic/type_table.h"
-#include "ring/slot.h"
 
 #include <errno.h>
 #include <stdio.h>
@@ -26,7 +25,6 @@ struct dump {
     struct rdb_writer *data, *siblings;
     struct buf text;    /* The bytes of one string, or one type byte. */
     struct arena arena; /* The memory of one key. */
-    uint16_t slot;      /* Of the current key. */
 };
 
 static void report_key(struct dump *dump, const struct key_parts *key, const char *text)
@@ -45,8 +43,8 @@ static void report_key(struct dump *dump, const struct key_parts *key, const cha
 /* Show the progress, and return false after an interruption or if a file cannot be written. */
 static bool proceed(struct dump *dump)
 {
-    progress_update(dump->progress, dump->options->verb, dump->result->keys, dump->slot,
-                    SLOTS_COUNT);
+    progress_update(dump->progress, dump->options->verb, dump->result->keys,
+                    dump->reader->partitions_done, dump->reader->sources->partitions_count);
     return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0 &&
            (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
 }
@@ -174,7 +172,6 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
         page_head_has_ended(shown.type, shown.payload, dump->result->wall_ms)) {
         return true;
     }
-    dump->slot = key.slot;
     if (key.database >= QUORUM_DATABASES) {
         if (catalog_is_code_record(key.database, key.user)) {
             rdb_writer_put_library(dump->data, shown.payload);
@@ -225,10 +222,7 @@ static bool write_snapshot(struct dump *dump)
     buf_init(&dump->text, SIZE_MAX);
     arena_init(&dump->arena, 4096);
     progress_begin(dump->progress);
-    for (uint32_t p = 0; is_ok && p < sources->partitions_count; p++) {
-        is_ok =
-            snapshot_reader_scan(dump->reader, (uint16_t)p, (struct snapshot_visitor){visit, dump});
-    }
+    is_ok = is_ok && snapshot_reader_scan(dump->reader, (struct snapshot_visitor){visit, dump});
     is_ok = end_file(dump, options->siblings_path, dump->siblings, is_ok) && is_ok;
     is_ok = end_file(dump, options->data_path, dump->data, is_ok) && is_ok;
     progress_clear(dump->progress);
@@ -243,25 +237,17 @@ static bool write_snapshot(struct dump *dump)
     return is_ok;
 }
 
-/* Print why the reader has failed, if it has. Return true if a new snapshot can help. */
-static bool report_failure(const struct dump *dump, bool may_retry)
+bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *snapshot,
+                   struct dump_result *result)
 {
-    const struct snapshot_reader *reader = dump->reader;
-    const char *subcommand = dump->options->cluster.subcommand;
-    uint32_t partitions_count = reader->sources->partitions_count;
-    unsigned first = slot_partition_first(reader->failed_partition, partitions_count);
-    unsigned last = slot_partition_first(reader->failed_partition + 1U, partitions_count) - 1U;
+    struct progress progress = {0};
+    bool is_done = write_snapshot(&(struct dump){.options = options,
+                                                 .result = result,
+                                                 .progress = &progress,
+                                                 .reader = cluster_snapshot_reader(snapshot)});
 
-    if (reader->failure == SNAPSHOT_FAILURE_CORRUPT) {
-        fprintf(stderr,
-                "ringfort %s: too few replicas can read a record in slots %u-%u; run `ringfort "
-                "repair --slots %u-%u` on them\n",
-                subcommand, first, last, first, last);
-    } else if (reader->failure == SNAPSHOT_FAILURE_QUORUM) {
-        fprintf(stderr, "ringfort %s: too few replicas of slots %u-%u remain; %s\n", subcommand,
-                first, last, may_retry ? "starting again with a new snapshot" : "giving up");
-    }
-    return may_retry && reader->failure == SNAPSHOT_FAILURE_QUORUM;
+    cluster_snapshot_print_failure(snapshot, "this snapshot cannot be finished");
+    return is_done;
 }
 
 bool dump_cluster(const struct dump_options *options, struct dump_result *result)
@@ -282,7 +268,9 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
             }
         }
         is_done = write_snapshot(&dump);
-        goes_on = !is_done && report_failure(&dump, count < SNAPSHOTS_MAX);
+        goes_on = dump.reader->failure == SNAPSHOT_FAILURE_QUORUM && count < SNAPSHOTS_MAX;
+        cluster_snapshot_print_failure(snapshot, goes_on ? "starting again with a new snapshot"
+                                                         : "giving up");
     }
     if (!is_done && *options->cluster.is_interrupted) {
         progress_clear(&progress);

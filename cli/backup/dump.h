@@ -38,3 +38,6 @@ struct dump_result {
  * again with a new snapshot. A corrupt collection is printed, counted and left out. Return false
  * after printing an error; no partial file remains. */
 MUST_CHECK bool dump_cluster(const struct dump_options *options, struct dump_result *result);
+/* Like dump_cluster, for a snapshot that has been taken, and without another attempt. */
+MUST_CHECK bool dump_snapshot(const struct dump_options *options, struct cluster_snapshot *snapshot,
+                              struct dump_result *result);

@@ -347,7 +347,7 @@ void snapshot_commits_advance(struct snapshot_commits_cursor *cursor)
         if (bytes_compare(key, cursor->end) >= 0) {
             break;
         }
-        if (!key_is_page(key) && !bytes_equal(key, cursor->key)) {
+        if (!bytes_equal(key, cursor->key)) {
             cursor->key = key;
             return;
         }

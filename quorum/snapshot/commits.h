@@ -19,7 +19,7 @@ struct snapshot_commits {
     struct arena arena; /* The memory of the items. */
 };
 
-/* Visits each written key of a range once and in order, except pages. */
+/* Visits each written key of a range once and in order. */
 struct snapshot_commits_cursor {
     const struct snapshot_commits *commits;
     size_t index;

@@ -2,6 +2,7 @@
 
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
+#include "quorum/snapshot/request.h"
 #include "quorum/txn/voter.h"
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
@@ -9,7 +10,8 @@
 #include "ring/slot.h"
 
 enum {
-    FORMAT = 2,
+    FORMAT = 3,
+    ORPHAN_SIZE_MIN = 10,
     RANGE_TOMBSTONE_SIZE_MIN = 26,
     ENTRY_SIZE_MIN = 14,
     ARENA_BLOCK_SIZE = 16 * 1024
@@ -55,6 +57,8 @@ static void encode_partition(const struct vnode_layer *layer, uint16_t partition
         return;
     }
     dotset_encode(&vnode->vector, out);
+    dotset_encode(
+        dotset_covers(&vnode->vector, &vnode->stored) ? &(struct dotset){0} : &vnode->stored, out);
     buf_put_varint(out, vnode->range_tombstones_held);
     for (uint32_t i = 0; i < vnode->range_tombstones_held; i++) {
         range_tombstone_put(&vnode->range_tombstones[i], out);
@@ -104,6 +108,13 @@ static void encode_entries(const struct entries *entries, struct buf *out)
     }
 }
 
+static void encode_orphan(void *context, struct dot dot, struct bytes key)
+{
+    buf_put_be64(context, dot.actor);
+    buf_put_varint(context, dot.counter);
+    snapshot_put_field(context, key);
+}
+
 void snapshot_description_encode(const struct txn_voter *voter,
                                  const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
                                  struct buf *out)
@@ -123,6 +134,8 @@ void snapshot_description_encode(const struct txn_voter *voter,
         encode_partition(layer, (uint16_t)p, out);
     }
     encode_entries(&voter->entries, out);
+    buf_put_varint(out, orphan_set_for_each(&layer->orphans, NULL, NULL));
+    (void)orphan_set_for_each(&layer->orphans, encode_orphan, out);
 }
 
 static void require(struct reader *in, bool condition)
@@ -154,6 +167,7 @@ static void decode_partition(struct reader *in, struct snapshot_partition *out)
         return;
     }
     require(in, dotset_decode(&out->vector, in, UINT32_MAX) == OK);
+    require(in, dotset_decode(&out->stored, in, UINT32_MAX) == OK);
     uint64_t count = reader_varint(in);
     require(in, count <= reader_left(in) / RANGE_TOMBSTONE_SIZE_MIN);
     if (in->failed || count == 0) {
@@ -208,6 +222,24 @@ static void decode_entries(struct reader *in, struct snapshot_description *out)
     }
 }
 
+static void decode_orphans(struct reader *in, struct snapshot_description *out)
+{
+    uint64_t count = reader_varint(in);
+
+    require(in, count <= reader_left(in) / ORPHAN_SIZE_MIN);
+    if (in->failed) {
+        return;
+    }
+    out->orphans = ARENA_ARRAY(&out->arena, struct snapshot_orphan, count);
+    while (out->orphans_count < count && !in->failed) {
+        struct snapshot_orphan *orphan = &out->orphans[out->orphans_count++];
+        orphan->dot.actor = reader_be64(in);
+        orphan->dot.counter = reader_varint(in);
+        orphan->key = arena_copy_bytes(&out->arena, snapshot_batch_field(in));
+        require(in, orphan->dot.counter >= 1 && orphan->dot.counter <= DOT_COUNTER_MAX);
+    }
+}
+
 bool snapshot_description_decode(struct bytes bytes, struct snapshot_description *out)
 {
     struct reader in = reader_of(bytes);
@@ -231,6 +263,7 @@ bool snapshot_description_decode(struct bytes bytes, struct snapshot_description
         decode_partition(&in, &out->partitions[p]);
     }
     decode_entries(&in, out);
+    decode_orphans(&in, out);
     if (!reader_done(&in)) {
         snapshot_description_release(out);
         return false;
@@ -248,6 +281,7 @@ void snapshot_description_release(struct snapshot_description *description)
         }
         mem_free(partition->range_tombstones);
         dotset_release(&partition->vector);
+        dotset_release(&partition->stored);
     }
     mem_free(description->partitions);
     if (description->partitions_count > 0) {

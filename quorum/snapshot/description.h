@@ -1,19 +1,21 @@
 /* quorum/snapshot/description.h - the state that a member keeps in memory, and that is needed to
  * interpret the records in its snapshot.
  *
- *     description   format u8 = 2 | cluster id 16 | member u16 | admitted varint | log epoch u32
+ *     description   format u8 = 3 | cluster id 16 | member u16 | admitted varint | log epoch u32
  *                   | Unix ms u64 | count varint | partitions | count varint | entries
+ *                   | count varint | orphans
  *     partition     epoch varint | copied epoch varint | old set | new set | trust u8
- *                   | unless the trust is 0: dot set | count varint | range tombstones
+ *                   | unless the trust is 0: vector | stored | count varint | range tombstones
  *     set           count u8 | r u8 | w u8 | members, u16 each
  *     range tombstone   dot (u64, u64) | timestamp u64 | database u8 | dot set
+ *     orphan        dot (u64, varint) | size varint | key
  *     entry         attempt id | has yes u8 | outcome u8 | accepted u8 | its ballot varint
  *                   | count varint | segments, u64 each | unless the count is 0: size varint |
  * header
  *
- * A description is made while writes wait, so it has no keys or values. An entry only names the
- * segments of the voter's log (txn/log.h) that have its locked parts. They are in the snapshot of
- * the store, and SNAPSHOT_GET returns them by their names.
+ * A description is made while writes wait, so it has no values, and only the few keys of orphans.
+ * An entry only names the segments of the voter's log (txn/log.h) that have its locked parts. They
+ * are in the snapshot of the store, and SNAPSHOT_GET returns them by their names.
  *
  * Pure. */
 #pragma once
@@ -40,6 +42,7 @@ struct snapshot_partition {
     struct replica_set old, new; /* As in struct replica_sets. */
     enum snapshot_trust trust;
     struct dotset vector;
+    struct dotset stored; /* As in struct vnode, or empty if `vector` covers that. */
     struct range_tombstone *range_tombstones;
     uint32_t range_tombstones_count;
 };
@@ -54,6 +57,12 @@ struct snapshot_entry {
     const struct attempt_header *header; /* NULL if no part is. */
 };
 
+/* A dot of a stored record that the member's vector lacks (vnode/orphan_set.h). */
+struct snapshot_orphan {
+    struct dot dot;
+    struct bytes key;
+};
+
 struct snapshot_description {
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
     uint16_t member;
@@ -64,7 +73,9 @@ struct snapshot_description {
     struct snapshot_partition *partitions;
     struct snapshot_entry *entries;
     size_t entries_count;
-    struct arena arena; /* The memory of the entries. */
+    struct snapshot_orphan *orphans;
+    size_t orphans_count;
+    struct arena arena; /* The memory of the entries and orphans. */
 };
 
 /* Append the description of this node. The open batch must be empty, so that the description

@@ -5,10 +5,13 @@
 #include "quorum/txn/apply.h"
 #include "quorum/vnode/range_tombstone.h"
 
+enum { NEAR_SLACK_US = 5000 }; /* A round trip that is longer by less than this is as good. */
+
 void snapshot_sources_init(struct snapshot_sources *sources, unsigned count)
 {
     *sources = (struct snapshot_sources){.count = count, .wall_ms = INT64_MAX};
     sources->descriptions = mem_alloc_zero(count, sizeof(*sources->descriptions));
+    sources->round_trips_us = mem_alloc_zero(count, sizeof(*sources->round_trips_us));
 }
 
 void snapshot_sources_release(struct snapshot_sources *sources)
@@ -17,6 +20,7 @@ void snapshot_sources_release(struct snapshot_sources *sources)
         snapshot_description_release(&sources->descriptions[i]);
     }
     mem_free(sources->descriptions);
+    mem_free(sources->round_trips_us);
     *sources = (struct snapshot_sources){0};
 }
 
@@ -93,12 +97,33 @@ struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *so
     return copies;
 }
 
-static const struct snapshot_partition *state_of(const struct snapshot_sources *sources,
-                                                 const struct snapshot_copies *copies,
-                                                 unsigned index)
+const struct snapshot_partition *snapshot_sources_state(const struct snapshot_sources *sources,
+                                                        const struct snapshot_copies *copies,
+                                                        unsigned index)
 {
     ASSERT(index < copies->count);
     return &sources->descriptions[copies->items[index].source].partitions[copies->partition];
+}
+
+int snapshot_sources_nearest(const struct snapshot_sources *sources,
+                             const struct snapshot_copies *copies)
+{
+    uint64_t least_us = UINT64_MAX;
+    int near[QUORUM_REPLICAS_MAX];
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < copies->count; i++) {
+        if (!copies->items[i].is_failed) {
+            least_us = MIN(least_us, sources->round_trips_us[copies->items[i].source]);
+        }
+    }
+    for (unsigned i = 0; i < copies->count; i++) {
+        if (!copies->items[i].is_failed &&
+            sources->round_trips_us[copies->items[i].source] - least_us < NEAR_SLACK_US) {
+            near[count++] = (int)i;
+        }
+    }
+    return count > 0 ? near[copies->partition % count] : -1;
 }
 
 /* Return true if the copies meet every write quorum of `set`. If R + W <= N, reads do not promise
@@ -110,7 +135,8 @@ static bool covers_set(const struct snapshot_sources *sources, const struct snap
 
     for (unsigned i = 0; i < copies->count; i++) {
         const struct snapshot_copy *copy = &copies->items[i];
-        found += !copy->is_failed && state_of(sources, copies, i)->trust > SNAPSHOT_UNVERIFIED &&
+        found += !copy->is_failed &&
+                 snapshot_sources_state(sources, copies, i)->trust > SNAPSHOT_UNVERIFIED &&
                  replica_set_index(set, sources->descriptions[copy->source].member) >= 0;
     }
     return set->count == 0 || found >= MIN(set->r, set->count - set->w + 1);
@@ -119,8 +145,9 @@ static bool covers_set(const struct snapshot_sources *sources, const struct snap
 bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,
                                   const struct snapshot_copies *copies)
 {
-    return copies->count > 0 && covers_set(sources, copies, &state_of(sources, copies, 0)->old) &&
-           covers_set(sources, copies, &state_of(sources, copies, 0)->new);
+    return copies->count > 0 &&
+           covers_set(sources, copies, &snapshot_sources_state(sources, copies, 0)->old) &&
+           covers_set(sources, copies, &snapshot_sources_state(sources, copies, 0)->new);
 }
 
 /* -- Merging. */
@@ -208,15 +235,15 @@ static struct object merge_copies(const struct decoded *copies, unsigned count, 
     return merged.object;
 }
 
-bool snapshot_sources_merge(const struct snapshot_sources *sources,
-                            const struct snapshot_copies *copies, struct bytes key,
-                            struct arena *arena, struct object *out)
+enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *sources,
+                                           const struct snapshot_copies *copies, struct bytes key,
+                                           struct arena *arena, struct object *out)
 {
     struct snapshot_copies readable = *copies;
     struct decoded decoded[QUORUM_REPLICAS_MAX];
     struct bytes first = {NULL, 0};
     unsigned count = 0;
-    bool are_equal = true;
+    bool are_equal = true, are_readable = true;
 
     for (unsigned i = 0; i < copies->count; i++) {
         struct snapshot_copy *copy = &readable.items[i];
@@ -224,19 +251,20 @@ bool snapshot_sources_merge(const struct snapshot_sources *sources,
         struct object object = is_repeated ? decoded[0].object : (struct object){0};
         if (copy->is_failed || (copy->record.size > 0 && !is_repeated &&
                                 object_decode(copy->record, key, arena, &object) != OK)) {
+            are_readable = are_readable && copy->is_failed;
             copy->is_failed = true;
             continue;
         }
         first = count == 0 ? copy->record : first;
         are_equal = !apply_locked(copy, &object, arena) && (count == 0 || is_repeated);
-        decoded[count++] = (struct decoded){object, state_of(sources, copies, i)};
+        decoded[count++] = (struct decoded){object, snapshot_sources_state(sources, copies, i)};
     }
     if (count == 0 || !snapshot_sources_have_quorum(sources, &readable)) {
-        return false;
+        return SNAPSHOT_MERGED_TOO_FEW;
     }
     *out = are_equal ? decoded[0].object : merge_copies(decoded, count, sources->wall_ms, arena);
     out->residual_count = 0; /* No further write will arrive. */
-    return true;
+    return are_readable ? SNAPSHOT_MERGED_ALL : SNAPSHOT_MERGED_SOME;
 }
 
 void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sources,
@@ -244,7 +272,7 @@ void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sour
                                              struct arena *arena, struct object *object)
 {
     for (unsigned i = 0; i < copies->count; i++) {
-        const struct snapshot_partition *state = state_of(sources, copies, i);
+        const struct snapshot_partition *state = snapshot_sources_state(sources, copies, i);
         for (uint32_t j = 0; j < state->range_tombstones_count; j++) {
             range_tombstone_apply_one(&state->range_tombstones[j], &state->vector, key, object,
                                       arena);

@@ -22,6 +22,7 @@ struct snapshot_io {
 
 struct snapshot_sources {
     struct snapshot_description *descriptions; /* By source; empty if the source is not used. */
+    uint64_t *round_trips_us;                  /* By source; 0 unless the caller sets them. */
     unsigned count;
     uint32_t partitions_count;
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
@@ -44,6 +45,13 @@ struct snapshot_copies {
     struct snapshot_copy items[QUORUM_REPLICAS_MAX];
 };
 
+/* Which of the copies that have not failed had a readable record. */
+enum snapshot_merge {
+    SNAPSHOT_MERGED_ALL,
+    SNAPSHOT_MERGED_SOME,
+    SNAPSHOT_MERGED_TOO_FEW, /* They include no snapshot quorum, so there is no result. */
+};
+
 /* Initialize `count` sources, none of which is used yet. */
 void snapshot_sources_init(struct snapshot_sources *sources, unsigned count);
 /* Free all descriptions. */
@@ -57,15 +65,23 @@ void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source)
 /* Return the usable copies of a partition: those of its replicas in the latest epoch. */
 struct snapshot_copies snapshot_sources_copies(const struct snapshot_sources *sources,
                                                uint16_t partition);
+/* Return what the source of copy `index` has described about the partition. */
+const struct snapshot_partition *snapshot_sources_state(const struct snapshot_sources *sources,
+                                                        const struct snapshot_copies *copies,
+                                                        unsigned index);
+/* Return the index of a near copy that has not failed, or -1. Copies at about the same distance
+ * take turns, by partition. */
+int snapshot_sources_nearest(const struct snapshot_sources *sources,
+                             const struct snapshot_copies *copies);
 /* Return true if the copies that have not failed include a snapshot quorum. */
 bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,
                                   const struct snapshot_copies *copies);
 /* Merge the records of `key` into the versions that count, after applying each locked write to its
- * own copy. `out` points into `arena`, the records and those writes. Return false if the readable
- * records include no snapshot quorum. */
-MUST_CHECK bool snapshot_sources_merge(const struct snapshot_sources *sources,
-                                       const struct snapshot_copies *copies, struct bytes key,
-                                       struct arena *arena, struct object *out);
+ * own copy. `out` points into `arena`, the records and those writes. */
+MUST_CHECK enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *sources,
+                                                      const struct snapshot_copies *copies,
+                                                      struct bytes key, struct arena *arena,
+                                                      struct object *out);
 /* Apply the range tombstones of all copies to the merged record of `key`. */
 void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sources,
                                              const struct snapshot_copies *copies, struct bytes key,

@@ -185,16 +185,29 @@ void orphan_set_add_to_journal(const struct orphan_set *orphans)
     }
 }
 
-bool orphan_set_has_any(const struct orphan_set *orphans)
+size_t orphan_set_for_each(const struct orphan_set *orphans,
+                           void (*visit)(void *context, struct dot dot, struct bytes key),
+                           void *context)
 {
+    size_t count = 0;
+
     LIST_FOR (link, &orphans->notes) {
         const struct note *note = CONTAINER_OF(link, struct note, link);
-        if (!note->compacts &&
-            !dotset_has(&orphans->vnodes->partitions[note->partition].vector, note->dot)) {
-            return true;
+        if (note->compacts ||
+            dotset_has(&orphans->vnodes->partitions[note->partition].vector, note->dot)) {
+            continue;
+        }
+        count++;
+        if (visit != NULL) {
+            visit(context, note->dot, (struct bytes){note->key, note->key_size});
         }
     }
-    return orphans->by_dot.count >= NOTES_MAX;
+    return count;
+}
+
+bool orphan_set_has_any(const struct orphan_set *orphans)
+{
+    return orphans->by_dot.count >= NOTES_MAX || orphan_set_for_each(orphans, NULL, NULL) > 0;
 }
 
 const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition)

@@ -19,6 +19,7 @@
 #include "base/list.h"
 #include "base/map.h"
 
+struct dot;
 struct dotset;
 struct env;
 struct object;
@@ -59,6 +60,11 @@ void orphan_set_retry(struct orphan_set *orphans);
 /* Return true if a recorded dot is still missing from its vnode's dot set, or if the set is
  * full. */
 bool orphan_set_has_any(const struct orphan_set *orphans);
+/* Call `visit`, unless it is NULL, for each recorded dot that is still missing from its vnode's dot
+ * set. Return their number. */
+size_t orphan_set_for_each(const struct orphan_set *orphans,
+                           void (*visit)(void *context, struct dot dot, struct bytes key),
+                           void *context);
 /* Return one flag per slot of a partition, in the step's arena: a recorded dot of that slot is
  * still missing from the vnode's dot set. */
 const bool *orphan_set_slots(const struct orphan_set *orphans, uint16_t partition);

@@ -59,7 +59,8 @@ static void on_reply(struct call *call, const void *answer)
 enum run run_rf_snapshot(struct invocation *in)
 {
     const struct snapshot_request request = {(enum snapshot_action)in->command->variant,
-                                             invocation_arg(in, 2), invocation_arg(in, 3)};
+                                             invocation_arg(in, 2), invocation_arg(in, 3),
+                                             invocation_arg(in, 4)};
 
     struct cluster_query query = {CLUSTER_QUERY_SNAPSHOT, .snapshot = {in->session->id, &request}};
     operation_query(in->call, query, on_reply,

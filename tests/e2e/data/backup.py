@@ -193,7 +193,7 @@ def back_up_under_load(binary, cluster, directory):
     tellers = [Teller(cluster[i % 2].port, i) for i in range(TELLERS)]
     wait_until(lambda: all(teller.acknowledged >= 50 for teller in tellers), "the logs have pages", 120)
     for _ in range(5):
-        acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 10: cluster[2].kill}
+        acknowledged, actions = [teller.acknowledged for teller in tellers], {1: change_data, 2: cluster[2].kill}
         ports = [proxy(cluster[2].port, actions), cluster[0].port, cluster[1].port]
         output = run([binary, "backup", "--nodes", ",".join(f"127.0.0.1:{port}" for port in ports), directory], 180, False)
         if not actions and output.count("warning") == 1:

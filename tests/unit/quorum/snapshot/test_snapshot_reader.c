@@ -9,7 +9,7 @@
 #include "tests/lib/unit.h"
 #include "tests/unit/quorum/txn/steps.h"
 
-enum { REPLIES_MAX = 8 };
+enum { REPLIES_MAX = 64 };
 
 /* The values of the keys x, y and z before and after change_all; '-' if absent. */
 static const char BEFORE[] = "00-", AFTER[] = "1-1";
@@ -19,11 +19,12 @@ struct plan {
     unsigned absent;  /* These nodes make no copy. */
     unsigned failing; /* These fail after `lifetime` replies. */
     unsigned lifetime;
-    unsigned logless; /* These have no segments. */
+    unsigned logless;       /* These have no segments. */
+    unsigned batch_entries; /* 0 stands for 1. */
     void (*edit)(struct snapshot_description *description);
 };
 
-/* Serves the stores of a stopped cluster, in batches of one record. */
+/* Serves the stores of a stopped cluster. */
 struct backup {
     struct txn_cluster *cluster;
     struct plan plan;
@@ -33,7 +34,6 @@ struct backup {
         struct bytes replies[REPLIES_MAX];
         unsigned sent, received;
     } nodes[TXN_CLUSTER_MAX];
-    struct bytes last_key;
     char values[3];        /* '+' stands for several siblings. */
     unsigned others_count; /* The other keys that were visited. */
 };
@@ -50,27 +50,43 @@ static struct bytes segment_of(const struct txn_cluster_node *node, struct bytes
     return (struct bytes){NULL, 0};
 }
 
+static struct bytes batch_of(struct backup *backup, const struct txn_cluster_node *node,
+                             const struct snapshot_request *request)
+{
+    const struct quorum_scanned *at = node->records, *end = at + node->records_count;
+    struct snapshot_selection selection;
+    struct snapshot_batch batch;
+    bool is_complete = false;
+
+    ck_assert(snapshot_selection_decode(request->options, &selection));
+    selection.entries_max = MAX(backup->plan.batch_entries, 1U);
+    struct prefix_filter filter = prefix_filter_of(selection.prefixes);
+    snapshot_batch_init(&batch, &selection, request->key);
+    for (; at < end && !is_complete && bytes_compare(at->key, request->end) < 0; at++) {
+        if (bytes_compare(at->key, buf_bytes(&batch.next)) >= 0 &&
+            prefix_filter_test(&filter, at->key) == PREFIX_MATCHES) {
+            is_complete = snapshot_batch_add(&batch, at, 1, true /* more */);
+        }
+    }
+    ck_assert(is_complete || snapshot_batch_add(&batch, NULL, 0, false /* more */));
+    struct buf body = arena_buf(&backup->cluster->arena, 8 + batch.next.size + batch.body.size);
+    snapshot_batch_encode(&batch, &body);
+    snapshot_batch_release(&batch);
+    return buf_bytes(&body);
+}
+
 static void on_send(void *context, unsigned source, const struct snapshot_request *request)
 {
     struct backup *backup = context;
     const struct txn_cluster_node *node = &backup->cluster->nodes[source];
-    const struct quorum_scanned *at = node->records, *end = at + node->records_count;
     struct bytes reply = {NULL, 0};
 
-    while (at < end && bytes_compare(at->key, request->key) < 0) {
-        at++;
-    }
     if (request->action == SNAPSHOT_SCAN) {
-        bool is_found = at < end && bytes_compare(at->key, request->end) < 0;
-        struct buf batch =
-            arena_buf(&backup->cluster->arena, 128 + (is_found ? at->value.size : 0));
-        snapshot_batch_encode(at, is_found, is_found, &batch);
-        reply = buf_bytes(&batch);
-    } else if (txn_log_is_name(request->key) && (backup->plan.logless >> source & 1) == 0) {
+        reply = batch_of(backup, node, request);
+    } else if ((backup->plan.logless >> source & 1) == 0) {
         reply = segment_of(node, request->key);
-    } else if (at < end && bytes_equal(at->key, request->key)) {
-        reply = at->value;
     }
+    ck_assert_uint_lt(backup->nodes[source].sent, backup->nodes[source].received + REPLIES_MAX);
     backup->nodes[source].replies[backup->nodes[source].sent++ % REPLIES_MAX] = reply;
 }
 
@@ -104,8 +120,6 @@ static bool visit(void *context, struct bytes key, const struct object *object)
 
     ck_assert_int_eq(key_decode(key, &parts), OK);
     ck_assert_uint_eq(parts.tag, KEY_TAG_STRING);
-    ck_assert_int_lt(bytes_compare(backup->last_key, key), 0);
-    backup->last_key = arena_copy_bytes(&backup->cluster->arena, key);
     if (parts.user.size == 1) {
         backup->values[parts.user.data[0] - 'x'] = value_of(backup, object);
     } else {
@@ -149,12 +163,7 @@ static void backup_release(struct backup *backup)
 
 static bool backup_scan(struct backup *backup)
 {
-    bool is_ok = true;
-
-    for (uint16_t p = 0; p < TXN_CLUSTER_PARTITIONS && is_ok; p++) {
-        is_ok = snapshot_reader_scan(&backup->reader, p, (struct snapshot_visitor){visit, backup});
-    }
-    return is_ok;
+    return snapshot_reader_scan(&backup->reader, (struct snapshot_visitor){visit, backup});
 }
 
 static char backup_get(struct backup *backup, struct bytes key)
