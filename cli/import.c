@@ -197,8 +197,9 @@ static void on_expiry(void *context, const struct rdb_record *record)
 
 static bool load_snapshot(struct import *import, struct snapshot *snapshot)
 {
-    const struct snapshot_options options = {import->temporary_directory,
-                                             import->follows ? on_expiry : NULL, &import->expiries};
+    const struct snapshot_options options = {.temporary_directory = import->temporary_directory,
+                                             .on_expiry = import->follows ? on_expiry : NULL,
+                                             .context = &import->expiries};
     uint64_t began_ms = progress_now_ms();
     const char *problem = snapshot_verify(snapshot, import->loader);
     struct snapshot_counts counts = {0};

@@ -154,6 +154,24 @@ size_t loader_collection_size_max(const struct loader *loader)
     return loader->nodes.collection_size_max;
 }
 
+bool loader_is_redis(const struct loader *loader)
+{
+    return loader->nodes.is_redis;
+}
+
+bool loader_require_ringfort(struct loader *loader)
+{
+    if (!nodes_require_ringfort(&loader->nodes)) {
+        loader_stop(loader, "cannot use the node at %s", loader->nodes.error);
+    }
+    return !loader->nodes.is_redis;
+}
+
+const char *loader_data_id(const struct loader *loader)
+{
+    return loader->nodes.data_id;
+}
+
 uint64_t loader_failures_count(const struct loader *loader)
 {
     return loader->failures_count;
@@ -240,6 +258,9 @@ static void report_uncertain(struct loader *loader, struct request *request)
                     "be the cause, so it was not sent to another node",
                     loader->nodes.error);
     }
+    if (request->has_token && loader->nodes.is_redis) {
+        loader_stop(loader, "the outcome of a write is unknown (%s)", loader->nodes.error);
+    }
     request->was_uncertain = true;
     if (loader->options.on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
         !loader->is_stopped) {
@@ -281,8 +302,7 @@ static struct link *find_link(struct loader *loader, const struct request *reque
     }
     link->client = nodes_connect(&loader->nodes, (unsigned)node, request->database, &is_denied);
     if (is_denied) {
-        loader_stop(loader, "cannot select database %u: %s", request->database,
-                    loader->nodes.error);
+        loader_stop(loader, "cannot use database %u: %s", request->database, loader->nodes.error);
     }
     if (link->client == NULL) {
         return NULL;
@@ -397,7 +417,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         }
     } else if (has_code(error, "MOVED CROSSSLOT CLUSTERDOWN")) {
         loader_stop(loader, "the port is in cluster mode; use the node's client-listen port");
-    } else if (has_code(error, "MISCONF NOAUTH") && request->batch_size == 0) {
+    } else if ((has_code(error, "MISCONF NOAUTH") && request->batch_size == 0) ||
+               (loader->nodes.is_redis && has_code(error, "OOM READONLY NOREPLICAS"))) {
         loader_stop(loader, "%s", error); /* A batch leaves that to the ordinary commands. */
     } else if (request->must_repeat && has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
@@ -662,6 +683,20 @@ redisReply *loader_call(struct loader *loader, unsigned database, const struct b
     return call(loader, database, 1, NULL /* batch */);
 }
 
+redisReply *loader_require(struct loader *loader, unsigned database, const struct bytes *argv,
+                           uint32_t argc)
+{
+    redisReply *reply = loader_call(loader, database, argv, argc);
+
+    if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+        loader_stop(loader, "%.*s failed in database %u: %s", (int)argv[0].size,
+                    (const char *)argv[0].data, database, reply->str);
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
 /* Append `command`, an encoded command, with the arguments RF.WITH TOKEN id in front. */
 static void put_with_token(struct loader *loader, struct bytes command)
 {
@@ -669,6 +704,10 @@ static void put_with_token(struct loader *loader, struct bytes command)
     size_t header_size = (size_t)(arguments - command.data);
     int64_t argc = 0;
 
+    if (loader->nodes.is_redis) {
+        buf_put_bytes(&loader->scratch, command);
+        return;
+    }
     ASSERT(bytes_to_i64((struct bytes){command.data + 1, header_size - 3}, &argc));
     buf_printf(&loader->scratch,
                "*%" PRId64 "\r\n$7\r\nRF.WITH\r\n$5\r\nTOKEN\r\n$48\r\n%016" PRIx64 "%016" PRIx64
@@ -707,7 +746,8 @@ struct loader *loader_new(const struct loader_options *options)
     progress_begin(&loader->progress);
     if (getrandom(loader->token_prefix, sizeof(loader->token_prefix), 0) < 0) {
         loader_stop(loader, "the system provides no random numbers");
-    } else if (!nodes_init(&loader->nodes, options->host, options->port, options->client)) {
+    } else if (!nodes_init(&loader->nodes, options->host, options->port, options->client) ||
+               !(options->accepts_redis || nodes_require_ringfort(&loader->nodes))) {
         loader_stop(loader, "cannot use the node at %s", loader->nodes.error);
     }
     if (loader->is_stopped) {

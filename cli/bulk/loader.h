@@ -23,6 +23,7 @@ struct loader_options {
     const char *host;       /* The first node. */
     int port;
     const struct redis_client_options *client;
+    bool accepts_redis; /* The first node may be a Redis server instead. */
     /* If not NULL, this function is called at least ten times per second, except while a connection
      * is opened. It may call loader_stop. */
     void (*on_tick)(void *context);
@@ -78,9 +79,13 @@ void loader_batch_add(struct loader_batch *batch, const struct bytes *argv, uint
  * frees the reply. Return NULL if the loader has stopped. */
 struct redisReply *loader_call(struct loader *loader, unsigned database, const struct bytes *argv,
                                uint32_t argc);
+/* Run a command like loader_call, but stop the loader and return NULL if the reply is an error. */
+struct redisReply *loader_require(struct loader *loader, unsigned database,
+                                  const struct bytes *argv, uint32_t argc);
 /* Run a batch exactly once, as one transaction with an idempotency token. The result is like that
  * of loader_call: the command's reply if the batch has one command, and otherwise that of EXEC. A
- * batch that contains SELECT must end in `database`. */
+ * batch that contains SELECT must end in `database`. Redis has no tokens, so there the loader stops
+ * if the outcome is unknown. */
 struct redisReply *loader_transact(struct loader *loader, unsigned database,
                                    const struct loader_batch *batch);
 
@@ -104,6 +109,12 @@ size_t loader_value_size_max(const struct loader *loader);
 bool loader_is_quorum_database(const struct loader *loader, uint64_t database);
 /* Return the cluster's quorum-collection-max-bytes. */
 size_t loader_collection_size_max(const struct loader *loader);
+/* Return whether the loader writes to a Redis server. */
+bool loader_is_redis(const struct loader *loader);
+/* Stop the loader, and return false, if it writes to a Redis server. */
+MUST_CHECK bool loader_require_ringfort(struct loader *loader);
+/* Return the id of the cluster or of the Redis process, which is empty if it is unknown. */
+const char *loader_data_id(const struct loader *loader);
 /* Return the number of failures that were reported. */
 uint64_t loader_failures_count(const struct loader *loader);
 /* Return the progress line, which the loader clears before it prints. */

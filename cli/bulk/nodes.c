@@ -115,6 +115,17 @@ static bool raise_limits(struct redis_client *client)
     return is_raised;
 }
 
+/* Copy the start of the run_id of a Redis server, which is empty if it cannot be read. */
+static void read_run_id(struct redis_client *client, char id[NODES_ID_SIZE])
+{
+    redisReply *reply = redis_client_command(client, "INFO server");
+    const char *field =
+        reply != NULL && reply->type == REDIS_REPLY_STRING ? strstr(reply->str, "\nrun_id:") : NULL;
+
+    snprintf(id, NODES_ID_SIZE, "%s", field == NULL ? "" : field + strlen("\nrun_id:"));
+    freeReplyObject(reply);
+}
+
 bool nodes_init(struct nodes *nodes, const char *host, int port,
                 const struct redis_client_options *options)
 {
@@ -128,9 +139,13 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     if (reply == NULL) {
         nodes_fail(nodes, 0, redis_client_error(client));
     } else if (reply->type == REDIS_REPLY_STRING) {
+        const char *n = strstr(reply->str, "\"n\":");
         add_members(nodes, reply->str);
+        (void)copy_string(reply->str, "\"cluster_id\":\"", nodes->data_id, NODES_ID_SIZE);
+        nodes->replicas_count = n == NULL ? 0 : (unsigned)strtoul(n + 4, NULL, 10);
     } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
-        nodes_fail(nodes, 0, "the server is not a Ringfort node; select a node with -h and -p");
+        nodes->is_redis = true;
+        read_run_id(client, nodes->data_id);
     } else if (strncmp(reply->str, "NOPERM", 6) != 0 && !redis_client_is_retryable(reply)) {
         nodes_fail(nodes, 0, reply->str);
     }
@@ -145,6 +160,14 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     freeReplyObject(reply);
     redis_client_free(client);
     return nodes->error[0] == '\0';
+}
+
+bool nodes_require_ringfort(struct nodes *nodes)
+{
+    if (nodes->is_redis) {
+        nodes_fail(nodes, 0, "the server is not a Ringfort node; select a node with -h and -p");
+    }
+    return !nodes->is_redis;
 }
 
 void nodes_fail(struct nodes *nodes, unsigned index, const char *reason)
@@ -188,6 +211,14 @@ static bool is_same_cluster(const struct nodes *nodes, struct redis_client *clie
     return is_same;
 }
 
+static bool has_restarted(const struct nodes *nodes, struct redis_client *client)
+{
+    char id[NODES_ID_SIZE];
+
+    read_run_id(client, id);
+    return id[0] != '\0' && strcmp(id, nodes->data_id) != 0;
+}
+
 struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned database,
                                    bool *is_denied)
 {
@@ -200,6 +231,9 @@ struct redis_client *nodes_connect(struct nodes *nodes, unsigned index, unsigned
     (void)raise_limits(client);
     if (!is_same_cluster(nodes, client)) {
         error = "the server at this address is not a member of the cluster";
+    } else if (nodes->is_redis && has_restarted(nodes, client)) {
+        error = "the server has restarted, and may have lost keys; empty it, and start again";
+        *is_denied = true;
     } else if (database != 0) {
         reply = redis_client_command(client, "SELECT %u", database);
         error = reply != NULL && reply->type == REDIS_REPLY_ERROR ? reply->str : NULL;

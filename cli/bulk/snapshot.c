@@ -38,6 +38,7 @@ struct snapshot {
     struct loader *loader;
     uint64_t passes_done; /* Verification reads the file twice. */
     size_t body_offset;   /* Of the large value that is being loaded. */
+    bool is_increment;
     struct buf payload;
     /* For each refused command: its struct rdb_record, the key, and the body unless it is mapped.
      */
@@ -168,8 +169,10 @@ static void on_value_progress(void *context, size_t offset)
     struct snapshot *snapshot = context;
 
     drop_pages(snapshot, offset);
-    progress_update(loader_progress(snapshot->loader), "loading a large key", 0,
-                    snapshot->body_offset + offset, snapshot->bytes.size);
+    if (!snapshot->is_increment) {
+        progress_update(loader_progress(snapshot->loader), "loading a large key", 0,
+                        snapshot->body_offset + offset, snapshot->bytes.size);
+    }
 }
 
 /* Return the offset of the record's body in the file, or SIZE_MAX if it is a copy. */
@@ -241,6 +244,13 @@ static void load_string(struct snapshot *snapshot, const struct rdb_record *reco
     }
 }
 
+/* Return whether a key can be written in parts. Redis lacks the command that a stream needs. */
+static bool is_divisible(const struct loader *loader, const struct rdb_record *record)
+{
+    return !loader_is_quorum_database(loader, record->database) &&
+           !(loader_is_redis(loader) && record->type == VALUE_STREAM);
+}
+
 static void try_restore(struct snapshot *snapshot, const struct rdb_record *record,
                         struct bytes expiry)
 {
@@ -256,7 +266,7 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
                                  {out->data + note_size, out->size - note_size},
                                  BYTES_LITERAL("REPLACE"),
                                  BYTES_LITERAL("ABSTTL")};
-    if (loader_is_quorum_database(snapshot->loader, record->database)) { /* A refusal is final. */
+    if (!is_divisible(snapshot->loader, record)) { /* A refusal is final. */
         (void)loader_send(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv));
     } else {
         (void)loader_try(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
@@ -289,6 +299,15 @@ static void load_convergent(struct snapshot *snapshot, const struct rdb_record *
     }
 }
 
+/* Redis and Valkey give different meanings to the type bytes of hashes with field TTLs. */
+static bool fits_restore(const struct loader *loader, const struct rdb_record *record)
+{
+    return record->elements_count <= RESTORE_ELEMENTS_MAX &&
+           MAX(record->decoded_size, record->body.size) <=
+               MIN((size_t)RESTORE_SIZE_MAX, loader_value_size_max(loader) - RDB_OVERHEAD_MAX) &&
+           !(loader_is_redis(loader) && rdb_object_has_field_ttls(record->type_byte));
+}
+
 /* Write a key with the cheapest ordinary command for its value. */
 static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
 {
@@ -303,10 +322,7 @@ static void load_key(struct snapshot *snapshot, const struct rdb_record *record)
         load_string(snapshot, record, expiry);
     } else if (loader_is_quorum_database(loader, record->database)) {
         load_convergent(snapshot, record, expiry);
-    } else if (record->elements_count > RESTORE_ELEMENTS_MAX ||
-               MAX(record->decoded_size, record->body.size) >
-                   MIN((size_t)RESTORE_SIZE_MAX,
-                       loader_value_size_max(loader) - RDB_OVERHEAD_MAX)) {
+    } else if (is_divisible(loader, record) && !fits_restore(loader, record)) {
         load_in_parts(snapshot, record);
     } else {
         try_restore(snapshot, record, expiry);
@@ -320,6 +336,9 @@ static void show_progress(struct snapshot *snapshot)
     struct progress *progress = loader_progress(snapshot->loader);
     size_t sent = snapshot->offset - MIN((size_t)snapshot->held_size, snapshot->offset);
 
+    if (snapshot->is_increment) {
+        return;
+    }
     if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
         progress_update(progress, "sorting", snapshot->keys_count, snapshot->offset,
                         snapshot->bytes.size);
@@ -466,8 +485,9 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
 static void add_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
 {
     snapshot->keys_count++;
-    if (fits_batch(record) && (record->type == VALUE_STRING ||
-                               !loader_is_quorum_database(snapshot->loader, record->database))) {
+    if (!snapshot->is_increment && !loader_is_redis(snapshot->loader) && fits_batch(record) &&
+        (record->type == VALUE_STRING ||
+         !loader_is_quorum_database(snapshot->loader, record->database))) {
         sort_key(snapshot, record, size);
     } else {
         load_key(snapshot, record);
@@ -484,7 +504,10 @@ bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
     snapshot->loader = loader;
     snapshot->sorter = sorter_new(
         (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
-    progress_begin(loader_progress(loader));
+    snapshot->is_increment = options->is_increment;
+    if (!snapshot->is_increment) {
+        progress_begin(loader_progress(loader));
+    }
     rdb_file_init(&file, snapshot->bytes);
     file.on_progress = drop_pages;
     file.context = snapshot;
@@ -507,6 +530,8 @@ bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
     do {
         is_done = loader_flush(loader);
     } while (is_done && load_declined(snapshot));
-    progress_clear(loader_progress(loader));
+    if (!snapshot->is_increment) {
+        progress_clear(loader_progress(loader));
+    }
     return is_done;
 }

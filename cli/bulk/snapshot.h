@@ -27,6 +27,9 @@ struct snapshot_options {
     /* If not NULL: take a key that has a TTL, even if it has expired, or has field TTLs. */
     void (*on_expiry)(void *context, const struct rdb_record *record);
     void *context;
+    /* The file has a few changes of a copy that is in use. Its keys take ordinary commands, and no
+     * progress is shown. */
+    bool is_increment;
 };
 
 /* Open the regular file `path`. Return NULL with errno set on failure. */
