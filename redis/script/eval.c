@@ -332,7 +332,7 @@ static int script_flush(lua_State *lua)
             script_record_put(lua, RECORD_INDEX, name, NULL);
         }
     }
-    vm_taint(lua); /* This frees the interpreter's compiled code. */
+    script_discard_interpreters(lua);
     reply_ok(&script_run_of(lua)->reply);
     return 0;
 }

@@ -53,14 +53,19 @@ struct scripts *scripts_new(const struct scripts_io *io, uint64_t seed)
     return scripts;
 }
 
+static void free_idle(struct scripts *scripts)
+{
+    while (scripts->idle_count > 0) {
+        vm_free(scripts->idle[--scripts->idle_count]);
+    }
+}
+
 void scripts_free(struct scripts *scripts)
 {
     for (unsigned i = 0; i < scripts->active_count; i++) {
         scripts->active[i]->scripts = NULL;
     }
-    for (unsigned i = 0; i < scripts->idle_count; i++) {
-        vm_free(scripts->idle[i]);
-    }
+    free_idle(scripts);
     script_cache_release(&scripts->cache);
     mem_free(scripts);
 }
@@ -333,6 +338,12 @@ struct script_run *script_run_of(struct lua_State *lua)
     struct execution *run = vm_context(lua);
 
     return &run->shared;
+}
+
+void script_discard_interpreters(struct lua_State *lua)
+{
+    free_idle(script_run_of(lua)->context->host.scripts);
+    vm_taint(lua);
 }
 
 void script_set_killable(struct lua_State *lua)

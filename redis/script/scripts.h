@@ -84,6 +84,8 @@ void scripts_kill(struct scripts *scripts, bool is_function, const struct bytes 
 struct script_run *script_run_of(struct lua_State *lua);
 /* Note that the command has begun to execute a script or a function, so it can be killed. */
 void script_set_killable(struct lua_State *lua);
+/* Free the idle interpreters with their compiled code, and this one when its task has ended. */
+void script_discard_interpreters(struct lua_State *lua);
 /* Write a message to the node's log, or count it if scripts have used up this second's allowance.
  */
 void script_log(struct lua_State *lua, enum script_log_level level, const char *text);

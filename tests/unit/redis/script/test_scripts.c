@@ -383,6 +383,21 @@ TEST(other_scripts_run_beside_a_busy_script_until_it_is_killed)
     started_free(busy);
 }
 
+TEST(script_flush_frees_all_idle_interpreters)
+{
+    const struct bytes argv[] = {
+        BYTES_LITERAL("EVAL"), BYTES_LITERAL("for i = 1, 1e6 do end return 2"), BYTES_LITERAL("0")};
+    struct fixture *f = fixture_new(false);
+    struct started *busy = started_new(&f->host, argv, 3);
+
+    ck_assert(!runner_resume(busy->runner));
+    ck_assert_str_eq(EVAL(f, "return 1"), ":1");
+    ck_assert_str_eq(finish(f, busy), ":2");
+    ck_assert_str_eq(RUN(f, "SCRIPT", "FLUSH"), "+OK");
+    ck_assert_uint_eq(scripts_stats(f->host.context.host.scripts).heap_size, 0);
+    fixture_free(f);
+}
+
 TEST(a_user_with_some_keys_sees_and_kills_only_its_own_function)
 {
     const struct bytes argv[] = {BYTES_LITERAL("FCALL"), BYTES_LITERAL("f"), BYTES_LITERAL("0"),
@@ -883,6 +898,7 @@ UNIT_MAIN(the_list_of_functions_has_a_size_limit,
           an_abort_at_any_allocation_frees_everything,
           a_script_is_suspended_inside_pcall_until_its_record_arrives,
           other_scripts_run_beside_a_busy_script_until_it_is_killed, many_short_scripts_yield_too,
+          script_flush_frees_all_idle_interpreters,
           an_interrupt_ends_the_slice_at_the_next_instruction,
           an_interrupt_ends_the_slice_at_the_next_call_of_a_c_function,
           the_buffer_of_a_library_counts_as_memory_of_the_script,
