@@ -17,6 +17,9 @@ enum {
     SCAN_ENTRIES_MAX = 128,
     SCAN_BYTES_MAX = 256 * 1024,
     RARE = 16, /* Keys with a TTL are rare if there are this many keys for each. */
+    /* A scan has met mostly tombstones if there are this many, and this many for each key. */
+    TOMBSTONES_MIN = 32,
+    TOMBSTONES_PER_KEY = 7,
     /* The unit of work is one small record. */
     WORK_PER_KEY = 64,
     WORK_MIN = 1024,
@@ -24,8 +27,16 @@ enum {
     WORK_BYTES = 4096,
 };
 
+/* How much of a cursor's keys the index of live keys has. Each end of a turn through the records
+ * leads to the next stage, except from the first. */
+enum indexed { INDEXED_NONE, INDEXED_PART_TURN, INDEXED_WHOLE_TURN, INDEXED_ALL };
+
 struct sample_cursor {
-    uint64_t position; /* As key_position. One outside the partition stands for its beginning. */
+    /* As key_position. One outside the partition stands for its beginning. */
+    uint64_t position;
+    uint64_t live_position; /* In the index of live keys. */
+    uint8_t indexed;        /* enum indexed. */
+    bool reads_live;        /* The next scan is one of that index. */
     bool is_busy;
 };
 
@@ -59,29 +70,103 @@ static void end_read(struct sampler *sampler)
     advance(sampler);
 }
 
-/* -- Scans of the records. */
+/* -- Keys that an index names. */
+
+static void offer_cached(struct sampler *sampler, struct bytes key)
+{
+    struct object object;
+    uint64_t sequence;
+
+    if (!store_peek(&sampler->layer->store, key, &object, &sequence)) {
+        return;
+    }
+    if (!sampler->uses_expiries && !live_index_lists(&object)) {
+        live_index_remove(&sampler->live, key);
+    }
+    offer(sampler, key, &object);
+}
+
+static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
+{
+    (void)waiter, (void)err; /* A record that cannot be read is not in the cache. */
+    offer_cached(context, key);
+    end_read(context);
+}
+
+static void read_key(struct sampler *sampler, struct bytes key)
+{
+    const struct load_waiter waiter = {.on_load = on_load, .context = sampler};
+
+    sampler->work += WORK_OF_SEEK;
+    sampler->env->stats.eviction_records_read++;
+    if (store_start_load(&sampler->layer->store, key, &waiter)) {
+        sampler->reads_count++;
+    } else {
+        offer_cached(sampler, key);
+    }
+}
+
+/* -- Scans at a cursor. */
 
 static uint32_t neighbours_of(const struct sampler *sampler)
 {
     return MIN(MAX(sampler->request.count / PLACES_MIN, 1U), (uint32_t)NEIGHBOURS_MAX);
 }
 
-/* Handle one record of a scan for `database`, and return the position at which the next begins. */
-static uint64_t read_record(struct sampler *sampler, uint8_t database,
-                            const struct quorum_scanned *entry)
+/* Handle one record of a scan for `database`, and move the cursor past it. Return true if the
+ * record is that of a deleted key. */
+static bool read_record(struct sampler *sampler, struct sample_cursor *cursor, uint8_t database,
+                        const struct quorum_scanned *entry)
 {
     struct key_parts parts;
     struct object object;
 
     if (key_database(entry->key) != database) {
-        return (uint64_t)(key_slot(entry->key) + (key_database(entry->key) > database)) << 32;
+        cursor->position = (uint64_t)(key_slot(entry->key) + (key_database(entry->key) > database))
+                           << 32;
+        return false;
     }
-    if (key_decode(entry->key, &parts) == OK && parts.tag == KEY_TAG_STRING &&
-        object_decode(entry->value, entry->key, &sampler->env->step, &object) == OK) {
-        range_tombstone_apply(&sampler->layer->vnodes, entry->key, &object, true /* implied */);
-        offer(sampler, entry->key, &object);
+    cursor->position = key_position(entry->key) + 1;
+    if (key_decode(entry->key, &parts) != OK || parts.tag != KEY_TAG_STRING ||
+        object_decode(entry->value, entry->key, &sampler->env->step, &object) != OK) {
+        return false;
     }
-    return key_position(entry->key) + 1;
+    range_tombstone_apply(&sampler->layer->vnodes, entry->key, &object, true /* implied */);
+    if (!live_index_lists(&object)) {
+        return true;
+    }
+    if (cursor->indexed != INDEXED_NONE) {
+        live_index_add(&sampler->live, entry->key);
+    }
+    offer(sampler, entry->key, &object);
+    return false;
+}
+
+/* Return true if the position is in the partition of the cursor with this index. */
+static bool is_inside(const struct sampler *sampler, uint64_t index, uint64_t position)
+{
+    uint32_t first, end;
+
+    partition_slots(sampler->env, (uint16_t)(index / QUORUM_DATABASES), &first, &end);
+    return position >> 32 >= first && position >> 32 < end;
+}
+
+/* Advance the stage of a cursor whose scan has used `used_count` records. */
+static void update_indexed(struct sampler *sampler, uint64_t index, uint32_t used_count,
+                           uint32_t tombstones_count)
+{
+    struct sample_cursor *cursor = &sampler->cursors[index];
+
+    if (cursor->indexed != INDEXED_NONE) {
+        if (!is_inside(sampler, index, cursor->position)) {
+            cursor->indexed++;
+        }
+    } else if (tombstones_count >= TOMBSTONES_MIN &&
+               tombstones_count >= TOMBSTONES_PER_KEY * (used_count - tombstones_count) &&
+               live_index_start(&sampler->live, (uint16_t)(index / QUORUM_DATABASES),
+                                index % QUORUM_DATABASES)) {
+        cursor->indexed = INDEXED_PART_TURN;
+    }
 }
 
 static void on_records(void *context, uint64_t id, enum err err,
@@ -90,7 +175,8 @@ static void on_records(void *context, uint64_t id, enum err err,
     struct sampler *sampler = context;
     struct sample_cursor *cursor = &sampler->cursors[id];
     uint8_t database = id % QUORUM_DATABASES;
-    uint32_t enough_count = sampler->found_count + neighbours_of(sampler), used = 0;
+    uint32_t enough_count = sampler->found_count + neighbours_of(sampler);
+    uint32_t used = 0, tombstones_count = 0;
     uint32_t *scan_max = &sampler->scan_max[database];
     bool has_own = false;
 
@@ -105,18 +191,47 @@ static void on_records(void *context, uint64_t id, enum err err,
         sampler->work += 1 + entries[i].value.size / WORK_BYTES;
         if (sampler->found_count < enough_count) {
             has_own |= key_database(entries[i].key) == database;
-            cursor->position = read_record(sampler, database, &entries[i]);
+            tombstones_count += read_record(sampler, cursor, database, &entries[i]);
             used++;
         }
     }
     if (!more && used == count) {
         cursor->position = UINT64_MAX;
     }
+    update_indexed(sampler, id, used, tombstones_count);
+    cursor->reads_live = cursor->indexed == INDEXED_ALL ||
+                         (cursor->indexed != INDEXED_NONE && sampler->found_count < enough_count);
     /* Tombstones call for longer scans, and other databases for shorter ones. */
     if (sampler->found_count == enough_count) {
         *scan_max = used;
     } else if (more) {
         *scan_max = has_own ? MIN(2 * MAX(*scan_max, 1U), (uint32_t)SCAN_ENTRIES_MAX) : 0;
+    }
+    end_read(sampler);
+}
+
+static void on_live_entries(void *context, uint64_t id, enum err err,
+                            const struct quorum_scanned *entries, size_t count, bool more)
+{
+    struct sampler *sampler = context;
+    struct sample_cursor *cursor = &sampler->cursors[id];
+    struct due_entry entry;
+
+    count = err == OK ? count : 0;
+    sampler->work += count;
+    sampler->env->stats.eviction_records_read += count;
+    cursor->is_busy = false;
+    cursor->live_position = UINT64_MAX;
+    if (err != OK) { /* The records take the place of a damaged index. */
+        cursor->indexed = INDEXED_NONE;
+    }
+    cursor->reads_live = cursor->indexed == INDEXED_ALL;
+    for (size_t i = 0; i < count; i++) {
+        if (due_index_decode(entries[i].key, &entry) &&
+            key_database(entry.key) == id % QUORUM_DATABASES) {
+            cursor->live_position = more ? key_position(entry.key) + 1 : UINT64_MAX;
+            read_key(sampler, entry.key);
+        }
     }
     end_read(sampler);
 }
@@ -139,7 +254,7 @@ static uint32_t pick_cursor(struct sampler *sampler)
 }
 
 /* Start a scan at a random cursor. Return false if that one is in use. */
-static bool scan_records(struct sampler *sampler)
+static bool scan_cursor(struct sampler *sampler)
 {
     struct env *env = sampler->env;
     uint32_t index = pick_cursor(sampler), first, end;
@@ -150,56 +265,37 @@ static bool scan_records(struct sampler *sampler)
         return false;
     }
     partition_slots(env, (uint16_t)(index / QUORUM_DATABASES), &first, &end);
-    if (cursor->position >> 32 < first || cursor->position >> 32 >= end) {
-        cursor->position = (uint64_t)first << 32;
+    uint64_t *position = cursor->reads_live ? &cursor->live_position : &cursor->position;
+    if (!is_inside(sampler, index, *position)) {
+        *position = (uint64_t)first << 32;
     }
-    be16_set(from, (uint16_t)(cursor->position >> 32));
-    be32_set(from + 3, (uint32_t)cursor->position);
+    be16_set(from, (uint16_t)(*position >> 32));
+    be32_set(from + 3, (uint32_t)*position);
     cursor->is_busy = true;
     sampler->reads_count++;
     sampler->work += WORK_OF_SEEK;
-    range_scan(env, (struct scan_waiter){on_records, sampler, index},
-               (struct scan_range){{from, sizeof(from)},
-                                   key_at_slot(&env->step, end),
-                                   MAX(sampler->scan_max[database], (uint32_t)SCAN_ENTRIES_MIN),
-                                   SCAN_BYTES_MAX});
+    struct scan_range range = {
+        {from, sizeof(from)}, key_at_slot(&env->step, end), neighbours_of(sampler), SCAN_BYTES_MAX};
+    if (cursor->reads_live) {
+        live_index_scan(&sampler->live, database,
+                        (struct scan_waiter){on_live_entries, sampler, index}, range);
+    } else {
+        range.entries_max = MAX(sampler->scan_max[database], (uint32_t)SCAN_ENTRIES_MIN);
+        range_scan(env, (struct scan_waiter){on_records, sampler, index}, range);
+    }
     return true;
 }
 
-/* -- Scans of the due index. */
-
-static void offer_cached(struct sampler *sampler, struct bytes key)
-{
-    struct object object;
-    uint64_t sequence;
-
-    if (store_peek(&sampler->layer->store, key, &object, &sequence)) {
-        offer(sampler, key, &object);
-    }
-}
-
-static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
-{
-    (void)waiter, (void)err; /* A record that cannot be read is not in the cache. */
-    offer_cached(context, key);
-    end_read(context);
-}
+/* -- Scans of the expiry times. */
 
 static void read_due_entry(struct sampler *sampler, struct bytes stored)
 {
-    const struct load_waiter waiter = {.on_load = on_load, .context = sampler};
     struct due_entry entry;
 
-    if (!due_index_decode(stored, &entry) ||
-        !has_database(&sampler->request, key_database(entry.key)) ||
-        !sampler->request.partitions[partition_of_key(sampler->env, entry.key)]) {
-        return;
-    }
-    sampler->work += WORK_OF_SEEK;
-    if (store_start_load(&sampler->layer->store, entry.key, &waiter)) {
-        sampler->reads_count++;
-    } else {
-        offer_cached(sampler, entry.key);
+    if (due_index_decode(stored, &entry) &&
+        has_database(&sampler->request, key_database(entry.key)) &&
+        sampler->request.partitions[partition_of_key(sampler->env, entry.key)]) {
+        read_key(sampler, entry.key);
     }
 }
 
@@ -228,7 +324,7 @@ static void on_due_entries(void *context, uint64_t id, enum err err,
     end_read(sampler);
 }
 
-static void scan_index(struct sampler *sampler)
+static void scan_expiries(struct sampler *sampler)
 {
     struct env *env = sampler->env;
     struct due_index *index = &sampler->layer->due;
@@ -259,11 +355,11 @@ static bool wants_more(const struct sampler *sampler)
 
 static void advance(struct sampler *sampler)
 {
-    if (!sampler->uses_index) {
-        while (sampler->reads_count < SCANS_MAX && wants_more(sampler) && scan_records(sampler)) {
+    if (!sampler->uses_expiries) {
+        while (sampler->reads_count < SCANS_MAX && wants_more(sampler) && scan_cursor(sampler)) {
         }
     } else if (sampler->reads_count == 0 && wants_more(sampler)) {
-        scan_index(sampler);
+        scan_expiries(sampler);
     }
     if (sampler->reads_count > 0) {
         return;
@@ -305,7 +401,7 @@ uint64_t sampler_count(const struct sampler *sampler, const struct sample_reques
 }
 
 /* Return true if the `wanted_count` keys with a TTL are cheaper to find in the due index. */
-static bool prefers_index(const struct sampler *sampler, uint64_t wanted_count)
+static bool prefers_expiries(const struct sampler *sampler, uint64_t wanted_count)
 {
     const struct dataset_row *rows = sampler->layer->dataset.rows;
     uint64_t records_count = 0, entries_count = 0;
@@ -321,23 +417,36 @@ static bool prefers_index(const struct sampler *sampler, uint64_t wanted_count)
     return records_count > RARE * wanted_count && entries_count < records_count;
 }
 
+/* Allocate the cursors, or return them to the records if the index of live keys has stopped. */
+static void prepare_cursors(struct sampler *sampler)
+{
+    size_t count = (size_t)sampler->env->options.partitions_count * QUORUM_DATABASES;
+
+    if (sampler->cursors == NULL) {
+        sampler->cursors = mem_alloc_zero(count, sizeof(struct sample_cursor));
+    }
+    if (sampler->live_stops_count != live_index_stops_count(&sampler->live)) {
+        sampler->live_stops_count = live_index_stops_count(&sampler->live);
+        for (size_t i = 0; i < count; i++) {
+            sampler->cursors[i] = (struct sample_cursor){.position = sampler->cursors[i].position};
+        }
+    }
+}
+
 void sampler_start(struct sampler *sampler, const struct sample_request *request)
 {
     const struct env *env = sampler->env;
 
     ASSERT(!sampler_is_busy(sampler));
     ASSERT(request->count > 0);
-    if (sampler->cursors == NULL) {
-        sampler->cursors = mem_alloc_zero((size_t)env->options.partitions_count * QUORUM_DATABASES,
-                                          sizeof(struct sample_cursor));
-    }
+    prepare_cursors(sampler);
     buf_clear(&sampler->sources);
     uint64_t count = list_sources(sampler, request, &sampler->sources);
     ASSERT(count > 0);
     sampler->request = *request;
     sampler->database = (uint8_t)__builtin_ctz(request->databases);
     sampler->is_volatile = policy_is_volatile(options_policy(env->config, sampler->database));
-    sampler->uses_index = sampler->is_volatile && prefers_index(sampler, count);
+    sampler->uses_expiries = sampler->is_volatile && prefers_expiries(sampler, count);
     sampler->turns_left = 1 + (sampler->due_cursors[sampler->database].size > 0);
     sampler->found_count = 0;
     sampler->work = 0;
@@ -352,6 +461,7 @@ bool sampler_is_busy(const struct sampler *sampler)
 void sampler_init(struct sampler *sampler, struct vnode_layer *layer, struct sampler_events events)
 {
     *sampler = (struct sampler){.env = layer->env, .layer = layer, .events = events};
+    live_index_init(&sampler->live, layer);
     buf_init(&sampler->sources, SIZE_MAX);
     for (unsigned d = 0; d < QUORUM_DATABASES; d++) {
         buf_init(&sampler->due_cursors[d], SIZE_MAX);

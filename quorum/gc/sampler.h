@@ -9,12 +9,17 @@
  * Keys with a TTL are found in the same way unless they are rare in their database. They then come
  * from the due index (vnode/due_index.h), if they are less rare there.
  *
+ * A cursor that meets mostly tombstones starts the index of live keys (live_index.h), and adds the
+ * keys that it passes. Meanwhile a scan that finds too few keys is followed by one of the index.
+ * After a whole turn the index is complete, and the cursor reads no tombstone again.
+ *
  * A sample ends short when it has read a fixed amount for each key that was asked for. The cursors
  * stay, so the next sample reads other records. Pure. */
 #pragma once
 
 #include "base/bytes.h"
 #include "base/callback.h"
+#include "quorum/gc/live_index.h"
 #include "quorum/record/key.h"
 
 struct env;
@@ -45,12 +50,14 @@ struct sampler {
     struct sample_cursor *cursors; /* By partition and database; NULL before the first sample. */
     uint32_t scan_max[QUORUM_DATABASES];      /* The records of the next scan. */
     struct buf due_cursors[QUORUM_DATABASES]; /* In the due index; empty: at its beginning. */
+    struct live_index live;
+    uint64_t live_stops_count; /* As the cursors know it. */
 
     /* The current sample. */
     struct sample_request request;
     uint8_t database;   /* The first of the request. */
     struct buf sources; /* Each is a struct sample_source. */
-    bool is_volatile, uses_index;
+    bool is_volatile, uses_expiries;
     uint32_t turns_left; /* How often the end of the index may be reached. */
     uint32_t found_count;
     uint32_t reads_count; /* In flight. */

@@ -55,6 +55,35 @@ def writers_are_slowed_and_the_queue_is_kept(cluster):
                    "every key is stored or counted as evicted")
 
 
+def records_read(nodes):
+    total = 0
+    for node in nodes:
+        with node.connect(60) as connection:
+            total += int(connection.info()["eviction_records_read"])
+    return total
+
+
+def check_reads_among_tombstones(nodes):
+    """Leave 100 tombstones for each key of a cache. A scan would read several hundred records for each eviction."""
+    def replace(connection, name):
+        connection.pipeline([("SET", f"{{t}}{name}{i}", "x" * 1000) for i in range(200)])
+        wait_until(lambda: connection.call("DBSIZE") <= 50, "the keys are evicted")
+
+    with nodes[0].connect(60) as connection:
+        connection.call("SELECT", 5)
+        for first in range(0, 5000, 500):
+            keys = [f"{{t}}{i}" for i in range(first, first + 500)]
+            check_equal(connection.call("MSET", *[word for key in keys for word in (key, "")]), "OK", "MSET")
+            check_equal(connection.call("DEL", *keys), 500, "DEL")
+        connection.call("CONFIG", "SET", "db.5.maxmemory", 50000, "db.5.maxmemory-policy", "allkeys-lru")
+        replace(connection, "first")
+        before = records_read(nodes)
+        replace(connection, "second")
+        each = (records_read(nodes) - before) // 200
+        check(each < 64, f"an eviction has read {each} records")
+        count("records_read_among_tombstones", each)
+
+
 def eviction_continues_without_a_node(cluster):
     with cluster[0].connect(60) as connection:
         check_equal(connection.call("CONFIG", "SET", f"db.{QUORUM_CACHE}.maxmemory", LIMIT,
@@ -64,6 +93,7 @@ def eviction_continues_without_a_node(cluster):
     for database in (CACHE, QUORUM_CACHE):
         flood(list(cluster)[:3], database, "second")
         wait_at_limit(cluster[0], database)
+    check_reads_among_tombstones(list(cluster)[:3])
     cluster[3].start()
     cluster[3].wait_serving()
     for database in (CACHE, QUORUM_CACHE):
@@ -72,13 +102,6 @@ def eviction_continues_without_a_node(cluster):
 
 def rare_keys_are_found_with_few_reads(cluster):
     """First a small database beside a large one, and then a few keys with a TTL in the large one."""
-    def records_read():
-        total = 0
-        for node in cluster:
-            with node.connect(60) as connection:
-                total += int(connection.info()["eviction_records_read"])
-        return total
-
     with cluster[0].connect(60) as connection:
         connection.call("SELECT", 3)
         for first in range(0, 10000, 500):
@@ -88,12 +111,12 @@ def rare_keys_are_found_with_few_reads(cluster):
             connection.pipeline([("SET", f"{{rare}}{i}", "x" * 1000, "EX", 1000) for i in range(50)])
             size = 50 * 1000 + (400000 if database == 3 else 0)
             wait_until(lambda database=database, size=size: size_of(connection, database) > size, "the size is known")
-            before, keys = records_read(), connection.call("DBSIZE")
+            before, keys = records_read(cluster), connection.call("DBSIZE")
             connection.call("CONFIG", "SET", f"db.{database}.maxmemory", size_of(connection, database) - 1,
                             f"db.{database}.maxmemory-policy", policy)
             wait_until(lambda keys=keys: connection.call("DBSIZE") < keys, "a key is evicted")
-            check(records_read() - before < 2500, f"{policy} has read {records_read() - before} records")
-            count(f"records_read_{database}", records_read() - before)
+            check(records_read(cluster) - before < 2500, f"{policy} has read {records_read(cluster) - before} records")
+            count(f"records_read_{database}", records_read(cluster) - before)
 
 
 def the_size_is_the_sum_of_the_keys(cluster):

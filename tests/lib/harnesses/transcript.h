@@ -20,7 +20,8 @@
  *     wait 100                  advance time
  *     at 100 COMMAND            run COMMAND at this time after the start
  *     load 1000 n1 n2           send one request per ms, round-robin, and print the latencies
- *     load 1000 n1 = incr k%    send this command instead of GET and SET; % is one of 97 numbers
+ *     load 1000 n1 = incr k%    send this command instead of GET and SET; % is one of 97 numbers,
+ *                               and %% is the number of the request
  *     burst 1000 n1 n2          like load, but send all requests at once
  *
  *     cut n1 n2 | heal n1 n2    block or restore a link; held bytes arrive later, as with TCP
@@ -75,6 +76,8 @@
  *                               (`show` and `hide` take any list of these words)
  *     disk                      print the contents of every disk
  *     reads                     print the number of disk reads since the last `reads`
+ *     evictions                 print the evictions since the last `evictions`, what they have
+ *                               read, and the size of the index of live keys
  *
  * A transcript has the commands, replies, faults and log lines, with their times in seconds,
  * rounded down to a tenth. It therefore survives a change of protocol, unless the script asks for

@@ -10,7 +10,7 @@
 
 #include <stdlib.h>
 
-enum { LOAD_KEYS = 97, LOAD_END_MS = 5000 };
+enum { LOAD_KEYS = 97, LOAD_END_MS = 60000 };
 
 struct load_request {
     uint64_t began_ns, took_ns;
@@ -52,7 +52,10 @@ static void put_command(const struct load *load, size_t i, struct buf *out)
     arena_init(&arena, 256);
     struct bytes *args = arena_copy(&arena, words, count * sizeof(*words));
     for (struct bytes *arg = args; arg < args + count; arg++) {
-        if (arg->data[arg->size - 1] == '%') {
+        if (arg->size > 1 && arg->data[arg->size - 2] == '%' && arg->data[arg->size - 1] == '%') {
+            *arg = bytes_of(
+                arena_printf(&arena, "%.*s%zu", (int)arg->size - 2, (const char *)arg->data, i));
+        } else if (arg->data[arg->size - 1] == '%') {
             *arg = bytes_of(arena_printf(&arena, "%.*s%zu", (int)arg->size - 1,
                                          (const char *)arg->data, i * 31 % LOAD_KEYS));
         }

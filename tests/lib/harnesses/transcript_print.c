@@ -1,6 +1,9 @@
 /* tests/lib/harnesses/transcript_print.c - prints transcript lines, replies and disk contents. */
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "quorum/record/object.h"
+#include "quorum/stats.h"
+#include "quorum/vnode/due_index.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
@@ -220,6 +223,35 @@ void print_disks(struct world *world)
             print_line(world, "%s keeps a log of votes", printer.name);
         }
     }
+}
+
+static void count_live_entry(void *context, struct bytes key, struct bytes value)
+{
+    (void)value;
+    *(unsigned long long *)context += be16_at(key.data) == DUE_LIVE;
+}
+
+void print_evictions(struct world *world)
+{
+    unsigned long long keys = 0, records = 0, entries = 0;
+
+    for (unsigned i = 0; i < world->nodes_count; i++) {
+        struct world_node *node = &world->nodes[i];
+        struct quorum_stats stats = {0};
+
+        if (world->cluster.hosts[i].core != NULL) {
+            quorum_stats(world->cluster.hosts[i].core->env.quorum, &stats);
+        }
+        keys += stats.keys_evicted - MIN(node->evicted_printed, stats.keys_evicted);
+        records +=
+            stats.eviction_records_read - MIN(node->sampled_printed, stats.eviction_records_read);
+        node->evicted_printed = stats.keys_evicted;
+        node->sampled_printed = stats.eviction_records_read;
+        memory_for_each(world->cluster.hosts[i].directory.storage, STORAGE_DUE, count_live_entry,
+                        &entries);
+    }
+    print_line(world, "%llu evictions have read %llu records each; %llu live keys are indexed",
+               keys, records / MAX(keys, 1ULL), entries);
 }
 
 void print_reads(struct world *world)

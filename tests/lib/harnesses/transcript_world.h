@@ -33,7 +33,8 @@ struct world_node {
     bool older; /* The node does not know the newest message types. */
     struct world_client clients[WORLD_LISTENERS];
     uint64_t gets_printed, scans_printed;
-    struct buf written; /* The keys written since the last sync, as text. */
+    uint64_t evicted_printed, sampled_printed; /* As of the last `evictions`. */
+    struct buf written;                        /* The keys written since the last sync, as text. */
 };
 
 /* What the script has asked to see with `show` and `hide`. */
@@ -125,6 +126,9 @@ bool is_vote_segment(struct bytes name);
 void print_disks(struct world *world);
 /* Print each node's number of reads and scans since the last call. */
 void print_reads(struct world *world);
+/* Print the evictions of all nodes since the last call, the records that each has read, and the
+ * entries that the indexes of live keys have now. */
+void print_evictions(struct world *world);
 /* Return the name of an actor: its node's name, with one apostrophe per earlier actor of that
  * node. */
 const char *format_actor(struct world *world, uint64_t actor);

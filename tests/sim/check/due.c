@@ -41,7 +41,8 @@ static bool is_indexed(const struct quorum *quorum, struct table due, struct byt
         uint16_t queue = be16_at(entry.data);
         int64_t time = (int64_t)be64_at(entry.data + 2);
         struct bytes named = {entry.data + ENTRY_HEADER_SIZE, entry.size - ENTRY_HEADER_SIZE};
-        if (bytes_equal(named, key) && time >= due_index_cursor(&quorum->vnode.due, queue) &&
+        if (queue != DUE_LIVE && bytes_equal(named, key) &&
+            time >= due_index_cursor(&quorum->vnode.due, queue) &&
             (is_overdue || queue != DUE_EXPIRY || time > wall_clock_ms(&quorum->env))) {
             return true;
         }
