@@ -331,6 +331,11 @@ void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_b
     eviction_wake(&quorum->eviction);
 }
 
+bool quorum_expects_space(struct quorum *quorum)
+{
+    return size_limits_expect_space(&quorum->eviction.limits);
+}
+
 bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database)
 {
     return size_limits_refuse(&quorum->eviction.limits, database);

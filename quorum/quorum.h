@@ -88,6 +88,8 @@ void quorum_observe_latency(struct quorum *quorum, uint64_t took_us);
 void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall);
 /* Record the free space of this node's disk in bytes, for eviction; UINT64_MAX: it is unknown. */
 void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes);
+/* Return true if eviction is freeing space on this node's disk, for at most 30 seconds in a row. */
+bool quorum_expects_space(struct quorum *quorum);
 /* Return true if the commands that add data to `database` must be refused (gc/size_limit.h). */
 bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database);
 /* Return true if a write that adds about `bytes` to `database` may start now, while this node has

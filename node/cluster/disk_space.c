@@ -92,6 +92,10 @@ void disk_space_on_stats(struct disk_space_monitor *disk)
 
     quorum_set_disk_free(env->quorum, env->now, env->shell.disk_free_bytes);
     update_stall(disk, MAX(level, disk->level));
+    if (level == DISK_SPACE_LOW && disk->level == DISK_SPACE_OK &&
+        quorum_expects_space(env->quorum)) {
+        return; /* The writers of caches wait, and the writes in flight must not fail. */
+    }
     if (level == disk->level ||
         (level < disk->level && node_env_since_ms(env, disk->worsened_ns) < HOLD_MS)) {
         return;

@@ -8,6 +8,7 @@
 
 enum {
     PLAN_TICKS = 5,
+    PLAN_URGENT_TICKS = 2,
     STOP_POLL_MS = 10,
 };
 
@@ -168,7 +169,8 @@ static bool start_shrunk(struct compactor *compactor, uint64_t *shrinkage)
     return true;
 }
 
-void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space)
+void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space,
+                    bool is_urgent)
 {
     if (compactor->is_running) {
         follow(compactor, has_space);
@@ -181,7 +183,7 @@ void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_s
         return;
     }
     /* Only idle ticks count, so that neither kind of plan can keep the other from starting. */
-    bool looks_for_shrunk = ++compactor->ticks % PLAN_TICKS == 0;
+    bool looks_for_shrunk = ++compactor->ticks % (is_urgent ? PLAN_URGENT_TICKS : PLAN_TICKS) == 0;
     if (has_space && !(looks_for_shrunk && start_shrunk(compactor, shrinkage))) {
         start_pass(compactor);
     }

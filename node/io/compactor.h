@@ -44,8 +44,10 @@ struct compactor {
 void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
                     uint32_t age_s);
 /* Start what is due, and update `report`. Call once a second. `shrinkage` is that of
- * rocks_plan_shrunk. Without `has_space` on the disk nothing starts, and RF.COMPACT fails. */
-void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space);
+ * rocks_plan_shrunk. Without `has_space` on the disk nothing starts, and RF.COMPACT fails. With
+ * `is_urgent`, shrunk ranges are looked for more often. */
+void compactor_tick(struct compactor *compactor, uint64_t *shrinkage, bool has_space,
+                    bool is_urgent);
 /* Compact the whole store from the next tick on, starting over if that is in progress. */
 void compactor_request(struct compactor *compactor);
 /* End the work of compactor_request after its current step. */

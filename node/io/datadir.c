@@ -287,7 +287,9 @@ void datadir_tick(struct datadir *datadir, uint64_t free_bytes, uint64_t *shrink
         }
     }
     reclaim_space(datadir, free_bytes, &stats);
-    compactor_tick(&datadir->compactor, shrinkage, can_compact(datadir, free_bytes, &stats));
+    uint64_t reserve = datadir->options->disk_reserve_bytes;
+    compactor_tick(&datadir->compactor, shrinkage, can_compact(datadir, free_bytes, &stats),
+                   free_bytes < reserve + reserve / 2 /* is_urgent */);
 }
 
 void datadir_quiesce(struct datadir *datadir)

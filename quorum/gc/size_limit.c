@@ -37,6 +37,12 @@ static void check_disks(struct size_limits *limits)
     }
 }
 
+static void begin_period(struct size_limits *limits)
+{
+    limits->freed_before = dataset_totals(limits->dataset)->local_freed_bytes;
+    limits->period_end_ns = limits->env->now.ns + DISK_PERIOD_MS * NS_PER_MS;
+}
+
 /* A delete frees no space at once, so the free space cannot tell when to stop. It gives the amount
  * to delete in each period instead: nothing at the margin, and half of the data at the reserve. The
  * store compacts a range only when a good part of it is deleted, so less would free nothing.
@@ -48,8 +54,7 @@ void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
     uint64_t reserve_bytes = env->config->disk_reserve_bytes;
 
     if (limits->wanted_bytes == 0 || env->now.ns >= limits->period_end_ns) {
-        limits->freed_before = totals->local_freed_bytes;
-        limits->period_end_ns = env->now.ns + DISK_PERIOD_MS * NS_PER_MS;
+        begin_period(limits);
     }
     uint64_t data_bytes = totals->local_bytes + totals->local_freed_bytes - limits->freed_before;
     uint64_t disk_bytes = data_bytes * MAX(env->config->instances, 1U);
@@ -57,10 +62,30 @@ void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes)
     uint64_t margin_bytes = can_help ? MIN(reserve_bytes, disk_bytes) / 2 : 0;
     uint64_t above_bytes = MIN(free_bytes - MIN(free_bytes, reserve_bytes), margin_bytes);
     double depth = 1 - (double)above_bytes / (double)MAX(margin_bytes, (uint64_t)1);
+    bool is_short = above_bytes < margin_bytes / 2;
 
+    /* Writes have replaced what was deleted so far, and the writers will now wait for more. */
+    if (is_short && !dataset_is_short(limits->dataset, env->options.self)) {
+        limits->short_ns = env->now.ns;
+        data_bytes = totals->local_bytes;
+        begin_period(limits);
+    }
     limits->wanted_bytes = margin_bytes > 0 ? (uint64_t)(depth * (double)data_bytes / 2) : 0;
-    dataset_set_short(limits->dataset, above_bytes < margin_bytes / 2);
+    dataset_set_short(limits->dataset, is_short);
     check_disks(limits);
+}
+
+bool size_limits_expect_space(struct size_limits *limits)
+{
+    const struct env *env = limits->env;
+    const struct dataset_totals *totals = dataset_totals(limits->dataset);
+    uint64_t evictable_count = 0;
+
+    for (uint8_t d = 0; d < QUORUM_DATABASES; d++) {
+        evictable_count += size_limit_evictable(env, d, &totals->databases[d]);
+    }
+    return evictable_count > 0 && dataset_is_short(limits->dataset, env->options.self) &&
+           env->now.ns < limits->short_ns + DISK_WAIT_MS * NS_PER_MS;
 }
 
 uint64_t size_limit_evictable(const struct env *env, uint8_t database,

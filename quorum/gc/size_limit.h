@@ -14,7 +14,8 @@
  *     free space   0 ------- reserve ------------------------ reserve + margin ------->
  *                    refused    |  writes wait   |   eviction runs   |
  *
- * Evicted keys free space only when they are compacted, and the writers wait for that. Pure. */
+ * Evicted keys free space only when they are compacted, and the writers wait for that. A compaction
+ * first takes space, so a node that waits for one may use a part of its reserve. Pure. */
 #pragma once
 
 #include "quorum/vnode/dataset.h"
@@ -45,15 +46,17 @@ struct size_limits {
     uint64_t wanted_bytes; /* To be deleted in the current period; 0: nothing. */
     uint64_t freed_before; /* dataset_totals.local_freed_bytes when that period began. */
     uint64_t period_end_ns;
-    uint64_t
-        wait_end_ns;     /* Until then, writers wait for the disks; 0: enough of them have space. */
-    uint64_t checked_ns; /* When that was last decided. */
+    uint64_t short_ns;    /* When this node's disk last became short of space. */
+    uint64_t wait_end_ns; /* Until then, writers wait for the disks; 0: enough have space. */
+    uint64_t checked_ns;  /* When that was last decided. */
 };
 
 /* Initialize the module. `dataset` must outlive it. There is nothing to release. */
 void size_limits_init(struct size_limits *limits, struct dataset *dataset);
 /* Record the free space of this node's disk in bytes; UINT64_MAX: it is unknown. */
 void size_limits_on_disk(struct size_limits *limits, uint64_t free_bytes);
+/* Return true if the disk is near or below its reserve, but eviction may yet free enough space. */
+bool size_limits_expect_space(struct size_limits *limits);
 /* Return the current state of the limit with this index. */
 struct size_limit size_limit_of(struct size_limits *limits, unsigned index);
 /* Return how many of the keys in `size` the policy of `database` may evict. */

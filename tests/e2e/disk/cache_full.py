@@ -1,12 +1,10 @@
 #!/usr/bin/python3 -B
-"""Writes more than three small disks hold into a cache without maxmemory. Old keys make room.
-
-A compaction can take a disk below its reserve at once, so a write in flight may still be refused.
-"""
+"""Writes more than three small disks hold into a cache without maxmemory. Old keys make room."""
 
 import os
 import random
 import sys
+import time
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
 from cluster import arguments, check, check_equal, count, main, run_claims, served
@@ -22,15 +20,17 @@ WRITES = (48 << 20) // VALUE_BYTES  # Each disk has 44 MB free, with the reserve
 def the_disks_evict_before_they_refuse(cluster):
     with cluster[0].connect(60) as connection:
         check_equal(served(connection, "SET", "hot", "value"), "OK", "the first write")
-        refused = []
+        longest = 0
         for number in range(WRITES):
+            began = time.monotonic()
             reply, hot = connection.pipeline([("SET", f"key:{number}", random.randbytes(VALUE_BYTES)), ("GET", "hot")])
             check_equal(hot, b"value", "the key in use")
-            refused += [reply] * (reply != "OK")
-            check(len(refused) < WRITES // 100, f"{refused[-1:]}; MB free: {[disk.free_mb() for disk in cluster.disks]}")
+            check(reply == "OK", f"write {number}: {reply}; MB free: {[disk.free_mb() for disk in cluster.disks]}")
+            longest = max(longest, time.monotonic() - began)
         kept = connection.call("DBSIZE")
-    check(WRITES // 16 < kept < WRITES, f"{kept} keys are kept")
+    check(WRITES // 32 < kept < WRITES, f"{kept} keys are kept")
     count("keys_kept", kept)
+    count("longest_wait_ms", int(1000 * longest))
 
 
 def body():
