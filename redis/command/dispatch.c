@@ -191,7 +191,7 @@ static bool check_disk_space(struct invocation *in, const struct cluster_view *v
 /* A script is refused only when it runs, but it must wait as any other command. */
 static bool check_maxmemory(struct invocation *in)
 {
-    in->must_hold = in->call == NULL && maxmemory_must_wait(in->session);
+    in->must_hold = in->call == NULL && maxmemory_must_wait(in->session, in->command);
     if (!in->must_hold && in->command->traits.access.denyoom &&
         maxmemory_refuses_request(in->session)) {
         reply_error(&in->reply, ERROR_OOM);
@@ -433,8 +433,8 @@ void dispatch_announce(struct invocation *in)
     activity_on_request(in);
     in->clients->stats.commands++;
     in->call->writes = in->command->traits.access.writes;
-    if (in->call->writes && !command_adds_data(in->command)) {
-        in->session->wrote_ns = in->clients->now.ns;
+    if (in->call->writes && !in->command->traits.access.denyoom) {
+        maxmemory_on_delete(in->session, in->command);
     }
 }
 
@@ -574,9 +574,9 @@ void dispatch_on_done(struct call *call)
     if (call->failed && call->command->in_multi == IN_MULTI_WATCH && call->session != NULL) {
         multi_queue_refuse_watch(call->session);
     }
-    if (call->session != NULL && ((call->writes && !command_adds_data(call->command)) ||
+    if (call->session != NULL && ((call->writes && !call->command->traits.access.denyoom) ||
                                   call->command->in_multi == IN_MULTI_EXEC)) {
-        call->session->wrote_ns = clients->now.ns;
+        maxmemory_on_delete(call->session, call->command);
     }
     audit_end(call);
     command_stats_add(clients, call->command, us, call->failed);

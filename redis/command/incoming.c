@@ -94,7 +94,8 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
     if (rule == IN_MULTI_EXEC) {
         return multi_begin_exec(&in);
     }
-    if (in.must_hold && maxmemory_must_wait(session)) { /* Any other hold is left to EXEC. */
+    /* Any other hold is left to EXEC. */
+    if (in.must_hold && maxmemory_must_wait(session, in.command)) {
         return dispatch_wait_reason(&in);
     }
     multi_add(&in);

@@ -36,21 +36,32 @@ bool maxmemory_refuses_request(const struct session *session)
            quorum_is_out_of_memory(clients_quorum(clients), LIMIT_CLUSTER);
 }
 
-bool maxmemory_must_wait(struct session *session)
+void maxmemory_on_delete(struct session *session, const struct command *command)
+{
+    *(command->traits.transaction.script ? &session->scripted_ns : &session->wrote_ns) =
+        session->clients->now.ns;
+}
+
+bool maxmemory_must_wait(struct session *session, const struct command *command)
 {
     struct clients *clients = session->clients;
+    uint64_t deleted_ns = command->traits.transaction.script
+                              ? session->wrote_ns
+                              : MAX(session->wrote_ns, session->scripted_ns);
 
-    if (session->wrote_ns == 0 || !maxmemory_refuses(clients, session->database) ||
+    if (deleted_ns == 0 || !maxmemory_refuses(clients, session->database) ||
         session->nested != NULL || multi_queue_is_running(session->multi)) {
         return false;
     }
     uint64_t interval_ms = MAX(clients_view(clients)->members_count, (unsigned)DATASET_LIMITED_MS);
 
-    if (session->calls.count == 0 &&
-        clients->now.ns >= session->wrote_ns + SETTLE_INTERVALS * interval_ms * NS_PER_MS) {
-        session->wrote_ns = 0;
+    if (session->calls.count > 0 ||
+        clients->now.ns < deleted_ns + SETTLE_INTERVALS * interval_ms * NS_PER_MS) {
+        return true;
     }
-    return session->wrote_ns != 0;
+    session->wrote_ns = 0;
+    session->scripted_ns = session->scripted_ns > deleted_ns ? session->scripted_ns : 0;
+    return false;
 }
 
 /* A session with a pipeline takes all the room that there is, so each turn begins with another. */

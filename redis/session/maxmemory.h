@@ -13,10 +13,13 @@ bool maxmemory_refuses(const struct clients *clients, uint8_t database);
 /* Return true if the session's current request must be refused with ERROR_OOM. A queued command may
  * follow a SELECT, so only the cluster's limit refuses it before it runs. */
 bool maxmemory_refuses_request(const struct session *session);
+/* Record that a command of the session that may delete data begins or ends now. */
+void maxmemory_on_delete(struct session *session, const struct command *command);
 /* Return true if the session's current request, which may add data, must wait instead of being
  * refused, because the size may not yet reflect the session's own deletes. That ends a few
- * reporting intervals after the session's last call. */
-bool maxmemory_must_wait(struct session *session);
+ * reporting intervals after the last of them. A script does not wait for other scripts, which may
+ * be draining a queue. */
+bool maxmemory_must_wait(struct session *session, const struct command *command);
 /* Return true if the session's current request, which adds data, may start. Otherwise the caller
  * blocks the session with BLOCK_EVICTION. */
 bool maxmemory_admits(struct session *session);
