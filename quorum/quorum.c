@@ -348,10 +348,11 @@ bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database,
     return size_limits_admit(&quorum->eviction.limits, database, bytes, running_bytes);
 }
 
-void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position)
+void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position,
+                  enum key_use use)
 {
     env_set_now(&quorum->env, now);
-    access_touch(&quorum->vnode.access, database, position);
+    access_touch(&quorum->vnode.access, database, position, use);
 }
 
 struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,

@@ -97,7 +97,8 @@ bool quorum_is_out_of_memory(struct quorum *quorum, uint8_t database);
 bool quorum_admit_write(struct quorum *quorum, struct now now, uint8_t database, uint64_t bytes,
                         uint64_t running_bytes);
 /* Record that a client uses a key (vnode/access.h). `position` is the result of key_position. */
-void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position);
+void quorum_touch(struct quorum *quorum, struct now now, uint8_t database, uint64_t position,
+                  enum key_use use);
 /* Return what this node knows of the use of an encoded key that was last written at `written_ms`.
  */
 struct key_access quorum_access(struct quorum *quorum, struct now now, struct bytes key,

@@ -724,7 +724,8 @@ MESSAGE(59, DATASET, dataset, NO_KEY, EPOCH_NONE,
 /* Clients of the sender have used keys of which the receiver is a replica. */
 MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
         access_on_message, &quorum->vnode.access, true,
-    /* For each use: the slot (14 bits), the hash of the key (32 bits) and the database (4 bits). */
+    /* For each use: whether it replaces the value (1 bit), the slot (14 bits), the hash of the key
+     * (32 bits) and the database (4 bits). */
     FIELD_NUMBERS(1, uint64_t, ids))
 
 #undef MESSAGE

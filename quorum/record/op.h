@@ -80,6 +80,9 @@ struct op {
     struct rank rank;
 };
 
+/* How a client uses a key. A value that is replaced unread may not have existed. */
+enum key_use { KEY_USE_ACCESS, KEY_USE_REPLACE };
+
 /* What a node knows of the use of a key: vnode/access.h. */
 struct key_access {
     int64_t used_ms;   /* The last read or write, in Unix ms. */

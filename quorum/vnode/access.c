@@ -29,6 +29,9 @@ struct access_set {
 
 /* -- The table. A key's id is its position, followed by four bits for the database. */
 
+/* Added to the id of a use that is KEY_USE_REPLACE. */
+static const uint64_t ID_REPLACES = 1ULL << 50;
+
 static uint64_t id_of(uint8_t database, uint64_t position)
 {
     return position * QUORUM_DATABASES + database % QUORUM_DATABASES;
@@ -43,7 +46,7 @@ static uint16_t partition_of_id(const struct env *env, uint64_t id)
 /* The multiplication is Fibonacci hashing (Knuth, volume 3, section 6.4). */
 static struct access_set *set_of(const struct access_table *table, uint64_t id, uint32_t *tag)
 {
-    uint64_t hash = id * 0x9e3779b97f4a7c15ULL;
+    uint64_t hash = id % ID_REPLACES * 0x9e3779b97f4a7c15ULL;
 
     *tag = MAX((uint32_t)(hash >> 40), 1U);
     return &table->sets[hash >> 12 & (table->sets_count - 1)];
@@ -72,9 +75,9 @@ static uint8_t frequency_of(const struct access_table *table, const struct acces
     return decayed(table, entry->frequency, idle_ms_of(table, entry));
 }
 
-/* Return the entry with `tag`, or else replace the least valuable one of the set. */
-static struct access_entry *claim(struct access_table *table, struct access_set *set, uint32_t tag,
-                                  bool is_lfu)
+/* Return the entry with `tag`, or else the least valuable one of the set. */
+static struct access_entry *find(struct access_table *table, struct access_set *set, uint32_t tag,
+                                 bool is_lfu)
 {
     struct access_entry *worst = set->entries;
     uint64_t worst_score = 0;
@@ -90,8 +93,6 @@ static struct access_entry *claim(struct access_table *table, struct access_set 
             worst_score = score;
         }
     }
-    *worst = (struct access_entry){tag & 0xffffff, FREQUENCY_NEW,
-                                   (uint32_t)(table->env->now.ns >> TICK_SHIFT)};
     return worst;
 }
 
@@ -100,9 +101,15 @@ static void record(struct access_table *table, uint64_t id, bool is_lfu)
     struct env *env = table->env;
     uint32_t tag;
     struct access_set *set = set_of(table, id, &tag);
-    struct access_entry *entry = claim(table, set, tag, is_lfu);
+    struct access_entry *entry = find(table, set, tag, is_lfu);
+    bool is_new = entry->tag != tag;
 
-    if (is_lfu) {
+    if (is_new) {
+        *entry = (struct access_entry){tag & 0xffffff, FREQUENCY_NEW,
+                                       (uint32_t)(env->now.ns >> TICK_SHIFT)};
+    }
+    /* The write that creates a key does not count. */
+    if (is_lfu && !(is_new && (id & ID_REPLACES) != 0)) {
         uint8_t frequency = frequency_of(table, entry);
         uint64_t above = (uint64_t)MAX(frequency - FREQUENCY_NEW, 0);
         bool grows = frequency < FREQUENCY_MAX &&
@@ -185,10 +192,10 @@ static void on_timer(void *context, struct timer *timer)
     access_flush(context);
 }
 
-void access_touch(struct access_table *table, uint8_t database, uint64_t position)
+void access_touch(struct access_table *table, uint8_t database, uint64_t position, enum key_use use)
 {
     struct env *env = table->env;
-    uint64_t id = id_of(database, position);
+    uint64_t id = id_of(database, position) | (use == KEY_USE_REPLACE ? ID_REPLACES : 0);
 
     if (!policy_tracks_use(options_policy(env->config, database))) {
         record(table, id, false /* is_lfu */);

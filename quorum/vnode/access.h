@@ -34,7 +34,8 @@ void access_init(struct access_table *table, struct env *env);
 /* Free all memory. */
 void access_release(struct access_table *table);
 /* Record that a client of this node uses a key now. `position` is the result of key_position. */
-void access_touch(struct access_table *table, uint8_t database, uint64_t position);
+void access_touch(struct access_table *table, uint8_t database, uint64_t position,
+                  enum key_use use);
 /* Send the recorded uses at once, so that they arrive before the next message. */
 void access_flush(struct access_table *table);
 /* Handle a MESSAGE_TOUCH. */

@@ -474,10 +474,13 @@ static void run_handler(struct invocation *in)
 }
 
 /* Return true if the use of the command's key must be recorded here. A transaction records its
- * own, and the time of a SET is in its record. */
+ * own, and the time of a SET is in its record, but not its frequency. */
 static bool uses_key(const struct invocation *in)
 {
-    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING || in->path == PATH_WRITE) {
+    if (in->path == PATH_WRITE) {
+        return policy_is_lfu(options_policy(in->clients->options, in->session->database));
+    }
+    if (in->path == PATH_TRANSACTION || in->path == PATH_BLOCKING) {
         return false;
     }
     return in->command->traits.access.writes ||
@@ -493,7 +496,8 @@ static void start_call(struct invocation *in)
         uint64_t position = key_position(in->key);
         key_order_hold(in->call, position);
         if (uses_key(in)) {
-            access_time_record(in->clients, session->database, position);
+            access_time_record(in->clients, session->database, position,
+                               in->path == PATH_WRITE ? KEY_USE_REPLACE : KEY_USE_ACCESS);
         }
     }
     key_order_enter(in->call, in->order);

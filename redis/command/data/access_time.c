@@ -2,12 +2,13 @@
 
 #include "redis/session/env.h"
 
-void access_time_record(struct clients *clients, uint8_t database, uint64_t position)
+void access_time_record(struct clients *clients, uint8_t database, uint64_t position,
+                        enum key_use use)
 {
     struct quorum *quorum = clients_quorum(clients);
 
     if (quorum != NULL) {
-        quorum_touch(quorum, clients->now, database, position);
+        quorum_touch(quorum, clients->now, database, position, use);
     }
 }
 

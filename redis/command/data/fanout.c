@@ -41,7 +41,7 @@ void fanout_set_key(struct call *call, struct fanout_part *part, struct bytes us
     part->key = key_encode(&fanout->arena, call->database, user);
     part->user = arena_copy_bytes(&fanout->arena, user);
     if (call->command->traits.reporting.resets_idle && !call->session->mode.no_touch) {
-        access_time_record(call->clients, call->database, key_position(part->key));
+        access_time_record(call->clients, call->database, key_position(part->key), KEY_USE_ACCESS);
     }
 }
 
