@@ -56,7 +56,8 @@ static void release_unused(void *context, struct timer *timer)
             continue;
         }
         if (snapshot->until_ns <= node->env.now.ns ||
-            !clients_is_open(node->clients, snapshot->client)) {
+            ((snapshot->client & SNAPSHOTS_INDIRECT_CLIENT) == 0 &&
+             !clients_is_open(node->clients, snapshot->client))) {
             release(node, snapshot);
         } else {
             next_ns = MIN(next_ns, snapshot->until_ns);
@@ -249,6 +250,9 @@ void snapshots_on_request(struct node *node, uint64_t client,
     } else if (request->action == SNAPSHOT_RESUME) {
         snapshot->state = SNAPSHOT_OPEN;
         snapshot->until_ns = node_env_after_ns(&node->env, IDLE_MS);
+        reply(waiter, (struct bytes){NULL, 0});
+    } else if (request->action == SNAPSHOT_RELEASE) {
+        release(node, snapshot);
         reply(waiter, (struct bytes){NULL, 0});
     } else if (snapshot->state == SNAPSHOT_HOLDING) {
         refuse(waiter, "ERR a snapshot can be read only after RF.SNAPSHOT RESUME");

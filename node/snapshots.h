@@ -21,6 +21,9 @@
 
 struct node;
 
+/* This bit marks a client that is no connection of this node, and therefore never closes. */
+#define SNAPSHOTS_INDIRECT_CLIENT ((uint64_t)1 << 63)
+
 enum snapshot_state {
     SNAPSHOT_FREE,
     SNAPSHOT_REQUESTED, /* The snapshot is taken at the end of this step. */

@@ -288,6 +288,7 @@ void wiring_init(struct node *node, const struct options *options)
     subscribers_init(&node->subscribers);
     barriers_init(&node->barriers);
     peer_query_init(&node->queries);
+    snapshot_peers_init(&node->snapshot_peers);
     topology_init(&node->topology);
     progress_init(&node->progress);
     paxos_init(&node->paxos);
@@ -312,6 +313,7 @@ void wiring_release(struct node *node)
     liveness_release(&node->liveness);
     progress_release(&node->progress);
     topology_release(&node->topology);
+    snapshot_peers_release(&node->snapshot_peers);
     peer_query_release(&node->queries);
     barriers_release(&node->barriers);
     subscribers_release(&node->subscribers);
@@ -548,6 +550,9 @@ static void client_query(void *context, const struct cluster_query *query)
     switch (query->kind) {
     case CLUSTER_QUERY_SNAPSHOT:
         snapshots_on_request(node, query->snapshot.client, query->snapshot.request, query->waiter);
+        break;
+    case CLUSTER_QUERY_MEMBER_SNAPSHOT:
+        snapshot_peers_start(node, query);
         break;
     case CLUSTER_QUERY_SHARE_USERS:
         user_replication_share(&node->user_replication, query->catalog, query->waiter);

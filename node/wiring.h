@@ -6,7 +6,7 @@
  *
  *     node.c       dispatches events               startup.c    loads the store
  *     frames.c     dispatches frames from peers    shutdown.c   stops gracefully
- *     snapshots.c  holds snapshots for backups */
+ *     snapshots.c  holds snapshots for backups     snapshot_peers.c  shares them for SYNC */
 #pragma once
 
 #include "node/cluster/dry_run.h"
@@ -16,6 +16,7 @@
 #include "node/peer/barrier.h"
 #include "node/peer/server_query.h"
 #include "node/shutdown.h"
+#include "node/snapshot_peers.h"
 #include "node/snapshots.h"
 #include "node/startup.h"
 #include "redis/command/clients.h"
@@ -77,6 +78,7 @@ struct node {
     struct startup startup;
     struct shutdown shutdown;
     struct snapshots snapshots;
+    struct snapshot_peers snapshot_peers;
 };
 
 /* Connect and initialize the modules of a zeroed node, except the quorum layer and the client side,

@@ -29,10 +29,11 @@ enum cluster_query_kind {
     CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
 
     /* The node answers these. */
-    CLUSTER_QUERY_SNAPSHOT,    /* `snapshot`, of one connection -> struct snapshot_reply */
-    CLUSTER_QUERY_SHARE_USERS, /* `catalog`, for all nodes -> bool: a majority has stored it */
-    CLUSTER_QUERY_SERVERS,     /* `server`, to other nodes -> struct member_responses */
-    CLUSTER_QUERY_BARRIER,     /* `barrier`, to other nodes -> their struct client_counts */
+    CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct snapshot_reply */
+    CLUSTER_QUERY_SHARE_USERS,     /* `catalog`, for all nodes -> bool: a majority has stored it */
+    CLUSTER_QUERY_SERVERS,         /* `server`, to other nodes -> struct member_responses */
+    CLUSTER_QUERY_BARRIER,         /* `barrier`, to other nodes -> their struct client_counts */
+    CLUSTER_QUERY_MEMBER_SNAPSHOT, /* `snapshot`, on any member -> struct snapshot_member_reply */
 };
 
 struct cluster_query {
@@ -45,6 +46,7 @@ struct cluster_query {
         struct {
             uint64_t client;
             const struct snapshot_request *request;
+            uint16_t member; /* Only for CLUSTER_QUERY_MEMBER_SNAPSHOT. */
         } snapshot;
         struct bytes catalog;
         const struct server_request *server;
@@ -52,6 +54,11 @@ struct cluster_query {
     };
     struct callback waiter;
     uint64_t span; /* Of the request's trace, or 0. */
+};
+
+struct snapshot_member_reply {
+    uint16_t member;
+    struct snapshot_reply reply;
 };
 
 /* One body per member index, which is empty if the member has not responded. */

@@ -507,17 +507,6 @@ static bool attempt(struct cluster_snapshot *snapshot)
     return is_in_time;
 }
 
-static bool has_quorums(const struct snapshot_sources *sources)
-{
-    for (uint32_t p = 0; p < sources->partitions_count; p++) {
-        const struct snapshot_copies copies = snapshot_sources_copies(sources, (uint16_t)p);
-        if (!snapshot_sources_have_quorum(sources, &copies)) {
-            return false;
-        }
-    }
-    return sources->partitions_count > 0;
-}
-
 static void print_excluded(struct cluster_snapshot *snapshot, const char *prefix)
 {
     progress_clear(snapshot->progress);
@@ -552,7 +541,8 @@ bool cluster_snapshot_take(struct cluster_snapshot *snapshot)
 
     for (unsigned attempts = 1;; attempts++) {
         bool is_in_time = attempt(snapshot);
-        if (has_quorums(&snapshot->sources) && (is_in_time || attempts >= STRICT_ATTEMPTS)) {
+        if (snapshot_sources_are_complete(&snapshot->sources) &&
+            (is_in_time || attempts >= STRICT_ATTEMPTS)) {
             begin_reading(snapshot);
             return true;
         }

@@ -259,6 +259,20 @@ CONTROL(137, BARRIER_ANSWER, barrier_answer, barrier_on_answer, &node->barriers,
     FIELD_NUMBER(2, uint64_t, sent_ns)
     FIELD_POINTER(3, client_counts, counts))
 
+/* A request of a client of the sender to the receiver's snapshot (`quorum/snapshot/request.h`). */
+CONTROL(138, SNAPSHOT_REQUEST, snapshot_request, snapshot_peers_on_request, node,
+    it->action != SNAPSHOT_LOG,
+    FIELD_NUMBER(1, uint64_t, client)
+    FIELD_NUMBER(2, uint8_t, action, .max = SNAPSHOT_RELEASE)
+    FIELD_BYTES(3, key)
+    FIELD_BYTES(4, end)
+    FIELD_BYTES(5, options))
+
+/* The reply of the snapshot. */
+CONTROL(139, SNAPSHOT_RESPONSE, snapshot_response, peer_query_on_response, &node->queries, true,
+    FIELD_BYTES(1, body)
+    FIELD_BYTES(2, error, .max = 255) /* Empty unless the request has failed. */)
+
 #undef CONTROL
 #undef CONTROL_OF
 #undef STRUCT

@@ -17,6 +17,7 @@ struct peer_query_request {
     void (*done)(const struct peer_query_request *request, const struct control *const *responses,
                  unsigned members_count);
     struct callback waiter; /* For `done`. */
+    uint64_t tag;           /* For `done`. */
 };
 
 struct peer_queries {

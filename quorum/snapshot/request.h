@@ -22,6 +22,7 @@ enum snapshot_action {
     /* The reply is a page of the live dot log. `key` is the partition, `end` the dot set whose
      * entries are left out, and `options` the position. Both numbers are in decimal. */
     SNAPSHOT_LOG,
+    SNAPSHOT_RELEASE, /* Free the snapshot. The reply is empty. */
 };
 
 struct snapshot_request {

@@ -279,3 +279,14 @@ void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sour
         }
     }
 }
+
+bool snapshot_sources_are_complete(const struct snapshot_sources *sources)
+{
+    for (uint32_t p = 0; p < sources->partitions_count; p++) {
+        const struct snapshot_copies copies = snapshot_sources_copies(sources, (uint16_t)p);
+        if (!snapshot_sources_have_quorum(sources, &copies)) {
+            return false;
+        }
+    }
+    return sources->partitions_count > 0;
+}

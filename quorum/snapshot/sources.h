@@ -76,6 +76,8 @@ int snapshot_sources_nearest(const struct snapshot_sources *sources,
 /* Return true if the copies that have not failed include a snapshot quorum. */
 bool snapshot_sources_have_quorum(const struct snapshot_sources *sources,
                                   const struct snapshot_copies *copies);
+/* Return true if the usable copies include a snapshot quorum of every partition. */
+bool snapshot_sources_are_complete(const struct snapshot_sources *sources);
 /* Merge the records of `key` into the versions that count, after applying each locked write to its
  * own copy. `out` points into `arena`, the records and those writes. */
 MUST_CHECK enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *sources,

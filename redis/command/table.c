@@ -23,6 +23,7 @@
 #include "redis/command/admin/server.h"
 #include "redis/command/admin/slowlog.h"
 #include "redis/command/admin/snapshot.h"
+#include "redis/command/admin/sync.h"
 #include "redis/command/admin/syntax.h"
 #include "redis/command/admin/users.h"
 #include "redis/command/blocked.h"

@@ -16,7 +16,7 @@ static const struct {
 };
 
 /* Redis's replication commands, which do not apply to Ringfort. */
-static const char REPLICATION[] = " failover migrate psync replconf restore-asking sync ";
+static const char REPLICATION[] = " failover migrate psync restore-asking ";
 
 /* Reply that a Redis command is unsupported. `kind` is "command" or "subcommand", `argument` is
  * what the client sent, and `name` is the entry in REDIS_COMMANDS. */
@@ -29,8 +29,8 @@ static void reply_unsupported(struct invocation *in, const char *kind, struct by
     if (strstr(REPLICATION, padded) != NULL) {
         reply_error_printf(
             &in->reply,
-            "ERR unknown %s '%.*s': Ringfort has no primary-replica replication and no RDB files; "
-            "use 'ringfort join' to add a node, or SCAN and DUMP to copy keys",
+            "ERR unknown %s '%.*s': Ringfort has no primary-replica replication; use 'ringfort "
+            "join' to add a node, 'ringfort import' to copy keys, or SYNC for an RDB file",
             kind, invocation_quoted_size(argument, 128), (const char *)argument.data);
         return;
     }

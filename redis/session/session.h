@@ -95,6 +95,13 @@ struct session_wait {
     bool unblocks_with_error;
 };
 
+/* What REPLCONF has asked of the next SYNC. */
+struct sync_options {
+    bool accepts_mark; /* The file may end with a mark, instead of beginning with its size. */
+    bool wants_only_functions;
+    bool is_replica; /* The client expects a stream of commands after the file. */
+};
+
 /* Switches that commands set and RESET clears. The next request also clears `reply_skip`. */
 struct session_mode {
     bool no_evict, no_touch;    /* CLIENT NO-EVICT, CLIENT NO-TOUCH */
@@ -103,6 +110,7 @@ struct session_mode {
     bool reply_off, reply_skip; /* CLIENT REPLY OFF, CLIENT REPLY SKIP */
     bool follows_redirects;     /* CLIENT CAPA redirect. Only CLIENT LIST uses it. */
     bool bulk_load;             /* RF.BULKLOAD */
+    struct sync_options sync;   /* REPLCONF */
 };
 
 /* What the handler of a nested call (redis/command/nested.h) shares with its transaction. */

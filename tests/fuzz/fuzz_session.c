@@ -166,8 +166,8 @@ static uint32_t count_requests(struct bytes stream, bool *error)
 
 static void check_replies(const struct fuzz_node *node, struct bytes stream)
 {
-    static const char *const ENDS[] = {"quit", "shutdown", "post",  "host:",   "config",
-                                       "kill", "reply",    "pause", "deluser", NULL};
+    static const char *const ENDS[] = {"quit",  "shutdown", "post",    "host:",    "config", "kill",
+                                       "reply", "pause",    "deluser", "replconf", NULL};
     /* Commands that produce unsolicited output, or one reply per argument. */
     static const char *const MORE[] = {"monitor", "subscribe", NULL};
     const struct fuzz_stream *client = &node->clients[CLIENT];
@@ -324,6 +324,7 @@ static void check_stream(struct bytes stream, unsigned options)
 {
     static const char *const LIMITS[] = {"config", "rf.consistency", "setuser", NULL};
     bool password = (options & OPTION_PASSWORD) != 0;
+    bool is_resp = !mentions(stream, "sync"); /* The reply of SYNC is an RDB file. */
     struct storage *storage = memory_new();
     struct fuzz_node node;
 
@@ -332,15 +333,17 @@ static void check_stream(struct bytes stream, unsigned options)
                      (options & OPTION_CLUSTER_FACE) != 0 ? LISTENER_CLUSTER : LISTENER_STANDALONE);
     size_t before = mem_used();
     run_whole(&node, stream);
-    if (!password) {
+    if (!password && is_resp) {
         check_replies(&node, stream);
-    } else if (!mentions(stream, "password")) {
+    } else if (password && !mentions(stream, "password")) {
         fuzz_mark(MARK_STRANGER);
         ASSERT(memory_keys(storage, STORAGE_DATA) == 0);
         ASSERT(!node.stopped);
     }
-    check_pieces(stream, options, &node);
-    check_memory(&node, stream, before);
+    if (is_resp) {
+        check_pieces(stream, options, &node);
+        check_memory(&node, stream, before);
+    }
     bool chosen = hash_xxh3(stream) % 4 == 0;
     if (chosen && !password && !node.stopped && !mentions_any(stream, LIMITS)) {
         fuzz_client_close(&node, CLIENT);

@@ -1,8 +1,10 @@
 #include "redis/types/generic/export.h"
 
+#include "quorum/record/counter.h"
 #include "quorum/record/elements.h"
 #include "quorum/record/page.h"
 #include "quorum/snapshot/reader.h"
+#include "redis/rdb/file.h"
 #include "redis/rdb/scalar.h"
 #include "redis/types/generic/type_table.h"
 #include "redis/types/string_value.h"
@@ -291,4 +293,33 @@ bool exporter_extents(struct exporter *exporter, const struct version *head,
         return false;
     }
     return convert_extents(exporter, &key, sink);
+}
+
+bool export_find_value(const struct object *object, int64_t wall_ms, struct arena *arena,
+                       struct version *value)
+{
+    return object_visible_value(object, wall_ms, arena, value) &&
+           !page_head_has_ended(value->type, value->payload, wall_ms);
+}
+
+bool export_has_field_ttls(const struct version *value)
+{
+    return page_head_ttls(value->type, value->payload).count > 0;
+}
+
+bool exporter_put_key(struct exporter *exporter, struct bytes name, const struct version *value,
+                      struct export_sink sink)
+{
+    bool is_head = version_is_head(value);
+
+    buf_clear(&exporter->part);
+    rdb_file_put_key(&exporter->part, name, value->expiry_ms,
+                     export_has_field_ttls(value) ? rdb_hash_type_byte(exporter->dialect)
+                                                  : (uint8_t)data_type_of(value->type)->rdb_type);
+    if (!is_head) {
+        rdb_put_length(&exporter->part, value->payload.size);
+    }
+    return sink.append(sink.context, buf_bytes(&exporter->part)) &&
+           (is_head ? exporter_convert(exporter, value, sink)
+                    : sink.append(sink.context, value->payload));
 }

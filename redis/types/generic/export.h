@@ -24,6 +24,13 @@ struct export_pages {
     void *context;
 };
 
+/* Set `*value` to what clients see of a key at `wall_ms` (Unix ms), with memory from `arena`.
+ * Return false if the key does not exist then. */
+MUST_CHECK bool export_find_value(const struct object *object, int64_t wall_ms, struct arena *arena,
+                                  struct version *value);
+/* Return whether a value is a hash that has no encoding in the dialect RDB_COMMON. */
+bool export_has_field_ttls(const struct version *value);
+
 /* Return the pages of the snapshot that `reader` reads. The reader is borrowed. */
 struct export_pages export_pages_of(struct snapshot_reader *reader);
 /* Return an exporter that reads from `pages`. It writes the hashes with field TTLs in `dialect`,
@@ -36,6 +43,10 @@ void exporter_free(struct exporter *exporter);
  * did, if the pages cannot be read, or if a page is missing or malformed. */
 MUST_CHECK bool exporter_convert(struct exporter *exporter, const struct version *head,
                                  struct export_sink sink);
+/* Pass the item of an RDB file for the key `name`, with its expiry time and its `value` of any
+ * type, to `sink`. The result is that of exporter_convert. */
+MUST_CHECK bool exporter_put_key(struct exporter *exporter, struct bytes name,
+                                 const struct version *value, struct export_sink sink);
 /* Pass the stored bytes of the VALUE_PAGED_STRING with this `head` to `sink`, in the form
  * RDB_STRING_EXTENTS (redis/rdb/file.h). Holes cost nothing. The result is that of
  * exporter_convert. */

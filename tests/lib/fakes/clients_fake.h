@@ -616,6 +616,8 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_SNAPSHOT:
         callback_run(&pending->waiter, &(struct snapshot_reply){.body = pending->op.value});
         break;
+    case CLUSTER_QUERY_MEMBER_SNAPSHOT:
+        ck_abort_msg("the members of the fake hold no snapshots");
     case CLUSTER_QUERY_SHARE_USERS:
         ck_assert(clients_on_users(fake->clients, fake->now, pending->op.value));
         callback_run(&pending->waiter, &(bool){true});
@@ -661,6 +663,10 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;
         break;
+    case CLUSTER_QUERY_MEMBER_SNAPSHOT:
+        callback_run(&query->waiter, &(struct snapshot_member_reply){query->snapshot.member,
+                                                                     {.error = "ERR no store"}});
+        return;
     case CLUSTER_QUERY_SHARE_USERS:
         pending.op.value = query->catalog;
         break;

@@ -75,8 +75,9 @@ TEST(every_command_answers_arbitrary_arguments)
             fake->now.ns += 1000000000; /* The only valid timeout among the arguments. */
             timers_run(fake->clients->timers, fake->now);
         }
-        if (strcmp(command->group, "scripting") == 0) {
-            fake->now.ns += 60ULL * 1000000000; /* A change of code waits for the other nodes. */
+        /* A change of code waits for the other nodes, and SYNC for a quorum. */
+        if (strcmp(command->group, "scripting") == 0 || strcmp(command->name, "sync") == 0) {
+            fake->now.ns += 60ULL * 1000000000;
             timers_run(fake->clients->timers, fake->now);
         }
         ck_assert(clients_are_idle(fake->clients));

@@ -1,0 +1,25 @@
+/* node/snapshot_peers.h - carries the snapshot requests of this node's clients to any member.
+ *
+ * SYNC reads a cluster snapshot inside a node. It uses the peer links, so it needs no credentials
+ * for the other members, and no route to their client ports. A member cannot see when such a
+ * client leaves, so it keeps the snapshot until SNAPSHOT_RELEASE or the end of its idle time. */
+#pragma once
+
+#include "node/peer/link.h"
+#include "quorum/cluster_query.h"
+
+struct node;
+
+struct snapshot_peers {
+    struct list requests; /* Those that wait for this node's snapshots. */
+};
+
+/* Initialize the module. */
+void snapshot_peers_init(struct snapshot_peers *peers);
+/* Free the waiting requests without answering them. */
+void snapshot_peers_release(struct snapshot_peers *peers);
+/* Start a CLUSTER_QUERY_MEMBER_SNAPSHOT. Without a waiter, nothing waits for the reply. */
+void snapshot_peers_start(struct node *node, const struct cluster_query *query);
+/* Handle WIRE_SNAPSHOT_REQUEST. */
+void snapshot_peers_on_request(struct node *node, struct connection *connection,
+                               const struct control *control);

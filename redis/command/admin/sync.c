@@ -1,0 +1,391 @@
+#include "redis/command/admin/sync.h"
+
+#include "base/fiber.h"
+#include "base/time_units.h"
+#include "redis/command/admin/member_snapshots.h"
+#include "redis/rdb/crc64.h"
+#include "redis/rdb/file.h"
+#include "redis/rdb/payload.h"
+#include "redis/script/catalog.h"
+#include "redis/session/hold.h"
+#include "redis/session/invocation.h"
+#include "redis/session/lifecycle.h"
+#include "redis/types/generic/export.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+
+#define NO_REPLICAS                                                                                \
+    "ERR Ringfort sends no replication stream, so a replica would not stay current; use "          \
+    "'ringfort import --follow' to keep a Redis server up to date"
+
+enum {
+    STACK_SIZE = 512 * 1024,
+    MARK_SIZE = 40,
+    PART_SIZE = 256 * 1024, /* The output that is passed to the client at a time. */
+    SLICE_NS = 2 * NS_PER_MS,
+    RETRY_MS = 250,
+    QUORUM_WAIT_MS = 10000,
+    NEWLINE_MS = 1000,
+    MEMORY_SIZE = 48 << 20, /* About what the reader's batches can take. */
+};
+
+/* The state of one SYNC. The fiber writes the file into `output`, and the call's own stack sends
+ * that and the requests. Between events, the call has queries in flight or sleeps, never both. */
+struct transfer {
+    struct call *call;
+    struct sync_options options;
+    struct member_snapshots *snapshots;
+    struct fiber *fiber;
+    bool can_continue; /* The fiber does not wait for a result, or one has arrived. */
+    bool is_advancing, is_cancelled, is_done;
+    uint64_t resume_ns;  /* The fiber pauses until then. */
+    uint64_t newline_ns; /* When the client is next shown that the node is alive. */
+    bool has_begun;      /* The first line of the reply has been written. */
+    char error[384];     /* Why the transfer has failed; empty if it has not. */
+    struct buf output;
+
+    /* The state of one pass over the snapshot. */
+    struct snapshot_reader *reader;
+    struct exporter *exporter;
+    bool is_measuring; /* The pass only finds the size and the dialect. */
+    enum rdb_dialect dialect;
+    uint64_t size, crc;
+    unsigned database;
+    struct buf item;
+    struct arena arena; /* The memory of one key. */
+};
+
+/* ---- The fiber ---- */
+
+static bool suspend(struct call *call, bool can_continue)
+{
+    struct transfer *transfer = call->state;
+
+    transfer->can_continue = can_continue;
+    if (!transfer->is_cancelled) {
+        fiber_suspend(transfer->fiber);
+    }
+    return !transfer->is_cancelled;
+}
+
+static bool append(void *context, struct bytes part)
+{
+    struct transfer *transfer = context;
+
+    transfer->size += part.size;
+    if (transfer->is_measuring) {
+        return !transfer->is_cancelled;
+    }
+    transfer->crc = crc64_update(transfer->crc, part);
+    buf_put_bytes(&transfer->output, part);
+    return transfer->output.size < PART_SIZE || suspend(transfer->call, true /* can_continue */);
+}
+
+static bool append_item(struct transfer *transfer)
+{
+    bool goes_on = append(transfer, buf_bytes(&transfer->item));
+
+    buf_clear_shrink(&transfer->item, PART_SIZE);
+    return goes_on;
+}
+
+static bool visit(void *context, struct bytes stored_key, const struct object *object)
+{
+    struct transfer *transfer = context;
+    struct key_parts key;
+    struct version value;
+
+    arena_reset(&transfer->arena);
+    if (key_decode(stored_key, &key) != OK ||
+        !export_find_value(object, transfer->reader->sources->wall_ms, &transfer->arena, &value)) {
+        return true;
+    }
+    if (catalog_is_code_record(key.database, key.user)) {
+        rdb_payload_put_library(&transfer->item, value.payload);
+        return append_item(transfer);
+    }
+    if (key.database >= QUORUM_DATABASES || transfer->options.wants_only_functions) {
+        return true;
+    }
+    /* The order of the keys can differ between passes, and the size must not depend on it. */
+    if (key.database != transfer->database || !transfer->options.accepts_mark) {
+        transfer->database = key.database;
+        rdb_file_put_database(&transfer->item, key.database);
+    }
+    if (export_has_field_ttls(&value)) {
+        transfer->dialect = RDB_REDIS;
+    }
+    return append_item(transfer) && exporter_put_key(transfer->exporter, key.user, &value,
+                                                     (struct export_sink){append, transfer});
+}
+
+/* Write or measure the whole file. Return false with transfer->error set. */
+static bool run_pass(struct transfer *transfer)
+{
+    transfer->size = transfer->crc = 0;
+    transfer->database = QUORUM_DATABASES;
+    rdb_file_put_header(&transfer->item, transfer->dialect);
+    if (append_item(transfer) &&
+        snapshot_reader_scan(transfer->reader, (struct snapshot_visitor){visit, transfer})) {
+        rdb_file_put_end(&transfer->item, transfer->crc);
+        return append_item(transfer);
+    }
+    bool lacks_quorum = transfer->reader->failure == SNAPSHOT_FAILURE_QUORUM;
+    snprintf(transfer->error, sizeof(transfer->error), "%s%s",
+             lacks_quorum ? "TRYAGAIN too many members have failed during the transfer; "
+                          : "ERR a value is corrupt; 'ringfort export' names it",
+             lacks_quorum ? member_snapshots_problem(transfer->snapshots) : "");
+    return false;
+}
+
+static void write_with_size(struct transfer *transfer)
+{
+    transfer->is_measuring = true;
+    if (!run_pass(transfer)) {
+        return;
+    }
+    uint64_t size = transfer->size;
+    transfer->is_measuring = false;
+    transfer->has_begun = true;
+    buf_printf(&transfer->output, "$%" PRIu64 "\r\n", size);
+    /* A write that only a failed member has is missing from the second pass. */
+    if (run_pass(transfer) && transfer->size != size) {
+        snprintf(transfer->error, sizeof(transfer->error), "a member has failed meanwhile");
+    }
+}
+
+/* The header precedes the keys, so it has the oldest version even if a hash has field TTLs. */
+static void write_with_mark(struct transfer *transfer)
+{
+    const struct clients_io *io = &transfer->call->clients->io;
+    uint8_t mark[MARK_SIZE];
+
+    io->random(io->context, mark, sizeof(mark));
+    for (size_t i = 0; i < sizeof(mark); i++) {
+        mark[i] = (uint8_t) "0123456789abcdef"[mark[i] & 15];
+    }
+    transfer->has_begun = true;
+    buf_printf(&transfer->output, "$EOF:%.*s\r\n", MARK_SIZE, (const char *)mark);
+    if (run_pass(transfer)) {
+        buf_put(&transfer->output, mark, sizeof(mark));
+    }
+}
+
+/* Set transfer->reader, or transfer->error if some partition stays without a quorum. */
+static void take_snapshot(struct transfer *transfer)
+{
+    const struct clients *clients = transfer->call->clients;
+    uint64_t until_ns = transfer->call->started_ns + QUORUM_WAIT_MS * NS_PER_MS;
+
+    while ((transfer->reader = member_snapshots_take(transfer->snapshots)) == NULL) {
+        transfer->resume_ns = clients->now.ns + RETRY_MS * NS_PER_MS;
+        if (transfer->resume_ns > until_ns || !suspend(transfer->call, true /* can_continue */)) {
+            snprintf(transfer->error, sizeof(transfer->error),
+                     "TRYAGAIN some partitions have too few replicas for a snapshot; %s",
+                     member_snapshots_problem(transfer->snapshots));
+            return;
+        }
+    }
+}
+
+static void run_fiber(void *context)
+{
+    struct transfer *transfer = context;
+
+    if (!transfer->is_cancelled) {
+        take_snapshot(transfer);
+    }
+    if (transfer->reader != NULL) {
+        transfer->exporter = exporter_new(export_pages_of(transfer->reader), RDB_REDIS);
+        (transfer->options.accepts_mark ? write_with_mark : write_with_size)(transfer);
+        exporter_free(transfer->exporter);
+    }
+    transfer->is_done = true;
+    for (;;) {
+        fiber_suspend(transfer->fiber);
+    }
+}
+
+/* ---- The call ---- */
+
+/* An unfinished fiber runs to its end without waiting, so that it frees its memory. */
+static void on_free(struct call *call)
+{
+    struct transfer *transfer = call->state;
+
+    transfer->is_cancelled = true;
+    fiber_resume(transfer->fiber);
+    ASSERT(transfer->is_done);
+    fiber_free(transfer->fiber);
+    member_snapshots_free(transfer->snapshots);
+    arena_release(&transfer->arena);
+    buf_release(&transfer->item);
+    buf_release(&transfer->output);
+}
+
+/* A client can recognize a failure within the file only by the end of the connection. */
+static void finish(struct call *call, const char *error)
+{
+    const struct transfer *transfer = call->state;
+    char text[sizeof(transfer->error) + 128];
+
+    if (call->session != NULL && error[0] != '\0' && transfer->has_begun) {
+        snprintf(text, sizeof(text), "SYNC of client %s failed: %s", call->session->address, error);
+        clients_log(call->clients, LOG_WARNING, text);
+        lifecycle_close(call->session);
+    } else if (error[0] != '\0') {
+        struct reply reply = call_reply(call);
+        reply_error(&reply, error);
+    }
+    call_finish(call);
+}
+
+static void send_output(struct transfer *transfer, struct session *session)
+{
+    uint64_t now_ns = session->clients->now.ns;
+
+    if (!transfer->has_begun && now_ns >= transfer->newline_ns) {
+        transfer->newline_ns = now_ns + NEWLINE_MS * NS_PER_MS;
+        buf_put_u8(&transfer->output, '\n');
+    }
+    if (transfer->output.size > 0 && transfer->error[0] == '\0') {
+        buf_put_bytes(output_buffer(session), buf_bytes(&transfer->output));
+    }
+    buf_clear_shrink(&transfer->output, 2 * PART_SIZE);
+}
+
+/* Run the fiber until it needs a result, its client is behind, or other work is due. */
+static void run_slice(struct transfer *transfer, struct session *session)
+{
+    struct clients *clients = session->clients;
+    uint64_t until_ns = clients_read_clock(clients) + SLICE_NS;
+
+    member_snapshots_send(transfer->snapshots);
+    while (transfer->can_continue && !transfer->is_done && clients->now.ns >= transfer->resume_ns &&
+           session->backlog.unread_bytes == 0 &&
+           output_event_bytes(session) <= sessions_output_limit(clients) &&
+           clients_read_clock(clients) <= until_ns) {
+        fiber_resume(transfer->fiber);
+        send_output(transfer, session);
+        if (!transfer->is_done) {
+            member_snapshots_send(transfer->snapshots);
+        }
+    }
+}
+
+static void advance(struct call *call)
+{
+    struct transfer *transfer = call->state;
+    struct session *session = call->session;
+    /* Nothing resumes a session that is being closed when its client has read more. */
+    bool must_end = session == NULL || hold_is_draining(call->clients) ||
+                    (session->closing && session->backlog.unread_bytes > 0);
+
+    if (transfer->is_advancing) {
+        return;
+    }
+    if (!must_end && !transfer->is_done) {
+        transfer->is_advancing = true;
+        run_slice(transfer, session);
+        transfer->is_advancing = false;
+    }
+    if (call->pending > 0) {
+        return;
+    }
+    if (transfer->is_done || must_end) {
+        finish(call, transfer->is_done ? transfer->error
+                                       : "TRYAGAIN the node or the connection is being closed");
+    } else if (!call_await_turn(call, PART_SIZE, advance)) {
+        call_sleep(call, MAX(transfer->resume_ns, call->clients->now.ns + 1), advance);
+    }
+}
+
+static void on_result(struct call *call, const void *result)
+{
+    struct transfer *transfer = call->state;
+
+    member_snapshots_on_result(transfer->snapshots, result);
+    transfer->can_continue = true;
+    advance(call);
+}
+
+/* ---- The commands ---- */
+
+enum run run_sync(struct invocation *in)
+{
+    struct session *session = in->session;
+    uint64_t limit = in->clients->options->clients_max_bytes;
+
+    if (session->mode.sync.is_replica) {
+        reply_error(&in->reply, NO_REPLICAS);
+        return RUN_REPLIED;
+    }
+    if (pubsub_is_subscriber(session) || session->mode.monitor ||
+        session->tracking.client != NULL) {
+        reply_error(&in->reply, "ERR SYNC needs a connection that receives no other messages");
+        return RUN_REPLIED;
+    }
+    if (!call_claim(in->call, limit == 0 ? MEMORY_SIZE : MIN(limit / 8, (uint64_t)MEMORY_SIZE))) {
+        reply_error(&in->reply, ERROR_NO_MEMORY);
+        return RUN_REPLIED;
+    }
+    struct transfer *transfer =
+        call_set_state(in->call, mem_alloc_zero(1, sizeof(*transfer)), on_free);
+    transfer->call = in->call;
+    transfer->options = session->mode.sync;
+    transfer->snapshots =
+        member_snapshots_new(&(struct member_snapshots_options){in->call, on_result, suspend});
+    transfer->fiber = fiber_new(STACK_SIZE, run_fiber, transfer);
+    transfer->can_continue = true;
+    transfer->newline_ns = in->clients->now.ns + NEWLINE_MS * NS_PER_MS;
+    buf_init(&transfer->output, SIZE_MAX);
+    buf_init(&transfer->item, SIZE_MAX);
+    arena_init(&transfer->arena, 4096);
+    call_sleep(in->call, in->clients->now.ns, advance);
+    return RUN_STARTED;
+}
+
+/* Apply one option of REPLCONF. Return false after replying with an error. */
+static bool set_option(struct invocation *in, struct bytes name, struct bytes value)
+{
+    struct sync_options *options = &in->session->mode.sync;
+    bool is_filter = bytes_equal_nocase(name, "rdb-filter-only");
+
+    /* An empty filter asks for the stream of commands without any data. */
+    if (bytes_equal_nocase(name, "listening-port") || (is_filter && value.size == 0)) {
+        options->is_replica = true;
+        reply_error(&in->reply, NO_REPLICAS);
+        return false;
+    }
+    if (is_filter && !bytes_equal_nocase(value, "functions")) {
+        reply_error_printf(&in->reply, "ERR Unsupported rdb-filter-only option: %.*s",
+                           invocation_quoted_size(value, 128), (const char *)value.data);
+        return false;
+    }
+    if (!is_filter && !command_has_word("capa ip-address rdb-only version", name)) {
+        reply_error_printf(&in->reply, "ERR Unrecognized REPLCONF option: %.*s",
+                           invocation_quoted_size(name, 128), (const char *)name.data);
+        return false;
+    }
+    options->wants_only_functions |= is_filter;
+    options->accepts_mark |= bytes_equal_nocase(name, "capa") && bytes_equal_nocase(value, "eof");
+    return true;
+}
+
+enum run run_replconf(struct invocation *in)
+{
+    if (in->argc % 2 == 0) {
+        return invocation_syntax_error(in);
+    }
+    for (uint32_t i = 1; i < in->argc; i += 2) {
+        if (bytes_equal_nocase(in->argv[i], "ack") || bytes_equal_nocase(in->argv[i], "getack")) {
+            return RUN_REPLIED; /* Redis sends no reply to these. */
+        }
+        if (!set_option(in, in->argv[i], in->argv[i + 1])) {
+            return RUN_REPLIED;
+        }
+    }
+    reply_ok(&in->reply);
+    return RUN_REPLIED;
+}
