@@ -79,6 +79,11 @@
     X(scan_ahead_ignores_flush, 5, "a flush outdates the keys that a scan has read ahead")         \
     X(scan_ahead_ignores_expiry, 5, "a key that a scan has read ahead is checked for expiry")      \
     X(scan_trusts_one_replica, 5, "a key that only some replicas list is read with a quorum")      \
+    /* The change stream. */                                                                       \
+    X(changes_gap_ignored, 0, "a consumer whose writes are in no log gets the partition whole")    \
+    X(changes_flush_ignored, 0, "a flush in the log resets the database for a consumer")           \
+    X(changes_listed_anywhere, 0, "a cursor gives up the dots that the listing replica lacks")     \
+    X(log_hold_ignored, 0, "a cursor keeps the entries that it lacks in the dot log")              \
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \

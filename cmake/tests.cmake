@@ -91,6 +91,8 @@ add_test(NAME user_replication_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_D
 add_test(NAME user_replication_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/user_replication_model.py --mutants)
 add_test(NAME notify_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py)
 add_test(NAME notify_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/notify_model.py --mutants)
+add_test(NAME changes_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/changes_model.py)
+add_test(NAME changes_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/changes_model.py --mutants)
 add_test(NAME tracking_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/tracking_model.py)
 add_test(NAME tracking_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/tracking_model.py --mutants)
 add_test(NAME actor_gc_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/actor_gc_model.py)

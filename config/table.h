@@ -307,8 +307,12 @@ OPTION("peer-queue-max-bytes", uint64_t, peer_queue_max_bytes, RANGE(SIZE, MB, 1
     "Maximum size of the send queue of a peer. Above it, replicated writes are dropped and later "
     "repaired by anti-entropy.", OPTION_INTERNAL)
 OPTION("log-max-bytes", uint64_t, log_max_bytes, RANGE(SIZE, 0, 1024 * GB), "auto", SET_AT_RUN_TIME,
-    "Disk space for the log of the writes that other nodes have missed. Above it, some partitions "
-    "need a transfer. auto uses 5 percent of the file system.")
+    "Disk space for the log of the writes that other nodes, backups or consumers have missed. "
+    "Above it, some partitions are copied whole. auto uses 5 percent of the file system.")
+OPTION("log-hold-max-age-s", uint32_t, log_hold_max_age_s, RANGE(NUMBER, 1, 315360000), "259200",
+    SET_AT_RUN_TIME,
+    "Time for which the log is kept for a backup or a consumer of changes that has stopped. At "
+    "most half of deleted-data-max-age-s applies.")
 OPTION("transfer-chunk-keys", uint32_t, transfer_chunk_keys, RANGE(NUMBER, 1, 100000), "2000",
     SET_AT_RUN_TIME,
     "Maximum number of keys in one message of a partition transfer.", OPTION_INTERNAL)

@@ -3,6 +3,7 @@
 #include "node/wiring.h"
 #include "quorum/record/meta.h"
 #include "quorum/recovery.h"
+#include "quorum/vnode/holds.h"
 #include "ring/host.h"
 
 #include <string.h>
@@ -244,6 +245,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         quorum_recover_largest(quorum, value);
     } else if (is_named(name, QUORUM_VOTE_EPOCH_RECORD)) {
         suspect_corruption(node, quorum_recover_vote_epoch(quorum, value), "the log of votes");
+    } else if (name.size > 4 && is_named((struct bytes){name.data, 4}, HOLD_RECORD_PREFIX)) {
+        quorum_recover_hold(quorum, (struct bytes){name.data + 4, name.size - 4}, value);
     } else if (name.size == 9 && name.data[0] == 't') {
         suspect_corruption(node, quorum_recover_votes(quorum, be64_at(name.data + 1), value),
                            "the log of votes");

@@ -12,6 +12,7 @@
 #pragma once
 
 #include "base/callback.h"
+#include "quorum/record/changes_query.h"
 #include "quorum/record/multikey_op.h"
 #include "quorum/record/op.h"
 #include "quorum/record/txn_request.h"
@@ -27,6 +28,8 @@ enum cluster_query_kind {
     CLUSTER_QUERY_TRANSACTION, /* `transaction` -> struct txn_result */
     CLUSTER_QUERY_LIST,        /* `list`, for one page of keys -> struct list_result */
     CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
+    CLUSTER_QUERY_CHANGES,     /* `changes`, of a consumer or backup -> struct changes_result */
+    CLUSTER_QUERY_LOG,         /* `log`, of this node -> struct log_page */
 
     /* The node answers these. */
     CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct snapshot_reply */
@@ -43,6 +46,8 @@ struct cluster_query {
         const struct txn_request *transaction;
         const struct list_query *list;
         struct count_query count;
+        const struct changes_query *changes;
+        const struct log_query *log;
         struct {
             uint64_t client;
             const struct snapshot_request *request;

@@ -5,6 +5,9 @@
 #pragma once
 
 #include "quorum/anti_entropy/exchange.h"
+#include "quorum/changes/consumers.h"
+#include "quorum/changes/poll.h"
+#include "quorum/changes/source.h"
 #include "quorum/coordinator/coordinator.h"
 #include "quorum/env/env.h"
 #include "quorum/gc/eviction.h"
@@ -45,6 +48,8 @@ struct quorum {
     struct txn_scheduler scheduler;
     struct key_scans key_scans;
     struct dbsize dbsize;
+    struct change_source change_source;
+    struct consumers consumers;
     struct store_epochs store_epochs;
     struct transfers transfers;
     struct page_gc page_gc;

@@ -37,6 +37,8 @@ struct quorum *quorum_new(const struct options *config, const struct quorum_opti
                        &quorum->txn);
     key_scans_init(&quorum->key_scans, &quorum->vnode, &quorum->coordinator);
     dbsize_init(&quorum->dbsize, &quorum->vnode);
+    change_source_init(&quorum->change_source, &quorum->coordinator);
+    consumers_init(&quorum->consumers, &quorum->vnode, &quorum->change_source);
     store_epochs_init(&quorum->store_epochs, &quorum->vnode, &quorum->rounds);
     transfers_init(&quorum->transfers, &quorum->vnode, &quorum->store_epochs, &quorum->txn.voter);
     page_gc_init(&quorum->page_gc, &quorum->vnode, &quorum->coordinator, &quorum->txn);
@@ -64,6 +66,8 @@ void quorum_free(struct quorum *quorum)
     sweep_release(&quorum->sweep);
     page_gc_release(&quorum->page_gc);
     transfers_release(&quorum->transfers);
+    consumers_release(&quorum->consumers);
+    change_source_release(&quorum->change_source);
     dbsize_release(&quorum->dbsize);
     key_scans_release(&quorum->key_scans);
     txn_scheduler_release(&quorum->scheduler);
@@ -207,6 +211,12 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
         break;
     case CLUSTER_QUERY_COUNT:
         dbsize_start(&quorum->dbsize, query->count, query->waiter);
+        break;
+    case CLUSTER_QUERY_CHANGES:
+        consumers_start(&quorum->consumers, query->changes, query->waiter);
+        break;
+    case CLUSTER_QUERY_LOG:
+        log_archive_list(&quorum->vnode.vnodes, query->log, query->waiter);
         break;
     default:
         ASSERT(false);

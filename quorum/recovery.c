@@ -174,3 +174,9 @@ enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partitio
     ASSERT(!quorum->env.serving);
     return store_recover_range_tombstone(&quorum->vnode.store, partition, database, record);
 }
+
+void quorum_recover_hold(struct quorum *quorum, struct bytes key, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    holds_recover(&quorum->vnode.vnodes, key, value);
+}

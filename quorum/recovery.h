@@ -83,3 +83,6 @@ bool quorum_has_lost_data(const struct quorum *quorum);
 /* Restore a range tombstone (meta key "f" + partition + database). */
 MUST_CHECK enum err quorum_recover_range_tombstone(struct quorum *quorum, uint16_t partition,
                                                    uint8_t database, struct bytes record);
+/* Restore a cursor from a meta record whose name is HOLD_RECORD_PREFIX and `key`. A
+ * malformed one is ignored. */
+void quorum_recover_hold(struct quorum *quorum, struct bytes key, struct bytes value);

@@ -430,6 +430,7 @@ static void round_visit_partition(struct anti_entropy *anti_entropy, uint16_t in
 
     ASSERT(round->step > 0);
     (void)replicas_of(env, index, &replicas_count);
+    holds_expire(anti_entropy->vnodes, index);
     round->blocks_left -= log_archive_collect(anti_entropy->vnodes, index, round->blocks_left);
     if (self < 0) {
         return;

@@ -482,8 +482,8 @@ void coordinator_forward(struct coordinator *coordinator, struct request *reques
     struct op *op = &request->op;
 
     ASSERT(request->origin.member == QUORUM_MEMBER_NONE);
-    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED) {
-        /* Every replica runs these itself, and retries later. */
+    if (op->kind == OP_RESOLVE_ORPHANS || op->kind == OP_DELETE_EXPIRED || op->is_local) {
+        /* These concern the local copy, and are retried later. */
         request_fail(coordinator, request, OUTCOME_NO_QUORUM, request->round.r.needed[0], 0);
         return;
     }

@@ -69,7 +69,7 @@ void coordinator_on_forward(struct coordinator *coordinator, uint16_t from,
 void coordinator_on_result(struct coordinator *coordinator, uint16_t from,
                            const struct message *message);
 /* Forward a request that this node has not applied to a replica that has not failed it. If there is
- * none, or the request is a background operation, it fails with OUTCOME_NO_QUORUM. */
+ * none, or the request is a background or local one, it fails with OUTCOME_NO_QUORUM. */
 void coordinator_forward(struct coordinator *coordinator, struct request *request);
 /* Call coordinator_forward for a request that began here. A request travels only one hop, so any
  * other is refused with `reason`, and its sender tries another replica. The request may end. */

@@ -172,7 +172,7 @@
     STORED(log_bytes, GAUGE, RINGFORT, "ringfort_dot_log_bytes", \
         "Size in memory of the log from which anti-entropy finds missed writes.") \
     SAMPLED(log_archive_entries, quorum->vnode.vnodes.archive.entries, GAUGE, RINGFORT, NULL, \
-        "Entries of the dot log that are kept on disk for replicas that lack them.") \
+        "Entries of the dot log that are kept on disk for replicas, backups or consumers.") \
     SAMPLED(log_archive_bytes, quorum->vnode.vnodes.archive.bytes, GAUGE, RINGFORT, \
         "ringfort_dot_log_archive_bytes", "Size of the dot log on disk.") \
     SAMPLED(log_archive_bytes_max, log_archive_bytes_max(&quorum->vnode.vnodes), GAUGE, RINGFORT, \
@@ -181,12 +181,23 @@
     STORED(log_archive_written, COUNTER, RINGFORT, NULL, \
         "Entries of the dot log that were moved from memory to disk.") \
     STORED(log_archive_bytes_read, COUNTER, RINGFORT, NULL, \
-        "Bytes of the dot log that were read from disk for anti-entropy.") \
+        "Bytes of the dot log that were read from disk.") \
     SAMPLED(log_segments, quorum->vnode.vnodes.segments.count, GAUGE, RINGFORT, NULL, \
         "Segments of the dot log.") \
     STORED(log_truncated, COUNTER, RINGFORT, "ringfort_dot_log_truncated_entries_total", \
         "Log entries dropped at log-max-bytes. A replica that missed them needs a " \
         "partition transfer.") \
+    SAMPLED(log_holds, quorum->vnode.vnodes.holds.count, GAUGE, RINGFORT, \
+        "ringfort_dot_log_holds", \
+        "Cursors of backups and consumers that hold the dot log, one for each partition.") \
+    SAMPLED(oldest_cursor_age_s, holds_oldest_ms(&quorum->vnode.vnodes) / 1000, GAUGE, RINGFORT, \
+        "ringfort_oldest_cursor_age_seconds", \
+        "Age of the oldest cursor of a backup or consumer. Its hold ends at log-hold-max-age-s.") \
+    STORED(changes_keys_sent, COUNTER, RINGFORT, "ringfort_changes_keys_total", \
+        "Keys that RF.CHANGES READ has returned.") \
+    STORED(changes_partitions_behind, COUNTER, RINGFORT, \
+        "ringfort_changes_partitions_behind_total", \
+        "Partitions that a consumer gets whole, because no log reaches back to its cursor.") \
     STORED(log_bytes_walked, COUNTER, NONE, NULL, \
         "Bytes of the dot log that its collector has examined.") \
     STORED(tombstones_collected, COUNTER, RINGFORT, "ringfort_tombstones_collected_total", \

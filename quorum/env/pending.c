@@ -4,7 +4,8 @@
 #include "quorum/env/env.h"
 #include "quorum/record/message.h"
 
-_Static_assert(MESSAGE_END <= 64, "each type of message has a bit in `responses`");
+/* Only the types below this number can be responses, because each is a bit of `responses`. */
+enum { RESPONSE_TYPES_END = 64 };
 
 void pending_init(struct env *env)
 {
@@ -217,7 +218,8 @@ bool pending_on_response(struct env *env, uint16_t from, const struct message *m
 {
     struct pending_request *request = map_get(&env->pending.by_id, message->request);
 
-    if (request == NULL || (request->kind->responses & PENDING_RESPONSE(message->type)) == 0) {
+    if (request == NULL || (int)message->type >= RESPONSE_TYPES_END ||
+        (request->kind->responses & PENDING_RESPONSE(message->type)) == 0) {
         return false;
     }
     uint64_t outer = enter_trace(env, request);

@@ -348,7 +348,8 @@ static void on_timeout(struct pending_request *request)
 
 static const struct pending_kind FORWARD = {
     .responses = PENDING_RESPONSE(MESSAGE_RESULT) | PENDING_RESPONSE(MESSAGE_TXN_RECORD) |
-                 PENDING_RESPONSE(MESSAGE_TXN_RESULT) | PENDING_RESPONSE(MESSAGE_REFUSE),
+                 PENDING_RESPONSE(MESSAGE_TXN_RESULT) | PENDING_RESPONSE(MESSAGE_CHANGES_PAGE) |
+                 PENDING_RESPONSE(MESSAGE_REFUSE),
     .on_response = on_response,
     .on_timeout = on_timeout,
     .on_wake = on_wake,

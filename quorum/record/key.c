@@ -11,13 +11,13 @@ static uint32_t key_hash(struct bytes user)
     return (uint32_t)hash_xxh3(user);
 }
 
-struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user)
+static struct bytes encode(struct arena *arena, uint16_t slot, uint8_t database, struct bytes user)
 {
     ASSERT(user.size <= KEY_USER_MAX);
     uint8_t *data = arena_alloc(arena, KEY_PREFIX_SIZE + 10 + user.size + 1);
     size_t size = KEY_PREFIX_SIZE;
 
-    be16_set(data, slot_of(user));
+    be16_set(data, slot);
     data[2] = database;
     be32_set(data + 3, key_hash(user));
     uint64_t left = user.size;
@@ -33,6 +33,22 @@ struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user
     data[size++] = KEY_TAG_STRING;
     ASSERT(size <= KEY_PREFIX_SIZE + 10 + user.size + 1);
     return (struct bytes){data, size};
+}
+
+struct bytes key_encode(struct arena *arena, uint8_t database, struct bytes user)
+{
+    return encode(arena, slot_of(user), database, user);
+}
+
+struct bytes key_of_cursor(struct arena *arena, uint16_t slot, struct bytes name)
+{
+    ASSERT(slot < SLOTS_COUNT);
+    return encode(arena, slot, KEY_DATABASE_CURSORS, name);
+}
+
+bool key_is_cursor(struct bytes key)
+{
+    return key.size > KEY_PREFIX_SIZE && key.data[2] == KEY_DATABASE_CURSORS;
 }
 
 struct bytes key_encode_range_tombstone(struct arena *arena, uint8_t database, uint16_t slot)
@@ -120,8 +136,9 @@ enum err key_decode(struct bytes key, struct key_parts *out)
     bool string_with_subkey = parts.tag == KEY_TAG_STRING && parts.subkey.size > 0;
     bool range_tombstone = key_is_range_tombstone(key) && parts.slot < SLOTS_COUNT &&
                            parts.hash == 0 && parts.database <= KEY_DATABASE_ALL;
-    bool in_its_slot =
-        parts.database == KEY_DATABASE_PAGES ? key_is_page(key) : parts.slot == slot_of(parts.user);
+    bool in_its_slot = parts.database == KEY_DATABASE_PAGES     ? key_is_page(key)
+                       : parts.database == KEY_DATABASE_CURSORS ? parts.slot < SLOTS_COUNT
+                                                                : parts.slot == slot_of(parts.user);
     bool placed =
         in_its_slot && parts.hash == key_hash(parts.user) && parts.tag != KEY_TAG_RANGE_TOMBSTONE;
     bool job = key_is_job(key) && parts.slot < SLOTS_COUNT;

@@ -29,6 +29,7 @@ enum {
     KEY_DATABASE_TOKENS = 17,
     KEY_DATABASE_TOKEN_LABELS = 20,
     KEY_DATABASE_FURTHER_TOKENS = 21,
+    KEY_DATABASE_CURSORS = 22, /* See cursor.h. */
     KEY_USER_MAX = 60 * 1024,
     KEY_PATTERN_MAX = 1024 /* The longest pattern that a scan sends to the replicas. */
 };
@@ -64,6 +65,11 @@ uint64_t key_job_stamp(struct bytes key);
 bool key_is_page(struct bytes key);
 /* Return true for the key of a record of an idempotency token. */
 bool key_is_token(struct bytes key);
+/* Encode the key of the cursor `name` in the partition that begins at `slot`. The result is
+ * allocated from `arena`. */
+struct bytes key_of_cursor(struct arena *arena, uint16_t slot, struct bytes name);
+/* Return true for the key of a cursor. */
+bool key_is_cursor(struct bytes key);
 /* Return true for a key of a database above KEY_DATABASE_ALL. Clients cannot see such keys: they
  * are not scanned, counted or flushed, and they cause no keyspace events. */
 bool key_is_internal(struct bytes key);

@@ -7,6 +7,7 @@
 
 #include "base/schema.h"
 #include "quorum/record/bulk.h"
+#include "quorum/record/changes_query.h"
 #include "quorum/record/op.h"
 #include "quorum/record/rank.h"
 #include "quorum/record/txn_request.h"

@@ -292,6 +292,29 @@ STRUCT(message_span, true,
     FIELD_BYTES(9, detail, .max = SPAN_TEXT_MAX, .is_valid = span_text_is_valid)
     FIELD_BYTES(10, error, .max = SPAN_TEXT_MAX, .is_valid = span_text_is_valid))
 
+/* A cursor that can move, or whose partition has locks. */
+STRUCT(message_due, true,
+    FIELD_NUMBER(1, uint16_t, partition)
+    FIELD_NUMBER(2, uint64_t, sequence) /* Of the sender's copy of the cursor; 0: it has none. */
+    FIELD_NUMBER(3, uint64_t, lag)      /* About the number of keys that follow the cursor. */
+    FIELD_NUMBER(4, bool, is_locked)    /* A transaction is writing in the partition. */)
+
+/* The sum of the cursors of one consumer or backup. */
+FIELDS_OF(cursor_summary, true,
+    FIELD_BYTES(1, name, .min = 1, .max = 1 + CURSOR_NAME_MAX)
+    FIELD_NUMBER(2, uint64_t, lag)         /* The writes that the cursors lack. */
+    FIELD_NUMBER(3, uint32_t, whole_count) /* The partitions that are being sent whole. */
+    FIELD_NUMBER(4, uint64_t, age_ms)      /* Since the oldest of the cursors was renewed. */)
+
+/* The state of a key in the change stream. */
+FIELDS_OF(changed_key, true,
+    FIELD_BYTES(1, key, .min = 1, .is_valid = is_key)
+    FIELD_NUMBER(2, bool, exists)
+    FIELD_NUMBER(3, uint8_t, type, .max = VALUE_TYPES_COUNT - 1) /* An enum value_type. */
+    FIELD_NUMBER(4, int64_t, expiry_ms)                          /* Unix ms; 0: never. */
+    FIELD_NUMBER(5, bool, has_value) /* Only a small string has one. */
+    FIELD_BYTES(6, value, .max = CHANGE_VALUE_MAX))
+
 /* -- Messages. */
 
 /* The query phase: asks a replica what it holds of the key. */
@@ -727,6 +750,33 @@ MESSAGE(60, TOUCH, touch, NO_KEY, EPOCH_NONE,
     /* For each use: whether it replaces the value (1 bit), the slot (14 bits), the hash of the key
      * (32 bits) and the database (4 bits). */
     FIELD_NUMBERS(1, uint64_t, ids))
+
+/* Change stream: asks which cursors lack writes of the receiver. */
+MESSAGE(61, POLL, poll, NO_KEY, EPOCH_ANY,
+        cursor_poll_on_request, &quorum->vnode, true,
+    FIELD_BYTES(1, name, .max = 1 + CURSOR_NAME_MAX) /* Empty: a summary of every name. */)
+
+/* Change stream: the sender's copies of the cursors, compared with its dot sets. */
+MESSAGE(62, POLL_RESPONSE, poll_response, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBERS(1, uint16_t, examined) /* The partitions of which it is a ready replica. */
+    FIELD_LIST(2, message_due, due)
+    FIELD_LIST(3, cursor_summary, summaries) /* Of those in which it is the first one. */)
+
+/* Change stream: the keys that follow the cursor of CHANGES. */
+MESSAGE(63, CHANGES_PAGE, changes_page, NO_KEY, EPOCH_ANY,
+        pending_on_response, &quorum->env, true,
+    FIELD_NUMBER(1, enum outcome, outcome, .max = OUTCOME_END - 1)
+    FIELD_BYTES(2, cursor) /* The one that follows the keys; empty: the cursor has not moved. */
+    FIELD_LIST(3, changed_key, keys)
+    FIELD_NUMBER(4, bool, has_gap) /* The cursor lacks dots that are not in the sender's log. */)
+
+/* Change stream: asks a replica for the keys that follow a cursor. */
+MESSAGE(64, CHANGES, changes, NO_KEY, EPOCH_ANY,
+        change_source_on_request, &quorum->change_source, true,
+    FIELD_BYTES(1, cursor, .min = 1) /* record/cursor.h has the encoding. */
+    FIELD_NUMBER(2, uint32_t, keys_max)
+    FIELD_BYTES(3, extra_key, .is_valid = is_key) /* An internal key that is reported too. */)
 
 #undef MESSAGE
 #undef MESSAGE_OF

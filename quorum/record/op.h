@@ -68,6 +68,7 @@ struct op {
     bool compacts;     /* OP_DELETE_EXPIRED: the key has a convergent collection. */
     bool evicts;       /* OP_DELETE_EXPIRED: delete the key if it has only the `context`. */
     bool wants_access; /* OP_GET: the result carries `access`. */
+    bool is_local;     /* Fail instead of forwarding, so that this replica's copy takes part. */
     uint8_t r, w;      /* 0: the default. Reduced if there are fewer replicas. */
     uint32_t timeout_ms;
     uint32_t waited_ms; /* Time already spent; shortens the wait for suspect replicas. */

@@ -29,6 +29,8 @@ enum {
     OVERLAP_MS = 1000, /* For this long after a pull, one with fewer dots is a duplicate. */
     IDLE_MS = 4000,    /* A reader without pulls frees its entries after this time. */
     TRIMMED_RUNS_MAX = 256,
+    PAGE_ENTRIES_MAX = 8192,
+    PAGE_BYTES = 256 * 1024, /* A page of the tail ends with the entry that reaches this size. */
 
     /* The limits that log-max-bytes implies. */
     AUTO_DISK_DIVISOR = 20,
@@ -59,6 +61,16 @@ struct archive_reader {
     unsigned failures; /* Consecutive read errors. */
 };
 
+/* A call of log_archive_list that waits for the disk. */
+struct log_listing {
+    struct list link;
+    struct vnodes *vnodes;
+    uint16_t partition;
+    struct dotset dots;
+    uint64_t block, end;
+    struct callback waiter;
+};
+
 struct partition_archive {
     uint64_t deleted; /* The blocks from here to `first` are given up, and still on the disk. */
     uint64_t first;
@@ -87,11 +99,19 @@ static void partition_free(struct partition_archive *archive)
     mem_free(archive);
 }
 
+static void listing_free(struct log_listing *listing)
+{
+    list_remove(&listing->link);
+    dotset_release(&listing->dots);
+    mem_free(listing);
+}
+
 void log_archive_init(struct vnodes *vnodes)
 {
     vnodes->archive =
         (struct log_archive){.partitions = mem_alloc_zero(vnodes->env->options.partitions_count,
                                                           sizeof(struct partition_archive *))};
+    list_init(&vnodes->archive.listings);
 }
 
 void log_archive_release(struct vnodes *vnodes)
@@ -102,6 +122,9 @@ void log_archive_release(struct vnodes *vnodes)
         }
     }
     mem_free(vnodes->archive.partitions);
+    LIST_FOR_SAFE (item, after, &vnodes->archive.listings) {
+        listing_free(CONTAINER_OF(item, struct log_listing, link));
+    }
 }
 
 /* -- Limits. */
@@ -342,6 +365,14 @@ static uint64_t block_checksum(struct bytes key, struct bytes value)
     return hash_seeded(block_entries(value), hash_xxh3(key));
 }
 
+static void entry_put(struct buf *out, const struct dotlog_entry *entry)
+{
+    buf_put_be64(out, entry->dot.actor);
+    buf_put_varint(out, entry->dot.counter);
+    buf_put_varint(out, entry->key.size);
+    buf_put_bytes(out, entry->key);
+}
+
 /* Write `block` as the next one of `run`, and empty it. */
 static void block_write(struct vnodes *vnodes, uint16_t index, struct run *run, struct buf *block)
 {
@@ -367,10 +398,7 @@ static void blocks_write(struct vnodes *vnodes, uint16_t index, size_t size, str
         if (block.size == 0) {
             buf_put_be64(&block, 0);
         }
-        buf_put_be64(&block, dot.actor);
-        buf_put_varint(&block, dot.counter);
-        buf_put_varint(&block, entry.key.size);
-        buf_put_bytes(&block, entry.key);
+        entry_put(&block, &entry);
         run->entries++;
         if (dot.actor != 0) { /* Only a damaged segment names the reserved actor. */
             ranges_extend(&run->ranges,
@@ -444,6 +472,11 @@ static enum demand demand_for(const struct vnodes *vnodes, uint16_t index,
     return demand;
 }
 
+static bool is_held(const struct vnode *vnode, const struct dotset *ranges)
+{
+    return vnode->is_held && lacks_some(vnode, &vnode->held, ranges);
+}
+
 /* Free the entries of the idle readers. Return true if a disk read is in flight. */
 static bool readers_expire(const struct env *env, struct partition_archive *archive)
 {
@@ -470,6 +503,7 @@ uint32_t log_archive_collect(struct vnodes *vnodes, uint16_t index, uint32_t blo
         return 0;
     }
     while (archive->runs_count > 0 &&
+           !is_held(&vnodes->partitions[index], &archive->runs[0].ranges) &&
            (demand = demand_for(vnodes, index, &archive->runs[0].ranges)) != DEMAND_NEEDED) {
         run_drop(vnodes, archive, demand == DEMAND_FUTILE);
     }
@@ -522,17 +556,69 @@ static struct archive_reader *reader_by_id(const struct vnodes *vnodes, uint64_t
     return reader;
 }
 
-/* Append the entries of a block that a scan has returned, unless it is damaged. */
-static void reader_add_block(struct env *env, struct archive_reader *reader,
-                             const struct quorum_scanned *block)
+/* Append the entries of the intact blocks that a scan up to block `end` has returned. Return the
+ * block at which it has stopped. */
+static uint64_t take_blocks(struct env *env, enum err err, const struct quorum_scanned *blocks,
+                            size_t count, bool more, uint64_t end, struct buf *entries)
 {
-    if (block->value.size < CHECKSUM_SIZE ||
-        be64_at(block->value.data) != block_checksum(block->key, block->value)) {
-        env_log(env, LOG_WARNING, "a block of the dot log has a wrong checksum and is skipped");
-        return;
+    if (err != OK) {
+        env_log(env, LOG_WARNING, "a part of the dot log cannot be read and is skipped: %s",
+                err_text(err));
+        return end;
     }
-    buf_put_bytes(&reader->entries, block_entries(block->value));
-    env->stats.log_archive_bytes_read += block->key.size + block->value.size;
+    for (size_t i = 0; i < count; i++) {
+        const struct quorum_scanned *block = &blocks[i];
+        if (block->value.size < CHECKSUM_SIZE ||
+            be64_at(block->value.data) != block_checksum(block->key, block->value)) {
+            env_log(env, LOG_WARNING, "a block of the dot log has a wrong checksum and is skipped");
+            continue;
+        }
+        buf_put_bytes(entries, block_entries(block->value));
+        env->stats.log_archive_bytes_read += block->key.size + block->value.size;
+    }
+    return more && count > 0 && blocks[count - 1].key.size >= BLOCK_KEY_SIZE
+               ? be64_at(blocks[count - 1].key.data + 3) + 1
+               : end;
+}
+
+static void scan_blocks(struct vnodes *vnodes, uint16_t index, uint64_t block, uint64_t end,
+                        struct scan_waiter waiter)
+{
+    uint8_t from[BLOCK_KEY_SIZE], to[BLOCK_KEY_SIZE];
+
+    range_scan_family(vnodes->env, QUORUM_FAMILY_LOG, waiter,
+                      (struct scan_range){block_key(index, block, from), block_key(index, end, to),
+                                          READ_BLOCKS_MAX,
+                                          (uint32_t)(READ_SIZE_IN_BLOCKS * block_bytes(vnodes))});
+}
+
+/* Call `waiter` as soon as a scan finds all blocks of the archive, which it does not while they are
+ * in the open batch. */
+static void when_saved(struct vnodes *vnodes, const struct partition_archive *archive,
+                       struct durable_waiter waiter)
+{
+    if (archive->saved <= vnodes->commit->durable) {
+        waiter.on_durable(waiter.context, &waiter);
+    } else {
+        group_commit_wait(vnodes->commit, archive->saved, waiter);
+    }
+}
+
+/* Advance `*block` to the first run, from there on, of which `theirs` lacks something, and set
+ * `*end` to the end of that run. Return false if there is none. */
+static bool seek(const struct vnode *vnode, const struct partition_archive *archive,
+                 const struct dotset *theirs, uint64_t *block, uint64_t *end)
+{
+    *block = MAX(*block, archive->first);
+    for (unsigned i = 0; i < archive->runs_count; i++) {
+        const struct run *run = &archive->runs[i];
+        if (*block < run->end && lacks_some(vnode, theirs, &run->ranges)) {
+            *end = run->end;
+            return true;
+        }
+        *block = MAX(*block, run->end);
+    }
+    return false;
 }
 
 static void on_scan(void *context, uint64_t id, enum err err, const struct quorum_scanned *blocks,
@@ -546,16 +632,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     if (err != OK && ++reader->failures < READ_TRIES_MAX) {
         return; /* The replica asks again. */
     }
-    if (err != OK) {
-        env_log(env, LOG_WARNING, "a part of the dot log cannot be read and is skipped: %s",
-                err_text(err));
-    }
-    for (size_t i = 0; i < count && err == OK; i++) {
-        reader_add_block(env, reader, &blocks[i]);
-    }
-    if (err == OK && more && count > 0 && blocks[count - 1].key.size >= BLOCK_KEY_SIZE) {
-        reader->end = be64_at(blocks[count - 1].key.data + 3) + 1;
-    }
+    reader->end = take_blocks(env, err, blocks, count, more, reader->end, &reader->entries);
     reader->failures = 0;
     reader->is_loaded = true;
 
@@ -569,38 +646,12 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     dotset_release(&vector.vector);
 }
 
-static void scan_begin(struct vnodes *vnodes, uint64_t id)
-{
-    const struct archive_reader *reader = reader_by_id(vnodes, id);
-    uint16_t index = (uint16_t)(id / VNODE_REPLICAS_MAX);
-    uint8_t from[BLOCK_KEY_SIZE], to[BLOCK_KEY_SIZE];
-
-    range_scan_family(vnodes->env, QUORUM_FAMILY_LOG, (struct scan_waiter){on_scan, vnodes, id},
-                      (struct scan_range){block_key(index, reader->block, from),
-                                          block_key(index, reader->end, to), READ_BLOCKS_MAX,
-                                          (uint32_t)(READ_SIZE_IN_BLOCKS * block_bytes(vnodes))});
-}
-
 static void on_saved(void *context, const struct durable_waiter *waiter)
 {
-    scan_begin(context, waiter->id);
-}
+    const struct archive_reader *reader = reader_by_id(context, waiter->id);
 
-/* Move the reader to the first run, from its position on, of which the replica lacks something.
- * Return false if there is none. */
-static bool reader_seek(const struct vnode *vnode, const struct partition_archive *archive,
-                        struct archive_reader *reader)
-{
-    reader->block = MAX(reader->block, archive->first);
-    for (unsigned i = 0; i < archive->runs_count; i++) {
-        const struct run *run = &archive->runs[i];
-        if (reader->block < run->end && lacks_some(vnode, &reader->theirs, &run->ranges)) {
-            reader->end = run->end;
-            return true;
-        }
-        reader->block = MAX(reader->block, run->end);
-    }
-    return false;
+    scan_blocks(context, (uint16_t)(waiter->id / VNODE_REPLICAS_MAX), reader->block, reader->end,
+                (struct scan_waiter){on_scan, context, waiter->id});
 }
 
 /* Make `pull` the reader's last pull. Return false if it overlaps with another one. */
@@ -652,18 +703,13 @@ enum archive_result log_archive_read(struct vnodes *vnodes, uint16_t from,
         return ARCHIVE_READY;
     }
     buf_clear_shrink(&reader->entries, 0);
-    if (!reader_seek(vnode, archive, reader)) {
+    if (!seek(vnode, archive, &reader->theirs, &reader->block, &reader->end)) {
         return ARCHIVE_END;
     }
     uint64_t id = (uint64_t)pull->partition * VNODE_REPLICAS_MAX + (unsigned)replica;
     reader->is_reading = true;
-    if (archive->saved <= vnodes->commit->durable) {
-        scan_begin(vnodes, id);
-    } else { /* A scan would miss the blocks of the open batch. */
-        group_commit_wait(
-            vnodes->commit, archive->saved,
-            (struct durable_waiter){.on_durable = on_saved, .context = vnodes, .id = id});
-    }
+    when_saved(vnodes, archive,
+               (struct durable_waiter){.on_durable = on_saved, .context = vnodes, .id = id});
     return ARCHIVE_WAITING;
 }
 
@@ -687,4 +733,87 @@ bool log_archive_next(struct reader *in, struct dotlog_entry *entry)
     entry->dot.counter = reader_varint(in);
     entry->key = reader_bytes(in, (size_t)reader_varint(in));
     return !in->failed && entry->dot.counter > 0 && key_has_slot(entry->key);
+}
+
+/* -- Listing for a cursor, which unlike a replica keeps its own position. */
+
+/* The vnode may have been reset since an entry was written. */
+static bool is_wanted(const struct vnode *vnode, const struct dotset *dots, struct dot dot)
+{
+    return !dotset_has(dots, dot) && dotset_has(&vnode->vector, dot);
+}
+
+static void on_listed(void *context, uint64_t id, enum err err, const struct quorum_scanned *blocks,
+                      size_t count, bool more)
+{
+    struct log_listing *listing = context;
+    const struct vnode *vnode = &listing->vnodes->partitions[listing->partition];
+    struct dotlog_entry entry;
+    struct buf all, wanted;
+
+    (void)id;
+    buf_init(&all, SIZE_MAX);
+    buf_init(&wanted, SIZE_MAX);
+    uint64_t end = take_blocks(listing->vnodes->env, err, blocks, count, more, listing->end, &all);
+    for (struct reader in = reader_of(buf_bytes(&all)); log_archive_next(&in, &entry);) {
+        if (is_wanted(vnode, &listing->dots, entry.dot)) {
+            entry_put(&wanted, &entry);
+        }
+    }
+    callback_run(&listing->waiter, &(struct log_page){buf_bytes(&wanted), .position = end});
+    buf_release(&all);
+    buf_release(&wanted);
+    listing_free(listing);
+}
+
+static void on_listing_saved(void *context, const struct durable_waiter *waiter)
+{
+    struct log_listing *listing = context;
+
+    (void)waiter;
+    scan_blocks(listing->vnodes, listing->partition, listing->block, listing->end,
+                (struct scan_waiter){on_listed, listing, 0});
+}
+
+static void list_tail(const struct vnode *vnode, const struct dotset *dots, uint64_t position,
+                      struct callback waiter)
+{
+    struct dotlog_entry entry;
+    struct buf wanted;
+    size_t at = 0, count = 0;
+
+    buf_init(&wanted, SIZE_MAX);
+    while (count < PAGE_ENTRIES_MAX && wanted.size < PAGE_BYTES &&
+           dotlog_next(&vnode->log, &at, &entry)) {
+        if (is_wanted(vnode, dots, entry.dot) && key_has_slot(entry.key)) {
+            entry_put(&wanted, &entry);
+            count++;
+        }
+    }
+    callback_run(&waiter,
+                 &(struct log_page){buf_bytes(&wanted), position, at == vnode->log.entries.size});
+    buf_release(&wanted);
+}
+
+void log_archive_list(struct vnodes *vnodes, const struct log_query *query, struct callback waiter)
+{
+    ASSERT(query->partition < vnodes->env->options.partitions_count);
+    const struct partition_archive *archive = vnodes->archive.partitions[query->partition];
+    const struct vnode *vnode = &vnodes->partitions[query->partition];
+    uint64_t block = query->position, end;
+
+    if (archive == NULL || !seek(vnode, archive, query->dots, &block, &end)) {
+        list_tail(vnode, query->dots, archive != NULL ? next_block(archive) : 0, waiter);
+        return;
+    }
+    struct log_listing *listing = mem_alloc(sizeof(*listing));
+    *listing = (struct log_listing){.vnodes = vnodes,
+                                    .partition = query->partition,
+                                    .block = block,
+                                    .end = end,
+                                    .waiter = waiter};
+    dotset_copy(&listing->dots, query->dots);
+    list_push_back(&vnodes->archive.listings, &listing->link);
+    when_saved(vnodes, archive,
+               (struct durable_waiter){.on_durable = on_listing_saved, .context = listing});
 }

@@ -1,8 +1,8 @@
 /* quorum/vnode/log_archive.h - the log archive: the part of the dot logs that is only on disk.
  *
- * An entry that some replica still lacks when it leaves the tail in memory (dotlog.h) is written
- * once into a block of the log family. The blocks of a partition are numbered in the order of time.
- * They sort after the segments, so a start does not read them.
+ * An entry that some replica or cursor (holds.h) lacks when it leaves the tail (dotlog.h) is
+ * written once into a block of the log family. The blocks of a partition are numbered in the order
+ * of time. They sort after the segments, so a start does not read them.
  *
  *     key:   LOG_ARCHIVE_PREFIX u8 | partition u16 | block u64
  *     value: checksum u64 | (actor u64 | counter varint | key length varint | key)...
@@ -18,9 +18,12 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "base/callback.h"
 #include "base/err.h"
+#include "base/list.h"
 
 struct dotlog_entry;
+struct log_query;
 struct message;
 struct partition_archive;
 struct vnodes;
@@ -30,6 +33,7 @@ enum { LOG_ARCHIVE_PREFIX = 0xff };
 struct log_archive {
     struct partition_archive **partitions; /* By partition; NULL: nothing is archived. */
     uint64_t bytes, entries;               /* In all runs. */
+    struct list listings;                  /* The calls of log_archive_list that wait. */
 };
 
 enum archive_result {
@@ -58,8 +62,8 @@ uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index);
  * must checkpoint the dot set in the same batch. Nothing happens while the previous change of the
  * partition's archive is not durable. */
 void log_archive_add(struct vnodes *vnodes, uint16_t index);
-/* Give up the runs of a partition that no replica can use, and delete up to `blocks_max` blocks of
- * such runs in the open batch. Return the number of deleted blocks. */
+/* Give up the runs of a partition that no replica or cursor can use, and delete up to `blocks_max`
+ * blocks of such runs in the open batch. Return the number of deleted blocks. */
 uint32_t log_archive_collect(struct vnodes *vnodes, uint16_t index, uint32_t blocks_max);
 /* Give up the oldest runs of the largest partitions while the archive exceeds its limit. Only these
  * partitions then need a transfer. The work per call is bounded. */
@@ -72,5 +76,9 @@ enum archive_result log_archive_read(struct vnodes *vnodes, uint16_t from,
                                      const struct message *pull, struct bytes *entries);
 /* Move past the entries that log_archive_read has just returned, because `from` needs none. */
 void log_archive_advance(struct vnodes *vnodes, uint16_t from, uint16_t index);
+/* List the next entries of the archive, or after its end those of the tail, that a dot set lacks.
+ * The query is copied. `waiter` receives a struct log_page, possibly before this function returns.
+ * A block that cannot be read is left out, so only the dots prove that a listing is complete. */
+void log_archive_list(struct vnodes *vnodes, const struct log_query *query, struct callback waiter);
 /* Decode the next of those entries. Return false at the end, or at an invalid entry. */
 bool log_archive_next(struct reader *in, struct dotlog_entry *entry);

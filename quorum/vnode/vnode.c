@@ -20,6 +20,8 @@ void vnode_release(struct vnode *vnode)
     dotset_release(&vnode->vector);
     dotset_release(&vnode->stored);
     dotlog_release(&vnode->log);
+    dotset_release(&vnode->held);
+    dotset_release(&vnode->cursor_dots);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
         dotset_release(&vnode->reports[i]);
     }
@@ -258,10 +260,30 @@ static uint32_t take_changed_reports(struct vnode *vnode, unsigned replicas_coun
     return MUTANT(reports_ignored) ? 0 : changed;
 }
 
+void vnode_set_hold(struct vnode *vnode, const struct dotset *dots)
+{
+    vnode->is_held = dots != NULL;
+    dotset_release(&vnode->held);
+    if (dots != NULL) {
+        dotset_copy(&vnode->held, dots);
+    }
+    dotlog_rescan(&vnode->log);
+}
+
+void vnode_note_cursor_write(struct vnode *vnode, struct dot dot)
+{
+    enum { INTERVALS_MAX = 128 }; /* A forgotten dot costs each consumer one more write. */
+
+    if (vnode->cursor_dots.count >= INTERVALS_MAX) {
+        dotset_release(&vnode->cursor_dots);
+    }
+    (void)dotset_add(&vnode->cursor_dots, dot);
+}
+
 uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
                            unsigned self)
 {
-    const struct dotset *reports[VNODE_REPLICAS_MAX];
+    const struct dotset *reports[VNODE_REPLICAS_MAX + 1];
     unsigned count = 0;
     uint32_t dropped = 0;
 
@@ -270,6 +292,9 @@ uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsig
     }
     if (other_reports(vnode, replicas_count, self, reports, &count)) {
         uint32_t changed = take_changed_reports(vnode, replicas_count, self);
+        if (vnode->is_held) {
+            reports[count++] = &vnode->held;
+        }
         dropped = dotlog_collect(&vnode->log, segments, reports, count, changed);
     } else {
         vnode->log.kept = vnode->log.entries.size;

@@ -47,6 +47,9 @@ struct vnode {
     /* With `vector`, a superset of the dots that stored records name. The journal keeps it. */
     struct dotset stored;
     struct dotlog log;
+    bool is_held;              /* Cursors hold the log: holds.h. */
+    struct dotset held;        /* The dots that all of them have. */
+    struct dotset cursor_dots; /* Some of the dots of the writes of cursors, the latest included. */
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
     bool lags; /* At the last anti-entropy round, `vector` lacked dots of some report. */
@@ -112,7 +115,12 @@ void vnode_discard_report(struct vnode *vnode, unsigned replica);
 /* Return true if `dot` is applied here and every other replica has reported it as durable. */
 bool vnode_is_replicated(const struct vnode *vnode, struct dot dot, unsigned replicas_count,
                          unsigned self);
-/* Drop the entries of the log's tail that all other replicas have reported. Return their number. */
+/* Keep the entries that `dots`, which is copied, lacks in the log. NULL ends the hold. */
+void vnode_set_hold(struct vnode *vnode, const struct dotset *dots);
+/* Record that `dot` is the write of a cursor. */
+void vnode_note_cursor_write(struct vnode *vnode, struct dot dot);
+/* Drop the entries of the log's tail that all other replicas have reported, and that no cursor
+ * holds. Return their number. */
 uint32_t vnode_collect_log(struct vnode *vnode, struct segments *segments, unsigned replicas_count,
                            unsigned self);
 /* Drop the oldest entries of the tail beyond `bytes_max`. Return their number. */

@@ -30,6 +30,7 @@ void vnodes_init(struct vnodes *vnodes, struct group_commit *commit)
     journal_init(&vnodes->journal, commit);
     segments_init(&vnodes->segments);
     log_archive_init(vnodes);
+    holds_init(vnodes);
 }
 
 void vnodes_release(struct vnodes *vnodes)
@@ -42,6 +43,7 @@ void vnodes_release(struct vnodes *vnodes)
     journal_release(&vnodes->journal);
     segments_release(&vnodes->segments);
     log_archive_release(vnodes);
+    holds_release(vnodes);
 }
 
 enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, struct bytes value)
@@ -105,6 +107,9 @@ void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct
     group_commit_log(vnodes->commit, partition, dot, key);
     dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot,
                   vnodes->commit->sequence, key);
+    if (key_is_cursor(key)) {
+        vnode_note_cursor_write(&vnodes->partitions[partition], dot);
+    }
 }
 
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index)

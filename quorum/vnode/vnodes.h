@@ -8,6 +8,7 @@
 #include "quorum/record/transfer_reason.h"
 #include "quorum/vnode/dotlog.h"
 #include "quorum/vnode/handoff_state.h"
+#include "quorum/vnode/holds.h"
 #include "quorum/vnode/journal.h"
 #include "quorum/vnode/log_archive.h"
 #include "quorum/vnode/vnode.h"
@@ -90,6 +91,7 @@ struct vnodes {
     struct journal journal;
     struct segments segments;        /* The dot log segments on the disk. */
     struct log_archive archive;      /* The older entries of the dot logs. */
+    struct holds holds;              /* The cursors of backups and consumers. */
     uint64_t checkpointed;           /* The sequence of the last checkpoint. */
     uint32_t round;                  /* The number of anti-entropy rounds since the start. */
     uint32_t range_tombstones_count; /* In all partitions. */

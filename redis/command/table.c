@@ -31,6 +31,7 @@
 #include "redis/command/convergent.h"
 #include "redis/command/data/bulk_write.h"
 #include "redis/command/data/causal.h"
+#include "redis/command/data/changes.h"
 #include "redis/command/data/channel_list.h"
 #include "redis/command/data/flush.h"
 #include "redis/command/data/key_scan.h"

@@ -82,7 +82,7 @@ static bool is_covered(const struct command *command)
         "commandlog|len config|get lastsave latency|doctor latency|graph latency|histogram "
         "latency|history latency|latest module|list pfdebug pfselftest rf.config|list rf.hpurge "
         "rf.slowlog rf.snapshot|get rf.snapshot|members rf.snapshot|resume rf.snapshot|scan "
-        "rf.verify role slowlog|get slowlog|len";
+        "rf.snapshot|hold rf.snapshot|log rf.verify role slowlog|get slowlog|len";
 
     return is_named(command, OTHERS) || (is_admin(command) && !is_named(command, HARMLESS) &&
                                          strcmp(command->group, "sentinel") != 0);

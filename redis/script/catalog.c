@@ -1,5 +1,6 @@
 #include "redis/script/catalog.h"
 
+#include "quorum/record/key.h"
 #include "redis/script/vm.h"
 #include "redis/types/effects.h"
 
@@ -263,4 +264,9 @@ bool catalog_is_code_record(uint8_t database, struct bytes name)
 
     return database == SCRIPTS_DATABASE && name.size > prefix.size &&
            memcmp(name.data, prefix.data, prefix.size) == 0;
+}
+
+struct bytes catalog_key(struct arena *arena)
+{
+    return key_encode(arena, SCRIPTS_DATABASE, BYTES_LITERAL(RECORD_CATALOG ":"));
 }

@@ -51,3 +51,5 @@ const struct library_function *catalog_find(struct lua_State *lua, const struct 
  * a client sends the library to every node, and all nodes share one catalog. */
 bool catalog_is_repetition(struct lua_State *lua, const struct catalog *catalog,
                            const struct library *library);
+/* Return the stored key of the record that every change of a library writes, in `arena`. */
+struct bytes catalog_key(struct arena *arena);

@@ -613,6 +613,12 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_COUNT:
         fake_count(fake, pending->waiter);
         break;
+    case CLUSTER_QUERY_CHANGES:
+        callback_run(&pending->waiter, &(struct changes_result){.refusal = CHANGES_NAME_UNKNOWN});
+        break;
+    case CLUSTER_QUERY_LOG:
+        callback_run(&pending->waiter, &(struct log_page){.is_last = true});
+        break;
     case CLUSTER_QUERY_SNAPSHOT:
         callback_run(&pending->waiter, &(struct snapshot_reply){.body = pending->op.value});
         break;
@@ -659,6 +665,9 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         break;
     case CLUSTER_QUERY_COUNT:
         ck_assert(query->count.timeout_ms > 0);
+        break;
+    case CLUSTER_QUERY_CHANGES:
+    case CLUSTER_QUERY_LOG:
         break;
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;

@@ -1,0 +1,644 @@
+/* quorum/changes/consumers.c - creates, moves and deletes the cursors of consumers and backups. */
+#include "quorum/changes/consumers.h"
+
+#include "base/time_units.h"
+#include "quorum/changes/poll.h"
+#include "quorum/changes/source.h"
+#include "quorum/coordinator/coordinator.h"
+#include "quorum/env/env.h"
+#include "quorum/env/hlc.h"
+#include "quorum/env/placement.h"
+#include "quorum/env/send.h"
+#include "quorum/forward/forward.h"
+#include "quorum/vnode/layer.h"
+#include "ring/slot.h"
+
+enum {
+    REQUESTS_MAX = 2 * CURSORS_MAX,
+    TASKS_MAX = 32,                /* In flight, of one request. */
+    BATCH_BYTES = 4 * 1024 * 1024, /* A READ starts no further task once it has this size. */
+    SHARE_MIN = 128, /* A partition may supply this many keys of a READ, because each partition
+                        costs a write of its cursor. */
+    LAG_MARGIN = 8,  /* For the writes that arrive after the poll. */
+};
+
+enum stage {
+    STAGE_END,
+    STAGE_SUMMARIES, /* Poll all names. */
+    STAGE_CHECK,     /* Read the cursor of partition 0. */
+    STAGE_FIRST,     /* A task for partition 0. */
+    STAGE_OTHERS,    /* A task for every other partition. */
+    STAGE_GIVEN,     /* A task for each cursor of the query. */
+    STAGE_DUE,       /* Poll one name, and then a task for each partition that has changes. */
+};
+
+/* The work for one partition. */
+struct task {
+    struct changes_request *request;
+    uint16_t partition;
+    uint16_t member;     /* The replica to ask first. */
+    uint64_t lag;        /* See struct polled_partition. */
+    uint32_t keys_max;   /* Its share of the READ. */
+    struct bytes given;  /* The cursor in the query. */
+    struct bytes key;    /* Of the cursor's record. */
+    struct bytes stored; /* The encoded cursor, as last read or written; empty: none. */
+    const struct seen_dot *context;
+    uint32_t context_count;
+    struct forward *forward; /* While a page is awaited. Owned. */
+    bool has_gap;            /* The log of some replica lacks dots that the cursor lacks. */
+    enum outcome refusal;    /* Of a replica that could not say whether it has them. */
+};
+
+struct changes_request {
+    struct list link;
+    struct consumers *consumers;
+    struct env *env;
+    struct arena arena;
+    struct changes_query query;
+    struct callback waiter;
+    struct changes_result result;
+    struct partition_changes *changes;
+    const enum stage *stage;
+
+    struct task *tasks; /* Of the stage. */
+    uint32_t tasks_count, started_count, ended_count;
+    bool is_starting_tasks;
+    uint32_t keys_left; /* READ: not yet found, and not the share of a task in flight. */
+    size_t bytes;
+    uint64_t stop_ns;
+};
+
+static void start_tasks(struct changes_request *request);
+static void continue_reading(struct task *task);
+
+/* -- The steps of a task. */
+
+static void note_failure(struct changes_request *request, const struct op_result *failure)
+{
+    if (request->result.failure.outcome == OUTCOME_DONE) {
+        request->result.failure = (struct op_result){
+            .outcome = failure->outcome == OUTCOME_BLOCKED ? OUTCOME_NO_QUORUM : failure->outcome,
+            .slot = failure->slot,
+            .needed = failure->needed,
+            .got = failure->got,
+            .waited_ms = failure->waited_ms};
+    }
+}
+
+static void task_end(struct task *task)
+{
+    task->request->keys_left += task->keys_max;
+    task->request->ended_count++;
+    start_tasks(task->request);
+}
+
+static void task_fail(struct task *task, const struct op_result *failure)
+{
+    note_failure(task->request, failure);
+    task_end(task);
+}
+
+static struct bytes encode(struct changes_request *request, const struct log_cursor *cursor)
+{
+    struct buf out;
+
+    buf_init(&out, SIZE_MAX);
+    log_cursor_encode(cursor, &out);
+    struct bytes encoded = arena_copy_bytes(&request->arena, buf_bytes(&out));
+    buf_release(&out);
+    return encoded;
+}
+
+/* Return a valid encoded cursor without its dots. The sequence is 0 if `encoded` is not one. */
+static struct log_cursor head_of(struct bytes encoded)
+{
+    struct log_cursor cursor = {0};
+
+    if (log_cursor_decode(encoded, &cursor)) {
+        dotset_release(&cursor.dots);
+    }
+    return cursor;
+}
+
+static void on_stored(void *context, uint64_t token, const void *answer)
+{
+    struct task *task = context;
+    const struct op_result *result = answer;
+    enum changes_action action = task->request->query.action;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE) {
+        task_fail(task, result);
+    } else if ((action == CHANGES_CREATE || action == CHANGES_READ) &&
+               (head_of(task->stored).phase == CURSOR_STARTING ||
+                (action == CHANGES_READ && head_of(task->stored).phase == CURSOR_RESETTING))) {
+        const struct seen_dot own = {result->dot, result->timestamp};
+        task->context = arena_copy(&task->request->arena, &own, sizeof(own));
+        task->context_count = 1;
+        continue_reading(task);
+    } else {
+        task_end(task);
+    }
+}
+
+/* Replace the versions that the task has seen by `encoded`, which the request must own. The cursor
+ * of a backup ends with its hold, whereas a consumer must learn that it has fallen behind. */
+static void store(struct task *task, struct bytes encoded)
+{
+    struct consumers *consumers = task->request->consumers;
+    struct env *env = task->request->env;
+    struct op op = change_source_operation(env, OP_CAUSAL_SET, task->key);
+
+    op.value = task->stored = encoded;
+    op.context = task->context;
+    op.context_count = task->context_count;
+    op.restores = true;
+    if (task->request->query.action == CHANGES_HOLD) {
+        op.expiry_ms = env->now.wall_ms + holds_max_age_ms(&consumers->layer->vnodes);
+    }
+    coordinator_start(consumers->source->coordinator, &op, (struct callback){on_stored, task, 0});
+}
+
+/* Store a cursor that follows no other. Its sequence is above those that earlier ones have had. */
+static void store_anew(struct task *task, struct log_cursor cursor)
+{
+    struct env *env = task->request->env;
+
+    cursor.sequence = log_cursor_skip(head_of(task->stored).sequence, hlc_next(env, 0));
+    cursor.renewed_ms = MAX(env->now.wall_ms, 0);
+    store(task, encode(task->request, &cursor));
+}
+
+static void fall_behind(struct task *task)
+{
+    task->request->env->stats.changes_partitions_behind++;
+    store_anew(task, (struct log_cursor){.phase = CURSOR_STARTING,
+                                         .reason = RESET_BEHIND,
+                                         .databases = CURSOR_ALL_DATABASES});
+}
+
+/* Add a partition to the result of a READ. Everything in `changes` is copied. */
+static void deliver(struct task *task, struct partition_changes changes)
+{
+    struct changes_request *request = task->request;
+    struct arena *arena = &request->arena;
+    size_t used = arena->used;
+    struct changed_key *keys = arena_copy(arena, changes.keys, changes.keys_count * sizeof(*keys));
+
+    for (uint32_t i = 0; i < changes.keys_count; i++) {
+        keys[i].key = arena_copy_bytes(arena, keys[i].key);
+        keys[i].value = arena_copy_bytes(arena, keys[i].value);
+    }
+    changes.keys = keys;
+    changes.next =
+        (struct partition_cursor){task->partition, arena_copy_bytes(arena, changes.next.encoded)};
+    request->changes[request->result.changes_count++] = changes;
+    request->bytes += arena->used - used;
+    request->env->stats.changes_keys_sent += changes.keys_count;
+    task->keys_max -= MIN(task->keys_max, changes.keys_count);
+    task_end(task);
+}
+
+/* -- Pages. */
+
+static void send_request(struct forward *forward, uint16_t member)
+{
+    struct task *task = forward->owner;
+    struct changes_request *request = task->request;
+    struct message message = {.type = MESSAGE_CHANGES,
+                              .partition = task->partition,
+                              .request = forward->pending.id,
+                              .changes = {task->stored, task->keys_max, request->query.extra_key}};
+
+    if (member == request->env->options.self) {
+        change_source_on_request(request->consumers->source, member, &message);
+    } else {
+        send_message(request->env, member, &message);
+    }
+}
+
+static void end_forward(struct task *task)
+{
+    forward_cancel(task->forward);
+    mem_free(task->forward);
+    task->forward = NULL;
+}
+
+/* No replica has moved the cursor. The partition is sent whole only if all that are reachable have
+ * said that they cannot. */
+static void on_no_page(struct task *task)
+{
+    if (task->refusal != OUTCOME_DONE) {
+        task_fail(task, &(struct op_result){
+                            .outcome = task->refusal, .slot = key_slot(task->key), .needed = 1});
+    } else if (task->has_gap) {
+        fall_behind(task);
+    } else {
+        task_end(task);
+    }
+}
+
+static void on_page(struct forward *forward, uint16_t from, const struct message *message)
+{
+    struct task *task = forward->owner;
+    const struct message_changes_page *page = &message->changes_page;
+    const struct log_cursor before = head_of(task->stored), after = head_of(page->cursor);
+    bool has_moved = page->outcome == OUTCOME_DONE && after.sequence > before.sequence;
+
+    task->has_gap = task->has_gap || page->has_gap;
+    task->refusal = page->outcome != OUTCOME_DONE ? page->outcome : task->refusal;
+    bool asks_next = !has_moved && (task->has_gap || page->outcome != OUTCOME_DONE);
+    if (!forward_settle(forward, from, asks_next ? FORWARD_REFUSED : FORWARD_SERVED)) {
+        return;
+    }
+    end_forward(task);
+    uint16_t complete =
+        before.phase == CURSOR_LISTING && after.phase != CURSOR_LISTING ? before.databases : 0;
+    if (!has_moved) {
+        on_no_page(task);
+    } else if (page->keys_count == 0 && complete == 0) {
+        store(task, arena_copy_bytes(&task->request->arena, page->cursor));
+    } else {
+        deliver(task, (struct partition_changes){.next.encoded = page->cursor,
+                                                 .keys = page->keys,
+                                                 .keys_count = page->keys_count,
+                                                 .complete_databases = complete});
+    }
+}
+
+static void on_unserved(struct forward *forward, enum forward_end end)
+{
+    struct task *task = forward->owner;
+
+    (void)end;
+    end_forward(task);
+    task->refusal = OUTCOME_NO_QUORUM;
+    on_no_page(task);
+}
+
+static const struct forward_kind PAGE = {MESSAGE_CHANGES_PAGE, send_request, on_page, on_unserved};
+
+/* A reset is sent without keys. A repeated one then voids nothing that will not be sent again. */
+static void continue_reading(struct task *task)
+{
+    struct changes_request *request = task->request;
+    uint64_t timeout_ns = request->env->config->request_timeout_ms * NS_PER_MS;
+    struct log_cursor cursor;
+
+    if (!log_cursor_decode(task->stored, &cursor)) {
+        fall_behind(task);
+        return;
+    }
+    if (cursor.phase == CURSOR_RESETTING) {
+        cursor.sequence++;
+        cursor.phase = CURSOR_LISTING;
+        struct bytes next = encode(request, &cursor);
+        dotset_release(&cursor.dots);
+        deliver(task, (struct partition_changes){.next.encoded = next,
+                                                 .reset_databases = cursor.databases,
+                                                 .reason = cursor.reason});
+        return;
+    }
+    dotset_release(&cursor.dots);
+    task->has_gap = false;
+    task->refusal = OUTCOME_DONE;
+    task->forward = mem_alloc(sizeof(*task->forward));
+    *task->forward = (struct forward){.kind = &PAGE,
+                                      .owner = task,
+                                      .vnodes = &request->consumers->layer->vnodes,
+                                      .plan = {.partition = task->partition,
+                                               .order = FORWARD_SELF_OR_FIRST,
+                                               .fullest = DISK_SPACE_CRITICAL,
+                                               .repeatable = true,
+                                               .patience_ns = timeout_ns}};
+    forward_start(task->forward, task->member, request->env->now.ns + 2 * timeout_ns);
+}
+
+/* -- The task of each action. */
+
+static void hold(struct task *task)
+{
+    struct log_cursor cursor = {0};
+
+    if (!log_cursor_decode(task->given, &cursor) && task->stored.size > 0) {
+        task_end(task);
+        return;
+    }
+    store_anew(task, cursor);
+    dotset_release(&cursor.dots);
+}
+
+static void on_cursor(void *context, uint64_t token, const void *answer)
+{
+    struct task *task = context;
+    struct changes_request *request = task->request;
+    const struct op_result *result = answer;
+    enum changes_action action = request->query.action;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE) {
+        task_fail(task, result);
+        return;
+    }
+    task->stored = arena_copy_bytes(&request->arena,
+                                    log_cursor_newest(result->siblings, result->siblings_count));
+    task->context = arena_copy(&request->arena, result->context,
+                               result->context_count * sizeof(*task->context));
+    task->context_count = result->context_count;
+    bool exists = task->stored.size > 0;
+    if (*request->stage == STAGE_CHECK) {
+        if (exists == (action == CHANGES_CREATE)) {
+            request->result.refusal = exists ? CHANGES_NAME_TAKEN : CHANGES_NAME_UNKNOWN;
+        }
+        task_end(task);
+    } else if (action == CHANGES_CREATE) {
+        uint16_t databases = request->query.skips_existing ? 0 : CURSOR_ALL_DATABASES;
+        store_anew(task, (struct log_cursor){.phase = CURSOR_STARTING, .databases = databases});
+    } else if (action == CHANGES_READ) {
+        continue_reading(task);
+    } else if (action == CHANGES_HOLD) {
+        hold(task);
+    } else if (exists && head_of(task->given).sequence > head_of(task->stored).sequence) {
+        store(task, task->given);
+    } else {
+        task_end(task);
+    }
+}
+
+static void on_deleted(void *context, uint64_t token, const void *answer)
+{
+    struct task *task = context;
+    const struct op_result *result = answer;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE) {
+        task_fail(task, result);
+        return;
+    }
+    if (result->found) {
+        task->request->result.refusal = CHANGES_ACCEPTED;
+    }
+    task_end(task);
+}
+
+static void task_start(struct task *task)
+{
+    struct changes_request *request = task->request;
+    struct env *env = request->env;
+    bool deletes = request->query.action == CHANGES_DELETE;
+
+    task->key = key_of_cursor(&request->arena,
+                              slot_partition_first(task->partition, env->options.partitions_count),
+                              request->query.name);
+    struct op op = change_source_operation(env, deletes ? OP_DEL : OP_CAUSAL_GET, task->key);
+    coordinator_start(request->consumers->source->coordinator, &op,
+                      (struct callback){deletes ? on_deleted : on_cursor, task, 0});
+}
+
+/* -- Stages. */
+
+static void begin_stage(struct changes_request *request);
+
+static void request_free(struct changes_request *request)
+{
+    arena_release(&request->arena);
+    mem_free(request);
+}
+
+static void finish(struct changes_request *request)
+{
+    list_remove(&request->link);
+    request->consumers->requests_count--;
+    request->result.changes = request->changes;
+    callback_run(&request->waiter, &request->result);
+    request_free(request);
+}
+
+static void end_stage(struct changes_request *request)
+{
+    bool is_refused =
+        request->result.refusal != CHANGES_ACCEPTED && request->query.action != CHANGES_DELETE;
+
+    if (request->result.failure.outcome != OUTCOME_DONE || is_refused) {
+        finish(request);
+    } else {
+        request->stage++;
+        begin_stage(request);
+    }
+}
+
+/* A READ goes on after a failure, because the other partitions may have changes. */
+static bool may_start_task(const struct changes_request *request)
+{
+    if (request->started_count == request->tasks_count ||
+        request->started_count - request->ended_count == TASKS_MAX) {
+        return false;
+    }
+    if (*request->stage != STAGE_DUE) {
+        return request->result.failure.outcome == OUTCOME_DONE;
+    }
+    return request->keys_left > 0 && request->bytes < BATCH_BYTES &&
+           (request->started_count == 0 || request->env->now.ns < request->stop_ns);
+}
+
+static void start_tasks(struct changes_request *request)
+{
+    if (request->is_starting_tasks) {
+        return; /* A task has ended at once. */
+    }
+    request->is_starting_tasks = true;
+    while (may_start_task(request)) {
+        struct task *task = &request->tasks[request->started_count++];
+        uint32_t share = MAX(request->query.count / request->tasks_count, (uint32_t)SHARE_MIN);
+        task->keys_max = (uint32_t)MIN(task->lag, (uint64_t)share);
+        task->keys_max = MIN(task->keys_max + LAG_MARGIN, request->keys_left);
+        request->keys_left -= task->keys_max;
+        task_start(task);
+    }
+    request->is_starting_tasks = false;
+    if (request->ended_count == request->started_count) {
+        end_stage(request);
+    }
+}
+
+static struct task *add_task(struct changes_request *request, uint32_t partition)
+{
+    struct task *task = &request->tasks[request->tasks_count++];
+
+    *task = (struct task){
+        .request = request, .partition = (uint16_t)partition, .member = QUORUM_MEMBER_NONE};
+    return task;
+}
+
+static void note_incomplete_poll(struct changes_request *request, const struct poll_result *poll)
+{
+    const struct env *env = request->env;
+
+    for (uint32_t i = 0; i < env->options.partitions_count && !poll->is_complete; i++) {
+        uint8_t needed = (uint8_t)(placement_authoritative_set(env, (uint16_t)i)->count / 2 + 1);
+        if (poll->partitions[i].replicas_count < needed) {
+            request->result.pending_count += !poll->partitions[i].is_due;
+            note_failure(request, &(struct op_result){.outcome = OUTCOME_NO_QUORUM,
+                                                      .slot = slot_partition_first(
+                                                          i, env->options.partitions_count),
+                                                      .needed = needed,
+                                                      .got = poll->partitions[i].replicas_count});
+        }
+    }
+}
+
+/* The tasks begin at a random partition, so that none starves. */
+static void on_due(void *context, uint64_t token, const void *answer)
+{
+    struct changes_request *request = context;
+    const struct poll_result *poll = answer;
+    struct env *env = request->env;
+    uint32_t count = env->options.partitions_count, first = (uint32_t)prng_below(&env->prng, count);
+
+    (void)token;
+    note_incomplete_poll(request, poll);
+    for (uint32_t i = 0; i < count; i++) {
+        const struct polled_partition *polled = &poll->partitions[(first + i) % count];
+        request->result.pending_count += polled->is_due || polled->is_locked;
+        if (polled->is_due) {
+            struct task *task = add_task(request, (first + i) % count);
+            task->member = polled->member;
+            task->lag = polled->lag;
+        }
+    }
+    request->changes = ARENA_ARRAY(&request->arena, struct partition_changes, request->tasks_count);
+    request->keys_left = request->query.count;
+    request->stop_ns = env->now.ns + env->config->request_timeout_ms * NS_PER_MS / 2;
+    start_tasks(request);
+}
+
+static void on_summaries(void *context, uint64_t token, const void *answer)
+{
+    struct changes_request *request = context;
+    const struct poll_result *poll = answer;
+    struct bytes name = request->query.name;
+    uint32_t alike_count = 0;
+    bool is_known = false;
+
+    (void)token;
+    note_incomplete_poll(request, poll);
+    for (uint32_t i = 0; i < poll->summaries_count && name.size > 0; i++) {
+        alike_count += poll->summaries[i].name.data[0] == name.data[0];
+        is_known = is_known || bytes_equal(poll->summaries[i].name, name);
+    }
+    if (request->query.action == CHANGES_LIST) { /* The request ends within this call. */
+        request->result.summaries = poll->summaries;
+        request->result.summaries_count = poll->summaries_count;
+    } else if (alike_count >= CURSORS_MAX && !is_known) {
+        request->result.refusal = CHANGES_TOO_MANY_NAMES;
+    }
+    end_stage(request);
+}
+
+static void begin_stage(struct changes_request *request)
+{
+    const struct changes_query *query = &request->query;
+    struct vnode_layer *layer = request->consumers->layer;
+    enum stage stage = *request->stage;
+
+    request->tasks_count = request->started_count = request->ended_count = 0;
+    switch (stage) {
+    case STAGE_END:
+        finish(request);
+        return;
+    case STAGE_SUMMARIES:
+        cursor_poll_start(layer, (struct bytes){NULL, 0},
+                          (struct callback){on_summaries, request, 0});
+        return;
+    case STAGE_DUE:
+        cursor_poll_start(layer, query->name, (struct callback){on_due, request, 0});
+        return;
+    case STAGE_CHECK:
+    case STAGE_FIRST:
+        (void)add_task(request, 0);
+        break;
+    case STAGE_OTHERS:
+        for (uint32_t i = 1; i < request->env->options.partitions_count; i++) {
+            (void)add_task(request, i);
+        }
+        break;
+    case STAGE_GIVEN:
+        for (uint32_t i = 0; i < query->cursors_count; i++) {
+            add_task(request, query->cursors[i].partition)->given = query->cursors[i].encoded;
+        }
+        break;
+    }
+    start_tasks(request);
+}
+
+static const enum stage *stages_of(const struct changes_query *query)
+{
+    static const enum stage BEGIN_HOLD[] = {STAGE_SUMMARIES, STAGE_OTHERS, STAGE_FIRST, STAGE_END};
+    static const enum stage STAGES[][5] = {
+        [CHANGES_CREATE] = {STAGE_CHECK, STAGE_SUMMARIES, STAGE_OTHERS, STAGE_FIRST},
+        [CHANGES_READ] = {STAGE_CHECK, STAGE_DUE},
+        [CHANGES_ACKNOWLEDGE] = {STAGE_GIVEN},
+        [CHANGES_HOLD] = {STAGE_GIVEN},
+        [CHANGES_DELETE] = {STAGE_FIRST, STAGE_OTHERS},
+        [CHANGES_LIST] = {STAGE_SUMMARIES},
+    };
+
+    return query->action == CHANGES_HOLD && query->cursors_count == 0 ? BEGIN_HOLD
+                                                                      : STAGES[query->action];
+}
+
+void consumers_start(struct consumers *consumers, const struct changes_query *query,
+                     struct callback waiter)
+{
+    struct env *env = consumers->layer->env;
+
+    if (consumers->requests_count == REQUESTS_MAX) {
+        callback_run(&waiter, &(struct changes_result){.failure.outcome = OUTCOME_BUSY});
+        return;
+    }
+    struct changes_request *request = mem_alloc(sizeof(*request));
+    struct arena *arena = &request->arena;
+    *request = (struct changes_request){
+        .consumers = consumers,
+        .env = env,
+        .query = *query,
+        .waiter = waiter,
+        .result.refusal = query->action == CHANGES_DELETE ? CHANGES_NAME_UNKNOWN : CHANGES_ACCEPTED,
+        .stage = stages_of(query)};
+    arena_init(arena, 4096);
+    struct partition_cursor *cursors =
+        arena_copy(arena, query->cursors, query->cursors_count * sizeof(*cursors));
+    for (uint32_t i = 0; i < query->cursors_count; i++) {
+        ASSERT(cursors[i].partition < env->options.partitions_count);
+        cursors[i].encoded = arena_copy_bytes(arena, cursors[i].encoded);
+    }
+    request->query.cursors = cursors;
+    request->query.name = arena_copy_bytes(arena, query->name);
+    request->query.extra_key = arena_copy_bytes(arena, query->extra_key);
+    request->tasks =
+        ARENA_ARRAY(arena, struct task, MAX(env->options.partitions_count, query->cursors_count));
+    list_push_back(&consumers->requests, &request->link);
+    consumers->requests_count++;
+    begin_stage(request);
+}
+
+void consumers_init(struct consumers *consumers, struct vnode_layer *layer,
+                    struct change_source *source)
+{
+    *consumers = (struct consumers){.layer = layer, .source = source};
+    list_init(&consumers->requests);
+}
+
+void consumers_release(struct consumers *consumers)
+{
+    cursor_polls_release(consumers->layer);
+    LIST_FOR_SAFE (item, after, &consumers->requests) {
+        struct changes_request *request = CONTAINER_OF(item, struct changes_request, link);
+        for (uint32_t i = 0; i < request->started_count; i++) {
+            if (request->tasks[i].forward != NULL) {
+                end_forward(&request->tasks[i]);
+            }
+        }
+        request_free(request);
+    }
+}

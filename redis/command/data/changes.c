@@ -1,0 +1,509 @@
+#include "redis/command/data/changes.h"
+
+#include "base/base64.h"
+#include "base/hash.h"
+#include "base/time_units.h"
+#include "quorum/record/changes_query.h"
+#include "redis/acl/acl.h"
+#include "redis/script/catalog.h"
+#include "redis/session/hold.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "redis/session/outcome.h"
+#include "redis/types/generic/type_table.h"
+#include "ring/slot.h"
+
+enum {
+    COUNT_DEFAULT = 1000,
+    COUNT_MAX = 100000,
+    CHECKSUM_SIZE = 8,
+    /* The pause between the attempts of a READ doubles from the first value to the second. */
+    PAUSE_MIN_MS = 5,
+    PAUSE_MAX_MS = 160,
+};
+
+/* The state of a READ. */
+struct reading {
+    uint8_t name[1 + CURSOR_NAME_MAX];
+    size_t name_size;
+    uint32_t count;
+    uint64_t block_until_ns;
+    uint64_t settle_until_ns; /* Until then, the call also waits while partitions are pending. */
+    uint64_t pause_ms;
+};
+
+static uint32_t partitions_count(struct clients *clients)
+{
+    const struct place *place = clients_view(clients)->place;
+
+    return place != NULL ? place->partitions_count : 0;
+}
+
+/* -- Arguments. Each function replies with an error if it returns false. */
+
+static bool check_user(struct invocation *in)
+{
+    const struct acl_user *user = in->session->user;
+    bool is_allowed = acl_reads_every_key(user) && (acl_databases(user, &in->clients->index) &
+                                                    CURSOR_ALL_DATABASES) == CURSOR_ALL_DATABASES;
+
+    if (!is_allowed) {
+        reply_error(&in->reply, "NOPERM RF.CHANGES needs permission to read all keys (%R~*) and "
+                                "to select every database");
+    }
+    return is_allowed;
+}
+
+static bool parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
+{
+    if (kind == CURSOR_OF_CONSUMER && !check_user(in)) {
+        return false;
+    }
+    if (in->argv[2].size == 0 || in->argv[2].size > CURSOR_NAME_MAX) {
+        reply_error_printf(&in->reply, "ERR a name must have 1 to %d bytes", CURSOR_NAME_MAX);
+        return false;
+    }
+    struct buf full = arena_buf(&in->clients->arena, 1 + CURSOR_NAME_MAX);
+    buf_put_u8(&full, (uint8_t)kind);
+    buf_put_bytes(&full, in->argv[2]);
+    *name = buf_bytes(&full);
+    return true;
+}
+
+static bool parse_number(struct invocation *in, struct bytes text, const char *what, int64_t min,
+                         int64_t max, int64_t *out)
+{
+    if (!bytes_to_i64(text, out) || *out < min || *out > max) {
+        reply_error_printf(&in->reply, "ERR %s must be an integer from %lld to %lld", what,
+                           (long long)min, (long long)max);
+        return false;
+    }
+    return true;
+}
+
+/* Parse the partition argv[at] and the dot set after it, which the caller then releases. */
+static bool parse_dots(struct invocation *in, uint32_t at, uint16_t *partition, struct dotset *dots)
+{
+    struct reader encoded = reader_of(in->argv[at + 1]);
+    int64_t number;
+
+    if (!parse_number(in, in->argv[at], "the partition", 0,
+                      (int64_t)partitions_count(in->clients) - 1, &number)) {
+        return false;
+    }
+    *partition = (uint16_t)number;
+    if (dotset_decode(dots, &encoded, DOTSET_INTERVALS_MAX) != OK || !reader_done(&encoded)) {
+        dotset_release(dots);
+        reply_error_printf(&in->reply, "ERR the dot set of partition %u is malformed", *partition);
+        return false;
+    }
+    return true;
+}
+
+/* -- Tokens. */
+
+static void reply_token(struct reply *reply, struct bytes name, const struct changes_result *result)
+{
+    struct buf token, text;
+
+    buf_init(&token, SIZE_MAX);
+    buf_init(&text, SIZE_MAX);
+    for (uint32_t i = 0; i < result->changes_count; i++) {
+        const struct partition_cursor *next = &result->changes[i].next;
+        buf_put_be16(&token, next->partition);
+        buf_put_varint(&token, next->encoded.size);
+        buf_put_bytes(&token, next->encoded);
+    }
+    if (token.size > 0) {
+        buf_put_be64(&token, hash_seeded(buf_bytes(&token), hash_xxh3(name)));
+        base64_put(&text, buf_bytes(&token), BASE64_URL);
+    }
+    reply_bulk(reply, buf_bytes(&text));
+    buf_release(&token);
+    buf_release(&text);
+}
+
+/* Set the cursors of `query` from a token. Return false if it is invalid. */
+static bool decode_token(struct clients *clients, struct bytes text, struct changes_query *query)
+{
+    uint32_t count = partitions_count(clients);
+    struct partition_cursor *cursors = ARENA_ARRAY(&clients->arena, struct partition_cursor, count);
+    struct bytes token;
+
+    if (!base64_get(text, BASE64_URL, &clients->arena, &token) || token.size <= CHECKSUM_SIZE) {
+        return false;
+    }
+    token.size -= CHECKSUM_SIZE;
+    if (be64_at(token.data + token.size) != hash_seeded(token, hash_xxh3(query->name))) {
+        return false;
+    }
+    query->cursors = cursors;
+    for (struct reader in = reader_of(token); reader_left(&in) > 0;) {
+        struct partition_cursor next = {.partition = reader_be16(&in)};
+        struct log_cursor cursor;
+        next.encoded = reader_bytes(&in, (size_t)reader_varint(&in));
+        if (query->cursors_count == count || next.partition >= count ||
+            !log_cursor_decode(next.encoded, &cursor)) {
+            return false;
+        }
+        dotset_release(&cursor.dots);
+        cursors[query->cursors_count++] = next;
+    }
+    return true;
+}
+
+/* -- Requests. */
+
+static enum run start(struct call *call, const struct changes_query *query,
+                      void (*on_result)(struct call *, const void *))
+{
+    static const struct changes_result BUSY = {.failure.outcome = OUTCOME_BUSY};
+
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_CHANGES, .changes = query},
+                    on_result, &BUSY);
+    return RUN_STARTED;
+}
+
+/* Return true if the request has succeeded. Otherwise write its error. */
+static bool check_result(struct reply *reply, const struct changes_result *result)
+{
+    if (!outcome_check(reply, &result->failure, result->failure.outcome == OUTCOME_UNCERTAIN)) {
+        return false;
+    }
+    if (result->refusal == CHANGES_NAME_UNKNOWN) {
+        reply_error(reply,
+                    "NOCONSUMER no consumer has this name; create it with RF.CHANGES CREATE");
+    } else if (result->refusal == CHANGES_NAME_TAKEN) {
+        reply_error(reply, "BUSYCONSUMER a consumer with this name already exists");
+    } else if (result->refusal == CHANGES_TOO_MANY_NAMES) {
+        reply_error_printf(reply,
+                           "ERR a cluster can have at most %d consumers, and as many holds of "
+                           "backups; see RF.CHANGES LIST",
+                           CURSORS_MAX);
+    }
+    return result->refusal == CHANGES_ACCEPTED;
+}
+
+static void on_done(struct call *call, const void *result)
+{
+    struct reply reply = call_reply(call);
+
+    if (check_result(&reply, result)) {
+        reply_ok(&reply);
+    }
+    call_finish(call);
+}
+
+static void on_deleted(struct call *call, const void *answer)
+{
+    const struct changes_result *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (outcome_check(&reply, &result->failure, true)) {
+        reply_integer(&reply, result->refusal == CHANGES_ACCEPTED);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_changes_create(struct invocation *in)
+{
+    struct changes_query query = {CHANGES_CREATE, .skips_existing = in->argc == 4};
+
+    if (in->argc > 4 || (in->argc == 4 && !bytes_match_option(in->argv[3], "NOW"))) {
+        return invocation_syntax_error(in);
+    }
+    return parse_name(in, CURSOR_OF_CONSUMER, &query.name) ? start(in->call, &query, on_done)
+                                                           : RUN_REPLIED;
+}
+
+enum run run_rf_changes_ack(struct invocation *in)
+{
+    struct changes_query query = {.action = CHANGES_ACKNOWLEDGE};
+
+    if (!parse_name(in, CURSOR_OF_CONSUMER, &query.name)) {
+        return RUN_REPLIED;
+    }
+    if (in->argv[3].size > 0 && !decode_token(in->clients, in->argv[3], &query)) {
+        reply_error(&in->reply, "ERR the token is not one that RF.CHANGES READ has returned for "
+                                "this consumer");
+        return RUN_REPLIED;
+    }
+    return start(in->call, &query, on_done);
+}
+
+enum run run_rf_changes_delete(struct invocation *in)
+{
+    struct changes_query query = {.action = CHANGES_DELETE};
+
+    return parse_name(in, CURSOR_OF_CONSUMER, &query.name) ? start(in->call, &query, on_deleted)
+                                                           : RUN_REPLIED;
+}
+
+static void on_list(struct call *call, const void *answer)
+{
+    const struct changes_result *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (check_result(&reply, result)) {
+        reply_array(&reply, result->summaries_count);
+        for (uint32_t i = 0; i < result->summaries_count; i++) {
+            const struct cursor_summary *summary = &result->summaries[i];
+            struct bytes name = summary->name;
+            reply_array(&reply, 5);
+            reply_bulk(&reply, (struct bytes){name.data + 1, name.size - 1});
+            reply_bulk_text(&reply, name.data[0] == CURSOR_OF_BACKUP ? "backup" : "consumer");
+            reply_integer(&reply, (int64_t)MIN(summary->lag, (uint64_t)INT64_MAX));
+            reply_integer(&reply, summary->whole_count);
+            reply_integer(&reply, (int64_t)MIN(summary->age_ms, (uint64_t)INT64_MAX));
+        }
+    }
+    call_finish(call);
+}
+
+enum run run_rf_changes_list(struct invocation *in)
+{
+    return check_user(in)
+               ? start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
+               : RUN_REPLIED;
+}
+
+/* -- READ. Each function that writes entries returns their number. */
+
+/* Write an entry for each of `databases`, or one for all. `reason` may be NULL. */
+static size_t reply_ranges(struct reply *reply, const char *kind, uint16_t databases,
+                           const uint32_t slots[2], const char *reason)
+{
+    size_t count = 0;
+
+    for (int database = -1; database < QUORUM_DATABASES; database++) {
+        if (databases == CURSOR_ALL_DATABASES ? database < 0
+                                              : database >= 0 && (databases >> database & 1) != 0) {
+            reply_array(reply, reason != NULL ? 5 : 4);
+            reply_bulk_text(reply, kind);
+            reply_integer(reply, database);
+            reply_integer(reply, slots[0]);
+            reply_integer(reply, slots[1]);
+            if (reason != NULL) {
+                reply_bulk_text(reply, reason);
+            }
+            count++;
+        }
+    }
+    return count;
+}
+
+static size_t reply_key(struct reply *reply, const struct changed_key *key)
+{
+    struct key_parts parts;
+
+    if (key_is_internal(key->key) || key_decode(key->key, &parts) != OK) {
+        return 0;
+    }
+    reply_array(reply, key->exists ? 6 : 3);
+    reply_bulk_text(reply, key->exists ? "set" : "del");
+    reply_integer(reply, parts.database);
+    reply_bulk(reply, parts.user);
+    if (key->exists) {
+        reply_bulk_text(reply, data_type_of(key->type)->name);
+        reply_integer(reply, key->expiry_ms != 0 ? key->expiry_ms : -1);
+        if (key->has_value) {
+            reply_bulk(reply, key->value);
+        } else {
+            reply_null(reply);
+        }
+    }
+    return 1;
+}
+
+static void reply_entries(struct reply *reply, uint32_t partitions,
+                          const struct changes_result *result)
+{
+    static const char *const REASONS[] = {
+        [RESET_NEW] = "new", [RESET_FLUSH] = "flush", [RESET_BEHIND] = "behind"};
+    size_t start = reply->buf->size, count = 0;
+    bool has_functions = false;
+
+    for (uint32_t i = 0; i < result->changes_count; i++) {
+        const struct partition_changes *changes = &result->changes[i];
+        const uint32_t slots[2] = {slot_partition_first(changes->next.partition, partitions),
+                                   slot_partition_first(changes->next.partition + 1U, partitions) -
+                                       1U};
+        count +=
+            reply_ranges(reply, "reset", changes->reset_databases, slots, REASONS[changes->reason]);
+        for (uint32_t j = 0; j < changes->keys_count; j++) {
+            count += reply_key(reply, &changes->keys[j]);
+            has_functions = has_functions || key_is_internal(changes->keys[j].key);
+        }
+        count += reply_ranges(reply, "complete", changes->complete_databases, slots, NULL);
+        has_functions = has_functions || changes->reset_databases == CURSOR_ALL_DATABASES;
+    }
+    if (has_functions) {
+        reply_array(reply, 1);
+        reply_bulk_text(reply, "functions");
+    }
+    reply_array_since(reply, start, count + has_functions);
+}
+
+static void on_read(struct call *call, const void *answer);
+
+static void attempt(struct call *call)
+{
+    const struct reading *reading = call->state;
+    const struct changes_query query = {.action = CHANGES_READ,
+                                        .name = {reading->name, reading->name_size},
+                                        .count = reading->count,
+                                        .extra_key = catalog_key(&call->clients->arena)};
+
+    if (call->session == NULL) {
+        call_finish(call);
+    } else {
+        (void)start(call, &query, on_read);
+    }
+}
+
+/* Return true if the call sleeps until another attempt. */
+static bool waits(struct call *call, const struct changes_result *result)
+{
+    struct reading *reading = call->state;
+    uint64_t now_ns = call->clients->now.ns;
+    uint64_t until_ns =
+        MAX(reading->block_until_ns, result->pending_count > 0 ? reading->settle_until_ns : 0);
+
+    if (result->changes_count > 0 || result->failure.outcome != OUTCOME_DONE ||
+        result->refusal != CHANGES_ACCEPTED || now_ns >= until_ns || call->session == NULL ||
+        hold_is_draining(call->clients)) {
+        return false;
+    }
+    call_sleep(call, MIN(now_ns + reading->pause_ms * NS_PER_MS, until_ns), attempt);
+    reading->pause_ms = MIN(2 * reading->pause_ms, (uint64_t)PAUSE_MAX_MS);
+    return true;
+}
+
+static void on_read(struct call *call, const void *answer)
+{
+    const struct changes_result *result = answer;
+    const struct reading *reading = call->state;
+
+    if (waits(call, result)) {
+        return;
+    }
+    uint32_t partitions = partitions_count(call->clients);
+    struct reply reply = call_reply(call);
+    if (result->changes_count > 0 || check_result(&reply, result)) {
+        reply_array(&reply, 3);
+        reply_token(&reply, (struct bytes){reading->name, reading->name_size}, result);
+        reply_integer(&reply, MIN(result->pending_count, partitions));
+        reply_entries(&reply, partitions, result);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_changes_read(struct invocation *in)
+{
+    uint64_t now_ns = in->clients->now.ns;
+    int64_t count = COUNT_DEFAULT, block_ms = -1;
+    struct bytes name;
+
+    for (uint32_t i = 3; i < in->argc; i += 2) {
+        bool is_count = bytes_match_option(in->argv[i], "COUNT");
+        if (i + 1 == in->argc || (!is_count && !bytes_match_option(in->argv[i], "BLOCK"))) {
+            return invocation_syntax_error(in);
+        }
+        if (is_count ? !parse_number(in, in->argv[i + 1], "COUNT", 1, COUNT_MAX, &count)
+                     : !parse_number(in, in->argv[i + 1], "BLOCK", 0, INT32_MAX, &block_ms)) {
+            return RUN_REPLIED;
+        }
+    }
+    if (!parse_name(in, CURSOR_OF_CONSUMER, &name)) {
+        return RUN_REPLIED;
+    }
+    struct reading *reading = call_set_state(in->call, mem_alloc(sizeof(*reading)), NULL);
+    *reading = (struct reading){
+        .name_size = name.size,
+        .count = (uint32_t)count,
+        .block_until_ns =
+            block_ms == 0 ? UINT64_MAX : now_ns + (uint64_t)MAX(block_ms, 0) * NS_PER_MS,
+        .settle_until_ns =
+            block_ms < 0 ? now_ns + in->clients->options->request_timeout_ms * NS_PER_MS : 0,
+        .pause_ms = PAUSE_MIN_MS,
+    };
+    memcpy(reading->name, name.data, name.size);
+    attempt(in->call);
+    return RUN_STARTED;
+}
+
+/* -- Backups. */
+
+enum run run_rf_snapshot_hold(struct invocation *in)
+{
+    struct arena *arena = &in->clients->arena;
+    struct partition_cursor *cursors = ARENA_ARRAY(arena, struct partition_cursor, in->argc / 2);
+    struct changes_query query = {CHANGES_HOLD, .cursors = cursors};
+
+    if (in->argc % 2 == 0) {
+        return invocation_syntax_error(in);
+    }
+    if (!parse_name(in, CURSOR_OF_BACKUP, &query.name)) {
+        return RUN_REPLIED;
+    }
+    for (uint32_t i = 3; i < in->argc; i += 2) {
+        struct partition_cursor *next = &cursors[query.cursors_count++];
+        struct log_cursor cursor = {0};
+        struct buf encoded;
+        if (!parse_dots(in, i, &next->partition, &cursor.dots)) {
+            return RUN_REPLIED;
+        }
+        buf_init(&encoded, SIZE_MAX);
+        log_cursor_encode(&cursor, &encoded);
+        next->encoded = arena_copy_bytes(arena, buf_bytes(&encoded));
+        buf_release(&encoded);
+        dotset_release(&cursor.dots);
+    }
+    return start(in->call, &query, on_done);
+}
+
+static void on_released(struct call *call, const void *result)
+{
+    on_done(call,
+            &(struct changes_result){.failure = ((const struct changes_result *)result)->failure});
+}
+
+enum run run_rf_snapshot_release(struct invocation *in)
+{
+    struct changes_query query = {.action = CHANGES_DELETE};
+
+    return parse_name(in, CURSOR_OF_BACKUP, &query.name) ? start(in->call, &query, on_released)
+                                                         : RUN_REPLIED;
+}
+
+static void on_log(struct call *call, const void *answer)
+{
+    const struct log_page *page = answer;
+    struct reply reply = call_reply(call);
+
+    if (page == NULL) {
+        reply_error(&reply, "BUSY too many requests in flight");
+    } else {
+        reply_array(&reply, 2);
+        reply_integer(&reply, page->is_last ? -1 : (int64_t)page->position);
+        reply_bulk(&reply, page->entries);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_snapshot_log(struct invocation *in)
+{
+    struct dotset dots = {0};
+    struct log_query query = {.dots = &dots};
+    int64_t position;
+
+    if (!parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
+        !parse_dots(in, 2, &query.partition, &dots)) {
+        return RUN_REPLIED;
+    }
+    query.position = (uint64_t)position;
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_LOG, .log = &query}, on_log,
+                    NULL);
+    dotset_release(&dots);
+    return RUN_STARTED;
+}
