@@ -5,15 +5,24 @@
 
 #include <stdio.h>
 
-enum { TAKE_TIMEOUT_MS = 3000, READ_TIMEOUT_MS = 20000, ERROR_SIZE = 256 };
+enum { TAKE_TIMEOUT_MS = 3000, READ_TIMEOUT_MS = 30000, ERROR_SIZE = 256, REQUESTS_MAX = 2048 };
+
+/* Where the reply to a request goes. */
+struct origin {
+    uint64_t connection;    /* 0 for this node. */
+    uint64_t number;        /* Of another member's request. */
+    struct callback waiter; /* Of this node's request. */
+};
 
 /* A request of a member, which can be this node, to this node's snapshots. */
 struct request {
     struct list link;
     struct node *node;
-    uint64_t connection;    /* 0 for this node. */
-    uint64_t number;        /* Of the member's request. */
-    struct callback waiter; /* Of this node's request. */
+    struct origin origin;
+    uint64_t client; /* As node/snapshots.h knows it. */
+    bool is_started;
+    struct snapshot_request arguments; /* They point into `bytes`. */
+    uint8_t bytes[];
 };
 
 void snapshot_peers_init(struct snapshot_peers *peers)
@@ -30,41 +39,82 @@ void snapshot_peers_release(struct snapshot_peers *peers)
 
 /* -- Answering. */
 
-static void on_reply(void *context, uint64_t token, const void *result)
+static void answer(struct node *node, const struct origin *origin,
+                   const struct snapshot_reply *reply)
 {
-    const struct snapshot_reply *reply = result;
-    const struct request request = *(struct request *)context;
-    struct node *node = request.node;
-
-    (void)token;
-    list_remove(&((struct request *)context)->link);
-    mem_free(context);
-    if (request.connection == 0) {
-        callback_run(&request.waiter, &(struct snapshot_member_reply){node->members.self, *reply});
+    if (origin->connection == 0) {
+        callback_run(&origin->waiter, &(struct snapshot_member_reply){node->members.self, *reply});
         return;
     }
-    struct connection *connection = link_find(&node->links, request.connection);
+    struct connection *connection = link_find(&node->links, origin->connection);
+    const struct bytes error = bytes_of(reply->error != NULL ? reply->error : "");
     if (connection != NULL) {
-        link_send_control(
-            &node->links, connection,
-            (struct control){.type = WIRE_SNAPSHOT_RESPONSE,
-                             .request = request.number,
-                             .snapshot_response = {
-                                 reply->body, bytes_of(reply->error != NULL ? reply->error : "")}});
+        link_send_control(&node->links, connection,
+                          (struct control){.type = WIRE_SNAPSHOT_RESPONSE,
+                                           .request = origin->number,
+                                           .snapshot_response = {reply->body, error}});
     }
 }
 
-static void execute(struct request origin, uint64_t client, const struct snapshot_request *request)
+static void on_reply(void *context, uint64_t token, const void *result);
+
+/* Start the oldest request of a client, unless it has been started. */
+static void start_next(struct node *node, uint64_t client)
 {
-    struct request *waiting = mem_alloc(sizeof(*waiting));
+    LIST_FOR (item, &node->snapshot_peers.requests) {
+        struct request *request = CONTAINER_OF(item, struct request, link);
+        if (request->client != client) {
+            continue;
+        }
+        if (!request->is_started) {
+            request->is_started = true;
+            snapshots_on_request(node, client, &request->arguments,
+                                 (struct callback){on_reply, request, 0});
+        }
+        return;
+    }
+}
+
+static void on_reply(void *context, uint64_t token, const void *result)
+{
+    struct request *request = context;
+    struct node *node = request->node;
+    uint64_t client = request->client;
+
+    (void)token;
+    answer(node, &request->origin, result);
+    list_remove(&request->link);
+    node->snapshot_peers.requests_count--;
+    mem_free(request);
+    start_next(node, client);
+}
+
+static void enqueue(struct node *node, struct origin origin, uint64_t client,
+                    const struct snapshot_request *arguments)
+{
     uint8_t name[sizeof(client)];
 
-    *waiting = origin;
-    list_push_back(&origin.node->snapshot_peers.requests, &waiting->link);
+    if (node->snapshot_peers.requests_count == REQUESTS_MAX) {
+        answer(node, &origin, &(struct snapshot_reply){.error = "BUSY too many requests wait"});
+        return;
+    }
+    struct request *request = mem_alloc(sizeof(*request) + arguments->key.size +
+                                        arguments->end.size + arguments->options.size);
+    struct bytes *fields[] = {&request->arguments.key, &request->arguments.end,
+                              &request->arguments.options};
     be64_set(name, client);
-    uint64_t owner = hash_seeded((struct bytes){name, sizeof(name)}, origin.connection);
-    snapshots_on_request(origin.node, owner | SNAPSHOTS_INDIRECT_CLIENT, request,
-                         (struct callback){on_reply, waiting, 0});
+    client = hash_seeded((struct bytes){name, sizeof(name)}, origin.connection) |
+             SNAPSHOTS_INDIRECT_CLIENT;
+    *request =
+        (struct request){.node = node, .origin = origin, .client = client, .arguments = *arguments};
+    for (size_t i = 0, at = 0; i < ARRAY_COUNT(fields); at += fields[i++]->size) {
+        if (fields[i]->size > 0) {
+            fields[i]->data = memcpy(request->bytes + at, fields[i]->data, fields[i]->size);
+        }
+    }
+    list_push_back(&node->snapshot_peers.requests, &request->link);
+    node->snapshot_peers.requests_count++;
+    start_next(node, client);
 }
 
 void snapshot_peers_on_request(struct node *node, struct connection *connection,
@@ -72,11 +122,10 @@ void snapshot_peers_on_request(struct node *node, struct connection *connection,
 {
     const struct control_snapshot_request *body = &control->snapshot_request;
 
-    execute(
-        (struct request){.node = node, .connection = connection->id, .number = control->request},
-        body->client,
-        &(struct snapshot_request){(enum snapshot_action)body->action, body->key, body->end,
-                                   body->options});
+    enqueue(node, (struct origin){.connection = connection->id, .number = control->request},
+            body->client,
+            &(struct snapshot_request){(enum snapshot_action)body->action, body->key, body->end,
+                                       body->options});
 }
 
 /* -- Asking. */
@@ -104,8 +153,7 @@ void snapshot_peers_start(struct node *node, const struct cluster_query *query)
     uint16_t member = query->snapshot.member;
 
     if (member == node->members.self) {
-        execute((struct request){.node = node, .waiter = query->waiter}, query->snapshot.client,
-                request);
+        enqueue(node, (struct origin){.waiter = query->waiter}, query->snapshot.client, request);
         return;
     }
     const struct control control = {.type = WIRE_SNAPSHOT_REQUEST,

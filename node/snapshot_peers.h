@@ -2,7 +2,9 @@
  *
  * SYNC reads a cluster snapshot inside a node. It uses the peer links, so it needs no credentials
  * for the other members, and no route to their client ports. A member cannot see when such a
- * client leaves, so it keeps the snapshot until SNAPSHOT_RELEASE or the end of its idle time. */
+ * client leaves, so it keeps the snapshot until SNAPSHOT_RELEASE or the end of its idle time.
+ *
+ * A member executes the requests of one client in order, so several can be in flight. */
 #pragma once
 
 #include "node/peer/link.h"
@@ -11,7 +13,8 @@
 struct node;
 
 struct snapshot_peers {
-    struct list requests; /* Those that wait for this node's snapshots. */
+    struct list requests; /* Those that wait for this node's snapshots, oldest first. */
+    unsigned requests_count;
 };
 
 /* Initialize the module. */

@@ -603,8 +603,9 @@ void operation_query(struct call *call, struct cluster_query query,
         return;
     }
     entry->on_result = on_result;
-    /* A barrier is no load. It keeps other requests back only when the table runs short. */
-    if (query.kind == CLUSTER_QUERY_BARRIER &&
+    /* A barrier is no load, and a snapshot's reads yield by themselves. They keep other requests
+     * back only when the table runs short. */
+    if ((query.kind == CLUSTER_QUERY_BARRIER || query.kind == CLUSTER_QUERY_MEMBER_SNAPSHOT) &&
         inflight_count(call->clients) < inflight_capacity(call->clients) / 2) {
         inflight_set_weight(call->clients, entry, 0);
     }

@@ -7,25 +7,29 @@
 
 #include <stdio.h>
 
-enum { KEEP_ALIVE_MS = 5000 };
+enum {
+    KEEP_ALIVE_MS = 5000,
+    WINDOW_SIZE = 2 << 20,     /* The expected size of the replies that one member may owe. */
+    REPLY_SIZE_MIN = 16 << 10, /* What is expected of any reply. */
+};
 
 /* A request, and later its reply. */
 struct exchange {
     struct list link;
     struct snapshot_request request;
     bool is_keep_alive; /* Nobody receives the reply. */
+    size_t expected_size;
     struct arena arena; /* The bytes of the request and the reply. */
     struct bytes reply;
 };
 
 struct source {
-    struct list requests; /* Oldest first. Only the first can be in flight. */
-    struct list replies;  /* Oldest first. */
-    bool is_asked;        /* The member may hold a snapshot. */
-    bool is_usable;       /* The member has answered all requests of this attempt. */
-    bool is_waiting;      /* A request is in flight. */
+    struct list requests, sent, replies; /* An exchange passes through these queues. */
+    size_t expected_size;                /* The sum over `sent`. */
+    bool is_asked;                       /* The member may hold a snapshot. */
+    bool is_usable;                      /* The member has answered all requests of this attempt. */
     uint64_t sent_ns;
-    uint64_t round_trip_us; /* Of the last request. */
+    uint64_t round_trip_us; /* Valid while only one request is sent at a time. */
 };
 
 struct member_snapshots {
@@ -58,6 +62,17 @@ static void exchanges_free(struct list *list)
     }
 }
 
+static size_t expected_size(const struct snapshot_request *request)
+{
+    struct snapshot_selection selection;
+
+    if (request->action != SNAPSHOT_SCAN ||
+        !snapshot_selection_decode(request->options, &selection)) {
+        return 0;
+    }
+    return selection.has_digests ? selection.entries_max * sizeof(uint64_t) : selection.bytes_max;
+}
+
 static struct exchange *enqueue(struct source *source, const struct snapshot_request *request)
 {
     struct exchange *exchange = mem_alloc_zero(1, sizeof(*exchange));
@@ -67,6 +82,7 @@ static struct exchange *enqueue(struct source *source, const struct snapshot_req
     exchange->request.key = arena_copy_bytes(&exchange->arena, request->key);
     exchange->request.end = arena_copy_bytes(&exchange->arena, request->end);
     exchange->request.options = arena_copy_bytes(&exchange->arena, request->options);
+    exchange->expected_size = MAX(expected_size(request), (size_t)REPLY_SIZE_MIN);
     list_push_back(&source->requests, &exchange->link);
     return exchange;
 }
@@ -89,6 +105,7 @@ struct member_snapshots *member_snapshots_new(const struct member_snapshots_opti
     snapshots->members = mem_alloc_zero(snapshots->members_count, sizeof(struct source));
     for (unsigned i = 0; i < snapshots->members_count; i++) {
         list_init(&snapshots->members[i].requests);
+        list_init(&snapshots->members[i].sent);
         list_init(&snapshots->members[i].replies);
     }
     return snapshots;
@@ -106,6 +123,7 @@ void member_snapshots_free(struct member_snapshots *snapshots)
             io->query(io->context, &query);
         }
         exchanges_free(&snapshots->members[i].requests);
+        exchanges_free(&snapshots->members[i].sent);
         exchanges_free(&snapshots->members[i].replies);
     }
     if (snapshots->reader.sources != NULL) {
@@ -126,42 +144,53 @@ static void exclude(struct member_snapshots *snapshots, unsigned member, const c
              clients_view(snapshots->clients)->members[member].name, problem);
 }
 
+static void send_first(struct member_snapshots *snapshots, unsigned member)
+{
+    const struct snapshot_member_reply busy = {(uint16_t)member,
+                                               {.error = "too many requests are in flight"}};
+    struct source *source = &snapshots->members[member];
+    struct exchange *exchange = first_of(&source->requests);
+
+    list_remove(&exchange->link);
+    list_push_back(&source->sent, &exchange->link);
+    source->expected_size += exchange->expected_size;
+    source->is_asked = true;
+    source->sent_ns = snapshots->clients->now.ns;
+    operation_query(snapshots->options.call, query_of(snapshots, member, &exchange->request),
+                    snapshots->options.on_result, &busy);
+}
+
 void member_snapshots_send(struct member_snapshots *snapshots)
 {
-    uint64_t now_ns = snapshots->clients->now.ns;
+    const struct snapshot_request resume = {.action = SNAPSHOT_RESUME};
 
     for (unsigned i = 0; i < snapshots->members_count; i++) {
         struct source *source = &snapshots->members[i];
         if (source->is_usable && list_empty(&source->requests) &&
             snapshots->reader.sources != NULL &&
-            now_ns - source->sent_ns > KEEP_ALIVE_MS * NS_PER_MS) {
-            enqueue(source, &(struct snapshot_request){.action = SNAPSHOT_RESUME})->is_keep_alive =
-                true;
+            snapshots->clients->now.ns - source->sent_ns > KEEP_ALIVE_MS * NS_PER_MS) {
+            enqueue(source, &resume)->is_keep_alive = true;
         }
-        if (!source->is_waiting && !list_empty(&source->requests)) {
-            source->is_asked = source->is_waiting = true;
-            source->sent_ns = now_ns;
-            operation_query(snapshots->options.call,
-                            query_of(snapshots, i, &first_of(&source->requests)->request),
-                            snapshots->options.on_result,
-                            &(struct snapshot_member_reply){
-                                (uint16_t)i, {.error = "too many requests are in flight"}});
+        while (!list_empty(&source->requests) && source->expected_size < WINDOW_SIZE) {
+            send_first(snapshots, i);
         }
     }
 }
 
+/* Replies arrive in order. An error can overtake them, but then they are not used. */
 void member_snapshots_on_result(struct member_snapshots *snapshots, const void *result)
 {
     const struct snapshot_member_reply *answer = result;
     struct source *source = &snapshots->members[answer->member];
-    struct exchange *exchange = first_of(&source->requests);
 
-    ASSERT(source->is_waiting);
-    source->is_waiting = false;
+    ASSERT(!list_empty(&source->sent));
+    struct exchange *exchange = first_of(&source->sent);
+    source->expected_size -= exchange->expected_size;
     source->round_trip_us = (snapshots->clients->now.ns - source->sent_ns) / 1000;
-    if (answer->reply.error != NULL) {
+    if (answer->reply.error != NULL && source->is_usable) {
         exclude(snapshots, answer->member, answer->reply.error);
-    } else if (exchange->is_keep_alive) {
+    }
+    if (exchange->is_keep_alive || !source->is_usable) {
         exchange_free(exchange);
     } else {
         exchange->reply = arena_copy_bytes(&exchange->arena, answer->reply.body);

@@ -1,9 +1,8 @@
 /* redis/command/admin/member_snapshots.h - takes and reads a cluster snapshot for one call.
  *
  * The snapshot reader blocks, so it runs on a fiber of the caller. The functions for that fiber
- * only queue requests and suspend it. The caller's own stack sends them with member_snapshots_send,
- * one at a time for each member, so that they take little of the links that clients' requests
- * share.
+ * only queue requests and suspend it. The caller's own stack sends them with member_snapshots_send.
+ * A member may owe only a few MB of replies, because the requests of clients share its link.
  *
  * The barriers are those of cli/backup/cluster_snapshot.h. Pure. */
 #pragma once
@@ -27,7 +26,7 @@ struct member_snapshots *member_snapshots_new(const struct member_snapshots_opti
 /* Tell the members to release their snapshots, and free everything. */
 void member_snapshots_free(struct member_snapshots *snapshots);
 
-/* Send the next request to each member that has none in flight, and keep idle snapshots alive.
+/* Send the queued requests for which there is room, and keep idle snapshots alive.
  * `on_result` may be called meanwhile. Not for the fiber. */
 void member_snapshots_send(struct member_snapshots *snapshots);
 /* Store the result of a query. Not for the fiber. */
