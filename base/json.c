@@ -24,7 +24,7 @@ static size_t sequence_size(struct bytes text, size_t at)
     return size;
 }
 
-static bool is_utf8(struct bytes text)
+bool json_is_utf8(struct bytes text)
 {
     size_t size = 1;
 
@@ -58,7 +58,7 @@ static void put_comma(struct buf *out)
 {
     uint8_t last = out->size == 0 ? '\n' : out->data[out->size - 1];
 
-    if (last != '{' && last != '[' && last != '\n') {
+    if (last != '{' && last != '[' && last != ':' && last != '\n') {
         buf_put_u8(out, ',');
     }
 }
@@ -105,6 +105,11 @@ void json_break_line(struct buf *out)
     json_put_raw(out, NULL, BYTES_LITERAL("\n"));
 }
 
+void json_end_name(struct buf *out)
+{
+    buf_put_u8(out, ':');
+}
+
 void json_put_bytes(struct buf *out, const char *name, struct bytes text)
 {
     json_put_raw(out, name, BYTES_LITERAL("\""));
@@ -132,7 +137,7 @@ void json_put_base64(struct buf *out, const char *name, struct bytes value)
 
 void json_put_binary(struct buf *out, const char *name, struct bytes value)
 {
-    if (is_utf8(value)) {
+    if (json_is_utf8(value)) {
         json_put_bytes(out, name, value);
         return;
     }

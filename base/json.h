@@ -15,6 +15,11 @@ void json_end_array(struct buf *out);
 /* Put the next value, which must follow, on a new line. */
 void json_break_line(struct buf *out);
 
+/* Make the last value, which is a string within an object, the name of the next one. */
+void json_end_name(struct buf *out);
+/* Return whether `text` is valid UTF-8. */
+bool json_is_utf8(struct bytes text);
+
 /* Append a string. Each byte that is not part of valid UTF-8 becomes U+FFFD. */
 void json_put_bytes(struct buf *out, const char *name, struct bytes text);
 void json_put_text(struct buf *out, const char *name, const char *text);

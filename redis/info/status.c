@@ -7,6 +7,7 @@
 #include "redis/info/format.h"
 #include "ring/host.h"
 
+#include <stdio.h>
 #include <string.h>
 
 typedef unsigned long long ull;
@@ -516,10 +517,14 @@ void status_put_json(struct clients *clients, struct buf *out)
     const struct cluster_view *view = figures->view;
     uint32_t *partitions;
     uint32_t *primaries;
+    char id[2 * sizeof(view->cluster_id) + 1];
 
     json_begin_object(out, NULL);
     json_put_text(out, "version", RINGFORT_VERSION);
     json_put_text(out, "cluster", view->cluster_name);
+    snprintf(id, sizeof(id), "%016llx%016llx", (unsigned long long)be64_at(view->cluster_id),
+             (unsigned long long)be64_at(view->cluster_id + 8));
+    json_put_text(out, "cluster_id", id);
     json_put_text(out, "node", self_name(view));
     json_put_u64(out, "uptime_ms", figures->uptime_ms);
     json_put_bool(out, "serving", view->ready);
