@@ -2,6 +2,7 @@
  * their help. */
 #include "cli/backup.h"
 #include "cli/bench.h"
+#include "cli/changes.h"
 #include "cli/compact.h"
 #include "cli/demo.h"
 #include "cli/import.h"
@@ -207,6 +208,17 @@ static const struct subcommand SUBCOMMANDS[] = {
      "--source-sni NAME and --source-insecure. --temp-dir DIR (default TMPDIR or /tmp) needs space "
      "for its snapshot, and for sorting the keys of any source.\n"
      "Anything that cannot be imported is listed by key, and the exit status is then 3."},
+    {"changes", changes_main,
+     "changes [-h HOST] [-p PORT] [--now] [--once] [NAME] | --list | --delete NAME",
+     "Print the keys that change, with their values, as JSON lines.",
+     "Reads the change stream through the node at HOST (default 127.0.0.1) and PORT (default "
+     "6379), and through other nodes if that one fails. The stream has the latest state of each "
+     "key, at least once. It has no commands, can skip earlier states, and has no order across "
+     "keys.\n"
+     "The cluster keeps the position of the consumer NAME, so a later run resumes and misses "
+     "nothing. Without NAME, the position is deleted at the end. A new consumer first gets all "
+     "keys, or with --now only later changes. --once exits when the consumer has caught up.\n"
+     "--list shows all consumers and their lag, and --delete removes one."},
     {"prepare-upgrade", prepare_upgrade_main,
      "prepare-upgrade [-h HOST] [-p PORT] [--nodes LIST] [--wait SECONDS]",
      "Stop a cluster of version 1.0 so that this version can open its data.",

@@ -1,0 +1,224 @@
+#include "cli/changes.h"
+
+#include "cli/bulk/progress.h"
+#include "cli/changes/line.h"
+#include "cli/common/target.h"
+
+#include <errno.h>
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/random.h>
+#include <unistd.h>
+
+enum { BLOCK_MS = 1000, VALUE_SIZE_MAX = 64 << 20, OUTPUT_SIZE = 256 << 10, EXIT_USAGE = 2 };
+
+struct changes {
+    struct target target;
+    bool starts_now, stops_when_idle, lists, deletes;
+    const char *name;
+    char temporary_name[32]; /* Empty if the consumer has a name of its own. */
+    struct consumer *consumer;
+    struct progress progress;
+    struct buf lines;
+    int error; /* The errno of the first failed write. */
+    /* The range of slots that the next change may extend, with a copy of its reason. */
+    bool has_range;
+    struct change range;
+    char reason[16];
+};
+
+static volatile sig_atomic_t is_interrupted;
+
+static void on_signal(int number)
+{
+    (void)number;
+    is_interrupted = 1;
+}
+
+/* ---- The output ---- */
+
+static void write_lines(struct changes *changes)
+{
+    for (size_t at = 0; at < changes->lines.size && changes->error == 0;) {
+        ssize_t size = write(STDOUT_FILENO, changes->lines.data + at, changes->lines.size - at);
+        at += (size_t)MAX(size, 0);
+        changes->error = size < 0 && errno != EINTR ? errno : 0;
+    }
+    buf_clear_shrink(&changes->lines, 2 * OUTPUT_SIZE);
+}
+
+static void end_range(struct changes *changes)
+{
+    const struct change *range = &changes->range;
+
+    if (!changes->has_range) {
+        return;
+    }
+    changes->has_range = false;
+    line_put(&changes->lines, range);
+    if (strcmp(range->reason, "behind") == 0) {
+        fprintf(stderr,
+                "ringfort changes: warning: the consumer has fallen too far behind, so all keys "
+                "of slots %u-%u follow\n",
+                range->first_slot, range->last_slot);
+    }
+}
+
+/* The stream has one range for each partition. Adjacent ones become one line. */
+static void visit(void *context, const struct change *change)
+{
+    struct changes *changes = context;
+    struct change *range = &changes->range;
+
+    if (changes->has_range && change->kind == range->kind && change->database == range->database &&
+        change->first_slot == range->last_slot + 1 && strcmp(change->reason, range->reason) == 0) {
+        range->last_slot = change->last_slot;
+        return;
+    }
+    end_range(changes);
+    if (change->kind == CHANGE_RESET || change->kind == CHANGE_COMPLETE) {
+        snprintf(changes->reason, sizeof(changes->reason), "%s", change->reason);
+        *range = *change;
+        range->reason = changes->reason;
+        changes->has_range = true;
+    } else {
+        line_put(&changes->lines, change);
+    }
+    if (changes->lines.size >= OUTPUT_SIZE) {
+        write_lines(changes);
+    }
+}
+
+/* Write the rest of a batch. Return false after printing an error. */
+static bool end_batch(struct changes *changes)
+{
+    end_range(changes);
+    write_lines(changes);
+    /* A pipe or a terminal cannot be synced. */
+    if (changes->error == 0 && fdatasync(STDOUT_FILENO) != 0 && errno != EINVAL && errno != EROFS) {
+        changes->error = errno;
+    }
+    return changes->error == 0 ||
+           flags_refuse("changes", "cannot write the output: %s", strerror(changes->error));
+}
+
+/* ---- The actions ---- */
+
+static bool print_changes(struct changes *changes)
+{
+    struct consumer_batch batch = {.changes_count = 1, .pending_count = 1};
+
+    while (!is_interrupted && !(changes->stops_when_idle && batch.pending_count == 0)) {
+        unsigned block_ms = changes->stops_when_idle && batch.changes_count > 0 ? 0 : BLOCK_MS;
+        if (!consumer_read(changes->consumer, block_ms, (struct change_visitor){visit, changes},
+                           &batch) ||
+            (batch.changes_count > 0 && !end_batch(changes)) ||
+            !consumer_acknowledge(changes->consumer)) {
+            return false;
+        }
+    }
+    return true;
+}
+
+static bool consume(struct changes *changes)
+{
+    bool is_new, has_existed;
+
+    if (!consumer_create(changes->consumer, changes->starts_now, &is_new)) {
+        return false;
+    }
+    fprintf(stderr, "%s the consumer %s.\n", is_new ? "Created" : "Resuming", changes->name);
+    bool is_done = print_changes(changes);
+    return (changes->temporary_name[0] == '\0' ||
+            consumer_delete(changes->consumer, &has_existed)) &&
+           is_done;
+}
+
+static bool delete (struct changes *changes)
+{
+    bool has_existed;
+
+    return consumer_delete(changes->consumer, &has_existed) &&
+           (has_existed || flags_refuse("changes", "no consumer has the name %s", changes->name));
+}
+
+static bool list(struct changes *changes)
+{
+    redisReply *reply = consumer_call(changes->consumer, "RF.CHANGES", "LIST", REDIS_REPLY_ARRAY);
+
+    if (reply == NULL) {
+        return false;
+    }
+    printf("%-40s %-9s %12s %17s %10s\n", "NAME", "KIND", "LAG (WRITES)", "WHOLE PARTITIONS",
+           "AGE (S)");
+    for (size_t i = 0; i < reply->elements; i++) {
+        redisReply *const *fields = reply->element[i]->element;
+        if (reply->element[i]->elements >= 5 && fields[0]->str != NULL && fields[1]->str != NULL) {
+            printf("%-40s %-9s %12lld %17lld %10lld\n", fields[0]->str, fields[1]->str,
+                   fields[2]->integer, fields[3]->integer, fields[4]->integer / 1000);
+        }
+    }
+    freeReplyObject(reply);
+    return true;
+}
+
+static bool parse_arguments(struct changes *changes, int count, char **arguments)
+{
+    const struct flag flags[] = {{"--now", .is_set = &changes->starts_now},
+                                 {"--once", .is_set = &changes->stops_when_idle},
+                                 {"--list", .is_set = &changes->lists},
+                                 {"--delete", .is_set = &changes->deletes},
+                                 {0}};
+    const struct syntax syntax = {"changes", flags, 0, 1, .missing = NULL};
+    uint64_t random = 0;
+
+    if (!target_parse(&changes->target, &syntax, &count, arguments)) {
+        return false;
+    }
+    if (changes->lists + changes->deletes + (changes->starts_now || changes->stops_when_idle) > 1 ||
+        (changes->lists && count > 0) || (changes->deletes && count == 0)) {
+        return flags_refuse("changes", "give --list, --delete NAME, or [--now] [--once] [NAME]; "
+                                       "see ringfort help changes");
+    }
+    if (count == 0 && getrandom(&random, sizeof(random), 0) < 0) {
+        return flags_refuse("changes", "the system provides no random numbers");
+    }
+    if (count == 0) {
+        snprintf(changes->temporary_name, sizeof(changes->temporary_name), "temporary-%016" PRIx64,
+                 random);
+    }
+    changes->name = count == 0 ? changes->temporary_name : arguments[0];
+    return true;
+}
+
+int changes_main(int count, char **arguments)
+{
+    /* A second signal ends the process at once. */
+    const struct sigaction action = {.sa_handler = on_signal,
+                                     .sa_flags = (int)(SA_RESETHAND | SA_RESTART)};
+    struct changes changes = {0};
+
+    if (!parse_arguments(&changes, count, arguments)) {
+        return EXIT_USAGE;
+    }
+    changes.consumer = consumer_new(&(struct consumer_options){.subcommand = "changes",
+                                                               .name = changes.name,
+                                                               .host = changes.target.host,
+                                                               .port = changes.target.port,
+                                                               .client = &changes.target.options,
+                                                               .value_size_max = VALUE_SIZE_MAX,
+                                                               .progress = &changes.progress,
+                                                               .is_interrupted = &is_interrupted});
+    (void)sigaction(SIGINT, &action, NULL);
+    (void)sigaction(SIGTERM, &action, NULL);
+    signal(SIGPIPE, SIG_IGN); /* A temporary consumer is deleted when the reader has gone. */
+    buf_init(&changes.lines, SIZE_MAX);
+    bool is_done = changes.consumer != NULL && (changes.lists     ? list(&changes)
+                                                : changes.deletes ? delete (&changes)
+                                                                  : consume(&changes));
+    buf_release(&changes.lines);
+    consumer_free(changes.consumer);
+    return is_done ? EXIT_SUCCESS : EXIT_FAILURE;
+}

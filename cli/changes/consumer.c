@@ -1,0 +1,538 @@
+#include "cli/changes/consumer.h"
+
+#include "base/arena.h"
+#include "cli/bulk/nodes.h"
+#include "cli/bulk/progress.h"
+#include "node/io/process.h"
+#include "quorum/record/key.h"
+#include "redis/rdb/payload.h"
+#include "redis/resp/spec.h"
+#include "ring/slot.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+
+enum {
+    TIMEOUT_MIN_MS = 5000, /* The timeout doubles with each failure of a request. */
+    TIMEOUT_MAX_MS = 60 * 1000,
+    RETRY_MS = 200,
+    INTERRUPTED_ATTEMPTS = 3,
+    WINDOW_SIZE = 4 << 20, /* The values that are fetched together. */
+    TOKEN_SIZE_MAX = 64 << 20,
+};
+
+struct consumer {
+    struct consumer_options options;
+    struct redis_client_options client_options;
+    struct nodes nodes;
+    struct redis_client *client; /* NULL while there is no connection. */
+    unsigned node;               /* The node of the connection, or the one to try next. */
+    struct buf token;            /* Of the last batch, until it is acknowledged. */
+};
+
+/* Commands that are sent and repeated together. */
+struct pipeline {
+    struct buf text;
+    struct buf is_select; /* One bool for each command. */
+    int database;         /* The selected one, or -1. */
+    struct buf replies;   /* An array of redisReply *, without the replies of SELECT. */
+};
+
+static bool refuse(struct consumer *consumer, const char *what, const char *why)
+{
+    progress_clear(consumer->options.progress);
+    fprintf(stderr, "ringfort %s: %s: %s\n", consumer->options.subcommand, what, why);
+    return false;
+}
+
+static struct bytes bytes_of_reply(const redisReply *reply)
+{
+    return (struct bytes){(const uint8_t *)reply->str, reply->len};
+}
+
+static bool has_code(const redisReply *reply, const char *codes)
+{
+    return reply->type == REDIS_REPLY_ERROR &&
+           command_has_word(codes,
+                            (struct bytes){(const uint8_t *)reply->str, strcspn(reply->str, " ")});
+}
+
+/* Return true if the reply of `what` has `type`. Otherwise print an error. */
+static bool expect(struct consumer *consumer, const char *what, const redisReply *reply, int type)
+{
+    return reply->type == type ||
+           refuse(consumer, what,
+                  reply->type == REDIS_REPLY_ERROR ? reply->str : "the reply is malformed");
+}
+
+/* ---- Pipelines ---- */
+
+static struct pipeline pipeline_new(void)
+{
+    struct pipeline pipeline = {.database = -1};
+
+    buf_init(&pipeline.text, SIZE_MAX);
+    buf_init(&pipeline.is_select, SIZE_MAX);
+    buf_init(&pipeline.replies, SIZE_MAX);
+    return pipeline;
+}
+
+static redisReply *pipeline_reply(const struct pipeline *pipeline, size_t index)
+{
+    ASSERT(index < pipeline->replies.size / sizeof(redisReply *));
+    return ((redisReply **)(void *)pipeline->replies.data)[index];
+}
+
+static void pipeline_free_replies(struct pipeline *pipeline)
+{
+    for (size_t i = 0; i < pipeline->replies.size / sizeof(redisReply *); i++) {
+        freeReplyObject(pipeline_reply(pipeline, i));
+    }
+    buf_clear(&pipeline->replies);
+}
+
+static void pipeline_release(struct pipeline *pipeline)
+{
+    pipeline_free_replies(pipeline);
+    buf_release(&pipeline->replies);
+    buf_release(&pipeline->is_select);
+    buf_release(&pipeline->text);
+}
+
+static void pipeline_add(struct pipeline *pipeline, const struct bytes *argv, size_t argc)
+{
+    redis_client_encode(&pipeline->text, argc, argv);
+    buf_put_u8(&pipeline->is_select, bytes_equal(argv[0], BYTES_LITERAL("SELECT")));
+}
+
+/* A command that reads one key. */
+struct key_read {
+    const char *command, *subcommand; /* The second may be NULL. */
+    int database;
+    struct bytes key;
+};
+
+/* The stream names only writes that a majority of the replicas has. A read in a `quorum` database
+ * must ask a majority to find them, whatever its R and its scope are. */
+static void pipeline_add_read(struct pipeline *pipeline, const struct nodes *nodes,
+                              struct key_read read)
+{
+    char digits[RDB_INTEGER_TEXT_SIZE];
+
+    if (pipeline->database != read.database) {
+        const struct bytes select[] = {BYTES_LITERAL("SELECT"),
+                                       rdb_format_integer(read.database, digits)};
+        pipeline_add(pipeline, select, ARRAY_COUNT(select));
+        pipeline->database = read.database;
+    }
+    struct bytes argv[8] = {BYTES_LITERAL("RF.WITH"), BYTES_LITERAL("R"),
+                            rdb_format_integer(nodes->replicas_count / 2 + 1, digits),
+                            BYTES_LITERAL("SCOPE"), BYTES_LITERAL("GLOBAL")};
+    size_t argc =
+        (nodes->quorum_databases >> read.database & 1) != 0 && nodes->replicas_count > 0 ? 5 : 0;
+    argv[argc++] = bytes_of(read.command);
+    if (read.subcommand != NULL) {
+        argv[argc++] = bytes_of(read.subcommand);
+    }
+    argv[argc++] = read.key;
+    pipeline_add(pipeline, argv, argc);
+}
+
+static bool open_connection(struct consumer *consumer)
+{
+    int node = nodes_choose(&consumer->nodes, consumer->node, progress_now_ms());
+    bool is_denied;
+
+    if (node >= 0) {
+        consumer->node = (unsigned)node;
+        consumer->client = nodes_connect(&consumer->nodes, consumer->node, 0, &is_denied);
+    }
+    return consumer->client != NULL;
+}
+
+enum attempt { ATTEMPT_DONE, ATTEMPT_FAILED, ATTEMPT_DENIED };
+
+/* Send the commands once. The cause of a failure is in consumer->nodes.error. */
+static enum attempt attempt(struct consumer *consumer, struct pipeline *pipeline, int timeout_ms)
+{
+    if (consumer->client == NULL && !open_connection(consumer)) {
+        return ATTEMPT_FAILED;
+    }
+    redis_client_set_timeout(consumer->client, timeout_ms);
+    redis_client_append_raw(consumer->client, buf_bytes(&pipeline->text));
+    for (size_t i = 0; i < pipeline->is_select.size; i++) {
+        redisReply *reply = redis_client_read_reply(consumer->client);
+        bool is_select = pipeline->is_select.data[i];
+        bool is_temporary = reply == NULL || has_code(reply, "TRYAGAIN UNCERTAIN BUSY LOADING");
+        if (is_temporary || (is_select && reply->type == REDIS_REPLY_ERROR)) {
+            nodes_fail(&consumer->nodes, consumer->node,
+                       reply == NULL ? redis_client_error(consumer->client) : reply->str);
+            freeReplyObject(reply);
+            redis_client_free(consumer->client);
+            consumer->client = NULL;
+            consumer->node++;
+            return is_temporary ? ATTEMPT_FAILED : ATTEMPT_DENIED;
+        }
+        if (is_select) {
+            freeReplyObject(reply);
+        } else {
+            buf_put(&pipeline->replies, &reply, sizeof(reply));
+        }
+    }
+    return ATTEMPT_DONE;
+}
+
+/* Get a reply to each command that is no temporary error. */
+static bool pipeline_run(struct consumer *consumer, struct pipeline *pipeline)
+{
+    int timeout_ms = TIMEOUT_MIN_MS;
+
+    for (unsigned count = 1, late_count = 0;; count++) {
+        enum attempt result = attempt(consumer, pipeline, timeout_ms);
+        if (result == ATTEMPT_DONE) {
+            return true;
+        }
+        pipeline_free_replies(pipeline);
+        late_count += *consumer->options.is_interrupted != 0;
+        if (result == ATTEMPT_DENIED || late_count == INTERRUPTED_ATTEMPTS) {
+            return refuse(consumer, "cannot read the changes", consumer->nodes.error);
+        }
+        if (count == 1) {
+            (void)refuse(consumer, "warning: trying another node", consumer->nodes.error);
+        } else {
+            progress_printf(consumer->options.progress, "waiting for the cluster: %s",
+                            consumer->nodes.error);
+            process_sleep_ms(RETRY_MS);
+        }
+        timeout_ms = MIN(2 * timeout_ms, TIMEOUT_MAX_MS);
+    }
+}
+
+/* Run one command, and return its reply, which the caller frees. */
+static redisReply *call(struct consumer *consumer, const struct bytes *argv, size_t argc)
+{
+    struct pipeline pipeline = pipeline_new();
+
+    pipeline_add(&pipeline, argv, argc);
+    redisReply *reply = pipeline_run(consumer, &pipeline) ? pipeline_reply(&pipeline, 0) : NULL;
+    buf_clear(&pipeline.replies);
+    pipeline_release(&pipeline);
+    return reply;
+}
+
+/* Run a subcommand of RF.CHANGES for the consumer's name, with up to two more arguments. */
+static redisReply *call_changes(struct consumer *consumer, const char *subcommand,
+                                const struct bytes *more, size_t more_count)
+{
+    struct bytes argv[5] = {BYTES_LITERAL("RF.CHANGES"), bytes_of(subcommand),
+                            bytes_of(consumer->options.name)};
+
+    for (size_t i = 0; i < more_count; i++) {
+        argv[3 + i] = more[i];
+    }
+    return call(consumer, argv, 3 + more_count);
+}
+
+/* ---- The cursor ---- */
+
+struct consumer *consumer_new(const struct consumer_options *options)
+{
+    struct consumer *consumer = mem_alloc_zero(1, sizeof(*consumer));
+
+    consumer->options = *options;
+    consumer->client_options = *options->client;
+    consumer->client_options.timeout_ms = TIMEOUT_MIN_MS;
+    buf_init(&consumer->token, TOKEN_SIZE_MAX);
+    if (!nodes_init(&consumer->nodes, options->host, options->port, &consumer->client_options) ||
+        !nodes_require_ringfort(&consumer->nodes)) {
+        (void)refuse(consumer, "cannot read the changes", consumer->nodes.error);
+        consumer_free(consumer);
+        return NULL;
+    }
+    return consumer;
+}
+
+void consumer_free(struct consumer *consumer)
+{
+    if (consumer != NULL) {
+        redis_client_free(consumer->client);
+        buf_release(&consumer->token);
+        mem_free(consumer);
+    }
+}
+
+const char *consumer_cluster_id(const struct consumer *consumer)
+{
+    return consumer->nodes.data_id;
+}
+
+const char *consumer_node(const struct consumer *consumer, int *port)
+{
+    const struct nodes_entry *entry =
+        &consumer->nodes.entries[consumer->node % consumer->nodes.count];
+
+    *port = entry->port;
+    return entry->host;
+}
+
+bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new)
+{
+    const struct bytes now = BYTES_LITERAL("NOW");
+    redisReply *reply = call_changes(consumer, "CREATE", &now, starts_now);
+
+    *is_new = reply != NULL && !has_code(reply, "BUSYCONSUMER");
+    bool is_done = reply != NULL &&
+                   (!*is_new || expect(consumer, "RF.CHANGES CREATE", reply, REDIS_REPLY_STATUS));
+    freeReplyObject(reply);
+    return is_done;
+}
+
+bool consumer_delete(struct consumer *consumer, bool *has_existed)
+{
+    redisReply *reply = call_changes(consumer, "DELETE", NULL, 0);
+    bool is_done =
+        reply != NULL && expect(consumer, "RF.CHANGES DELETE", reply, REDIS_REPLY_INTEGER);
+
+    *has_existed = is_done && reply->integer != 0;
+    freeReplyObject(reply);
+    return is_done;
+}
+
+bool consumer_acknowledge(struct consumer *consumer)
+{
+    const struct bytes token = buf_bytes(&consumer->token);
+
+    if (token.size == 0) {
+        return true;
+    }
+    redisReply *reply = call_changes(consumer, "ACK", &token, 1);
+    bool is_done = reply != NULL && expect(consumer, "RF.CHANGES ACK", reply, REDIS_REPLY_STATUS);
+    freeReplyObject(reply);
+    buf_clear(&consumer->token);
+    return is_done;
+}
+
+redisReply *consumer_call(struct consumer *consumer, const char *command, const char *subcommand,
+                          int type)
+{
+    redisReply *reply =
+        call(consumer, (struct bytes[]){bytes_of(command), bytes_of(subcommand)}, 2);
+
+    if (reply != NULL && !expect(consumer, command, reply, type)) {
+        freeReplyObject(reply);
+        return NULL;
+    }
+    return reply;
+}
+
+bool consumer_read_expiries(struct consumer *consumer, unsigned database, const struct bytes *keys,
+                            size_t count, int64_t *times)
+{
+    struct pipeline pipeline = pipeline_new();
+
+    for (size_t i = 0; i < count; i++) {
+        pipeline_add_read(&pipeline, &consumer->nodes,
+                          (struct key_read){"PEXPIRETIME", NULL, (int)database, keys[i]});
+    }
+    bool is_done = pipeline_run(consumer, &pipeline);
+    for (size_t i = 0; i < count && is_done; i++) {
+        const redisReply *reply = pipeline_reply(&pipeline, i);
+        is_done = expect(consumer, "PEXPIRETIME", reply, REDIS_REPLY_INTEGER);
+        times[i] = reply->integer;
+    }
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
+/* ---- Batches ---- */
+
+/* A change of the current batch. */
+struct entry {
+    struct change change;
+    bool needs_value; /* The value must be fetched. */
+    size_t size;      /* Of that value. */
+};
+
+/* Return whether the elements of an entry after its name have the types in `shape`: `s` for a
+ * string, `i` for an integer, and `v` for a string or nil. */
+static bool has_shape(const redisReply *entry, const char *name, const char *shape)
+{
+    bool fits = entry->elements > strlen(shape) && entry->element[0]->str != NULL &&
+                strcmp(entry->element[0]->str, name) == 0;
+
+    for (size_t i = 0; fits && shape[i] != '\0'; i++) {
+        const redisReply *field = entry->element[i + 1];
+        fits = shape[i] == 'i'
+                   ? field->type == REDIS_REPLY_INTEGER
+                   : field->str != NULL || (shape[i] == 'v' && field->type == REDIS_REPLY_NIL);
+    }
+    return fits;
+}
+
+static struct bytes encode_string(struct bytes value, struct arena *arena)
+{
+    struct buf out = arena_buf(arena, value.size + RDB_OVERHEAD_MAX);
+
+    buf_put_u8(&out, RDB_TYPE_STRING);
+    rdb_put_string(&out, value);
+    return buf_bytes(&out);
+}
+
+/* Return false if the entry is malformed, or of a kind that cannot be ignored safely. */
+static bool parse_entry(const redisReply *reply, struct arena *arena, struct entry *entry)
+{
+    redisReply *const *fields = reply->element;
+    struct change *change = &entry->change;
+    bool is_set = has_shape(reply, "set", "issiv"), is_reset = has_shape(reply, "reset", "iiis");
+
+    if (is_set || has_shape(reply, "del", "is")) {
+        *change = (struct change){.kind = is_set ? CHANGE_SET : CHANGE_DELETE,
+                                  .database = (int)fields[1]->integer,
+                                  .key = bytes_of_reply(fields[2])};
+        if (is_set) {
+            change->type = fields[3]->str;
+            change->expiry_ms = MAX(fields[4]->integer, 0);
+            entry->needs_value = fields[5]->str == NULL;
+            change->value = encode_string(bytes_of_reply(fields[5]), arena);
+        }
+        return change->database >= 0 && change->database < QUORUM_DATABASES;
+    }
+    if (is_reset || has_shape(reply, "complete", "iii")) {
+        *change = (struct change){.kind = is_reset ? CHANGE_RESET : CHANGE_COMPLETE,
+                                  .database = (int)fields[1]->integer,
+                                  .first_slot = (uint16_t)fields[2]->integer,
+                                  .last_slot = (uint16_t)fields[3]->integer,
+                                  .reason = is_reset ? fields[4]->str : ""};
+        return change->database >= CHANGE_ALL_DATABASES && change->database < QUORUM_DATABASES &&
+               change->last_slot < SLOTS_COUNT;
+    }
+    change->kind = CHANGE_FUNCTIONS;
+    return has_shape(reply, "functions", "");
+}
+
+/* Find the sizes of the missing values, and give up those that are too large. The size of a sparse
+ * string is its length, because DUMP fills its holes. */
+static bool measure(struct consumer *consumer, struct entry *entries, size_t count)
+{
+    struct pipeline pipeline = pipeline_new();
+
+    for (size_t i = 0; i < count; i++) {
+        const struct change *change = &entries[i].change;
+        if (entries[i].needs_value) {
+            bool is_string = strcmp(change->type, "string") == 0;
+            pipeline_add_read(&pipeline, &consumer->nodes,
+                              (struct key_read){is_string ? "STRLEN" : "MEMORY",
+                                                is_string ? NULL : "USAGE", change->database,
+                                                change->key});
+        }
+    }
+    bool is_done = pipeline_run(consumer, &pipeline);
+    for (size_t i = 0, at = 0; i < count && is_done; i++) {
+        struct entry *entry = &entries[i];
+        if (!entry->needs_value) {
+            continue;
+        }
+        const redisReply *reply = pipeline_reply(&pipeline, at++);
+        entry->size = reply->type == REDIS_REPLY_ERROR ? consumer->options.value_size_max
+                                                       : (size_t)reply->integer;
+        if (entry->size > consumer->options.value_size_max) {
+            entry->needs_value = false;
+            entry->change.error = "the value is too large";
+        }
+    }
+    pipeline_release(&pipeline);
+    return is_done;
+}
+
+/* Complete a change with the reply of DUMP. Return false after printing an error. */
+static bool take_value(struct consumer *consumer, const redisReply *reply, struct change *change)
+{
+    struct reader contents;
+
+    if (reply->type == REDIS_REPLY_NIL) {
+        change->kind = CHANGE_DELETE;
+    } else if (has_code(reply, "ERR")) {
+        change->error = reply->str;
+    } else if (!expect(consumer, "DUMP", reply, REDIS_REPLY_STRING)) {
+        return false;
+    } else if (!rdb_payload_open(bytes_of_reply(reply), &contents) || reader_left(&contents) == 0) {
+        return refuse(consumer, "DUMP", "the payload is damaged");
+    } else {
+        change->value = reader_bytes(&contents, reader_left(&contents));
+    }
+    return true;
+}
+
+/* Visit the first entries, whose missing values fill one window. Return their number, or 0. */
+static size_t visit_window(struct consumer *consumer, struct entry *entries, size_t count,
+                           struct change_visitor visitor)
+{
+    struct pipeline pipeline = pipeline_new();
+    size_t end = 0;
+
+    for (size_t size = 0; end < count && size < WINDOW_SIZE; end++) {
+        const struct change *change = &entries[end].change;
+        if (entries[end].needs_value) {
+            size += entries[end].size;
+            pipeline_add_read(&pipeline, &consumer->nodes,
+                              (struct key_read){"DUMP", NULL, change->database, change->key});
+        }
+    }
+    bool is_done = pipeline_run(consumer, &pipeline);
+    for (size_t i = 0, at = 0; i < end && is_done; i++) {
+        is_done = !entries[i].needs_value ||
+                  take_value(consumer, pipeline_reply(&pipeline, at++), &entries[i].change);
+        if (is_done) {
+            visitor.visit(visitor.context, &entries[i].change);
+        }
+    }
+    pipeline_release(&pipeline);
+    return is_done ? end : 0;
+}
+
+static bool visit_entries(struct consumer *consumer, const redisReply *list,
+                          struct change_visitor visitor)
+{
+    size_t count = list->elements;
+    struct entry *entries = mem_alloc_zero(count + 1, sizeof(*entries));
+    struct arena arena;
+    bool is_done = true;
+
+    arena_init(&arena, 64 * 1024);
+    for (size_t i = 0; i < count && is_done; i++) {
+        is_done = parse_entry(list->element[i], &arena, &entries[i]) ||
+                  refuse(consumer, "RF.CHANGES READ", "an entry is malformed");
+    }
+    is_done = is_done && measure(consumer, entries, count);
+    for (size_t at = 0, visited; at < count && is_done; at += visited) {
+        visited = visit_window(consumer, entries + at, count - at, visitor);
+        is_done = visited > 0;
+    }
+    arena_release(&arena);
+    mem_free(entries);
+    return is_done;
+}
+
+bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_visitor visitor,
+                   struct consumer_batch *batch)
+{
+    char digits[RDB_INTEGER_TEXT_SIZE];
+    const struct bytes block[] = {BYTES_LITERAL("BLOCK"), rdb_format_integer(block_ms, digits)};
+
+    ASSERT(block_ms < TIMEOUT_MIN_MS);
+    buf_clear(&consumer->token);
+    redisReply *reply = call_changes(consumer, "READ", block, block_ms > 0 ? 2 : 0);
+    bool is_done = reply != NULL && expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY);
+    if (is_done && (reply->elements < 3 || reply->element[1]->type != REDIS_REPLY_INTEGER ||
+                    reply->element[0]->len > TOKEN_SIZE_MAX)) {
+        is_done = refuse(consumer, "RF.CHANGES READ", "the reply is malformed");
+    }
+    is_done = is_done && visit_entries(consumer, reply->element[2], visitor);
+    if (is_done) {
+        buf_put_bytes(&consumer->token, bytes_of_reply(reply->element[0]));
+        *batch = (struct consumer_batch){reply->element[2]->elements,
+                                         (uint64_t)reply->element[1]->integer};
+    }
+    freeReplyObject(reply);
+    return is_done;
+}

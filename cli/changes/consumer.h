@@ -1,0 +1,92 @@
+/* cli/changes/consumer.h - reads the change stream of a cluster through RF.CHANGES.
+ *
+ * The consumer fetches the values that the stream only names. It repeats a request through the next
+ * node after a temporary error or a failed connection, for as long as it is not interrupted. The
+ * cursor is in the cluster, so the consumer has no state that must survive the process. */
+#pragma once
+
+#include "node/io/redis_client.h"
+
+#include <signal.h>
+
+struct consumer;
+struct progress;
+
+enum change_kind {
+    CHANGE_SET,       /* The key exists. */
+    CHANGE_DELETE,    /* The key does not exist. */
+    CHANGE_RESET,     /* A copy of the slots is void. All their keys follow in later batches. */
+    CHANGE_COMPLETE,  /* All keys of a reset have been delivered. */
+    CHANGE_FUNCTIONS, /* The function libraries may have changed. */
+};
+
+enum { CHANGE_ALL_DATABASES = -1 };
+
+/* One entry of the stream. Its memory is borrowed for a visit. */
+struct change {
+    enum change_kind kind;
+    int database; /* 0 to 15. For a range of slots it can also be CHANGE_ALL_DATABASES. */
+    struct bytes key;
+    const char *type;   /* As TYPE names it. */
+    int64_t expiry_ms;  /* Unix ms; 0: never. */
+    struct bytes value; /* An RDB object with its type byte (redis/rdb/object.h). */
+    const char *error;  /* Why the value is missing, or NULL. */
+    uint16_t first_slot, last_slot;
+    const char *reason; /* Of a reset: "new", "flush" or "behind". */
+};
+
+struct change_visitor {
+    void (*visit)(void *context, const struct change *change);
+    void *context;
+};
+
+/* The result of one read. */
+struct consumer_batch {
+    size_t changes_count;
+    /* The partitions that had changes or could not be checked. If it is 0, every write that the
+     * cluster had acknowledged before the read was in an acknowledged batch. */
+    uint64_t pending_count;
+};
+
+/* The pointers are borrowed. */
+struct consumer_options {
+    const char *subcommand; /* Its name, for messages. */
+    const char *name;       /* Of the consumer. */
+    const char *host;       /* A node, which supplies the addresses of the others. */
+    int port;
+    const struct redis_client_options *client;
+    size_t value_size_max;                       /* A larger value is not fetched. */
+    struct progress *progress;                   /* It is cleared before each message. */
+    const volatile sig_atomic_t *is_interrupted; /* Once it is set, few requests are repeated. */
+};
+
+/* Find the nodes. Return NULL after printing an error. */
+struct consumer *consumer_new(const struct consumer_options *options);
+/* Close the connection and free the consumer, whose cursor stays in the cluster. NULL is allowed.
+ */
+void consumer_free(struct consumer *consumer);
+/* Return the id of the cluster, which is empty if the user may not read it. */
+const char *consumer_cluster_id(const struct consumer *consumer);
+/* Return the host of the node that was used last, which the consumer owns, and set `*port`. */
+const char *consumer_node(const struct consumer *consumer, int *port);
+
+/* The functions below return false or NULL after printing an error that a retry cannot cure, or
+ * that has lasted beyond an interruption. */
+
+/* Create the cursor unless it exists, and set `*is_new` accordingly. A new cursor delivers all
+ * keys first, unless it `starts_now`. */
+MUST_CHECK bool consumer_create(struct consumer *consumer, bool starts_now, bool *is_new);
+/* Delete the cursor, and set `*has_existed`. */
+MUST_CHECK bool consumer_delete(struct consumer *consumer, bool *has_existed);
+/* Visit one batch in order. If there is none, wait up to `block_ms` for it. */
+MUST_CHECK bool consumer_read(struct consumer *consumer, unsigned block_ms,
+                              struct change_visitor visitor, struct consumer_batch *batch);
+/* Move the cursor past the last batch. Until then, the next read delivers its keys again. */
+MUST_CHECK bool consumer_acknowledge(struct consumer *consumer);
+/* Read what PEXPIRETIME returns for `count` keys into `times`. */
+MUST_CHECK bool consumer_read_expiries(struct consumer *consumer, unsigned database,
+                                       const struct bytes *keys, size_t count, int64_t *times);
+/* Run a command without keys, whose reply must have the hiredis type `type`. The caller frees it.
+ */
+struct redisReply *consumer_call(struct consumer *consumer, const char *command,
+                                 const char *subcommand, int type);
