@@ -1,9 +1,11 @@
-/* cli/import.c - the subcommand `ringfort import`, which copies the data of a Redis server. */
+/* cli/import.c - the subcommand `ringfort import`, which copies the data of another server. */
 #include "cli/import.h"
 
 #include "cli/bulk/loader.h"
 #include "cli/bulk/snapshot.h"
 #include "cli/common/target.h"
+#include "cli/follower/follower.h"
+#include "cli/follower/work_list.h"
 #include "cli/import/applier.h"
 #include "cli/import/replication/expiries.h"
 #include "redis/rdb/file.h"
@@ -23,6 +25,7 @@ struct import {
     struct source source;
     const char *name; /* The file, or the server's host and port. */
     const char *temporary_directory;
+    const char *consumer_name; /* NULL for the default. */
     bool is_server, follows;
     char password[OPTIONS_TEXT_MAX];
     struct arena arena;
@@ -68,6 +71,8 @@ static bool parse_source(struct import *import, char *text)
     if (problem != NULL) {
         return refuse(problem);
     }
+    /* The target can be Redis, whose protected mode accepts only the usual loopback address. */
+    import->target.options.loopback_source = NULL;
     import->name = arena_printf(&import->arena, "%s:%d", import->source.host, import->source.port);
     if (options->user != NULL && options->password == NULL) {
         return refuse("the source's user needs a password");
@@ -82,6 +87,7 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     const char *password_file = NULL;
     const struct flag flags[] = {
         {"--follow", .is_set = &import->follows},
+        {"--name", .text = &import->consumer_name},
         {"--source-user", .text = &options->user},
         {"--source-password-file", .text = &password_file},
         {"--source-cacert", .text = &options->tls.ca_file},
@@ -101,6 +107,10 @@ static bool parse_arguments(struct import *import, int count, char **arguments)
     import->temporary_directory = variable("TMPDIR", "/tmp");
     if (!target_parse(&import->target, &syntax, &count, arguments)) {
         return false;
+    }
+    if (import->consumer_name != NULL &&
+        (!import->follows || strlen(import->consumer_name) > WORK_LIST_NAME_MAX)) {
+        return refuse("--name needs --follow, and at most 128 bytes");
     }
     options->password = password_file != NULL ? import->password : options->password;
     return (password_file == NULL || target_read_password("import", "--source-password-file",
@@ -153,7 +163,12 @@ static void on_tick(void *context)
 
 /* ---- The snapshot ---- */
 
-/* Return the server's snapshot, or NULL after printing an error. */
+static bool follows_ringfort(const struct import *import)
+{
+    return import->link != NULL && source_link_status(import->link)->is_ringfort;
+}
+
+/* Return the server's snapshot. Return NULL after printing an error, or if follows_ringfort. */
 static struct snapshot *receive_snapshot(struct import *import)
 {
     struct source_link *link =
@@ -169,9 +184,11 @@ static struct snapshot *receive_snapshot(struct import *import)
                         0, status->snapshot_received_size, status->snapshot_size);
     }
     if (status->state == SOURCE_LINK_SNAPSHOT || status->state == SOURCE_LINK_FAILED) {
-        loader_stop(import->loader, "cannot get a snapshot from %s: %s", import->name,
-                    status->error);
-    } else {
+        if (!(status->is_ringfort && import->follows)) {
+            loader_stop(import->loader, "cannot get a snapshot from %s: %s", import->name,
+                        status->error);
+        }
+    } else if (status->is_ringfort || loader_require_ringfort(import->loader)) {
         int file = source_link_take_snapshot(link);
         if ((snapshot = snapshot_open_descriptor(file)) == NULL) {
             loader_stop(import->loader, "cannot read the temporary file: %s", strerror(errno));
@@ -259,6 +276,26 @@ static bool follow(struct import *import, uint64_t database)
     return is_complete;
 }
 
+static int follow_ringfort(struct import *import)
+{
+    loader_free(import->loader);
+    import->loader = NULL;
+    enum follower_result result =
+        follower_run(&(struct follower_options){.source = &import->source,
+                                                .host = import->target.host,
+                                                .port = import->target.port,
+                                                .client = &import->target.options,
+                                                .name = import->consumer_name,
+                                                .temporary_directory = import->temporary_directory,
+                                                .is_interrupted = &is_interrupted});
+    if (result == FOLLOWER_INCOMPLETE) {
+        fprintf(stderr, "ringfort import: the import is incomplete: this run or an earlier one has "
+                        "listed what it left out\n");
+        return EXIT_KEYS_REPORTED;
+    }
+    return result == FOLLOWER_CAUGHT_UP ? EXIT_SUCCESS : EXIT_FAILURE;
+}
+
 static int run(struct import *import)
 {
     struct snapshot *snapshot = import->is_server ? NULL : snapshot_open(import->name);
@@ -272,10 +309,14 @@ static int run(struct import *import)
                                                          .host = import->target.host,
                                                          .port = import->target.port,
                                                          .client = &import->target.options,
+                                                         .accepts_redis = import->is_server,
                                                          .on_tick = on_tick,
                                                          .context = import});
     if (import->loader != NULL && import->is_server) {
         snapshot = receive_snapshot(import);
+    }
+    if (follows_ringfort(import)) {
+        return follow_ringfort(import);
     }
     bool is_done = import->loader != NULL && snapshot != NULL && load_snapshot(import, snapshot);
     uint64_t database = is_done ? snapshot_stream_database(snapshot) : 0;

@@ -1,7 +1,8 @@
-/* cli/import.h - the subcommand `ringfort import`, which copies the data of a Redis server.
+/* cli/import.h - the subcommand `ringfort import`, which copies the data of another server.
  *
  * A snapshot, from a file or from the server, is verified as a whole and then loaded. With
- * --follow, the server's replication stream is applied afterwards, until SIGINT or SIGTERM. */
+ * --follow, the server's replication stream is applied afterwards, until SIGINT or SIGTERM. A
+ * Ringfort cluster has no such stream, and is followed by cli/follower/follower.h instead. */
 #pragma once
 
 /* Run `ringfort import` and return its exit status: 0 if everything was imported, 3 if everything

@@ -194,7 +194,7 @@ static const struct subcommand SUBCOMMANDS[] = {
      "or was removed, does not return. If that leaves the data on one host, the request needs "
      "--force. --plan only shows what would be copied."},
     {"import", import_main, "import [-h HOST] [-p PORT] [--follow] SOURCE",
-     "Copy the data of a Redis or Valkey server into the cluster.",
+     "Copy the data of Redis, Valkey or another cluster.",
      "SOURCE is an RDB file, or a URL of the form redis://[[USER]:PASSWORD@]HOST[:PORT], with "
      "rediss:// for TLS. All keys, TTLs, databases and function libraries are copied through the "
      "node at HOST (default 127.0.0.1) and PORT (default 6379). Keys of the same name are "
@@ -202,6 +202,9 @@ static const struct subcommand SUBCOMMANDS[] = {
      "--follow then keeps applying the server's writes and shows the lag. To cut over, stop "
      "writing to the server, wait until the lag is 0 or WAIT on the server succeeds, and press "
      "Ctrl-C.\n"
+     "If SOURCE is a node of another Ringfort cluster, HOST and PORT may also be those of a Redis "
+     "server. --follow then reads the source's change stream, and resumes when it is run again. "
+     "--name NAME replaces the name of its consumer, which is derived from the target.\n"
      "The server's credentials can also come from --source-user NAME and --source-password-file "
      "FILE, or from the environment variables RINGFORT_SOURCE_USER and RINGFORT_SOURCE_PASSWORD. "
      "TLS to the server takes --source-cacert FILE, --source-cert FILE, --source-key FILE, "

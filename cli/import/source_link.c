@@ -135,10 +135,26 @@ const struct source_link_status *source_link_status(const struct source_link *li
 
 /* ---- Receiving ---- */
 
+/* Ringfort refuses PSYNC, with an error that names it, and answers SYNC with a snapshot. */
+static void on_ringfort(struct source_link *link)
+{
+    link->status.is_ringfort = true;
+    if (link->follows) {
+        disconnect(link, SOURCE_LINK_FAILED, "the server has no replication stream");
+        return;
+    }
+    redis_client_append(link->client, 1, (struct bytes[]){BYTES_LITERAL("SYNC")});
+    link->sync = (struct sync_parser){.state = SYNC_HEADER};
+}
+
 static void on_refused(struct source_link *link, const char *error)
 {
     bool is_temporary = strncmp(error, "LOADING", 7) == 0 || strncmp(error, "BUSY", 4) == 0 ||
                         strncmp(error, "NOMASTERLINK", 12) == 0;
+    if (link->status.is_ringfort) {
+        disconnect(link, SOURCE_LINK_FAILED, "the server refused SYNC (%s)", error);
+        return;
+    }
     const char *advice = strncmp(error, "NOAUTH", 6) == 0
                              ? "give the password in the URL or with --source-password-file"
                          : strncmp(error, "NOPERM", 6) == 0 ? "the user needs +psync and +replconf"
@@ -157,7 +173,10 @@ static void receive_answer(struct source_link *link, struct bytes *input)
     struct bytes part = sync_parse(&link->sync, input);
     bool is_first = status->state == SOURCE_LINK_SNAPSHOT;
 
-    if (sync->state == SYNC_REFUSED) {
+    if (sync->state == SYNC_REFUSED && is_first && !status->is_ringfort &&
+        strstr(sync->line, "Ringfort") != NULL) {
+        on_ringfort(link);
+    } else if (sync->state == SYNC_REFUSED) {
         on_refused(link, sync->line + 1);
     } else if (sync->state == SYNC_MALFORMED || (is_first && sync->state == SYNC_PARTIAL)) {
         disconnect(link, SOURCE_LINK_FAILED, "the answer to PSYNC is malformed");

@@ -32,6 +32,7 @@ struct source_link_status {
     uint64_t snapshot_size; /* 0 while it is unknown. */
     uint64_t snapshot_received_size;
     bool is_standalone; /* INFO has shown that the source is not part of a Redis Cluster. */
+    bool is_ringfort;   /* The source has a snapshot, but no replication stream to follow. */
 };
 
 /* Connect and request a snapshot, and the stream too if `follows`. The arguments are borrowed.

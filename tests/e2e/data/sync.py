@@ -7,7 +7,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, arguments, check, check_equal, encode, main, read_text, run, run_claims,
+from cluster import (Cluster, Connection, arguments, check, check_equal, encode, exit_of, main, read_text, run, run_claims,
                      served, start_redis, stop, wait_until)
 from migrate import World, contents, fill
 
@@ -172,11 +172,25 @@ def a_transfer_without_a_quorum_is_cut_off(cluster):
     cluster.wait_all_live()
 
 
+def an_import_copies_a_cluster_once(cluster):
+    redis, port = start_redis(os.path.join(cluster.root, "target"), "--repl-diskless-sync-delay", "0")
+    try:
+        with cluster[0].connect() as client:
+            served(client, "DEL", *(f"ballast:{i}" for i in range(BALLAST_COUNT)))
+        run([cluster.binary, "import", "-p", str(port), "--temp-dir", cluster.root, f"redis://127.0.0.1:{cluster[0].port}"])
+        check(contents(port) == contents(cluster[0].port), "Redis has the cluster's keys")
+        status, output = exit_of([cluster.binary, "import", "-p", str(port), f"redis://127.0.0.1:{port}"])
+        check(status == 1 and "not a Ringfort node" in output, f"an import from Redis into Redis: {output}")
+    finally:
+        stop(redis)
+
+
 def body():
     with Cluster(arguments().ringfort) as cluster:
         run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
                     a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
-                    a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off], cluster)
+                    a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,
+                    an_import_copies_a_cluster_once], cluster)
 
 
 if __name__ == "__main__":

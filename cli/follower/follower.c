@@ -1,0 +1,521 @@
+#include "cli/follower/follower.h"
+
+#include "base/hash.h"
+#include "base/map.h"
+#include "cli/changes/consumer.h"
+#include "cli/follower/key_file.h"
+#include "cli/follower/large_keys.h"
+#include "cli/follower/stale_keys.h"
+#include "redis/rdb/file.h"
+
+#include <hiredis/hiredis.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+enum {
+    LARGE_SIZE = 2 << 20,   /* A larger value is left to large_keys.h. */
+    LARGE_KEYS_MAX = 10000, /* The stream is not read while so many are waiting. */
+    LARGE_PAUSE_MS = 1000,  /* Between two rounds, because a snapshot briefly delays writes. */
+    TURN_MS = 50,           /* The least time that a round gets between two batches. */
+    BLOCK_MS = 250,
+    DRAIN_MS = 10 * 1000, /* The time to catch up after an interruption. */
+};
+
+/* What the changes of the current batch have left to do. */
+struct batch {
+    struct map keys; /* A set of the hashes of the keys that are being written. */
+    struct buf
+        expiries; /* For each of them with a TTL: database u8 | time be64 | size be32 | key */
+    uint8_t reset_slots[QUORUM_DATABASES][SLOTS_COUNT / 8];
+    uint16_t reset_databases;
+    bool is_behind; /* Some reset is not due to a flush. */
+    bool is_new;    /* The batch is among the first of a new consumer. */
+    bool has_functions;
+};
+
+struct follower {
+    struct follower_options options;
+    char name[WORK_LIST_NAME_MAX + 1];
+    struct loader *loader, *large_loader;
+    struct consumer *consumer;
+    struct work_list work_list;
+    struct stale_keys stale;
+    struct large_keys *large;
+    struct key_file file;
+    struct batch batch;
+    uint16_t used_databases; /* Those of the target that may have keys. */
+    struct buf functions;    /* The libraries that the target was last given, as FUNCTION DUMP. */
+
+    struct consumer_batch last; /* The result of the last read. */
+    uint64_t changes_count;
+    bool was_incomplete;     /* An earlier run has left something out. */
+    uint64_t noted_failures; /* Those of `loader` that the work list knows of. */
+    uint64_t interrupted_ms; /* When the interruption was noticed, or 0. */
+    bool is_last_read_final; /* The last read began after the interruption. */
+    uint64_t next_round_ms, next_turn_ms;
+    bool has_failed;
+};
+
+static bool is_incomplete(const struct follower *follower)
+{
+    return follower->was_incomplete || loader_failures_count(follower->loader) > 0 ||
+           loader_failures_count(follower->large_loader) > 0;
+}
+
+static bool has_caught_up(const struct follower *follower)
+{
+    return follower->last.pending_count == 0 && follower->last.changes_count == 0 &&
+           large_keys_count(follower->large) == 0 && !stale_keys_are_pending(&follower->stale);
+}
+
+/* ---- Keys ---- */
+
+static void delete_key(struct follower *follower, unsigned database, struct bytes key)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("UNLINK"), key};
+
+    if ((follower->used_databases >> database & 1) != 0) {
+        (void)loader_send(follower->loader, database, argv, ARRAY_COUNT(argv));
+    }
+}
+
+/* Write the collected keys. The loader skips those that have expired by now, so their earlier
+ * values are deleted afterwards. */
+static bool write_keys(struct follower *follower)
+{
+    struct batch *batch = &follower->batch;
+    bool is_done = key_file_load(&follower->file);
+    int64_t now_ms = progress_unix_ms();
+
+    for (struct reader in = reader_of(buf_bytes(&batch->expiries)); reader_left(&in) > 0;) {
+        unsigned database = reader_u8(&in);
+        int64_t expiry_ms = (int64_t)reader_be64(&in);
+        struct bytes key = reader_bytes(&in, reader_be32(&in));
+        if (expiry_ms <= now_ms) {
+            delete_key(follower, database, key);
+        }
+    }
+    buf_clear(&batch->expiries);
+    map_release(&batch->keys);
+    map_init(&batch->keys);
+    return is_done && loader_flush(follower->loader);
+}
+
+static void add_value(struct follower *follower, const struct change *change)
+{
+    struct buf *out = key_file_buffer(&follower->file), *expiries = &follower->batch.expiries;
+
+    rdb_file_put_database(out, (unsigned)change->database);
+    rdb_file_put_key(out, change->key, change->expiry_ms, change->value.data[0]);
+    buf_put(out, change->value.data + 1, change->value.size - 1);
+    if (change->expiry_ms != 0) {
+        buf_put_u8(expiries, (uint8_t)change->database);
+        buf_put_be64(expiries, (uint64_t)change->expiry_ms);
+        buf_put_be32(expiries, (uint32_t)change->key.size);
+        buf_put_bytes(expiries, change->key);
+    }
+}
+
+static void on_key(struct follower *follower, const struct change *change)
+{
+    unsigned database = (unsigned)change->database;
+    uint64_t hash = hash_seeded(change->key, database);
+
+    if (work_list_owns(&follower->work_list, change->key)) {
+        return;
+    }
+    follower->changes_count++;
+    follower->used_databases |= (uint16_t)((unsigned)(change->kind == CHANGE_SET) << database);
+    if (change->error != NULL || large_keys_has(follower->large, database, change->key)) {
+        large_keys_add(follower->large, database, change->key);
+        return;
+    }
+    /* The loader's commands can overtake each other, so the same key must wait for them. */
+    if (map_get(&follower->batch.keys, hash) != NULL && !write_keys(follower)) {
+        return;
+    }
+    (void)map_set(&follower->batch.keys, hash, follower);
+    if (change->kind == CHANGE_SET) {
+        add_value(follower, change);
+    } else {
+        delete_key(follower, database, change->key);
+    }
+}
+
+/* ---- Resets ---- */
+
+/* A new consumer has written nothing yet, and leaves the target's other keys alone. */
+static void on_reset(struct batch *batch, const struct change *change)
+{
+    if (strcmp(change->reason, "new") == 0) {
+        batch->is_new = true;
+        return;
+    }
+    batch->is_behind = batch->is_behind || strcmp(change->reason, "flush") != 0;
+    for (int database = 0; database < QUORUM_DATABASES; database++) {
+        if (change->database == CHANGE_ALL_DATABASES || change->database == database) {
+            batch->reset_databases |= (uint16_t)(1U << database);
+            for (unsigned slot = change->first_slot; slot <= change->last_slot; slot++) {
+                batch->reset_slots[database][slot / 8] |= (uint8_t)(1U << slot % 8);
+            }
+        }
+    }
+}
+
+/* A flush that arrives in one batch is repeated on the target, which is quicker than a scan. That
+ * would also remove the work list, so it is not done while the work list has large keys. */
+static void reset_database(struct follower *follower, unsigned database)
+{
+    const struct bytes flush[] = {BYTES_LITERAL("FLUSHDB"), BYTES_LITERAL("ASYNC")};
+    const uint8_t *slots = follower->batch.reset_slots[database];
+    bool may_flush = !large_keys_invalidate(follower->large, database) &&
+                     !follower->batch.is_behind && !is_incomplete(follower);
+
+    for (size_t i = 0; i < SLOTS_COUNT / 8; i++) {
+        may_flush = may_flush && slots[i] == UINT8_MAX;
+    }
+    if (may_flush) {
+        freeReplyObject(loader_require(follower->loader, database, flush, ARRAY_COUNT(flush)));
+        stale_keys_forget(&follower->stale, database);
+        return;
+    }
+    for (uint16_t slot = 0; slot < SLOTS_COUNT; slot++) {
+        if ((slots[slot / 8] >> slot % 8 & 1) != 0) {
+            stale_keys_add(&follower->stale, database, slot, slot);
+        }
+    }
+}
+
+/* ---- Functions ---- */
+
+static bool copy_functions(struct follower *follower)
+{
+    redisReply *dump = consumer_call(follower->consumer, "FUNCTION", "DUMP", REDIS_REPLY_STRING);
+
+    if (dump == NULL) {
+        return false;
+    }
+    const struct bytes argv[] = {BYTES_LITERAL("FUNCTION"),
+                                 BYTES_LITERAL("RESTORE"),
+                                 {(const uint8_t *)dump->str, dump->len},
+                                 bytes_of(follower->batch.is_new ? "REPLACE" : "FLUSH")};
+    if (!bytes_equal(argv[2], buf_bytes(&follower->functions))) {
+        const char *error = loader_check_arguments(follower->loader, argv, ARRAY_COUNT(argv));
+        redisReply *reply =
+            error != NULL ? NULL : loader_call(follower->loader, 0, argv, ARRAY_COUNT(argv));
+        error = reply != NULL && reply->type == REDIS_REPLY_ERROR ? reply->str : error;
+        if (error != NULL) {
+            loader_report(follower->loader, "the function libraries: %s", error);
+        }
+        freeReplyObject(reply);
+        buf_clear(&follower->functions);
+        buf_put_bytes(&follower->functions, argv[2]);
+    }
+    freeReplyObject(dump);
+    return true;
+}
+
+/* ---- The stream ---- */
+
+static void visit(void *context, const struct change *change)
+{
+    struct follower *follower = context;
+
+    if (change->kind == CHANGE_SET || change->kind == CHANGE_DELETE) {
+        on_key(follower, change);
+    } else if (change->kind == CHANGE_RESET) {
+        on_reset(&follower->batch, change);
+    } else if (change->kind == CHANGE_FUNCTIONS) {
+        follower->batch.has_functions = true;
+    }
+}
+
+/* The keys of a reset follow in later batches, so it can come after the keys of this one. */
+static bool end_batch(struct follower *follower)
+{
+    struct batch *batch = &follower->batch;
+
+    if (!write_keys(follower) || (batch->has_functions && !copy_functions(follower))) {
+        return false;
+    }
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        if ((batch->reset_databases >> database & 1) != 0) {
+            if ((follower->used_databases >> database & 1) != 0) {
+                reset_database(follower, database);
+            }
+            memset(batch->reset_slots[database], 0, sizeof(batch->reset_slots[database]));
+        }
+    }
+    batch->reset_databases = 0;
+    batch->is_behind = batch->is_new = batch->has_functions = false;
+    return true;
+}
+
+static bool note_failures(struct follower *follower)
+{
+    if (follower->noted_failures < loader_failures_count(follower->loader)) {
+        follower->noted_failures = loader_failures_count(follower->loader);
+        work_list_add(&follower->work_list, (struct work_list_entry){.kind = WORK_LIST_INCOMPLETE});
+    }
+    return loader_tick(follower->loader);
+}
+
+static void show_progress(struct follower *follower)
+{
+    struct progress *progress = loader_progress(follower->loader);
+    const char *warning = is_incomplete(follower) ? "; INCOMPLETE" : "";
+
+    if (has_caught_up(follower)) {
+        progress_printf(progress, "following: lag 0, caught up; %" PRIu64 " changes applied%s",
+                        follower->changes_count, warning);
+    } else {
+        progress_printf(progress,
+                        "following: %" PRIu64 " partitions and %zu large keys to copy%s; %" PRIu64
+                        " changes applied%s",
+                        follower->last.pending_count, large_keys_count(follower->large),
+                        stale_keys_are_pending(&follower->stale) ? ", old keys to delete" : "",
+                        follower->changes_count, warning);
+    }
+}
+
+/* Apply one batch, and advance the scan for stale keys. */
+static void take_turn(struct follower *follower, bool may_block)
+{
+    bool is_idle = follower->last.changes_count == 0 && !stale_keys_are_pending(&follower->stale);
+    bool is_done = true;
+
+    if (large_keys_count(follower->large) < LARGE_KEYS_MAX) {
+        follower->is_last_read_final = *follower->options.is_interrupted;
+        is_done = consumer_read(follower->consumer, may_block && is_idle ? BLOCK_MS : 0,
+                                (struct change_visitor){visit, follower}, &follower->last) &&
+                  end_batch(follower) && note_failures(follower) &&
+                  consumer_acknowledge(follower->consumer);
+    }
+    follower->has_failed =
+        !is_done || !stale_keys_step(&follower->stale) || !note_failures(follower);
+    follower->next_turn_ms = progress_now_ms() + TURN_MS;
+    show_progress(follower);
+}
+
+static void on_tick(void *context)
+{
+    struct follower *follower = context;
+
+    if (*follower->options.is_interrupted && follower->interrupted_ms == 0) {
+        follower->interrupted_ms = progress_now_ms();
+    }
+    if (follower->interrupted_ms != 0 && progress_now_ms() - follower->interrupted_ms > DRAIN_MS) {
+        loader_stop(follower->loader,
+                    "the target has not caught up within %d s of the signal; stop the writes to "
+                    "the source, and run the same command to resume",
+                    DRAIN_MS / 1000);
+    }
+}
+
+/* The stream takes turns with a round of large keys. */
+static void on_large_tick(void *context)
+{
+    struct follower *follower = context;
+
+    if (!follower->has_failed && progress_now_ms() >= follower->next_turn_ms) {
+        take_turn(follower, false /* may_block */);
+    }
+    if (follower->has_failed) {
+        loader_stop(follower->large_loader, "a large key was not finished");
+    }
+}
+
+static void copy_large_keys(struct follower *follower)
+{
+    static const volatile sig_atomic_t NEVER = 0; /* on_tick ends the work. */
+    struct cluster_snapshot_options source = {.subcommand = "import",
+                                              .client = follower->options.source->options,
+                                              .is_interrupted = &NEVER};
+
+    source.host = consumer_node(follower->consumer, &source.port);
+    follower->has_failed = !large_keys_copy(follower->large, &source) || follower->has_failed;
+    follower->next_round_ms = progress_now_ms() + LARGE_PAUSE_MS;
+}
+
+static void follow(struct follower *follower)
+{
+    bool has_told = false;
+
+    while (!follower->has_failed && !(follower->is_last_read_final && has_caught_up(follower))) {
+        size_t large_count = large_keys_count(follower->large);
+        if (large_count >= LARGE_KEYS_MAX ||
+            (large_count > 0 && progress_now_ms() >= follower->next_round_ms)) {
+            copy_large_keys(follower);
+        }
+        if (!follower->has_failed) {
+            take_turn(follower, true /* may_block */);
+        }
+        if (!has_told && !follower->has_failed && has_caught_up(follower)) {
+            has_told = true;
+            progress_clear(loader_progress(follower->loader));
+            printf("The target has caught up after %" PRIu64 " changes.\n",
+                   follower->changes_count);
+            (void)fflush(stdout);
+        }
+    }
+}
+
+/* ---- Starting ---- */
+
+/* Set `used_databases`. Redis may have fewer databases, so they are not selected one by one. */
+static void find_used_databases(struct follower *follower)
+{
+    struct loader *loader = follower->loader;
+    const struct bytes info[] = {BYTES_LITERAL("INFO"), BYTES_LITERAL("keyspace")};
+    const struct bytes size = BYTES_LITERAL("DBSIZE");
+    redisReply *keyspace = loader_is_redis(loader) ? loader_require(loader, 0, info, 2) : NULL;
+
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        redisReply *count = keyspace != NULL ? NULL : loader_require(loader, database, &size, 1);
+        char field[8], value[8];
+        snprintf(field, sizeof(field), "db%u", database);
+        if (source_info_field(keyspace, field, value, sizeof(value)) ||
+            (count != NULL && count->integer > 0)) {
+            follower->used_databases |= (uint16_t)(1U << database);
+        }
+        freeReplyObject(count);
+    }
+    freeReplyObject(keyspace);
+}
+
+static void on_work_list_entry(void *context, struct work_list_entry entry)
+{
+    struct follower *follower = context;
+
+    if (entry.kind == WORK_LIST_STALE_KEYS) {
+        stale_keys_add(&follower->stale, entry.database, 0, SLOTS_COUNT - 1);
+    } else if (entry.kind == WORK_LIST_LARGE_KEY && entry.key.size <= KEY_USER_MAX) {
+        large_keys_add(follower->large, entry.database, entry.key);
+    } else if (entry.kind == WORK_LIST_INCOMPLETE) {
+        follower->was_incomplete = true;
+    }
+}
+
+/* Create or resume the consumer. An empty target needs everything, whatever it had before. */
+static bool open_stream(struct follower *follower)
+{
+    const struct source *source = follower->options.source;
+    bool is_new, has_existed;
+
+    find_used_databases(follower);
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        if ((follower->used_databases >> database & 1) != 0) {
+            work_list_read(&follower->work_list, database, on_work_list_entry, follower);
+        }
+    }
+    if (!loader_tick(follower->loader) ||
+        (follower->used_databases == 0 && !consumer_delete(follower->consumer, &has_existed)) ||
+        !consumer_create(follower->consumer, false /* starts_now */, &is_new)) {
+        return false;
+    }
+    if (is_new && follower->used_databases != 0) {
+        fprintf(stderr, "ringfort import: warning: the target is not empty, and keeps the keys "
+                        "that the source lacks; for an exact copy, empty it and start again\n");
+    }
+    printf("Following %s:%d as the %s consumer %s. Stop with Ctrl-C.\n", source->host, source->port,
+           is_new ? "new" : "existing", follower->name);
+    (void)fflush(stdout);
+    return true;
+}
+
+static struct loader *open_loader(struct follower *follower, void (*tick)(void *context))
+{
+    const struct follower_options *options = &follower->options;
+    struct loader *loader = loader_new(&(struct loader_options){.subcommand = "import",
+                                                                .host = options->host,
+                                                                .port = options->port,
+                                                                .client = options->client,
+                                                                .accepts_redis = true,
+                                                                .on_tick = tick,
+                                                                .context = follower});
+
+    if (loader != NULL) {
+        loader_require_order(loader);
+    }
+    return loader;
+}
+
+static bool open_connections(struct follower *follower)
+{
+    const struct follower_options *options = &follower->options;
+
+    if ((follower->loader = open_loader(follower, on_tick)) == NULL ||
+        (follower->large_loader = open_loader(follower, on_large_tick)) == NULL) {
+        return false;
+    }
+    const char *id = loader_data_id(follower->loader);
+    if (options->name != NULL) {
+        snprintf(follower->name, sizeof(follower->name), "%s", options->name);
+    } else if (id[0] != '\0') {
+        snprintf(follower->name, sizeof(follower->name), "import-%.16s", id);
+    } else {
+        loader_stop(follower->loader, "the target's user may not run RF.STATUS or INFO, so the "
+                                      "consumer needs a name from --name");
+        return false;
+    }
+    follower->consumer =
+        consumer_new(&(struct consumer_options){.subcommand = "import",
+                                                .name = follower->name,
+                                                .host = options->source->host,
+                                                .port = options->source->port,
+                                                .client = &options->source->options,
+                                                .value_size_max = LARGE_SIZE,
+                                                .progress = loader_progress(follower->loader),
+                                                .is_interrupted = options->is_interrupted});
+    if (follower->consumer != NULL && id[0] != '\0' &&
+        strcmp(consumer_cluster_id(follower->consumer), id) == 0) {
+        loader_stop(follower->loader,
+                    "the source and the target are the same cluster; select the target with -h "
+                    "and -p");
+    }
+    return follower->consumer != NULL && loader_tick(follower->loader);
+}
+
+static enum follower_result run(struct follower *follower)
+{
+    const char *directory = follower->options.temporary_directory;
+
+    work_list_init(&follower->work_list, follower->loader, follower->name);
+    follower->stale.consumer = follower->consumer;
+    follower->stale.work_list = &follower->work_list;
+    follower->large = large_keys_new(
+        &(struct large_keys_options){&follower->work_list, follower->large_loader, directory});
+    key_file_init(&follower->file, follower->loader, directory);
+    follower->last = (struct consumer_batch){.changes_count = 1};
+    follower->has_failed = !open_stream(follower);
+    follow(follower);
+    progress_clear(loader_progress(follower->loader));
+    key_file_release(&follower->file);
+    large_keys_free(follower->large);
+    if (follower->has_failed) {
+        return FOLLOWER_FAILED;
+    }
+    printf("Stopped with a lag of 0 after %" PRIu64 " changes. The same command resumes. If it is "
+           "not needed again, run `ringfort changes --delete %s` on the source.\n",
+           follower->changes_count, follower->name);
+    return is_incomplete(follower) ? FOLLOWER_INCOMPLETE : FOLLOWER_CAUGHT_UP;
+}
+
+enum follower_result follower_run(const struct follower_options *options)
+{
+    struct follower *follower = mem_alloc_zero(1, sizeof(*follower));
+
+    follower->options = *options;
+    map_init(&follower->batch.keys);
+    buf_init(&follower->batch.expiries, SIZE_MAX);
+    buf_init(&follower->functions, SIZE_MAX);
+    enum follower_result result = open_connections(follower) ? run(follower) : FOLLOWER_FAILED;
+    buf_release(&follower->functions);
+    buf_release(&follower->batch.expiries);
+    map_release(&follower->batch.keys);
+    consumer_free(follower->consumer);
+    loader_free(follower->large_loader);
+    loader_free(follower->loader);
+    mem_free(follower);
+    return result;
+}

@@ -1,0 +1,34 @@
+/* cli/follower/follower.h - keeps a Ringfort cluster or a Redis server equal to another cluster.
+ *
+ * The follower is a consumer of the source's change stream. It writes the state of each changed key
+ * to the target, and acknowledges a batch when the target has stored it or the work list
+ * (work_list.h) has the rest of its work. Writing a state twice does no harm, so the follower can
+ * be killed at any time. By default its consumer is named after the identity of the target, so that
+ * a cursor is never used for a target that lacks what precedes it. */
+#pragma once
+
+#include "cli/bulk/loader.h"
+#include "cli/import/source.h"
+
+#include <signal.h>
+
+/* The pointers are borrowed. */
+struct follower_options {
+    const struct source *source;
+    const char *host; /* A node of the target, or its Redis server. */
+    int port;
+    const struct redis_client_options *client;
+    const char *name; /* Of the consumer; NULL for the default. */
+    const char *temporary_directory;
+    const volatile sig_atomic_t *is_interrupted; /* A signal handler sets it to end the work. */
+};
+
+enum follower_result {
+    FOLLOWER_CAUGHT_UP,  /* The target has every write that preceded the interruption. */
+    FOLLOWER_INCOMPLETE, /* The same, except for what was reported in this run or an earlier one. */
+    FOLLOWER_FAILED,     /* An error was printed. */
+};
+
+/* Follow the source until the interruption, and then for a few more seconds if the target has not
+ * caught up. The consumer stays in the source, so a later run resumes. */
+enum follower_result follower_run(const struct follower_options *options);

@@ -1,0 +1,109 @@
+#include "cli/follower/stale_keys.h"
+
+#include "cli/bulk/loader.h"
+#include "cli/changes/consumer.h"
+#include "redis/rdb/scalar.h"
+
+#include <hiredis/hiredis.h>
+#include <stdio.h>
+
+enum { ABSENT = -2 }; /* The reply of PEXPIRETIME for a key that does not exist. */
+
+void stale_keys_add(struct stale_keys *stale, unsigned database, uint16_t first_slot,
+                    uint16_t last_slot)
+{
+    struct stale_keys_database *pass = &stale->databases[database];
+
+    if (!pass->is_pending) {
+        work_list_add(stale->work_list,
+                      (struct work_list_entry){database, .kind = WORK_LIST_STALE_KEYS});
+    }
+    pass->is_pending = true;
+    pass->must_repeat = pass->cursor[0] != '\0';
+    for (unsigned slot = first_slot; slot <= last_slot; slot++) {
+        pass->slots[slot / 8] |= (uint8_t)(1U << slot % 8);
+    }
+}
+
+void stale_keys_forget(struct stale_keys *stale, unsigned database)
+{
+    stale->databases[database] = (struct stale_keys_database){0};
+}
+
+/* Return the first database with an unfinished pass, or QUORUM_DATABASES. */
+static unsigned first_pending(const struct stale_keys *stale)
+{
+    unsigned database = 0;
+
+    while (database < QUORUM_DATABASES && !stale->databases[database].is_pending) {
+        database++;
+    }
+    return database;
+}
+
+bool stale_keys_are_pending(const struct stale_keys *stale)
+{
+    return first_pending(stale) < QUORUM_DATABASES;
+}
+
+/* A key that the source has may expire there before the stream delivers it, and is then never
+ * named. The target therefore gets its expiry time now. */
+static bool examine(struct stale_keys *stale, unsigned database, const redisReply *page)
+{
+    const uint8_t *slots = stale->databases[database].slots;
+    struct loader *loader = stale->work_list->loader;
+    struct bytes *keys = mem_alloc_zero(page->elements + 1, sizeof(*keys));
+    int64_t *times = mem_alloc_zero(page->elements + 1, sizeof(*times));
+    size_t count = 0;
+
+    for (size_t i = 0; i < page->elements; i++) {
+        keys[count] = (struct bytes){(const uint8_t *)page->element[i]->str, page->element[i]->len};
+        unsigned slot = slot_of(keys[count]);
+        count += (slots[slot / 8] >> slot % 8 & 1) != 0 && keys[count].size <= KEY_USER_MAX &&
+                 !work_list_owns(stale->work_list, keys[count]);
+    }
+    bool is_done = consumer_read_expiries(stale->consumer, database, keys, count, times);
+    for (size_t i = 0; i < count && is_done; i++) {
+        char digits[RDB_INTEGER_TEXT_SIZE];
+        const struct bytes argv[] = {bytes_of(times[i] == ABSENT ? "UNLINK" : "PEXPIREAT"), keys[i],
+                                     rdb_format_integer(times[i], digits)};
+        if (times[i] == ABSENT || times[i] > 0) {
+            is_done = loader_send(loader, database, argv, times[i] == ABSENT ? 2 : 3);
+        }
+    }
+    mem_free(times);
+    mem_free(keys);
+    return is_done && loader_flush(loader);
+}
+
+bool stale_keys_step(struct stale_keys *stale)
+{
+    struct loader *loader = stale->work_list->loader;
+    unsigned database = first_pending(stale);
+
+    if (database == QUORUM_DATABASES) {
+        return true;
+    }
+    struct stale_keys_database *pass = &stale->databases[database];
+    const struct bytes argv[] = {BYTES_LITERAL("SCAN"),
+                                 bytes_of(pass->cursor[0] == '\0' ? "0" : pass->cursor),
+                                 BYTES_LITERAL("COUNT"), BYTES_LITERAL("1000")};
+    redisReply *reply = loader_require(loader, database, argv, ARRAY_COUNT(argv));
+    if (reply != NULL && (reply->elements != 2 || reply->element[0]->str == NULL ||
+                          reply->element[0]->len >= sizeof(pass->cursor))) {
+        loader_stop(loader, "the reply of SCAN is malformed");
+    }
+    bool is_done = loader_tick(loader) && examine(stale, database, reply->element[1]);
+    if (is_done && strcmp(reply->element[0]->str, "0") != 0) {
+        snprintf(pass->cursor, sizeof(pass->cursor), "%s", reply->element[0]->str);
+    } else if (is_done && pass->must_repeat) {
+        pass->must_repeat = false;
+        pass->cursor[0] = '\0';
+    } else if (is_done) {
+        stale_keys_forget(stale, database);
+        work_list_remove(stale->work_list,
+                         (struct work_list_entry){database, .kind = WORK_LIST_STALE_KEYS});
+    }
+    freeReplyObject(reply);
+    return is_done && loader_tick(loader);
+}

@@ -1,0 +1,250 @@
+#!/usr/bin/python3 -B
+"""The consumers of the change stream: `ringfort changes`, and `ringfort import --follow` from Ringfort."""
+
+import base64
+import json
+import os
+import signal
+import subprocess
+import sys
+import threading
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served, spawn,
+                     start_redis, stop, wait_until)
+from migrate import FAR_MS, LIBRARY, World, contents, fill
+
+QUORUM_DATABASE = 5
+WIDE = "w" * 50000  # Fifty of these make a large key.
+EVERYWHERE = ("MSET", *range(400))  # It writes to every partition.
+
+
+def write(node, *commands):
+    with node.connect(60) as client:
+        for command in commands:
+            served(client, *command)
+
+
+# ---- ringfort changes ----
+
+def changes_command(node, *words):
+    return [node.cluster.binary, "changes", "-p", str(node.port), *words]
+
+
+def read_changes(node, *words):
+    """Return the lines that a consumer prints until it has caught up."""
+    result = subprocess.run(changes_command(node, "--once", *words), capture_output=True, timeout=60)
+    check_equal(result.returncode, 0, f"the status after {result.stderr}")
+    return [json.loads(line) for line in result.stdout.splitlines()]
+
+
+def by_key(lines):
+    return {line.get("key") or base64.b64decode(line["key_base64"]): line for line in lines if line["event"] in ("set", "del")}
+
+
+def every_type_is_printed(source, _):
+    write(source[0], ("SET", "old", 1))
+    check_equal(by_key(read_changes(source[0], "--now", "types")), {}, "the keys before the consumer")
+    write(source[0], ("SET", "text", 'a"\n\0é', "PXAT", FAR_MS), ("SET", b"\xff", b"\xfe"), ("SET", "long", WIDE), ("RPUSH", "list", 1, "b"),
+          ("SADD", "set", "a"), ("ZADD", "zset", 0.1, "a", "-inf", "b"), ("HSET", "hash", "f", 1, "g", ""),
+          ("HPEXPIREAT", "hash", FAR_MS, "FIELDS", 1, "g"), ("HSET", "binary", "f", b"\xff"), ("XADD", "stream", "1-2", "f", "v"),
+          ("DEL", "old"), ("SELECT", QUORUM_DATABASE), ("HSET", "convergent", "f", "v"))
+    lines = by_key(read_changes(source[1], "types"))
+    check_equal({key: line.get("value") for key, line in lines.items()},
+                {"text": 'a"\n\0é', b"\xff": None, "long": WIDE, "list": ["1", "b"], "set": ["a"], "zset": {"a": 0.1, "b": "-inf"},
+                 "hash": {"f": "1", "g": ""}, "binary": None, "stream": [{"id": "1-2", "fields": ["f", "v"]}], "old": None,
+                 "convergent": {"f": "v"}}, "the values")
+    check_equal((lines[b"\xff"]["value_base64"], lines["binary"]["value_base64"]), ("/g==", {"Zg==": "/w=="}), "the binary values")
+    check_equal((lines["text"]["expiry_ms"], lines["list"]["expiry_ms"], lines["hash"]["field_expiry_ms"]), (FAR_MS, None, {"g": FAR_MS}),
+                "the expiry times")
+    check_equal((lines["old"]["event"], lines["convergent"]["db"], lines["zset"]["type"]), ("del", QUORUM_DATABASE, "zset"), "the fields")
+    check_equal(read_changes(source[2], "types"), [], "the changes that were acknowledged")
+
+
+def nothing_is_acknowledged_that_was_not_written(source, _):
+    write(source[0], ("SET", "precious", 1))
+    with open("/dev/full", "wb") as full:
+        result = subprocess.run(changes_command(source[0], "--once", "types"), stdout=full, stderr=subprocess.PIPE, timeout=60)
+    check(result.returncode == 1 and b"No space left" in result.stderr, f"a full disk: {result}")
+    check_equal(list(by_key(read_changes(source[0], "types"))), ["precious"], "the next run")
+
+
+def a_flush_is_a_reset(source, _):
+    write(source[0], EVERYWHERE, ("FLUSHDB",), ("SET", "after", 1))
+    lines = read_changes(source[0], "types")
+    slots = [slot for line in lines if line["event"] == "reset" and (line["db"], line["reason"]) == (0, "flush")
+             for slot in range(line["first_slot"], line["last_slot"] + 1)]
+    check_equal((len(set(slots)), [key for key, line in by_key(lines).items() if line["event"] == "set"]), (16384, ["after"]), f"the slots and the keys of {lines}")
+
+
+def a_consumer_outlives_its_node(source, _):
+    path = os.path.join(source.root, "changes.jsonl")
+    process = spawn(changes_command(source[2], "types"), path)
+    try:
+        for name, fault in (("before", source[2].kill), ("during", source[2].start)):
+            write(source[0], ("SET", name, 1))
+            wait_until(lambda: f'"key":"{name}"' in read_text(path), lambda: f"{name} is in: {read_text(path)}")
+            fault()
+    finally:
+        check_equal(stop(process), 0, "the status after SIGTERM")
+    source.wait_all_live()
+
+
+def only_a_named_consumer_stays(source, _):
+    check("after" in by_key(read_changes(source[0])), "a new consumer gets the existing keys")
+    check_equal([line.split()[0] for line in run(changes_command(source[0], "--list")).splitlines()], ["NAME", "types"], "the list")
+    run(changes_command(source[0], "--delete", "types"))
+    status, output = exit_of(changes_command(source[0], "--delete", "types"))
+    check(status == 1 and "no consumer has the name types" in output, output)
+
+
+# ---- ringfort import --follow ----
+
+class Follower:
+    """An import that follows `source`; a context manager that ends it."""
+
+    def __init__(self, source, port, *flags):
+        self.source, self.port = source, port
+        self.log = os.path.join(source.root, "follow.log")
+        self.command = [source.binary, "import", "--follow", "-p", str(port), "--temp-dir", source.root, *flags,
+                        f"redis://127.0.0.1:{source[0].port}"]
+
+    def __enter__(self):
+        open(self.log, "wb").close()
+        self.process = spawn(self.command, self.log)
+        self.wait_for("Following")
+        return self
+
+    def __exit__(self, *_):
+        self.process.kill()
+        self.process.wait()
+
+    def wait_for(self, text):
+        wait_until(lambda: text in read_text(self.log), lambda: f"'{text}' is in: {read_text(self.log)}")
+
+    def wait_reply(self, expected, *command):
+        with Connection(self.port) as client:
+            wait_until(lambda: client.call(*command) == expected, lambda: f"{command} gives {expected}: {read_text(self.log)}")
+
+    def finish(self, status=0):
+        self.process.send_signal(signal.SIGINT)
+        check_equal(self.process.wait(60), status, f"the status after: {read_text(self.log)}")
+
+    def cut_over(self):
+        self.finish()
+        ours, theirs = contents(self.source[1].port), contents(self.port)
+        check_equal(sorted(theirs), sorted(ours), "the keys")
+        for key, value in ours.items():
+            check_equal(theirs[key], value, key)
+
+
+def large_hash(name):
+    return ("HSET", name, *(word for i in range(50) for word in (i, WIDE)))
+
+
+def a_cluster_with_other_options_gets_every_type(source, target):
+    write(source[0], ("FLUSHALL",))
+    fill(World(source, source[0].port))
+    write(source[0], large_hash("huge"), ("PEXPIREAT", "huge", FAR_MS), ("HPEXPIREAT", "hash:plain", FAR_MS, "FIELDS", 1, "a" * 100),
+          ("SETBIT", "sparse", 40000000, 1), ("SELECT", QUORUM_DATABASE), ("SADD", "set", 1, 2), ("INCR", "number"))
+    with Follower(source, target[0].port) as follower:
+        follower.wait_for("has caught up")
+        write(source[1], ("DEL", "list:small"), ("RENAME", "set:large", "renamed"), ("PERSIST", "chunks"), ("HDEL", "huge", 1),
+              ("FUNCTION", "DELETE", "one"), ("FUNCTION", "LOAD", LIBRARY % ("two", "two")))
+        follower.cut_over()
+    with target[0].connect() as client:
+        check(client.call("FCALL", "two", 0) == 7 and isinstance(client.call("FCALL", "one", 0), Error), "the functions")
+
+
+def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
+    stopped = threading.Event()
+
+    def heat():
+        with source[0].connect() as client:
+            while not stopped.wait(0.01):
+                client.call("HINCRBY", "huge", "count", 1)
+    thread = threading.Thread(target=heat)
+    thread.start()
+    try:
+        with Follower(source, target[0].port, "--name", "hot") as follower:
+            for i in range(5):
+                write(source[1], ("SET", "small", i))
+                follower.wait_reply(b"%d" % i, "GET", "small")
+            follower.wait_reply(1, "HEXISTS", "huge", "count")
+            follower.wait_reply(1, "SISMEMBER", "ringfort:work-list:hot", "khuge")
+            stopped.set()
+            thread.join()
+    finally:
+        stopped.set()
+    write(source[0], ("DEL", "small"))
+    with Follower(source, target[0].port, "--name", "hot") as follower:
+        follower.wait_for("existing consumer")
+        follower.cut_over()
+
+
+def a_flush_is_followed(source, target):
+    """The first flush resets only the partitions that have keys, and the second one all."""
+    for before in (("PING",), EVERYWHERE):
+        write(source[0], before, ("FLUSHDB",), ("SET", f"after {before[0]}", 1))
+        with Follower(source, target[0].port) as follower:
+            follower.cut_over()
+
+
+def an_unfinished_scan_deletes_the_keys_that_the_source_lacks(source, target):
+    write(source[0], ("SET", "kept", 1))
+    write(target[0], ("MSET", *(word for i in range(2500) for word in (f"stale:{i}", i))), ("SADD", "ringfort:work-list:hot", "s"))
+    with Follower(source, target[0].port, "--name", "hot") as follower:
+        follower.cut_over()
+
+
+def an_emptied_target_gets_everything_again(source, target):
+    write(target[0], ("FLUSHALL",))
+    with Follower(source, target[0].port) as follower:
+        follower.cut_over()
+
+
+def a_key_that_the_target_refuses_is_never_forgotten(source, target):
+    write(source[0], ("SELECT", 9), ("RPUSH", "queue", 1))
+    for text in ('key "queue"', "incomplete"):
+        with Follower(source, target[0].port) as follower:
+            follower.finish(3)
+            follower.wait_for(text)
+    write(source[0], ("FLUSHALL",))
+
+
+def a_cluster_does_not_follow_itself(source, _):
+    status, output = exit_of(Follower(source, source[1].port).command)
+    check(status == 1 and "the same cluster" in output, output)
+
+
+def redis_is_a_target_while_a_source_node_fails(source, _):
+    redis, port = start_redis(os.path.join(source.root, "redis"))
+    try:
+        write(source[0], ("FUNCTION", "FLUSH"))
+        fill(World(source, source[0].port))
+        with Follower(source, port) as follower:
+            follower.wait_for("has caught up")
+            source[0].kill()
+            write(source[1], large_hash("huge"), ("DEL", "number"), *(("XADD", "events", "*", "f", WIDE) for _ in range(50)))
+            follower.wait_reply(7, "FCALL", "one", 0)
+            follower.cut_over()
+    finally:
+        stop(redis)
+    source[0].start()
+    source.wait_all_live()
+
+
+def body():
+    binary = arguments().ringfort
+    with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as source, \
+            Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}) as target:
+        run_claims([every_type_is_printed, nothing_is_acknowledged_that_was_not_written, a_flush_is_a_reset, a_consumer_outlives_its_node,
+                    only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
+                    a_hot_large_key_delays_no_other_and_survives_a_kill, a_flush_is_followed,
+                    an_unfinished_scan_deletes_the_keys_that_the_source_lacks, an_emptied_target_gets_everything_again,
+                    a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
+                    redis_is_a_target_while_a_source_node_fails], source, target)
+
+
+if __name__ == "__main__":
+    main(body)
