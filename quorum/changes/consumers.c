@@ -431,7 +431,8 @@ static void end_stage(struct changes_request *request)
 static bool may_start_task(const struct changes_request *request)
 {
     if (request->started_count == request->tasks_count ||
-        request->started_count - request->ended_count == TASKS_MAX) {
+        !change_source_has_room(request->env, request->started_count - request->ended_count,
+                                TASKS_MAX)) {
         return false;
     }
     if (*request->stage != STAGE_DUE) {

@@ -76,6 +76,13 @@ struct op change_source_operation(const struct env *env, enum op_kind kind, stru
                        .timeout_ms = env->config->request_timeout_ms};
 }
 
+bool change_source_has_room(const struct env *env, uint32_t count, uint32_t count_max)
+{
+    uint32_t share = env->config->requests_max / 4;
+
+    return count == 0 || (count < MIN(count_max, share) && env->requests_in_flight < share);
+}
+
 bool change_source_should_renew(const struct vnodes *vnodes, const struct log_cursor *cursor)
 {
     return vnodes->env->now.wall_ms - cursor->renewed_ms >=
@@ -223,7 +230,8 @@ static bool may_read_next(const struct page *page)
     uint32_t in_flight = page->started_count - page->ended_count;
 
     return page->started_count < page->keys_count && page->response.outcome == OUTCOME_DONE &&
-           in_flight < MIN(READS_FIRST + page->ended_count, (uint32_t)READS_MAX) &&
+           change_source_has_room(page->source->env, in_flight,
+                                  MIN(READS_FIRST + page->ended_count, (uint32_t)READS_MAX)) &&
            page->bytes < PAGE_BYTES &&
            (page->started_count == 0 || page->source->env->now.ns < page->stop_ns);
 }

@@ -40,6 +40,9 @@ void change_source_on_request(struct change_source *source, uint16_t from,
                               const struct message *message);
 /* Return true if a cursor that lacks nothing should be stored again, so that it keeps its hold. */
 bool change_source_should_renew(const struct vnodes *vnodes, const struct log_cursor *cursor);
+/* Return true if work that has `count` operations in flight, and wants at most `count_max`, may
+ * start another. Most of requests-max is left to the other clients. */
+bool change_source_has_room(const struct env *env, uint32_t count, uint32_t count_max);
 /* Return a global operation on the stored key `key`, which is borrowed, with the default R and W,
  * or majorities if these are larger. */
 struct op change_source_operation(const struct env *env, enum op_kind kind, struct bytes key);

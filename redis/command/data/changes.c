@@ -30,6 +30,7 @@ struct reading {
     uint64_t block_until_ns;
     uint64_t settle_until_ns; /* Until then, the call also waits while partitions are pending. */
     uint64_t pause_ms;
+    uint64_t paused_clock_ns; /* clients_read_clock when the last pause began. */
 };
 
 static uint32_t partitions_count(struct clients *clients)
@@ -40,6 +41,17 @@ static uint32_t partitions_count(struct clients *clients)
 }
 
 /* -- Arguments. Each function replies with an error if it returns false. */
+
+/* These commands do not count as reads, because their latency says nothing about the load. */
+static bool check_node(struct invocation *in)
+{
+    bool is_serving = clients_view(in->clients)->serving && !hold_is_draining(in->clients);
+
+    if (!is_serving) {
+        reply_error(&in->reply, "LOADING this node is not serving requests");
+    }
+    return is_serving;
+}
 
 static bool check_user(struct invocation *in)
 {
@@ -56,7 +68,7 @@ static bool check_user(struct invocation *in)
 
 static bool parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
 {
-    if (kind == CURSOR_OF_CONSUMER && !check_user(in)) {
+    if ((kind == CURSOR_OF_CONSUMER && !check_user(in)) || !check_node(in)) {
         return false;
     }
     if (in->argv[2].size == 0 || in->argv[2].size > CURSOR_NAME_MAX) {
@@ -262,7 +274,7 @@ static void on_list(struct call *call, const void *answer)
 
 enum run run_rf_changes_list(struct invocation *in)
 {
-    return check_user(in)
+    return check_user(in) && check_node(in)
                ? start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
                : RUN_REPLIED;
 }
@@ -361,6 +373,15 @@ static void attempt(struct call *call)
     }
 }
 
+/* A pause does not count as the time of the command. */
+static void on_wake(struct call *call)
+{
+    const struct reading *reading = call->state;
+
+    call->timing.clock_ns += clients_read_clock(call->clients) - reading->paused_clock_ns;
+    attempt(call);
+}
+
 /* Return true if the call sleeps until another attempt. */
 static bool waits(struct call *call, const struct changes_result *result)
 {
@@ -374,7 +395,8 @@ static bool waits(struct call *call, const struct changes_result *result)
         hold_is_draining(call->clients)) {
         return false;
     }
-    call_sleep(call, MIN(now_ns + reading->pause_ms * NS_PER_MS, until_ns), attempt);
+    call_sleep(call, MIN(now_ns + reading->pause_ms * NS_PER_MS, until_ns), on_wake);
+    reading->paused_clock_ns = clients_read_clock(call->clients);
     reading->pause_ms = MIN(2 * reading->pause_ms, (uint64_t)PAUSE_MAX_MS);
     return true;
 }
@@ -497,7 +519,8 @@ enum run run_rf_snapshot_log(struct invocation *in)
     struct log_query query = {.dots = &dots};
     int64_t position;
 
-    if (!parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
+    if (!check_node(in) ||
+        !parse_number(in, in->argv[4], "the position", 0, INT64_MAX, &position) ||
         !parse_dots(in, 2, &query.partition, &dots)) {
         return RUN_REPLIED;
     }
