@@ -10,6 +10,9 @@
     X(CACHE_DROPPED, "client told to drop its whole cache")                                        \
     X(CACHE_AUDITED, "cached value compared after the faults")                                     \
     X(SCAN_CHECKED, "full scan compared with the keys that existed")                               \
+    X(CHANGES_CHECKED, "copy of a consumer compared with the keys")                                \
+    X(CHANGES_FLUSH, "copy of a consumer compared after a flush")                                  \
+    X(CHANGES_BEHIND, "copy of a consumer compared after it fell behind")                          \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \

@@ -48,6 +48,7 @@ struct sim_event {
     X(QUORUM, "quorum keys")                                                                       \
     X(COUNTER, "increments count once")                                                            \
     X(CACHE, "no stale cache entry stays")                                                         \
+    X(CHANGES, "a consumer of changes misses nothing")                                             \
     X(SCAN, "scans return the keys that exist")                                                    \
     X(ELEMENT_LOST, "no acknowledged element is lost")                                             \
     X(ELEMENT_RETURNS, "no removed element returns")                                               \

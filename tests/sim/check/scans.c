@@ -5,19 +5,22 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "tests/sim/check/changes.h"
 #include "tests/sim/sim.h"
 
 enum {
-    KEYS_COUNT = 256, /* Enough for four pages. */
-    LOAD_KEYS = 16,   /* The keys of one MSET. */
+    KEYS_COUNT = COPIED_KEYS_COUNT, /* Enough for four pages. */
+    LOAD_KEYS = 16,                 /* The keys of one MSET. */
     COMMANDS_COUNT_MAX = 300,
+    CONSUMER_COMMANDS_COUNT_MAX = 1500,
 };
 
 enum state { ABSENT, STRING, HASH, UNKNOWN };
-enum kind { NONE, SELECT, WRITE, SCAN, KEYS };
+enum kind { NONE, SELECT, WRITE, SCAN, KEYS, CONSUME, DELETE_CONSUMER };
 
 struct scanned_key {
     enum state state;
+    unsigned value;   /* Of a string. */
     bool is_required; /* It has passed the filter since the scan began. */
     bool is_returned;
 };
@@ -41,6 +44,11 @@ struct sim_scans {
     bool is_scanning, has_pattern;
     enum state type; /* UNKNOWN: any. */
     int64_t cursor;
+
+    struct sim_consumer consumer;
+    bool has_consumer; /* It may exist in the cluster. */
+    bool is_draining;  /* No key is written until the consumer has caught up. */
+    bool has_drained;  /* That has happened after the last write of the run. */
 };
 
 /* The database holds no other keys. */
@@ -89,7 +97,8 @@ static void send_load(struct sim *sim)
     const char *line = "MSET";
 
     for (unsigned i = 0; i < LOAD_KEYS; i++) {
-        line = arena_printf(&scans->arena, "%s s%u v", line, scans->loaded_count + i);
+        line = arena_printf(&scans->arena, "%s s%u %u", line, scans->loaded_count + i,
+                            scans->commands_count);
     }
     send_write(sim, scans->loaded_count, LOAD_KEYS, STRING, line);
     scans->loaded_count += LOAD_KEYS;
@@ -107,7 +116,8 @@ static void send_change(struct sim *sim)
     } else if (state == HASH && scans->keys[key].state == ABSENT) {
         send_write(sim, key, 1, HASH, arena_printf(&scans->arena, "HSET s%u f v", key));
     } else if (state == STRING) {
-        send_write(sim, key, 1, STRING, arena_printf(&scans->arena, "SET s%u v", key));
+        send_write(sim, key, 1, STRING,
+                   arena_printf(&scans->arena, "SET s%u %u", key, scans->commands_count));
     } else {
         send_write(sim, key, 1, ABSENT, arena_printf(&scans->arena, "DEL s%u", key));
     }
@@ -140,6 +150,25 @@ static void send_scan(struct sim *sim)
                            scans->has_pattern ? " MATCH *[0-6]" : "", TYPES[scans->type]));
 }
 
+/* The consumer is deleted in the end, so that the logs become empty. */
+static void send_for_consumer(struct sim *sim, bool has_ended)
+{
+    struct sim_scans *scans = sim->scans;
+
+    scans->is_draining = has_ended || (scans->is_draining ? !prng_chance(&scans->prng, 16)
+                                                          : prng_chance(&scans->prng, 16));
+    if (scans->has_drained) {
+        send_line(sim, DELETE_CONSUMER, "RF.CHANGES DELETE c");
+    } else if (scans->is_draining || prng_chance(&scans->prng, 4)) {
+        send_line(sim, CONSUME,
+                  sim_consumer_command(&scans->consumer, &scans->prng, &scans->arena));
+    } else if (scans->loaded_count < KEYS_COUNT) {
+        send_load(sim);
+    } else {
+        send_change(sim);
+    }
+}
+
 static void disconnect(struct sim *sim)
 {
     net_close(sim, sim->scans->connection);
@@ -149,9 +178,11 @@ static void disconnect(struct sim *sim)
 static void run_step(struct sim *sim, struct sim_event *event)
 {
     struct sim_scans *scans = sim->scans;
+    unsigned count_max = sim->swarm.has_consumer ? CONSUMER_COMMANDS_COUNT_MAX : COMMANDS_COUNT_MAX;
+    bool has_ended = sim->faults_ended || scans->commands_count++ >= count_max;
 
     arena_reset(&scans->arena);
-    if (sim->faults_ended || scans->commands_count++ >= COMMANDS_COUNT_MAX) {
+    if (has_ended && !scans->has_consumer) {
         if (scans->connection != 0) {
             disconnect(sim);
         }
@@ -162,6 +193,8 @@ static void run_step(struct sim *sim, struct sim_event *event)
     } else if (prng_chance(&scans->prng, 16)) {
         disconnect(sim);
         sim_after(sim, event, 0);
+    } else if (scans->has_consumer) {
+        send_for_consumer(sim, has_ended);
     } else if (scans->loaded_count < KEYS_COUNT && !scans->is_scanning) {
         send_load(sim);
     } else if (prng_chance(&scans->prng, 2)) {
@@ -179,6 +212,7 @@ static void apply_write(struct sim_scans *scans, enum state state)
         struct scanned_key *item = &scans->keys[key];
         item->state =
             item->state == UNKNOWN ? UNKNOWN : state; /* An uncertain write may be late. */
+        item->value = scans->commands_count;
         item->is_required = item->is_required && item->state != UNKNOWN && passes(scans, key);
     }
 }
@@ -225,6 +259,41 @@ static void end_scan(struct sim *sim)
     }
 }
 
+static void check_copy(struct sim *sim)
+{
+    struct sim_scans *scans = sim->scans;
+
+    sim_mark(sim, scans->consumer.has_fallen_behind ? MARK_CHANGES_BEHIND
+                  : scans->consumer.has_flush       ? MARK_CHANGES_FLUSH
+                                                    : MARK_CHANGES_CHECKED);
+    for (unsigned key = 0; key < KEYS_COUNT && is_guaranteed(sim); key++) {
+        const struct scanned_key *item = &scans->keys[key];
+        int64_t expected = item->state == STRING ? (int64_t)item->value
+                           : item->state == HASH ? COPIED_HASH
+                                                 : COPIED_ABSENT;
+        if (item->state != UNKNOWN && scans->consumer.copy[key] != expected) {
+            sim_fail(sim, CHECK_CHANGES, "the consumer has %" PRId64 " for s%u instead of %" PRId64,
+                     scans->consumer.copy[key], key, expected);
+            return;
+        }
+    }
+    scans->is_draining = false;
+    scans->has_drained = sim->faults_ended;
+}
+
+static void on_consumer_reply(struct sim *sim, const struct resp_value *reply)
+{
+    enum consumer_result result = sim_consumer_on_reply(&sim->scans->consumer, reply);
+
+    if (result == CONSUMER_CAUGHT_UP) {
+        check_copy(sim);
+    } else if (result == CONSUMER_INVALID_REPLY && is_guaranteed(sim)) {
+        sim_fail(sim, CHECK_CHANGES, "the consumer has received an invalid reply");
+    } else if (result == CONSUMER_INVALID_REPLY) {
+        sim->scans->has_drained = true;
+    }
+}
+
 static void on_reply(struct sim *sim, const struct resp_value *reply)
 {
     struct sim_scans *scans = sim->scans;
@@ -238,6 +307,10 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
         apply_write(scans, has_failed ? UNKNOWN : scans->written);
     } else if (scans->kind == SELECT && has_failed) {
         disconnect(sim);
+    } else if (scans->kind == CONSUME) {
+        on_consumer_reply(sim, reply);
+    } else if (scans->kind == DELETE_CONSUMER) {
+        scans->has_consumer = has_failed;
     } else if (scans->kind == KEYS && !has_failed) {
         check_keys(sim, reply);
         end_scan(sim);
@@ -252,7 +325,8 @@ static void on_reply(struct sim *sim, const struct resp_value *reply)
         }
     }
     scans->kind = NONE;
-    sim_after(sim, &scans->step, around(&scans->prng, (has_failed ? 50 : 2) * NS_PER_MS));
+    unsigned pause_ms = sim->swarm.has_consumer && !sim->faults_ended ? 15 : 2;
+    sim_after(sim, &scans->step, around(&scans->prng, (has_failed ? 50 : pause_ms) * NS_PER_MS));
 }
 
 void scans_on_bytes(struct sim *sim, struct bytes bytes)
@@ -298,7 +372,9 @@ void scans_begin(struct sim *sim)
     struct sim_scans *scans = sim->scans = mem_alloc_zero(1, sizeof(*scans));
     prng_init(&scans->prng, sim->swarm.seed ^ 0x5343414eULL);
     scans->step.run = run_step;
-    scans->has_flushes = prng_chance(&scans->prng, 4);
+    scans->has_flushes = prng_chance(&scans->prng, sim->swarm.has_consumer ? 2 : 4);
+    scans->has_consumer = sim->swarm.has_consumer;
+    sim_consumer_init(&scans->consumer, database_of(sim));
     arena_init(&scans->arena, 1024);
     resp_client_init(&scans->parser, 1 << 20);
     sim_after(sim, &scans->step, 200 * NS_PER_MS);
@@ -313,6 +389,7 @@ void scans_release(struct sim *sim)
 {
     if (sim->scans != NULL) {
         sim_cancel(sim, &sim->scans->step);
+        sim_consumer_release(&sim->scans->consumer);
         resp_client_release(&sim->scans->parser);
         arena_release(&sim->scans->arena);
         mem_free(sim->scans);

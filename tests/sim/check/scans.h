@@ -6,7 +6,9 @@
  *
  *   - A reply has no key that was absent, or did not pass the filter, when the call was sent.
  *   - A full scan, or KEYS, returns every key that passed the filter throughout.
- *   - It returns no key twice. */
+ *   - It returns no key twice.
+ *
+ * With the profile `changes`, the client does not scan, and runs the consumer of changes.h. */
 #pragma once
 
 #include "base/bytes.h"

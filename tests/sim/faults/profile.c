@@ -986,6 +986,7 @@ static const struct {
     [PROFILE_REGIONS] = {"regions", profile_regions},
     [PROFILE_OUTDATED] = {"outdated", profile_outdated},
     [PROFILE_SCANS] = {"scans", profile_transactions},
+    [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
 };

@@ -49,6 +49,7 @@ enum profile {
     PROFILE_SETTLING,        /* Writes are stranded on a node that stays cut off for long. */
     PROFILE_CACHES,          /* Client-side caches meet the faults that the seed generates. */
     PROFILE_SCANS,           /* Scans meet the faults that the seed generates. */
+    PROFILE_CHANGES,         /* A consumer of changes meets them. */
     PROFILE_CONVERGENT,      /* Convergent collections meet the faults that the seed generates. */
     PROFILE_REGIONS,         /* Regions are split, stopped, added and removed. */
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */

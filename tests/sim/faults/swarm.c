@@ -467,7 +467,8 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     swarm->has_caches =
         profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM &&
                                       profile != PROFILE_REGIONS && options->seed % 5 == 2);
-    swarm->has_scans = profile == PROFILE_SCANS;
+    swarm->has_consumer = profile == PROFILE_CHANGES;
+    swarm->has_scans = profile == PROFILE_SCANS || swarm->has_consumer;
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);
