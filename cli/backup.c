@@ -1,23 +1,27 @@
 #include "cli/backup.h"
 
+#include "base/time_units.h"
 #include "cli/backup/backup.h"
-#include "cli/backup/dump.h"
+#include "cli/backup/inspect.h"
 #include "cli/backup/restore.h"
+#include "cli/backup/times.h"
 #include "cli/common/target.h"
 
 #include <inttypes.h>
 #include <signal.h>
 #include <stdio.h>
 #include <sys/stat.h>
-#include <time.h>
 
-enum { EXIT_KEYS_REPORTED = 3 };
+enum { EXIT_USAGE = 2, EXIT_KEYS_REPORTED = 3, RETAIN_DAYS = 7 };
 
 struct request {
     struct target target;
     struct cluster_snapshot_options cluster;
-    const char *path;
-    bool verifies;
+    const char *path; /* The operand. */
+    const char *key_path, *at;
+    int64_t at_ms;
+    struct location *location;
+    struct layers layers;
 };
 
 static volatile sig_atomic_t is_interrupted;
@@ -28,7 +32,7 @@ static void on_signal(int number)
     is_interrupted = 1;
 }
 
-/* Let the subcommand remove its unfinished files. A second signal ends the process at once. */
+/* Let the subcommand end in order. A second signal ends the process at once. */
 static void catch_signals(void)
 {
     const struct sigaction action = {.sa_handler = on_signal,
@@ -53,43 +57,31 @@ static bool request_parse(struct request *request, const struct syntax *syntax, 
     request->cluster.port = target->port;
     request->cluster.client = target->options;
     request->path = arguments[0];
+    request->at_ms = RESTORE_POINT_LATEST;
     signal(SIGXFSZ, SIG_IGN); /* A file size limit then shows as a failed write. */
-    return true;
+    return request->at == NULL || times_parse_time(request->at, &request->at_ms) ||
+           flags_refuse(syntax->subcommand,
+                        "--at needs a time such as 2026-01-31T12:00:00Z, '2026-01-31 12:00' in the "
+                        "local zone, or seconds since 1970, not '%s'",
+                        request->at);
 }
 
-/* Print the size and the time of a backup, and end the line. */
-static void print_summary(const struct manifest *manifest)
+/* Set request->location. Return false after printing an error. request_close must follow. */
+static bool request_open(struct request *request, const char *name)
 {
-    time_t seconds = (time_t)(manifest->wall_ms / 1000);
-    struct tm fields = {0};
-    char time_text[32] = "";
-    uint64_t size = 0;
-
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
-        size += manifest->files[i].size;
-    }
-    (void)gmtime_r(&seconds, &fields);
-    (void)strftime(time_text, sizeof(time_text), "%Y-%m-%d %H:%M:%S UTC", &fields);
-    printf("%" PRIu64 " keys, %" PRIu64 " function libraries, %" PRIu64 " bytes, as of %s\n",
-           manifest->keys, manifest->libraries, size, time_text);
+    request->location = location_new(
+        &(struct location_options){request->cluster.subcommand, name, request->key_path});
+    layers_init(&request->layers, request->location);
+    return request->location != NULL;
 }
 
-/* Return false after printing why the backup cannot be used, followed by `consequence`. */
-static bool verify(const struct request *request, const char *consequence,
-                   struct manifest *manifest)
+static void request_close(struct request *request)
 {
-    struct arena arena;
-
-    arena_init(&arena, 4096);
-    const char *problem = backup_verify(request->path, manifest, &arena);
-    if (problem != NULL) {
-        fprintf(stderr, "ringfort %s: %s%s\n", request->cluster.subcommand, problem, consequence);
-    }
-    arena_release(&arena);
-    return problem == NULL;
+    layers_release(&request->layers);
+    location_free(request->location);
 }
 
-/* Return the exit status of a dump that has left out `count` corrupt collections. */
+/* Return the exit status of a subcommand that has left out `count` corrupt collections. */
 static int report_corrupt_keys(const struct request *request, uint64_t count)
 {
     if (count == 0) {
@@ -101,86 +93,182 @@ static int report_corrupt_keys(const struct request *request, uint64_t count)
     return EXIT_KEYS_REPORTED;
 }
 
+/* The finished file is renamed into place, which would replace a link such as /dev/stdout. */
+static bool check_export_path(const char *subcommand, const char *path)
+{
+    struct stat status;
+
+    return path == NULL || lstat(path, &status) != 0 || S_ISREG(status.st_mode) ||
+           flags_refuse(subcommand, "%s exists and is not a regular file", path);
+}
+
+static bool parse_duration(const char *flag, const char *text, int64_t *duration_ms)
+{
+    return text == NULL || times_parse_duration(text, duration_ms) ||
+           flags_refuse("backup", "%s needs a duration such as 30s, 1m, 12h or 7d, not '%s'", flag,
+                        text);
+}
+
 int backup_main(int count, char **arguments)
 {
     struct request request = {0};
-    const struct flag flags[] = {{"--verify", .is_set = &request.verifies},
+    struct backup_options options = {0};
+    const char *every = NULL, *retain = NULL;
+    bool verifies = false, lists = false, shows_users = false;
+    const struct flag flags[] = {{"--every", .text = &every},
+                                 {"--retain", .text = &retain},
+                                 {"--full", .is_set = &options.is_full},
+                                 {"--last", .is_set = &options.is_last},
+                                 {"--export", .text = &options.export_path},
+                                 {"--verify", .is_set = &verifies},
+                                 {"--list", .is_set = &lists},
+                                 {"--users", .is_set = &shows_users},
+                                 {"--at", .text = &request.at},
+                                 {"--key-file", .text = &request.key_path},
                                  {"--nodes", .text = &request.cluster.nodes},
                                  {0}};
-    const struct syntax syntax = {"backup", flags, 1, 1, .missing = "DIR is missing"};
-    struct manifest manifest;
+    const struct syntax syntax = {"backup", flags, 1, 1, .missing = "LOCATION is missing"};
     uint64_t corrupt_keys = 0;
 
     if (!request_parse(&request, &syntax, count, arguments)) {
-        return 2;
+        return EXIT_USAGE;
     }
-    if (!request.verifies) {
+    bool reads = verifies || lists || shows_users;
+    bool writes = every != NULL || retain != NULL || options.is_full || options.is_last ||
+                  options.export_path != NULL;
+    const char *problem =
+        verifies + lists + shows_users + writes > 1
+            ? "--verify, --list and --users exclude each other and the options of a new snapshot"
+        : request.at != NULL && !verifies && !shows_users ? "--at needs --verify or --users"
+        : every != NULL && options.is_last                ? "--every and --last exclude each other"
+                                                          : NULL;
+    options.retain_ms = every != NULL ? (int64_t)(RETAIN_DAYS * MS_PER_DAY) : 0;
+    if (!(problem == NULL || flags_refuse("backup", "%s", problem)) ||
+        !parse_duration("--every", every, &options.every_ms) ||
+        !parse_duration("--retain", retain, &options.retain_ms)) {
+        return EXIT_USAGE;
+    }
+    bool is_ok = request_open(&request, request.path);
+    if (is_ok && reads) {
+        is_ok = layers_load(&request.layers) &&
+                (lists         ? inspect_list(&request.layers)
+                 : shows_users ? inspect_users(&request.layers, request.at_ms)
+                               : inspect_verify(&request.layers, request.at_ms, &corrupt_keys));
+    } else if (is_ok) {
         catch_signals();
+        options.cluster = request.cluster;
+        options.location = request.location;
+        is_ok = check_export_path("backup", options.export_path) && backup_run(&options);
     }
-    if (!(request.verifies
-              ? verify(&request, "", &manifest)
-              : backup_create(&request.cluster, request.path, &manifest, &corrupt_keys))) {
-        return 1;
+    request_close(&request);
+    return is_ok ? report_corrupt_keys(&request, corrupt_keys) : 1;
+}
+
+static int restore(struct request *request, const struct restore_options *options)
+{
+    struct restore_point *point =
+        request_open(request, request->path) && layers_load(&request->layers)
+            ? restore_point_new(&request->layers, request->at_ms)
+            : NULL;
+    struct restore_result result;
+    char time[LAYER_TIME_SIZE];
+    bool is_ok = point != NULL && restore_run(options, point, &result);
+
+    if (is_ok) {
+        printf("Restored %" PRIu64 " keys", result.counts.keys);
+        if (options->existing == EXISTING_UNUSED) {
+            printf(", %" PRIu64 " function libraries and %" PRIu64 " users",
+                   result.counts.libraries, result.users);
+        } else if (options->existing == EXISTING_KEPT) {
+            printf(" and kept %" PRIu64 " existing keys", result.counts.kept);
+        }
+        printf("; %" PRIu64 " keys had expired. The snapshot is from %s.\n", result.counts.expired,
+               layer_format_time(restore_point_time_ms(point), time));
     }
-    printf("The backup in %s is %s: ", request.path,
-           request.verifies   ? "intact"
-           : corrupt_keys > 0 ? "usable"
-                              : "complete");
-    print_summary(&manifest);
-    return report_corrupt_keys(&request, corrupt_keys);
+    restore_point_free(point);
+    request_close(request);
+    return is_ok ? report_corrupt_keys(request, result.corrupt_keys) : 1;
 }
 
 int restore_main(int count, char **arguments)
 {
-    const struct syntax syntax = {"restore", NULL, 1, 1, .missing = "DIR is missing"};
     struct request request = {0};
-    struct manifest manifest;
-    struct restore_result result;
+    struct restore_options options = {.database = RESTORE_ANY_DATABASE,
+                                      .into = RESTORE_ANY_DATABASE};
+    bool keeps = false, replaces = false;
+    const struct flag flags[] = {
+        {"--at", .text = &request.at},
+        {"--key-file", .text = &request.key_path},
+        {"--db", .integer = &options.database, .max = OPTIONS_DATABASES_COUNT - 1},
+        {"--into", .integer = &options.into, .max = OPTIONS_DATABASES_COUNT - 1},
+        {"--match", .text = &options.pattern},
+        {"--keep", .is_set = &keeps},
+        {"--replace", .is_set = &replaces},
+        {0}};
+    const struct syntax syntax = {"restore", flags, 1, 1, .missing = "LOCATION is missing"};
 
     if (!request_parse(&request, &syntax, count, arguments)) {
-        return 2;
+        return EXIT_USAGE;
     }
-    const struct restore_options options = {request.cluster.host, request.cluster.port,
-                                            request.cluster.client, request.path};
-    if (!verify(&request, "; nothing was written", &manifest) ||
-        !restore_run(&options, &manifest, &result)) {
-        return 1;
+    bool has_database = options.database != RESTORE_ANY_DATABASE;
+    if ((keeps && replaces) || (options.into != RESTORE_ANY_DATABASE && !has_database)) {
+        (void)flags_refuse("restore", keeps && replaces
+                                          ? "--keep and --replace exclude each other"
+                                          : "--into needs --db, the database in the backup");
+        return EXIT_USAGE;
     }
-    printf("Restored %" PRIu64 " keys, %" PRIu64 " function libraries and %" PRIu64
-           " users; %" PRIu64 " keys had expired.\n",
-           result.keys, result.libraries, result.users, result.expired);
-    return 0;
+    options.host = request.cluster.host;
+    options.port = request.cluster.port;
+    options.client = request.cluster.client;
+    options.existing = replaces                                           ? EXISTING_REPLACED
+                       : keeps || has_database || options.pattern != NULL ? EXISTING_KEPT
+                                                                          : EXISTING_UNUSED;
+    return restore(&request, &options);
+}
+
+static bool export_backup(struct request *request, const char *name,
+                          const struct dump_options *options, struct dump_result *result)
+{
+    bool is_ok = request_open(request, name) && layers_load(&request->layers) &&
+                 inspect_export(&request->layers, request->at_ms, options, result);
+
+    request_close(request);
+    return is_ok;
 }
 
 int export_main(int count, char **arguments)
 {
     struct request request = {0};
-    const char *format = "redis";
-    const struct flag flags[] = {
-        {"--format", .text = &format}, {"--nodes", .text = &request.cluster.nodes}, {0}};
+    const char *format = "redis", *from = NULL;
+    const struct flag flags[] = {{"--format", .text = &format},
+                                 {"--nodes", .text = &request.cluster.nodes},
+                                 {"--from", .text = &from},
+                                 {"--at", .text = &request.at},
+                                 {"--key-file", .text = &request.key_path},
+                                 {0}};
     const struct syntax syntax = {"export", flags, 1, 1, .missing = "FILE is missing"};
     struct dump_result result;
-    struct stat status;
 
     if (!request_parse(&request, &syntax, count, arguments)) {
-        return 2;
+        return EXIT_USAGE;
     }
     bool is_for_valkey = strcmp(format, "valkey") == 0;
     if (!is_for_valkey && strcmp(format, "redis") != 0) {
         fprintf(stderr, "ringfort export: --format must be redis or valkey\n");
-        return 2;
+        return EXIT_USAGE;
     }
-    /* The finished file is renamed into place, which would replace a link such as /dev/stdout. */
-    if (lstat(request.path, &status) == 0 && !S_ISREG(status.st_mode)) {
-        fprintf(stderr, "ringfort export: %s exists and is not a regular file\n", request.path);
-        return 1;
+    if (from == NULL && (request.at != NULL || request.key_path != NULL)) {
+        fprintf(stderr, "ringfort export: --at and --key-file need --from\n");
+        return EXIT_USAGE;
     }
     catch_signals();
     const struct dump_options options = {.cluster = request.cluster,
                                          .verb = "exporting",
                                          .data_path = request.path,
                                          .is_for_valkey = is_for_valkey};
-    if (!dump_cluster(&options, &result)) {
+    if (!check_export_path("export", request.path) ||
+        !(from != NULL ? export_backup(&request, from, &options, &result)
+                       : dump_cluster(&options, &result))) {
         return 1;
     }
     printf("Exported %" PRIu64 " keys and %" PRIu64 " function libraries to %s.\n", result.keys,

@@ -98,29 +98,46 @@ static const struct subcommand SUBCOMMANDS[] = {
      "also does this automatically, within deleted-data-max-age-s.\n"
      "--all compacts all members of the cluster, one after another. Ctrl-C cancels the "
      "compaction. The exit status is 0 if every node was compacted."},
-    {"backup", backup_main, "backup [-h HOST] [-p PORT] [--nodes LIST] [--verify] DIR",
+    {"backup", backup_main,
+     "backup [-h HOST] [-p PORT] [--every DURATION] [--verify] [OPTION ...] LOCATION",
      "Back up a running cluster, or verify a backup.",
-     "Writes a consistent snapshot of the whole cluster to DIR, which must be new or empty. The "
-     "backup holds every write that was acknowledged before it began, and each transaction "
-     "completely or not at all. The cluster keeps serving clients, and a node may fail meanwhile. "
-     "A corrupt collection is named and left out, and the exit status is then 3.\n"
+     "Adds a consistent snapshot of the whole cluster to the backup in LOCATION: a directory, "
+     "s3://BUCKET/PATH or rclone:REMOTE:PATH. The first snapshot is full, and later ones store "
+     "what has changed, until a full one pays again or --full asks for it. A snapshot holds every "
+     "write that was acknowledged before it began, and each transaction completely or not at all. "
+     "After an interruption, the same command continues.\n"
+     "--every DURATION, such as 1m, keeps adding snapshots. --retain DURATION deletes what no "
+     "restore to a time within that period needs; the default is 7d with --every, and otherwise "
+     "nothing is deleted. --last says that no snapshot will follow, so the cluster need not keep "
+     "its log of changes. --key-file FILE encrypts with a key from age-keygen. --export FILE also "
+     "writes the same snapshot as an RDB file.\n"
      "The subcommand connects to every member, at the addresses that the node at HOST (default "
      "127.0.0.1) and PORT (default 6379) reports. --nodes HOST:PORT,HOST:PORT... replaces those "
      "addresses.\n"
-     "--verify checks the existing backup in DIR instead, and needs no cluster. The exit status is "
-     "0 only if the backup is complete and intact."},
-    {"restore", restore_main, "restore [-h HOST] [-p PORT] DIR",
-     "Load a backup into an empty cluster of any size.",
-     "Verifies the backup in DIR, and then writes its keys, function libraries and users to the "
-     "cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). Nothing is written "
-     "if the backup is damaged or incomplete, or if the cluster has any key.\n"
-     "The key ringfort:restore-in-progress exists until the restore has finished. After an "
-     "interruption, run the same command again."},
-    {"export", export_main, "export [-h HOST] [-p PORT] [--nodes LIST] [--format NAME] FILE",
+     "Three options need no cluster. --list shows the snapshots, and --users the users in the "
+     "latest one. --verify checks the files of all snapshots, and decodes the latest one. --at "
+     "TIME selects another. The exit status is 1 if anything is damaged or missing, and 3 if a "
+     "collection was corrupt in the cluster."},
+    {"restore", restore_main, "restore [-h HOST] [-p PORT] [--at TIME] [OPTION ...] LOCATION",
+     "Load a backup into an empty cluster, or a part of it into any cluster.",
+     "Verifies the latest snapshot in LOCATION, and then writes its keys, function libraries and "
+     "users to the cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). "
+     "Nothing is written if the snapshot is damaged, or if the cluster has any key. The key "
+     "ringfort:restore-in-progress exists until the restore has finished. After an interruption, "
+     "run the same command again.\n"
+     "--at TIME selects the last snapshot at or before a time such as 2026-01-31T12:00:00Z. A time "
+     "without a zone is local. --key-file FILE names the key of an encrypted backup.\n"
+     "The following options restore only keys, and into a cluster that is in use. --db N selects a "
+     "database, and --into N writes its keys to another one. --match PATTERN selects keys as SCAN "
+     "does. --keep leaves the keys that exist as they are, which is the default, and --replace "
+     "replaces them."},
+    {"export", export_main,
+     "export [-h HOST] [-p PORT] [--nodes LIST] [--from LOCATION] [--format NAME] FILE",
      "Write all data to an RDB file that Redis can load.",
      "Writes a consistent snapshot of the cluster's keys and function libraries to FILE, for Redis "
-     "7.0 or later and Valkey. The options are those of `ringfort backup`. An existing FILE is "
-     "replaced once the new one is complete.\n"
+     "7.0 or later and Valkey. An existing FILE is replaced once the new one is complete. --nodes "
+     "is as for `ringfort backup`. --from LOCATION reads a backup instead of a cluster, with --at "
+     "and --key-file as for `ringfort restore`.\n"
      "If a hash has field TTLs, the file needs Redis 7.4 or later, or with --format valkey, Valkey "
      "9 or later. Neither server reads the other's format. The default is --format redis.\n"
      "RDB has one value per key. A key with several siblings is exported with the value that GET "

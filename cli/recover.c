@@ -87,7 +87,7 @@ static int recover_members(const struct recover *recover)
 
 static const char CONSEQUENCES[] =
     "If W replicas have lost synced data or are absent, the last transactions may be applied in\n"
-    "part, and a collection that they changed may be corrupt. `ringfort backup` names such keys,\n"
+    "part, and a collection that they changed may be corrupt. `ringfort export` names such keys,\n"
     "and DEL removes them.\n"
     "The node first merges what the other members have left, so start all of them.\n"
     "A member that is down at that time may have the better copy. It must not return with its\n"

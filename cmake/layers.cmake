@@ -12,6 +12,7 @@ set(OUTSIDE_redis_script PkgConfig::LUA)
 set(OUTSIDE_node_tls OpenSSL::SSL)
 set(OUTSIDE_node_http PkgConfig::MICROHTTPD)
 set(OUTSIDE_node_io rf_storage_rocks PkgConfig::UV PkgConfig::INIH PkgConfig::HIREDIS)
+set(OUTSIDE_cli_backup ${ZSTD_LIBRARY})
 
 function(folder_library name)
   cmake_parse_arguments(PARSE_ARGV 1 arg "" "" "FILES;LINK")

@@ -31,7 +31,8 @@ LIBRARIES = (
     (r"msgpack(\.h|/)", ("base/schema.c", "redis/script/lib_msgpack.c")),
     (r"lua[a-z-]*\.h|lauxlib\.h", ("redis/script/",)),
     (r"rocksdb/", ("storage/rocks.c", "storage/rocks_")),
-    (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "cli/backup/manifest.c", "node/http/", "node/tls/")),
+    (r"zstd\.h", ("cli/backup/frame.c",)),
+    (r"xxhash\.h|openssl/", ("base/base64.c", "base/hash.c", "cli/backup/legacy.c", "node/http/", "node/tls/")),
     (r"(uv|ini|hiredis|microhttpd)(\.h|/)", ("node/http/", "node/io/", "cli/")),
 )
 BANNED = {

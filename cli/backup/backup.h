@@ -1,14 +1,30 @@
-/* cli/backup/backup.h - creates and verifies a backup directory (manifest.h). */
+/* cli/backup/backup.h - adds snapshots of a running cluster to a backup (layers.h).
+ *
+ * A snapshot builds on the newest layer, whose cursors tell the reader what has been stored. The
+ * backup holds the cluster's dot log from before each snapshot, and moves the hold once the
+ * snapshot is stored. A lost hold only costs time, because the reader then takes whole partitions.
+ *
+ * A new chain begins if the increments of the old one have outgrown its full snapshot, if it has
+ * BACKUP_DEPTH_MAX layers, or if it lacks a file. */
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"
-#include "cli/backup/manifest.h"
+#include "cli/backup/location.h"
 
-/* Back up a running cluster into `directory`, which must be new or empty, and fill in `manifest`.
- * `corrupt_keys` receives the number of corrupt collections, which are printed and left out. Return
- * false after printing an error and removing what was written. */
-MUST_CHECK bool backup_create(const struct cluster_snapshot_options *cluster, const char *directory,
-                              struct manifest *manifest, uint64_t *corrupt_keys);
-/* Check the checksums and the structure of every file, and fill in `manifest`. Return NULL, or the
- * problem as a text from `arena`. */
-const char *backup_verify(const char *directory, struct manifest *manifest, struct arena *arena);
+enum { BACKUP_DEPTH_MAX = 2000 };
+
+/* The pointers are borrowed. */
+struct backup_options {
+    struct cluster_snapshot_options cluster;
+    struct location *location;
+    bool is_full;            /* The first snapshot begins a new chain. */
+    bool is_last;            /* No snapshot will follow, so the hold is released. */
+    int64_t every_ms;        /* The period of the snapshots, or 0 for one snapshot. */
+    int64_t retain_ms;       /* For how long the past stays restorable, or 0 to delete nothing. */
+    const char *export_path; /* If not NULL, each snapshot is also exported to this file. */
+};
+
+/* Add a snapshot and print a summary, or do so periodically until an interruption. A periodic
+ * backup prints its failures and tries again, unless the location cannot take this cluster's
+ * snapshots. Return false after printing an error. */
+MUST_CHECK bool backup_run(const struct backup_options *options);

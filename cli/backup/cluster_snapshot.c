@@ -314,14 +314,21 @@ static void forget_snapshot(struct cluster_snapshot *snapshot)
     snapshot_sources_release(&snapshot->sources);
 }
 
+void cluster_snapshot_disconnect(struct cluster_snapshot *snapshot)
+{
+    for (unsigned i = 0; i < snapshot->members_count; i++) {
+        member_exclude(&snapshot->members[i], "it has not been contacted");
+        member_disconnect(&snapshot->members[i]);
+    }
+    snapshot->is_refused = false;
+}
+
 void cluster_snapshot_free(struct cluster_snapshot *snapshot)
 {
     if (snapshot == NULL) {
         return;
     }
-    for (unsigned i = 0; i < snapshot->members_count; i++) {
-        member_disconnect(&snapshot->members[i]);
-    }
+    cluster_snapshot_disconnect(snapshot);
     forget_snapshot(snapshot);
     mem_free(snapshot->members);
     mem_free(snapshot);

@@ -33,6 +33,8 @@ struct cluster_snapshot *cluster_snapshot_new(const struct cluster_snapshot_opti
                                               struct progress *progress);
 /* Close the connections and free everything. NULL is allowed. */
 void cluster_snapshot_free(struct cluster_snapshot *snapshot);
+/* Close the connections, which releases the snapshot. The members stay known. */
+void cluster_snapshot_disconnect(struct cluster_snapshot *snapshot);
 /* Take a snapshot, which replaces the previous one, and warn of each member that takes no part.
  * Wait some seconds if a partition lacks a quorum. Return false after printing an error, or
  * silently after an interruption. */

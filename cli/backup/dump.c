@@ -1,5 +1,6 @@
 #include "cli/backup/dump.h"
 
+#include "cli/backup/converter.h"
 #include "cli/bulk/rdb_writer.h"
 #include "quorum/record/counter.h"
 #include "quorum/record/key.h"
@@ -11,9 +12,8 @@
 
 #include <errno.h>
 #include <stdio.h>
-#include <stdlib.h>
 
-enum { SNAPSHOTS_MAX = 3, KEEP_SIZE = 1 << 20, QUOTED_SIZE_MAX = 200 };
+enum { SNAPSHOTS_MAX = 3, KEEP_SIZE = 1 << 20 };
 
 /* The state of one pass over a snapshot. */
 struct dump {
@@ -22,31 +22,22 @@ struct dump {
     struct progress *progress;
     struct snapshot_reader *reader;
     struct exporter *exporter;
-    struct rdb_writer *data, *siblings;
+    struct rdb_writer *data;
     struct buf text;    /* The bytes of one string, or one type byte. */
     struct arena arena; /* The memory of one key. */
 };
 
 static void report_key(struct dump *dump, const struct key_parts *key, const char *text)
 {
-    progress_clear(dump->progress);
-    fprintf(stderr, "ringfort %s: database %u, key \"", dump->options->cluster.subcommand,
-            key->database);
-    for (size_t i = 0; i < MIN(key->user.size, (size_t)QUOTED_SIZE_MAX); i++) {
-        uint8_t byte = key->user.data[i];
-        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c",
-                byte);
-    }
-    fprintf(stderr, "%s\": %s\n", key->user.size > QUOTED_SIZE_MAX ? "..." : "", text);
+    value_report(dump->options->cluster.subcommand, dump->progress, key->database, key->user, text);
 }
 
-/* Show the progress, and return false after an interruption or if a file cannot be written. */
+/* Show the progress, and return false after an interruption or if the file cannot be written. */
 static bool proceed(struct dump *dump)
 {
     progress_update(dump->progress, dump->options->verb, dump->result->keys,
                     dump->reader->partitions_done, dump->reader->sources->partitions_count);
-    return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0 &&
-           (dump->siblings == NULL || rdb_writer_error(dump->siblings) == 0);
+    return !*dump->options->cluster.is_interrupted && rdb_writer_error(dump->data) == 0;
 }
 
 /* Return the dialect of the hashes that have field TTLs. */
@@ -55,28 +46,28 @@ static enum rdb_dialect dialect_of(const struct dump *dump)
     return dump->options->is_for_valkey ? RDB_VALKEY : RDB_REDIS;
 }
 
-static void begin_key(struct dump *dump, struct rdb_writer *file, const struct key_parts *key,
-                      const struct version *value)
+static void begin_key(struct dump *dump, const struct key_parts *key, const struct version *value)
 {
     buf_clear_shrink(&dump->text, KEEP_SIZE);
     if (page_head_ttls(value->type, value->payload).count > 0) {
         buf_put_u8(&dump->text, rdb_hash_type_byte(dialect_of(dump)));
-        rdb_writer_set_dialect(file, dialect_of(dump));
+        rdb_writer_set_dialect(dump->data, dialect_of(dump));
         dump->result->keys_with_field_ttls++;
     } else {
         buf_put_u8(&dump->text, (uint8_t)data_type_of(value->type)->rdb_type);
     }
-    rdb_writer_begin_key(file, key->database, key->user, value->expiry_ms, dump->text.data[0]);
+    rdb_writer_begin_key(dump->data, key->database, key->user, value->expiry_ms,
+                         dump->text.data[0]);
     buf_clear(&dump->text);
 }
 
-static void write_string(struct dump *dump, struct rdb_writer *file, const struct key_parts *key,
+static void write_string(struct dump *dump, const struct key_parts *key,
                          const struct version *value)
 {
-    begin_key(dump, file, key, value);
+    begin_key(dump, key, value);
     buf_put_bytes(&dump->text, value->payload);
     rdb_wrap_string(&dump->text, 0);
-    rdb_writer_append(file, buf_bytes(&dump->text));
+    rdb_writer_append(dump->data, buf_bytes(&dump->text));
 }
 
 static bool append_part(void *context, struct bytes part)
@@ -89,7 +80,7 @@ static bool append_part(void *context, struct bytes part)
 
 static bool write_paged(struct dump *dump, const struct key_parts *key, const struct version *head)
 {
-    begin_key(dump, dump->data, key, head);
+    begin_key(dump, key, head);
     if (exporter_convert(dump->exporter, head, (struct export_sink){append_part, dump})) {
         return true;
     }
@@ -105,43 +96,16 @@ static bool write_paged(struct dump *dump, const struct key_parts *key, const st
     return true;
 }
 
-static int compare_rank(const void *a, const void *b)
-{
-    return version_compare_rank(a, b);
-}
-
-/* Return the live values of a key from the oldest to the newest, or none if no causal write is
- * among them. */
-static struct version *find_siblings(struct dump *dump, const struct object *object,
-                                     uint32_t *count)
-{
-    struct version *siblings = ARENA_ARRAY(&dump->arena, struct version, object->versions_count);
-    bool is_causal = false;
-
-    *count = 0;
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        const struct version *version = &object->versions[i];
-        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
-            !version_is_gone(version, dump->result->wall_ms)) {
-            is_causal = is_causal || (version->flags & VERSION_CAUSAL) != 0;
-            siblings[(*count)++] = *version;
-        }
-    }
-    *count = is_causal ? *count : 0;
-    qsort(siblings, *count, sizeof(*siblings), compare_rank);
-    return siblings;
-}
-
 /* Write a key whose visible value is `shown`. */
 static bool write_key(struct dump *dump, const struct key_parts *key, const struct object *object,
                       const struct version *shown)
 {
-    uint32_t count;
-    struct version *siblings = find_siblings(dump, object, &count);
     bool is_head = version_is_head(shown);
+    uint32_t count;
 
+    (void)value_siblings(object, dump->result->wall_ms, &dump->arena, &count);
     dump->result->keys++;
-    if ((dump->siblings == NULL || is_head) && count + is_head > 1) {
+    if (count + is_head > 1) {
         report_key(dump, key,
                    "only the newest sibling was written, because RDB has one value per key");
         dump->result->incomplete_keys++;
@@ -149,14 +113,7 @@ static bool write_key(struct dump *dump, const struct key_parts *key, const stru
     if (is_head) {
         return write_paged(dump, key, shown);
     }
-    if (dump->siblings == NULL || count == 0) {
-        write_string(dump, dump->data, key, shown);
-        return true;
-    }
-    siblings[count - 1] = *shown; /* This value includes the key's counters. */
-    for (uint32_t i = 0; i < count; i++) {
-        write_string(dump, dump->siblings, key, &siblings[i]);
-    }
+    write_string(dump, key, shown);
     return true;
 }
 
@@ -187,44 +144,33 @@ static bool visit(void *context, struct bytes stored_key, const struct object *o
 }
 
 /* Return true if `error` is 0. Otherwise print it. */
-static bool check_file(struct dump *dump, const char *path, int error)
+static bool check_file(struct dump *dump, int error)
 {
     if (error != 0) {
         progress_clear(dump->progress);
         fprintf(stderr, "ringfort %s: cannot write %s: %s\n", dump->options->cluster.subcommand,
-                path, strerror(error));
+                dump->options->data_path, strerror(error));
     }
     return error == 0;
-}
-
-static bool open_file(struct dump *dump, const char *path, struct rdb_writer **file)
-{
-    *file = path == NULL ? NULL : rdb_writer_new(path);
-    return path == NULL || *file != NULL || check_file(dump, path, errno);
-}
-
-static bool end_file(struct dump *dump, const char *path, struct rdb_writer *file, bool is_complete)
-{
-    return file == NULL ||
-           check_file(dump, path, is_complete ? rdb_writer_finish(file) : rdb_writer_error(file));
 }
 
 static bool write_snapshot(struct dump *dump)
 {
     const struct dump_options *options = dump->options;
     const struct snapshot_sources *sources = dump->reader->sources;
-    bool is_ok = open_file(dump, options->data_path, &dump->data) &&
-                 open_file(dump, options->siblings_path, &dump->siblings);
 
+    if ((dump->data = rdb_writer_new(options->data_path)) == NULL) {
+        return check_file(dump, errno);
+    }
     *dump->result = (struct dump_result){.wall_ms = sources->wall_ms};
-    memcpy(dump->result->cluster_id, sources->cluster_id, sizeof(sources->cluster_id));
     dump->exporter = exporter_new(export_pages_of(dump->reader), dialect_of(dump));
     buf_init(&dump->text, SIZE_MAX);
     arena_init(&dump->arena, 4096);
     progress_begin(dump->progress);
-    is_ok = is_ok && snapshot_reader_scan(dump->reader, (struct snapshot_visitor){visit, dump});
-    is_ok = end_file(dump, options->siblings_path, dump->siblings, is_ok) && is_ok;
-    is_ok = end_file(dump, options->data_path, dump->data, is_ok) && is_ok;
+    bool is_ok = snapshot_reader_scan(dump->reader, (struct snapshot_visitor){visit, dump});
+    is_ok =
+        check_file(dump, is_ok ? rdb_writer_finish(dump->data) : rdb_writer_error(dump->data)) &&
+        is_ok;
     progress_clear(dump->progress);
     if (is_ok) {
         progress_end(dump->progress, options->verb, dump->result->keys);
@@ -232,7 +178,6 @@ static bool write_snapshot(struct dump *dump)
     arena_release(&dump->arena);
     buf_release(&dump->text);
     exporter_free(dump->exporter);
-    rdb_writer_free(dump->siblings);
     rdb_writer_free(dump->data);
     return is_ok;
 }
@@ -261,12 +206,6 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
                             .result = result,
                             .progress = &progress,
                             .reader = cluster_snapshot_reader(snapshot)};
-        if (options->users != NULL) {
-            buf_clear(options->users);
-            if (!cluster_snapshot_list_users(snapshot, options->users)) {
-                break;
-            }
-        }
         is_done = write_snapshot(&dump);
         goes_on = dump.reader->failure == SNAPSHOT_FAILURE_QUORUM && count < SNAPSHOTS_MAX;
         cluster_snapshot_print_failure(snapshot, goes_on ? "starting again with a new snapshot"
@@ -274,14 +213,8 @@ bool dump_cluster(const struct dump_options *options, struct dump_result *result
     }
     if (!is_done && *options->cluster.is_interrupted) {
         progress_clear(&progress);
-        fprintf(stderr, "ringfort %s: interrupted; the unfinished files were removed\n",
+        fprintf(stderr, "ringfort %s: interrupted; the unfinished file was removed\n",
                 options->cluster.subcommand);
-    }
-    if (is_done && options->complete != NULL) {
-        is_done = options->complete(options->context, result);
-        if (is_done) {
-            cluster_snapshot_record_backup(snapshot, result->wall_ms);
-        }
     }
     cluster_snapshot_free(snapshot);
     return is_done;

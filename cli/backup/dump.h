@@ -1,28 +1,16 @@
-/* cli/backup/dump.h - writes the keys and function libraries of a running cluster to RDB files.
+/* cli/backup/dump.h - writes the keys and function libraries of a running cluster to an RDB file.
  *
- * RDB has one value per key, so it cannot express the siblings of causal writes. A backup puts
- * causally written keys into a second RDB file, in which a key appears once per sibling, oldest
- * first. An export writes only the value that GET returns, and reports the keys that had more. */
+ * RDB has one value per key, so it cannot express the siblings of causal writes. The file has only
+ * the value that GET returns, and the keys that had more are reported. */
 #pragma once
 
 #include "cli/backup/cluster_snapshot.h"
-
-/* The key in database 0 that exists while a restore is unfinished. It is never dumped. */
-#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
-
-struct dump_result;
 
 struct dump_options {
     struct cluster_snapshot_options cluster;
     const char *verb; /* For the progress line. */
     const char *data_path;
-    bool is_for_valkey;        /* Field TTLs are written for Valkey 9 instead of Redis 7.4. */
-    const char *siblings_path; /* NULL for an export. */
-    struct buf *users;         /* If not NULL, it receives the lines of RF.USERS. */
-    /* If not NULL, this function makes the written files a backup, whose time is then recorded in
-     * the cluster. It returns false after printing an error. */
-    bool (*complete)(void *context, const struct dump_result *result);
-    void *context;
+    bool is_for_valkey; /* Field TTLs are written for Valkey 9 instead of Redis 7.4. */
 };
 
 struct dump_result {
@@ -31,7 +19,6 @@ struct dump_result {
     uint64_t corrupt_keys;    /* The corrupt collections, which were left out. */
     uint64_t keys_with_field_ttls;
     int64_t wall_ms; /* When the snapshot was taken, in Unix ms. */
-    uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
 };
 
 /* Take a snapshot of the cluster and write it durably. If too many members fail meanwhile, start

@@ -1,244 +1,145 @@
+/* cli/backup/manifest.c - the file that describes one layer of a backup. */
 #include "cli/backup/manifest.h"
 
 #include "base/hash.h"
+#include "cli/backup/frame.h"
+#include "ring/slot.h"
 
-#include <errno.h>
-#include <fcntl.h>
-#include <inttypes.h>
-#include <openssl/evp.h>
-#include <stdio.h>
-#include <sys/stat.h>
-#include <unistd.h>
+#define HEADER "ringfort-backup 2\n"
 
-#define MANIFEST_NAME "MANIFEST"
+enum { HEADER_SIZE = sizeof(HEADER) - 1, SEGMENT_SIZE_MIN = 12 };
 
-enum { FORMAT = 1, TEXT_SIZE_MAX = 1024, READ_SIZE = 1 << 20 };
-
-static const char *const NAMES[BACKUP_FILES_COUNT] = {"data.rdb", "siblings.rdb", "users.acl"};
-
-const char *manifest_path(const char *directory, enum backup_file file, struct arena *arena)
+static void encode(const struct layer_name *name, const struct manifest *manifest, struct buf *out)
 {
-    return arena_printf(arena, "%s/%s", directory, NAMES[file]);
-}
-
-static const char *system_error(const char *verb, const char *path, struct arena *arena)
-{
-    return arena_printf(arena, "cannot %s %s: %s", verb, path, strerror(errno));
-}
-
-static void format_digest(const uint8_t digest[32], char text[MANIFEST_DIGEST_SIZE])
-{
-    for (size_t i = 0; i < 32; i++) {
-        snprintf(text + 2 * i, 3, "%02x", digest[i]);
+    buf_put_be64(out, name->id);
+    buf_put_be64(out, name->base_id);
+    buf_put(out, manifest->cluster_id, sizeof(manifest->cluster_id));
+    buf_put_be64(out, manifest->hold);
+    buf_put_varint(out, (uint64_t)manifest->wall_ms);
+    buf_put_varint(out, manifest->files_count);
+    frame_put_field(out, manifest->users);
+    buf_put_varint(out, manifest->partitions_count);
+    for (uint32_t p = 0; p < manifest->partitions_count; p++) {
+        buf_put_varint(out, manifest->partitions[p].replaced);
+        frame_put_field(out, manifest->partitions[p].cursor);
+    }
+    buf_put_varint(out, manifest->segments_count);
+    for (size_t i = 0; i < manifest->segments_count; i++) {
+        const struct manifest_segment *segment = &manifest->segments[i];
+        buf_put_varint(out, segment->stream);
+        buf_put_varint(out, segment->file);
+        buf_put_varint(out, segment->offset);
+        buf_put_varint(out, segment->size);
+        buf_put_be64(out, segment->checksum);
     }
 }
 
-/* Set the size and the digest of one file in `manifest`. */
-static const char *measure_file(const char *directory, enum backup_file index,
-                                struct manifest *manifest, struct progress *progress,
-                                struct arena *arena)
+bool manifest_put(struct location *location, const struct layer_name *name,
+                  const struct manifest *manifest)
 {
-    const char *path = manifest_path(directory, index, arena);
-    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A FIFO must not block. */
-    struct stat status = {0};
-    uint8_t digest[32];
-    uint64_t size = 0;
-    ssize_t got;
+    struct frame_codec codec = {0};
+    char file[LAYER_NAME_SIZE];
+    struct buf body, contents;
 
-    if (file < 0) {
-        return system_error("read", path, arena);
-    }
-    (void)fstat(file, &status);
-    uint8_t *block = mem_alloc(READ_SIZE);
-    EVP_MD_CTX *state = EVP_MD_CTX_new();
-    bool is_hashed = state != NULL && EVP_DigestInit_ex(state, EVP_sha256(), NULL) == 1;
-    progress_begin(progress);
-    while ((got = read(file, block, READ_SIZE)) > 0 && size <= (uint64_t)status.st_size) {
-        is_hashed = is_hashed && EVP_DigestUpdate(state, block, (size_t)got) == 1;
-        size += (uint64_t)got;
-        progress_update(progress, "computing checksums", 0, size, (uint64_t)status.st_size);
-    }
-    const char *problem = got < 0 ? system_error("read", path, arena) : NULL;
-    is_hashed = is_hashed && EVP_DigestFinal_ex(state, digest, NULL) == 1;
-    ASSERT(is_hashed);
-    manifest->files[index].size = size;
-    format_digest(digest, manifest->files[index].digest);
-    progress_clear(progress);
-    EVP_MD_CTX_free(state);
-    mem_free(block);
-    close(file);
-    return problem;
+    buf_init(&body, SIZE_MAX);
+    buf_init(&contents, SIZE_MAX);
+    encode(name, manifest, &body);
+    buf_put_bytes(&contents, BYTES_LITERAL(HEADER));
+    frame_put(&codec, buf_bytes(&body), &contents);
+    buf_put_be64(&contents, hash_xxh3(buf_bytes(&contents)));
+    bool is_ok = location_put(location, layer_manifest_name(name, file), buf_bytes(&contents));
+    buf_release(&contents);
+    buf_release(&body);
+    frame_codec_release(&codec);
+    return is_ok;
 }
 
-/* Set manifest->checksum, and return the text of the manifest. */
-static struct bytes format_manifest(struct manifest *manifest, struct arena *arena)
+static void decode_segments(struct reader *in, struct arena *arena, struct manifest *manifest)
 {
-    struct buf text = arena_buf(arena, TEXT_SIZE_MAX);
-    uint8_t digest[32];
+    uint64_t count = reader_varint(in);
 
-    buf_printf(&text,
-               "ringfort-backup %d\ncluster %s\ntime-ms %" PRId64 "\nkeys %" PRIu64
-               "\nlibraries %" PRIu64 "\n",
-               FORMAT, manifest->cluster_id, manifest->wall_ms, manifest->keys,
-               manifest->libraries);
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
-        buf_printf(&text, "file %s %" PRIu64 " %s\n", NAMES[i], manifest->files[i].size,
-                   manifest->files[i].digest);
+    in->failed |= count > reader_left(in) / SEGMENT_SIZE_MIN;
+    manifest->segments_count = in->failed ? 0 : count;
+    manifest->segments = ARENA_ARRAY(arena, struct manifest_segment, manifest->segments_count);
+    for (size_t i = 0; i < manifest->segments_count; i++) {
+        struct manifest_segment *segment = &manifest->segments[i];
+        uint64_t stream = reader_varint(in);
+        in->failed |= stream / MANIFEST_STREAMS_COUNT >= manifest->partitions_count;
+        segment->stream = (uint32_t)stream;
+        segment->file = reader_varint(in);
+        segment->offset = reader_varint(in);
+        segment->size = reader_varint(in);
+        segment->checksum = reader_be64(in);
     }
-    hash_sha256(buf_bytes(&text), digest);
-    format_digest(digest, manifest->checksum);
-    buf_printf(&text, "checksum %s\n", manifest->checksum);
-    return buf_bytes(&text);
 }
 
-/* -- Writing. */
-
-const char *manifest_write_file(const char *path, struct bytes contents, struct arena *arena)
+static bool decode(struct bytes body, const struct layer_name *name, struct arena *arena,
+                   struct manifest *manifest)
 {
-    int file = open(path, O_WRONLY | O_CREAT | O_EXCL | O_CLOEXEC, 0600);
-    ssize_t written = 0;
+    struct reader in = reader_of(body);
 
-    if (file < 0) {
-        return system_error("create", path, arena);
+    if (reader_be64(&in) != name->id || reader_be64(&in) != name->base_id) {
+        return false;
     }
-    for (size_t at = 0; at < contents.size && written >= 0; at += (size_t)written) {
-        written = write(file, contents.data + at, contents.size - at);
+    for (size_t i = 0; i < sizeof(manifest->cluster_id); i++) {
+        manifest->cluster_id[i] = reader_u8(&in);
     }
+    manifest->hold = reader_be64(&in);
+    manifest->wall_ms = (int64_t)reader_varint(&in);
+    manifest->files_count = reader_varint(&in);
+    manifest->users = frame_field(&in);
+    uint64_t count = reader_varint(&in);
+    if (count > SLOTS_COUNT || !slot_partitions_count_valid((uint32_t)count)) {
+        return false;
+    }
+    manifest->partitions_count = (uint32_t)count;
+    manifest->partitions = ARENA_ARRAY(arena, struct manifest_partition, count);
+    for (uint32_t p = 0; p < count; p++) {
+        manifest->partitions[p].replaced = (uint32_t)reader_varint(&in);
+        manifest->partitions[p].cursor = frame_field(&in);
+    }
+    decode_segments(&in, arena, manifest);
+    return !in.failed;
+}
+
+/* Return NULL, or what is wrong with the file. */
+static const char *unpack(struct bytes contents, const struct layer_name *name, struct arena *arena,
+                          struct manifest *manifest)
+{
+    size_t size = contents.size - sizeof(uint64_t);
+    struct frame_codec codec = {0};
+    struct buf body;
+
+    if (contents.size < HEADER_SIZE + sizeof(uint64_t) ||
+        be64_at(contents.data + size) != hash_xxh3((struct bytes){contents.data, size})) {
+        return "is damaged: its checksum is wrong";
+    }
+    if (memcmp(contents.data, HEADER, HEADER_SIZE) != 0) {
+        return "was written by a newer version of Ringfort";
+    }
+    struct bytes frames = {contents.data + HEADER_SIZE, size - HEADER_SIZE};
+    buf_init(&body, SIZE_MAX);
+    bool is_ok = frame_take(&codec, &frames, &body) &&
+                 decode(arena_copy_bytes(arena, buf_bytes(&body)), name, arena, manifest);
+    buf_release(&body);
+    frame_codec_release(&codec);
+    return is_ok ? NULL : "is malformed, or has been renamed";
+}
+
+enum location_result manifest_get(struct location *location, const struct layer *layer,
+                                  struct arena *arena, struct manifest *manifest)
+{
+    struct buf contents;
+
+    buf_init(&contents, SIZE_MAX);
+    enum location_result result = location_get(location, layer->file, &contents);
     const char *problem =
-        written < 0 || fsync(file) != 0 ? system_error("write", path, arena) : NULL;
-    close(file);
-    return problem;
-}
-
-static const char *sync_directory(const char *path, struct arena *arena)
-{
-    int file = open(path, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
-
-    if (file < 0) { /* A parent directory need not be readable. */
-        return errno == EACCES ? NULL : system_error("open", path, arena);
-    }
-    const char *problem = fsync(file) != 0 ? system_error("sync", path, arena) : NULL;
-    close(file);
-    return problem;
-}
-
-const char *manifest_write(const char *directory, struct manifest *manifest,
-                           struct progress *progress, struct arena *arena)
-{
-    const char *problem = sync_directory(directory, arena);
-
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT && problem == NULL; i++) {
-        problem = measure_file(directory, i, manifest, progress, arena);
-    }
-    if (problem == NULL) {
-        problem = manifest_write_file(arena_printf(arena, "%s/" MANIFEST_NAME, directory),
-                                      format_manifest(manifest, arena), arena);
-    }
-    problem = problem != NULL ? problem : sync_directory(directory, arena);
-    return problem != NULL ? problem
-                           : sync_directory(arena_printf(arena, "%s/..", directory), arena);
-}
-
-void manifest_remove_files(const char *directory, struct arena *arena)
-{
-    (void)unlink(arena_printf(arena, "%s/" MANIFEST_NAME, directory));
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
-        (void)unlink(manifest_path(directory, i, arena));
-    }
-}
-
-/* -- Verifying. */
-
-/* Return the next word of a manifest, and advance `*at` past its separator. */
-static struct bytes next_word(const char **at)
-{
-    const struct bytes word = {(const uint8_t *)*at, strcspn(*at, " \n")};
-
-    *at += word.size + ((*at)[word.size] != '\0');
-    return word;
-}
-
-/* Skip `skipped` words, and return the next one as a number, or 0. */
-static int64_t next_number(const char **at, unsigned skipped)
-{
-    int64_t number = 0;
-
-    for (unsigned i = 0; i < skipped; i++) {
-        (void)next_word(at);
-    }
-    return bytes_to_i64(next_word(at), &number) ? number : 0;
-}
-
-static void copy_word(struct bytes word, char *text, size_t size)
-{
-    snprintf(text, size, "%.*s", (int)word.size, (const char *)word.data);
-}
-
-/* Take the fields by their positions. The caller detects any other text, including a wrong
- * checksum, by formatting the result again. Return the format. */
-static int64_t parse_manifest(const char *at, struct manifest *manifest)
-{
-    int64_t format = next_number(&at, 1);
-
-    (void)next_word(&at);
-    copy_word(next_word(&at), manifest->cluster_id, sizeof(manifest->cluster_id));
-    manifest->wall_ms = next_number(&at, 1);
-    manifest->keys = (uint64_t)next_number(&at, 1);
-    manifest->libraries = (uint64_t)next_number(&at, 1);
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT; i++) {
-        manifest->files[i].size = (uint64_t)next_number(&at, 2);
-        copy_word(next_word(&at), manifest->files[i].digest, MANIFEST_DIGEST_SIZE);
-    }
-    return format;
-}
-
-static const char *read_manifest(const char *directory, struct manifest *manifest,
-                                 struct arena *arena)
-{
-    const char *path = arena_printf(arena, "%s/" MANIFEST_NAME, directory);
-    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK);
-    char text[TEXT_SIZE_MAX + 1] = "";
-
-    if (file < 0) {
-        return errno == ENOENT ? arena_printf(arena,
-                                              "%s does not exist, so the backup is incomplete or "
-                                              "is not in this directory",
-                                              path)
-                               : system_error("read", path, arena);
-    }
-    ssize_t size = read(file, text, TEXT_SIZE_MAX);
-    const char *problem = size < 0 ? system_error("read", path, arena) : NULL;
-    close(file);
+        result == LOCATION_OK ? unpack(buf_bytes(&contents), &layer->name, arena, manifest) : NULL;
     if (problem != NULL) {
-        return problem;
+        (void)location_report(location, "%s/%s %s", location_options(location)->name, layer->file,
+                              problem);
+        result = LOCATION_DAMAGED;
     }
-    if (parse_manifest(text, manifest) > FORMAT) {
-        return arena_printf(arena, "%s is damaged, or a newer version of Ringfort wrote it", path);
-    }
-    if (!bytes_equal(format_manifest(manifest, arena),
-                     (struct bytes){(const uint8_t *)text, (size_t)size})) {
-        return arena_printf(arena, "%s is damaged: its checksum is wrong", path);
-    }
-    return NULL;
-}
-
-const char *manifest_verify(const char *directory, struct manifest *manifest,
-                            struct progress *progress, struct arena *arena)
-{
-    const char *problem = read_manifest(directory, manifest, arena);
-    struct manifest found;
-
-    for (unsigned i = 0; i < BACKUP_FILES_COUNT && problem == NULL; i++) {
-        const char *path = manifest_path(directory, i, arena);
-        problem = measure_file(directory, i, &found, progress, arena);
-        if (problem == NULL && found.files[i].size != manifest->files[i].size) {
-            problem =
-                arena_printf(arena, "%s is damaged: it has %" PRIu64 " bytes instead of %" PRIu64,
-                             path, found.files[i].size, manifest->files[i].size);
-        } else if (problem == NULL &&
-                   strcmp(found.files[i].digest, manifest->files[i].digest) != 0) {
-            problem = arena_printf(arena, "%s is damaged: its checksum is wrong", path);
-        }
-    }
-    return problem;
+    buf_release(&contents);
+    return result;
 }

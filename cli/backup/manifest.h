@@ -1,47 +1,50 @@
-/* cli/backup/manifest.h - the files of a backup directory, and the manifest that lists them.
+/* cli/backup/manifest.h - the file that describes one layer of a backup (layers.h).
  *
- * The manifest is written last, so a directory without one is an incomplete backup. It is text:
+ *     manifest    "ringfort-backup 2\n" | Zstandard frame of the body | XXH3-64 of all that
+ *     body        id u64 | base u64 | cluster id 16 | hold u64 | time | files | users
+ *                 | count | partitions | count | segments
+ *     partition   replaced | cursor
+ *     segment     stream | file | offset | size | XXH3-64 of those bytes
  *
- *     ringfort-backup 1
- *     cluster HEX
- *     time-ms UNIX-MS
- *     keys COUNT
- *     libraries COUNT
- *     file NAME SIZE SHA-256          once for each enum backup_file
- *     checksum SHA-256                of all earlier lines */
+ * Numbers without a width are varints, and byte strings have a varint length. A reader ignores what
+ * follows the segments. */
 #pragma once
 
-#include "base/arena.h"
-#include "cli/bulk/progress.h"
+#include "cli/backup/layers.h"
 
-enum backup_file { BACKUP_DATA, BACKUP_SIBLINGS, BACKUP_USERS, BACKUP_FILES_COUNT };
+enum { MANIFEST_CLUSTER_ID_SIZE = 16 };
 
-enum { MANIFEST_DIGEST_SIZE = 65 }; /* SHA-256 in hex, and a NUL. */
+/* The records of a partition form two streams, so that heads can be read before all pages. */
+enum manifest_stream { MANIFEST_KEYS, MANIFEST_PAGES, MANIFEST_STREAMS_COUNT };
 
-struct manifest {
-    char cluster_id[33];
-    int64_t wall_ms; /* When the snapshot was taken, in Unix ms. */
-    uint64_t keys, libraries;
-    struct {
-        uint64_t size;
-        char digest[MANIFEST_DIGEST_SIZE];
-    } files[BACKUP_FILES_COUNT];
-    char checksum[MANIFEST_DIGEST_SIZE]; /* Identifies the backup. */
+struct manifest_partition {
+    /* The databases whose earlier records this layer replaces, as in snapshot_changes_visitor. */
+    uint32_t replaced;
+    struct bytes cursor; /* Of the last layer that has read the partition. Empty if none has. */
 };
 
-/* Each function that returns a text returns NULL on success. The text names the file and the
- * problem, and is allocated from `arena`. */
+/* A part of a stream. The segments of one stream are listed in order. */
+struct manifest_segment {
+    uint32_t stream; /* partition * MANIFEST_STREAMS_COUNT + enum manifest_stream */
+    uint64_t file;   /* The number of a data file of the layer's run. */
+    uint64_t offset, size, checksum;
+};
 
-/* Return the path of one of the backup's files, allocated from `arena`. */
-const char *manifest_path(const char *directory, enum backup_file file, struct arena *arena);
-/* Create the file `path` with `contents`, readable only by its owner, and sync it. */
-const char *manifest_write_file(const char *path, struct bytes contents, struct arena *arena);
-/* Fill in the sizes and checksums from the files, which must be durable, and write the manifest
- * durably. */
-const char *manifest_write(const char *directory, struct manifest *manifest,
-                           struct progress *progress, struct arena *arena);
-/* Read the manifest, and compare every file with its size and checksum. */
-const char *manifest_verify(const char *directory, struct manifest *manifest,
-                            struct progress *progress, struct arena *arena);
-/* Delete the files of a backup that has failed. */
-void manifest_remove_files(const char *directory, struct arena *arena);
+struct manifest {
+    uint8_t cluster_id[MANIFEST_CLUSTER_ID_SIZE];
+    uint64_t hold;        /* Identifies the backup to the cluster. */
+    int64_t wall_ms;      /* When the snapshot was taken, in Unix ms. */
+    uint64_t files_count; /* The data files that the chain had when the layer was written. */
+    struct bytes users;   /* The lines of RF.USERS. */
+    struct manifest_partition *partitions;
+    uint32_t partitions_count;
+    struct manifest_segment *segments;
+    size_t segments_count;
+};
+
+/* Begin to store the manifest of the layer `name`, like location_put. */
+MUST_CHECK bool manifest_put(struct location *location, const struct layer_name *name,
+                             const struct manifest *manifest);
+/* Read the manifest of a layer, with memory from `arena`. Print the reason for a failure. */
+MUST_CHECK enum location_result manifest_get(struct location *location, const struct layer *layer,
+                                             struct arena *arena, struct manifest *manifest);

@@ -1,33 +1,23 @@
+/* cli/backup/restore.c - loads a snapshot of a backup, or a part of it, into a cluster. */
 #include "cli/backup/restore.h"
 
-#include "base/hash.h"
-#include "base/map.h"
-#include "cli/backup/dump.h"
-#include "cli/bulk/loader.h"
-#include "cli/bulk/snapshot.h"
+#include "base/glob.h"
+#include "cli/backup/key_writer.h"
 #include "quorum/record/key.h"
-#include "redis/rdb/file.h"
 
-#include <errno.h>
-#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <stdio.h>
-#include <sys/mman.h>
-#include <unistd.h>
 
-enum { SIBLING_ROUNDS_MAX = 20, RULES_PER_COMMAND = 1000 };
+enum { RULES_PER_COMMAND = 1000 };
 
 struct restore {
     const struct restore_options *options;
-    const struct manifest *manifest;
+    struct restore_point *point;
     struct restore_result *result;
     struct loader *loader;
+    struct key_writer *writer;
     struct arena arena;
-    bool is_repeated; /* An earlier restore of this backup was interrupted. */
-    /* Two sets of the hashes of keys with siblings. */
-    struct map selected;  /* The keys of the current round; empty in the first, which has all. */
-    struct map uncertain; /* The keys that may have got a sibling twice in the current round. */
-    bool is_adding_siblings;
+    bool is_repeated; /* An earlier restore of this snapshot was interrupted. */
 };
 
 /* Run a command, and return its reply, which the caller frees. Stop the loader and return NULL if
@@ -50,7 +40,7 @@ static redisReply *call(struct restore *restore, unsigned database, const struct
 static redisReply *call_marker(struct restore *restore, const char *command)
 {
     const struct bytes argv[] = {bytes_of(command), BYTES_LITERAL(RESTORE_MARKER_KEY),
-                                 bytes_of(restore->manifest->checksum)};
+                                 bytes_of(restore_point_identity(restore->point))};
 
     return call(restore, 0, argv, strcmp(command, "SET") == 0 ? 3 : 2);
 }
@@ -86,7 +76,8 @@ static bool check_database(struct restore *restore, unsigned database)
     } while (is_empty && strcmp(cursor, "0") != 0);
     if (!is_empty) {
         loader_stop(restore->loader,
-                    "the cluster is not empty: database %u has keys; nothing was written",
+                    "the cluster is not empty: database %u has keys; nothing was written. To "
+                    "restore into it, use --keep or --replace",
                     database);
     }
     return is_empty;
@@ -99,14 +90,15 @@ static bool check_cluster(struct restore *restore)
     bool is_usable = marker != NULL;
 
     if (marker != NULL && marker->type == REDIS_REPLY_STRING) {
-        is_usable = restore->is_repeated = strcmp(marker->str, restore->manifest->checksum) == 0;
+        is_usable = restore->is_repeated =
+            strcmp(marker->str, restore_point_identity(restore->point)) == 0;
         if (is_usable) {
             fprintf(stderr, "ringfort restore: an earlier restore of this backup did not finish; "
                             "repeating it\n");
         } else {
             loader_stop(restore->loader,
                         "the cluster is not empty: it holds an unfinished restore of another "
-                        "backup, which FLUSHALL discards; nothing was written");
+                        "snapshot, which FLUSHALL discards; nothing was written");
         }
     }
     freeReplyObject(marker);
@@ -116,162 +108,56 @@ static bool check_cluster(struct restore *restore)
     return is_usable;
 }
 
-static bool restore_data(struct restore *restore)
-{
-    const char *path = manifest_path(restore->options->directory, BACKUP_DATA, &restore->arena);
-    struct snapshot *file = snapshot_open(path);
-    struct snapshot_counts counts = {0};
+/* -- Keys. */
 
-    if (file == NULL) {
-        loader_stop(restore->loader, "cannot read %s: %s", path, strerror(errno));
-        return false;
-    }
-    bool is_done = snapshot_load(file, restore->loader, &(struct snapshot_options){0}, &counts);
-    snapshot_free(file);
-    if (is_done) {
-        progress_end(loader_progress(restore->loader), "loading", counts.keys);
-    }
-    *restore->result = (struct restore_result){
-        .keys = counts.keys, .libraries = counts.libraries, .expired = counts.expired};
-    return is_done;
+static bool wants(void *context, uint64_t database, struct bytes key)
+{
+    const struct restore_options *options = ((struct restore *)context)->options;
+    uint64_t budget = UINT64_MAX;
+
+    return (options->database == RESTORE_ANY_DATABASE || database == options->database) &&
+           (options->pattern == NULL || strcmp(options->pattern, "*") == 0 ||
+            glob_match(bytes_of(options->pattern), key, &budget) == GLOB_MATCH);
 }
 
-/* Pass the contents of one of the backup's files to `use`, and return its result. */
-static bool with_file(struct restore *restore, enum backup_file index,
-                      bool (*use)(struct restore *restore, struct bytes contents))
-{
-    const char *path = manifest_path(restore->options->directory, index, &restore->arena);
-    size_t size = restore->manifest->files[index].size;
-
-    if (size == 0) {
-        return true;
-    }
-    int file = open(path, O_RDONLY | O_CLOEXEC);
-    void *data = file < 0 ? MAP_FAILED : mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0);
-    if (data == MAP_FAILED) {
-        loader_stop(restore->loader, "cannot read %s: %s", path, strerror(errno));
-    }
-    if (file >= 0) {
-        close(file);
-    }
-    if (data == MAP_FAILED) {
-        return false;
-    }
-    bool is_done = use(restore, (struct bytes){data, size});
-    munmap(data, size);
-    return is_done;
-}
-
-/* -- Siblings. Pass 0 deletes what an interrupted restore has written, and pass n writes the n-th
- * sibling of every key. Each sibling is thus newer than the one before it, as it was originally.
- * RF.SET adds a sibling each time that it is repeated, so the keys whose writes were uncertain go
- * through another round of all passes. */
-
-static void on_uncertain(void *context, unsigned database, struct bytes key)
+static bool take(void *context, const struct value *value)
 {
     struct restore *restore = context;
+    const struct restore_options *options = restore->options;
+    struct value moved = *value;
 
-    if (restore->is_adding_siblings) {
-        (void)map_set(&restore->uncertain, hash_seeded(key, database), restore);
+    if (value->records->kind == RDB_RECORD_LIBRARY && options->existing != EXISTING_UNUSED) {
+        return true;
     }
+    if (options->into != RESTORE_ANY_DATABASE) {
+        arena_reset(&restore->arena);
+        struct rdb_record *records =
+            arena_copy(&restore->arena, value->records, value->count * sizeof(*records));
+        for (uint32_t i = 0; i < value->count; i++) {
+            records[i].database = options->into;
+        }
+        moved.records = records;
+    }
+    return key_writer_take(restore->writer, &moved);
 }
 
-static bool is_selected(const struct restore *restore, const struct rdb_record *record)
+static bool restore_keys(struct restore *restore)
 {
-    return restore->selected.count == 0 ||
-           map_get(&restore->selected, hash_seeded(record->key, record->database)) != NULL;
-}
+    struct value_reader reader = {.wants = wants,
+                                  .take = take,
+                                  .context = restore,
+                                  .takes_extents = true,
+                                  .dialect = RDB_REDIS,
+                                  .progress = loader_progress(restore->loader)};
 
-static void send_sibling(struct restore *restore, const struct rdb_record *record, unsigned pass)
-{
-    char digits[RDB_INTEGER_TEXT_SIZE];
-    const struct bytes argv[] = {bytes_of(pass == 0 ? "DEL" : "RF.SET"), record->key, record->body,
-                                 BYTES_LITERAL("PXAT"),
-                                 rdb_format_integer(record->expiry_ms, digits)};
-
-    (void)loader_send(restore->loader, (unsigned)record->database, argv,
-                      pass == 0                ? 2
-                      : record->expiry_ms == 0 ? 3
-                                               : 5);
-}
-
-/* Run one pass over the siblings that are live at `now_ms`. Return the most that any key has. */
-static unsigned run_pass(struct restore *restore, struct bytes contents, unsigned pass,
-                         int64_t now_ms)
-{
-    struct progress *progress = loader_progress(restore->loader);
-    uint64_t database = UINT64_MAX, keys = 0, live_keys = 0;
-    unsigned number = 0, most = 0;
-    struct rdb_record record;
-    struct rdb_file file;
-    struct buf key;
-
-    buf_init(&key, SIZE_MAX);
-    rdb_file_init(&file, contents);
-    progress_begin(progress);
-    while (loader_tick(restore->loader) && rdb_file_next(&file, &record)) {
-        if (record.database != database || !bytes_equal(record.key, buf_bytes(&key))) {
-            database = record.database;
-            buf_clear(&key);
-            buf_put_bytes(&key, record.key);
-            number = 0;
-            keys++;
-        }
-        if (record.expiry_ms != 0 && record.expiry_ms <= now_ms) {
-            continue;
-        }
-        number++;
-        most = MAX(most, number);
-        live_keys += number == 1;
-        if (number == MAX(pass, 1U) && is_selected(restore, &record)) {
-            send_sibling(restore, &record, pass);
-        }
-        progress_update(progress, "loading siblings", keys, rdb_file_offset(&file), contents.size);
+    restore->writer = key_writer_new(restore->loader);
+    bool is_done = restore_point_read(restore->point, "loading", &reader);
+    is_done = key_writer_finish(restore->writer, &restore->result->counts) && is_done;
+    restore->result->corrupt_keys = reader.corrupt_keys;
+    if (is_done) {
+        progress_end(reader.progress, "loading", reader.keys);
     }
-    if (file.error != NULL) {
-        loader_stop(restore->loader, "cannot read the siblings: %s", file.error);
-    }
-    if (pass == 1 && restore->selected.count == 0) {
-        restore->result->keys += live_keys;
-        restore->result->expired += keys - live_keys;
-    }
-    rdb_file_release(&file);
-    buf_release(&key);
-    return most;
-}
-
-static bool run_round(struct restore *restore, struct bytes contents, unsigned first_pass)
-{
-    int64_t now_ms = progress_unix_ms();
-
-    for (unsigned pass = first_pass, last = 1; pass <= last; pass++) {
-        restore->is_adding_siblings = pass > 0;
-        unsigned most = run_pass(restore, contents, pass, now_ms);
-        last = MAX(last, most);
-        if (!loader_flush(restore->loader)) {
-            return false;
-        }
-    }
-    progress_clear(loader_progress(restore->loader));
-    return true;
-}
-
-static bool restore_siblings(struct restore *restore, struct bytes contents)
-{
-    bool is_ok = run_round(restore, contents, restore->is_repeated ? 0 : 1);
-
-    for (unsigned rounds = 1; is_ok && restore->uncertain.count > 0; rounds++) {
-        if (rounds == SIBLING_ROUNDS_MAX) {
-            loader_stop(restore->loader, "the writes of %zu keys with siblings keep failing",
-                        restore->uncertain.count);
-            return false;
-        }
-        map_release(&restore->selected);
-        restore->selected = restore->uncertain;
-        map_init(&restore->uncertain);
-        is_ok = run_round(restore, contents, 0);
-    }
-    return is_ok;
+    return is_done;
 }
 
 /* -- Users. */
@@ -337,8 +223,10 @@ static bool restore_user(struct restore *restore, struct bytes line)
     const struct bytes name = take_until(&line, ' ');
     if (bytes_equal(name, BYTES_LITERAL("default")) ||
         (own_name != NULL && bytes_equal(name, bytes_of(own_name)))) {
-        printf("The user %.*s keeps its present rules; users.acl has those of the backup.\n",
-               (int)name.size, (const char *)name.data);
+        printf(
+            "The user %.*s keeps its present rules; `ringfort backup --users` shows those of the "
+            "backup.\n",
+            (int)name.size, (const char *)name.data);
         return true;
     }
     redisReply *reply = set_user(restore, name, line);
@@ -363,36 +251,37 @@ static bool restore_users(struct restore *restore, struct bytes contents)
     return true;
 }
 
-bool restore_run(const struct restore_options *options, const struct manifest *manifest,
+bool restore_run(const struct restore_options *options, struct restore_point *point,
                  struct restore_result *result)
 {
-    struct restore restore = {.options = options, .manifest = manifest, .result = result};
-    const struct loader_options loader_options = {.subcommand = "restore",
-                                                  .host = options->host,
-                                                  .port = options->port,
-                                                  .client = &options->client,
-                                                  .context = &restore,
-                                                  .on_uncertain = on_uncertain};
+    struct restore restore = {.options = options, .point = point, .result = result};
+    bool is_whole = options->existing == EXISTING_UNUSED;
 
-    restore.loader = loader_new(&loader_options);
-    if (restore.loader == NULL || !check_cluster(&restore)) {
+    *result = (struct restore_result){0};
+    restore.loader = loader_new(&(struct loader_options){.subcommand = "restore",
+                                                         .host = options->host,
+                                                         .port = options->port,
+                                                         .client = &options->client,
+                                                         .existing = options->existing});
+    bool is_ready = restore.loader != NULL && (!is_whole || check_cluster(&restore));
+    if (is_ready && !restore_point_check(point, loader_progress(restore.loader))) {
+        loader_stop(restore.loader, "the snapshot cannot be read; nothing was written");
+        is_ready = false;
+    }
+    if (!is_ready) {
         loader_free(restore.loader);
         return false;
     }
     arena_init(&restore.arena, 4096);
-    map_init(&restore.selected);
-    map_init(&restore.uncertain);
-    bool is_done = update_marker(&restore, "SET") && restore_data(&restore) &&
-                   with_file(&restore, BACKUP_SIBLINGS, restore_siblings) &&
-                   with_file(&restore, BACKUP_USERS, restore_users) &&
-                   loader_failures_count(restore.loader) == 0 && update_marker(&restore, "DEL");
+    bool is_done = (!is_whole || update_marker(&restore, "SET")) && restore_keys(&restore) &&
+                   (!is_whole || restore_users(&restore, restore_point_users(point))) &&
+                   loader_failures_count(restore.loader) == 0 &&
+                   (!is_whole || update_marker(&restore, "DEL"));
     if (!is_done) {
         fprintf(stderr, "ringfort restore: the restore is incomplete; remove the cause, and run "
                         "the same command again\n");
     }
     loader_free(restore.loader);
-    map_release(&restore.selected);
-    map_release(&restore.uncertain);
     arena_release(&restore.arena);
     return is_done;
 }

@@ -1,28 +1,36 @@
-/* cli/backup/restore.h - loads a backup into an empty cluster.
+/* cli/backup/restore.h - loads a snapshot of a backup, or a part of it, into a cluster.
  *
  * A restore writes through ordinary commands, so the size and the layout of the cluster do not
- * matter. It first sets RESTORE_MARKER_KEY (dump.h) to the backup's checksum, and deletes that key
- * last. A cluster that has the key with the same checksum accepts the restore again, and every key
- * is then replaced. */
+ * matter. A whole restore needs an empty cluster. It first sets RESTORE_MARKER_KEY to the identity
+ * of the snapshot, and deletes that key last. A cluster that has the key with the same identity
+ * accepts the restore again, and every key is then replaced. */
 #pragma once
 
-#include "cli/backup/manifest.h"
+#include "cli/backup/key_writer.h"
+#include "cli/backup/restore_point.h"
 #include "node/io/redis_client.h"
+
+#define RESTORE_ANY_DATABASE UINT64_MAX
 
 /* The strings are borrowed. */
 struct restore_options {
     const char *host; /* Any member. */
     int port;
     struct redis_client_options client;
-    const char *directory;
+    /* EXISTING_UNUSED makes a whole restore. Otherwise only keys are restored. */
+    enum existing_keys existing;
+    uint64_t database; /* The only one to restore, or RESTORE_ANY_DATABASE. */
+    uint64_t into;     /* The database that gets the keys, or RESTORE_ANY_DATABASE for their own. */
+    const char *pattern; /* As for SCAN, or NULL. */
 };
 
 struct restore_result {
-    uint64_t keys, libraries, users;
-    uint64_t expired; /* The keys that were skipped because they had expired. */
+    struct key_writer_counts counts;
+    uint64_t users;
+    uint64_t corrupt_keys; /* The collections that were printed and left out. */
 };
 
-/* Restore a backup that backup_verify has accepted. The user `default` and the user that runs the
- * restore keep their rules. Return false after printing an error. */
-MUST_CHECK bool restore_run(const struct restore_options *options, const struct manifest *manifest,
+/* Check a snapshot, and restore it. The user `default` and the user that runs the restore keep
+ * their rules. Return false after printing an error. */
+MUST_CHECK bool restore_run(const struct restore_options *options, struct restore_point *point,
                             struct restore_result *result);

@@ -7,6 +7,7 @@
 
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
+#include <stdio.h>
 #include <stdlib.h>
 
 enum {
@@ -30,7 +31,8 @@ struct item {
 
 struct upload {
     struct loader *loader;
-    const struct rdb_record *record;
+    const struct rdb_record *record; /* With the key that is filled. */
+    struct bytes name;               /* The key that will have the value. */
     struct rdb_input input;
     struct arena arena; /* The arguments of the current run. */
     struct buf run;     /* An array of struct item. */
@@ -65,7 +67,7 @@ static void fail(struct upload *upload, const char *reason)
                          upload->record->decoded_size, reason);
     }
     if (reason != NULL && !upload->has_failed) {
-        loader_report_key(upload->loader, upload->record->database, upload->record->key, reason);
+        loader_report_key(upload->loader, upload->record->database, upload->name, reason);
     }
     upload->has_failed = true;
     rdb_fail(&upload->input, RDB_MALFORMED); /* The decoder stops. */
@@ -243,18 +245,67 @@ static void load_contents(struct upload *upload)
     arena_release(&arena);
 }
 
+/* Return true if the key exists and must be kept, and count it. */
+static bool keep_existing(struct loader *loader, const struct rdb_record *record)
+{
+    const struct bytes argv[] = {BYTES_LITERAL("EXISTS"), record->key};
+    redisReply *reply = loader_existing(loader) != EXISTING_KEPT
+                            ? NULL
+                            : loader_call(loader, (unsigned)record->database, argv, 2);
+    bool is_kept = reply != NULL && reply->integer != 0;
+
+    if (is_kept) {
+        loader_keep_key(loader);
+    }
+    freeReplyObject(reply);
+    return is_kept;
+}
+
+/* Give the finished value its name, unless it has expired meanwhile. */
+static void rename_key(struct upload *upload)
+{
+    const struct rdb_record *record = upload->record;
+    bool keeps = loader_existing(upload->loader) == EXISTING_KEPT;
+    const struct bytes argv[] = {bytes_of(keeps ? "RENAMENX" : "RENAME"), record->key,
+                                 upload->name};
+    struct loader_batch batch;
+
+    loader_batch_init(&batch);
+    loader_batch_add(&batch, argv, ARRAY_COUNT(argv));
+    redisReply *reply = loader_transact(upload->loader, (unsigned)record->database, &batch);
+    if (reply != NULL && reply->type == REDIS_REPLY_INTEGER && reply->integer == 0) {
+        loader_keep_key(upload->loader);
+    } else if (reply != NULL && reply->type == REDIS_REPLY_ERROR &&
+               (record->expiry_ms == 0 || record->expiry_ms > progress_unix_ms())) {
+        fail(upload, reply->str);
+    }
+    freeReplyObject(reply);
+    loader_batch_release(&batch);
+}
+
 void large_value_load(struct loader *loader, const struct rdb_record *record,
                       void (*on_progress)(void *context, size_t offset), void *context)
 {
-    const struct bytes delete[] = {BYTES_LITERAL("DEL"), record->key};
+    bool is_renamed = loader_existing(loader) != EXISTING_UNUSED;
+    struct rdb_record filled = *record;
+    char temporary[64];
+
+    snprintf(temporary, sizeof(temporary), "ringfort:restoring:%016" PRIx64,
+             hash_xxh3(record->key));
+    filled.key = is_renamed ? bytes_of(temporary) : record->key;
+    const struct bytes delete[] = {BYTES_LITERAL("DEL"), filled.key};
     struct upload upload = {.loader = loader,
-                            .record = record,
+                            .record = &filled,
+                            .name = record->key,
                             .part_items_max = PART_ITEMS_MAX,
                             .on_progress = on_progress,
                             .context = context};
 
     ASSERT(record->kind == RDB_RECORD_KEY);
     ASSERT(record->type != VALUE_STRING || record->decoded_size > 0);
+    if (keep_existing(loader, record)) {
+        return;
+    }
     arena_init(&upload.arena, 16384);
     buf_init(&upload.run, SIZE_MAX);
     arena_init(&upload.prefix_arena, 4096);
@@ -262,11 +313,14 @@ void large_value_load(struct loader *loader, const struct rdb_record *record,
     load_contents(&upload);
     if (record->expiry_ms != 0) {
         char digits[RDB_INTEGER_TEXT_SIZE];
-        const struct bytes argv[] = {BYTES_LITERAL("PEXPIREAT"), record->key,
+        const struct bytes argv[] = {BYTES_LITERAL("PEXPIREAT"), filled.key,
                                      rdb_format_integer(record->expiry_ms, digits)};
         send_command(&upload, argv, ARRAY_COUNT(argv));
     }
-    if (upload.has_failed) {
+    if (is_renamed && !upload.has_failed) {
+        rename_key(&upload);
+    }
+    if (is_renamed || upload.has_failed) {
         freeReplyObject(
             loader_call(loader, (unsigned)record->database, delete, ARRAY_COUNT(delete)));
     }

@@ -44,6 +44,7 @@ struct request {
     bool has_token;      /* The cluster applies it at most once. */
     bool must_repeat;    /* A reply of this attempt was a temporary error. */
     bool is_divisible;   /* The caller can do the same work with smaller requests. */
+    bool is_probe;       /* The command is the EXISTS of loader_probe. */
     bool was_uncertain;  /* An earlier attempt may have been applied, or may still be. */
     struct buf *refused; /* Of loader_try, or the declined entries of a batch. */
     size_t batch_size;   /* Of RF.BULKWRITE, whose batch ends the command; otherwise 0. */
@@ -82,7 +83,9 @@ struct loader {
     redisReply *reply;  /* The result of the current call. */
     unsigned call_node; /* The node that has answered the last call. */
     uint64_t token_prefix[2], tokens_count;
-    uint64_t failures_count, tick_ms;
+    void (*on_uncertain)(void *context, unsigned database, struct bytes key);
+    void *uncertain_context;
+    uint64_t failures_count, kept_count, tick_ms;
     bool requires_order, is_stopped;
     struct progress progress;
     char size_error[128];
@@ -172,6 +175,21 @@ const char *loader_data_id(const struct loader *loader)
     return loader->nodes.data_id;
 }
 
+enum existing_keys loader_existing(const struct loader *loader)
+{
+    return loader->options.existing;
+}
+
+void loader_keep_key(struct loader *loader)
+{
+    loader->kept_count++;
+}
+
+uint64_t loader_kept_count(const struct loader *loader)
+{
+    return loader->kept_count;
+}
+
 uint64_t loader_failures_count(const struct loader *loader)
 {
     return loader->failures_count;
@@ -217,7 +235,7 @@ static struct request *request_new(struct loader *loader, unsigned database, str
     memcpy(request->text, loader->scratch.data, loader->scratch.size);
     buf_clear_shrink(&loader->scratch, WINDOW_SIZE_MAX);
     loader->requests_count++;
-    loader->requests_size += size;
+    loader->requests_size += size + key.size;
     return request;
 }
 
@@ -225,7 +243,7 @@ static void request_free(struct loader *loader, struct request *request)
 {
     list_remove(&request->item);
     loader->requests_count--;
-    loader->requests_size -= request->size;
+    loader->requests_size -= request->size + request->key_size;
     mem_free(request);
 }
 
@@ -250,6 +268,15 @@ static bool runs_library(const struct request *request)
     return false;
 }
 
+void loader_watch_uncertain(struct loader *loader,
+                            void (*on_uncertain)(void *context, unsigned database,
+                                                 struct bytes key),
+                            void *context)
+{
+    loader->on_uncertain = on_uncertain;
+    loader->uncertain_context = context;
+}
+
 static void report_uncertain(struct loader *loader, struct request *request)
 {
     if (runs_library(request)) {
@@ -262,10 +289,9 @@ static void report_uncertain(struct loader *loader, struct request *request)
         loader_stop(loader, "the outcome of a write is unknown (%s)", loader->nodes.error);
     }
     request->was_uncertain = true;
-    if (loader->options.on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
+    if (loader->on_uncertain != NULL && !request->keeps_reply && request->refused == NULL &&
         !loader->is_stopped) {
-        loader->options.on_uncertain(loader->options.context, request->database,
-                                     request_key(request));
+        loader->on_uncertain(loader->uncertain_context, request->database, request_key(request));
     }
 }
 
@@ -422,6 +448,8 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
         loader_stop(loader, "%s", error); /* A batch leaves that to the ordinary commands. */
     } else if (request->must_repeat && has_code(error, "EXECABORT")) {
         return; /* A queued command has failed for a reason that may pass. */
+    } else if (request->is_probe) {
+        loader_stop(loader, "cannot check whether a key exists: %s", error);
     } else if (request->refused != NULL) {
         buf_put_bytes(request->refused,
                       request->batch_size > 0 ? request_batch(request) : request_key(request));
@@ -430,12 +458,26 @@ static void on_error(struct loader *loader, struct link *link, struct request *r
     }
 }
 
+/* Return true if a reply says that a queued command has found its key to exist. */
+static bool has_kept_key(const struct loader *loader, const struct request *request,
+                         const redisReply *reply)
+{
+    return loader->options.existing == EXISTING_KEPT && !request->keeps_reply &&
+           (reply->type == REDIS_REPLY_ERROR ? has_code(reply->str, "BUSYKEY")
+            : request->is_probe              ? reply->integer != 0
+                                             : reply->type == REDIS_REPLY_NIL);
+}
+
 static void on_reply(struct loader *loader, struct link *link, redisReply *reply)
 {
     struct request *request = CONTAINER_OF(link->requests.next, struct request, item);
 
-    if (reply->type == REDIS_REPLY_ERROR) {
+    if (has_kept_key(loader, request, reply)) {
+        loader_keep_key(loader);
+    } else if (reply->type == REDIS_REPLY_ERROR) {
         on_error(loader, link, request, reply->str);
+    } else if (request->is_probe) {
+        buf_put_bytes(request->refused, request_key(request));
     } else if (request->batch_size > 0) {
         on_batch_written(request, reply);
     }
@@ -552,11 +594,20 @@ bool loader_try(struct loader *loader, unsigned database, const struct bytes *ar
     redis_client_encode(&loader->scratch, argc, argv);
     struct request *request = request_new(loader, database, note, 1);
     request->refused = refused;
-    request->is_divisible = refused != NULL;
+    request->is_probe = refused != NULL && bytes_equal_nocase(argv[0], "EXISTS");
+    request->is_divisible = refused != NULL && !request->is_probe;
     request->is_set = bytes_equal_nocase(argv[0], "SET");
     request->node = slot_of(argv[1]) * loader->nodes.count / SLOTS_COUNT;
     dispatch(loader, request);
     return !loader->is_stopped;
+}
+
+bool loader_probe(struct loader *loader, unsigned database, struct bytes key, struct bytes note,
+                  struct buf *absent)
+{
+    ASSERT(loader->options.existing == EXISTING_KEPT);
+    return loader_try(loader, database, (struct bytes[]){BYTES_LITERAL("EXISTS"), key}, 2, note,
+                      absent);
 }
 
 bool loader_send(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc)

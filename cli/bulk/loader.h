@@ -18,6 +18,14 @@ struct loader;
 struct redisReply;
 struct redis_client_options;
 
+/* How the writers of keys treat a key that exists. */
+enum existing_keys {
+    /* No application uses the keys yet. They are replaced, in batches and in parts. */
+    EXISTING_UNUSED,
+    EXISTING_REPLACED, /* Each key is replaced in one step, by an ordinary command. */
+    EXISTING_KEPT,     /* Only absent keys are written, each in one step. */
+};
+
 struct loader_options {
     const char *subcommand; /* Its name, for error messages. */
     const char *host;       /* The first node. */
@@ -28,9 +36,7 @@ struct loader_options {
      * is opened. It may call loader_stop. */
     void (*on_tick)(void *context);
     void *context;
-    /* If not NULL, this function takes the key of each queued command that is repeated although it
-     * may have been applied. */
-    void (*on_uncertain)(void *context, unsigned database, struct bytes key);
+    enum existing_keys existing;
 };
 
 /* Commands that are encoded for loader_transact. */
@@ -55,6 +61,16 @@ bool loader_send(struct loader *loader, unsigned database, const struct bytes *a
  * time, report nothing and append a copy of `note` to `refused`, which must outlive the command. */
 bool loader_try(struct loader *loader, unsigned database, const struct bytes *argv, uint32_t argc,
                 struct bytes note, struct buf *refused);
+/* Queue a check of a key. If the key is absent, append a copy of `note` to `absent`, which must
+ * outlive the check. Otherwise count the key as kept. */
+bool loader_probe(struct loader *loader, unsigned database, struct bytes key, struct bytes note,
+                  struct buf *absent);
+/* From now on, pass to `on_uncertain` the key of each queued command that is repeated although it
+ * may have been applied. NULL ends that. */
+void loader_watch_uncertain(struct loader *loader,
+                            void (*on_uncertain)(void *context, unsigned database,
+                                                 struct bytes key),
+                            void *context);
 /* Queue a copy of an entry for RF.BULKWRITE (quorum/record/bulk.h), whose key is in `slot`. The
  * entries must come in the order of their stored keys, until loader_end_bulk or loader_flush. */
 void loader_add_bulk(struct loader *loader, uint16_t slot, struct bytes entry);
@@ -115,6 +131,12 @@ bool loader_is_redis(const struct loader *loader);
 MUST_CHECK bool loader_require_ringfort(struct loader *loader);
 /* Return the id of the cluster or of the Redis process, which is empty if it is unknown. */
 const char *loader_data_id(const struct loader *loader);
+/* Return the option `existing`. */
+enum existing_keys loader_existing(const struct loader *loader);
+/* Count a key that was kept. The loader itself counts those that refuse SET NX or RESTORE. */
+void loader_keep_key(struct loader *loader);
+/* Return the number of keys that were kept. */
+uint64_t loader_kept_count(const struct loader *loader);
 /* Return the number of failures that were reported. */
 uint64_t loader_failures_count(const struct loader *loader);
 /* Return the progress line, which the loader clears before it prints. */

@@ -38,11 +38,13 @@ struct snapshot {
     struct loader *loader;
     uint64_t passes_done; /* Verification reads the file twice. */
     size_t body_offset;   /* Of the large value that is being loaded. */
-    bool is_increment;
     struct buf payload;
     /* For each refused command: its struct rdb_record, the key, and the body unless it is mapped.
      */
     struct buf refused;
+    struct buf absent; /* The same for the keys that loader_probe has not found. */
+    const struct snapshot_options *options;
+    struct snapshot_counts *counts;
     struct sorter *sorter;
     struct arena arena;
     /* The progress counts a key, and its part of the file, when the key is sent. */
@@ -52,6 +54,17 @@ struct snapshot {
     size_t phase_offset; /* What had been sent when the current phase began. */
     bool has_sorted;     /* The first phase, which fills the temporary file, has ended. */
 };
+
+struct snapshot *snapshot_new(void)
+{
+    struct snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
+
+    buf_init(&snapshot->payload, SIZE_MAX);
+    buf_init(&snapshot->refused, SIZE_MAX);
+    buf_init(&snapshot->absent, SIZE_MAX);
+    arena_init(&snapshot->arena, 1024);
+    return snapshot;
+}
 
 struct snapshot *snapshot_open_descriptor(int file)
 {
@@ -69,11 +82,8 @@ struct snapshot *snapshot_open_descriptor(int file)
     if (size > 0 && (data = mmap(NULL, size, PROT_READ, MAP_PRIVATE, file, 0)) == MAP_FAILED) {
         return NULL;
     }
-    struct snapshot *snapshot = mem_alloc_zero(1, sizeof(*snapshot));
+    struct snapshot *snapshot = snapshot_new();
     snapshot->bytes = (struct bytes){data, size};
-    buf_init(&snapshot->payload, SIZE_MAX);
-    buf_init(&snapshot->refused, SIZE_MAX);
-    arena_init(&snapshot->arena, 1024);
     return snapshot;
 }
 
@@ -101,6 +111,7 @@ void snapshot_free(struct snapshot *snapshot)
     }
     buf_release(&snapshot->payload);
     buf_release(&snapshot->refused);
+    buf_release(&snapshot->absent);
     arena_release(&snapshot->arena);
     mem_free(snapshot);
 }
@@ -164,12 +175,18 @@ const char *snapshot_verify(struct snapshot *snapshot, struct loader *loader)
 
 /* ---- Loading ---- */
 
+/* The caller of snapshot_add shows its own progress. */
+static bool shows_progress(const struct snapshot *snapshot)
+{
+    return snapshot->bytes.size > 0 && !snapshot->options->is_increment;
+}
+
 static void on_value_progress(void *context, size_t offset)
 {
     struct snapshot *snapshot = context;
 
     drop_pages(snapshot, offset);
-    if (!snapshot->is_increment) {
+    if (shows_progress(snapshot)) {
         progress_update(loader_progress(snapshot->loader), "loading a large key", 0,
                         snapshot->body_offset + offset, snapshot->bytes.size);
     }
@@ -189,13 +206,13 @@ static void load_in_parts(struct snapshot *snapshot, const struct rdb_record *re
     large_value_load(snapshot->loader, record, on_value_progress, snapshot);
 }
 
-/* Write in parts the values whose RESTORE or SET was refused. The size of a payload does not show
- * whether its transaction stays within the cluster's limits. */
-static void load_refused(struct snapshot *snapshot)
+/* Pass the records in `pending`, which are notes of put_note, to `load`. */
+static void load_notes(struct snapshot *snapshot, struct buf *pending,
+                       void (*load)(struct snapshot *snapshot, const struct rdb_record *record))
 {
-    while (snapshot->refused.size > 0) {
-        struct buf notes = snapshot->refused;
-        buf_init(&snapshot->refused, SIZE_MAX);
+    while (pending->size > 0) {
+        struct buf notes = *pending;
+        buf_init(pending, SIZE_MAX);
         for (struct reader in = reader_of(buf_bytes(&notes));
              reader_left(&in) > 0 && loader_tick(snapshot->loader);) {
             struct rdb_record record;
@@ -204,13 +221,28 @@ static void load_refused(struct snapshot *snapshot)
             if (body_offset_of(snapshot, &record) == SIZE_MAX) {
                 record.body = reader_bytes(&in, record.body.size);
             }
-            load_in_parts(snapshot, &record);
+            load(snapshot, &record);
         }
         buf_release(&notes);
     }
 }
 
-/* Replace snapshot->payload by the note from which load_refused can write the record. */
+/* Write in parts the values whose RESTORE or SET was refused. The size of a payload does not show
+ * whether its transaction stays within the cluster's limits. */
+static void load_refused(struct snapshot *snapshot)
+{
+    load_notes(snapshot, &snapshot->refused, load_in_parts);
+}
+
+/* Return true if the command that writes a key must refuse an existing one. A `quorum` database has
+ * no such commands, so its keys are looked up before. */
+static bool is_conditional(const struct snapshot *snapshot, const struct rdb_record *record)
+{
+    return loader_existing(snapshot->loader) == EXISTING_KEPT &&
+           !loader_is_quorum_database(snapshot->loader, record->database);
+}
+
+/* Replace snapshot->payload by the note from which load_notes can write the record. */
 static struct bytes put_note(struct snapshot *snapshot, const struct rdb_record *record)
 {
     struct buf *out = &snapshot->payload;
@@ -227,11 +259,14 @@ static struct bytes put_note(struct snapshot *snapshot, const struct rdb_record 
 static void load_string(struct snapshot *snapshot, const struct rdb_record *record,
                         struct bytes expiry)
 {
-    const struct bytes argv[] = {BYTES_LITERAL("SET"), record->key, record->body,
-                                 BYTES_LITERAL("PXAT"), expiry};
+    struct bytes argv[6] = {BYTES_LITERAL("SET"), record->key, record->body, BYTES_LITERAL("PXAT"),
+                            expiry};
     unsigned database = (unsigned)record->database;
     uint32_t argc = record->expiry_ms == 0 ? 3 : 5;
 
+    if (is_conditional(snapshot, record)) {
+        argv[argc++] = BYTES_LITERAL("NX");
+    }
     if (record->form != RDB_STRING_DECODED ||
         record->body.size >
             MIN((size_t)VALUE_RECORD_MAX, loader_value_size_max(snapshot->loader))) {
@@ -264,12 +299,13 @@ static void try_restore(struct snapshot *snapshot, const struct rdb_record *reco
                                  record->key,
                                  expiry,
                                  {out->data + note_size, out->size - note_size},
-                                 BYTES_LITERAL("REPLACE"),
-                                 BYTES_LITERAL("ABSTTL")};
+                                 BYTES_LITERAL("ABSTTL"),
+                                 BYTES_LITERAL("REPLACE")};
+    uint32_t argc = (uint32_t)ARRAY_COUNT(argv) - is_conditional(snapshot, record);
     if (!is_divisible(snapshot->loader, record)) { /* A refusal is final. */
-        (void)loader_send(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv));
+        (void)loader_send(snapshot->loader, (unsigned)record->database, argv, argc);
     } else {
-        (void)loader_try(snapshot->loader, (unsigned)record->database, argv, ARRAY_COUNT(argv),
+        (void)loader_try(snapshot->loader, (unsigned)record->database, argv, argc,
                          (struct bytes){out->data, note_size}, &snapshot->refused);
     }
 }
@@ -336,7 +372,7 @@ static void show_progress(struct snapshot *snapshot)
     struct progress *progress = loader_progress(snapshot->loader);
     size_t sent = snapshot->offset - MIN((size_t)snapshot->held_size, snapshot->offset);
 
-    if (snapshot->is_increment) {
+    if (!shows_progress(snapshot)) {
         return;
     }
     if (!snapshot->has_sorted && sorter_uses_file(snapshot->sorter)) {
@@ -354,8 +390,9 @@ static bool load_declined(struct snapshot *snapshot)
 {
     struct buf declined = loader_take_declined(snapshot->loader);
     struct reader in = reader_of(buf_bytes(&declined));
-    bool has_any = declined.size + snapshot->refused.size > 0;
+    bool has_any = declined.size + snapshot->refused.size + snapshot->absent.size > 0;
 
+    load_notes(snapshot, &snapshot->absent, load_key);
     load_refused(snapshot);
     for (struct bulk_entry entry; bulk_entry_get(&in, &entry) && loader_tick(snapshot->loader);) {
         struct rdb_record record = {.kind = RDB_RECORD_KEY,
@@ -408,6 +445,7 @@ static void send_sorted(struct snapshot *snapshot)
 static bool fits_batch(const struct rdb_record *record)
 {
     return record->key.size + record->body.size <= SORTER_ITEM_SIZE_MAX - 32 &&
+           record->form == RDB_STRING_DECODED &&
            (record->type == VALUE_STRING ||
             (record->decoded_size <= TREE_PAGE_SIZE && record->elements_count <= TREE_ENTRIES_MAX));
 }
@@ -453,9 +491,10 @@ static bool load_library(struct loader *loader, struct bytes code)
 }
 
 /* Return true for a key that the caller must write, and deal with any other record. */
-static bool check_record(struct snapshot *snapshot, const struct rdb_record *record,
-                         const struct snapshot_options *options, struct snapshot_counts *counts)
+static bool check_record(struct snapshot *snapshot, const struct rdb_record *record)
 {
+    const struct snapshot_options *options = snapshot->options;
+    struct snapshot_counts *counts = snapshot->counts;
     struct loader *loader = snapshot->loader;
 
     if (record->kind == RDB_RECORD_LIBRARY) {
@@ -481,57 +520,89 @@ static bool check_record(struct snapshot *snapshot, const struct rdb_record *rec
     return false;
 }
 
-/* Write a key that has taken `size` bytes of the file, now or after sorting. */
+/* Write a key that has taken `size` bytes of the file, now or later. */
 static void add_key(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
 {
+    struct loader *loader = snapshot->loader;
+    bool is_quorum = loader_is_quorum_database(loader, record->database);
+
     snapshot->keys_count++;
-    if (!snapshot->is_increment && !loader_is_redis(snapshot->loader) && fits_batch(record) &&
-        (record->type == VALUE_STRING ||
-         !loader_is_quorum_database(snapshot->loader, record->database))) {
+    if (loader_existing(loader) == EXISTING_UNUSED && !snapshot->options->is_increment &&
+        !loader_is_redis(loader) && fits_batch(record) &&
+        (record->type == VALUE_STRING || !is_quorum)) {
         sort_key(snapshot, record, size);
+    } else if (loader_existing(loader) == EXISTING_KEPT && is_quorum &&
+               record->body.size <= VALUE_RECORD_MAX) { /* A larger value is refused anyway. */
+        (void)loader_probe(loader, (unsigned)record->database, record->key,
+                           put_note(snapshot, record), &snapshot->absent);
     } else {
         load_key(snapshot, record);
     }
 }
 
+static void add_record(struct snapshot *snapshot, const struct rdb_record *record, size_t size)
+{
+    if (check_record(snapshot, record)) {
+        add_key(snapshot, record, size);
+    }
+    (void)load_declined(snapshot);
+    show_progress(snapshot);
+}
+
+void snapshot_begin(struct snapshot *snapshot, struct loader *loader,
+                    const struct snapshot_options *options, struct snapshot_counts *counts)
+{
+    const char *directory = options->temporary_directory;
+
+    snapshot->loader = loader;
+    snapshot->options = options;
+    snapshot->counts = counts;
+    snapshot->sorter = sorter_new(
+        (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
+    if (shows_progress(snapshot)) {
+        progress_begin(loader_progress(loader));
+    }
+}
+
+bool snapshot_add(struct snapshot *snapshot, const struct rdb_record *record)
+{
+    add_record(snapshot, record, 0 /* size */);
+    return loader_tick(snapshot->loader);
+}
+
+bool snapshot_end(struct snapshot *snapshot)
+{
+    bool is_done;
+
+    send_sorted(snapshot);
+    sorter_free(snapshot->sorter);
+    do {
+        is_done = loader_flush(snapshot->loader);
+    } while (is_done && load_declined(snapshot));
+    if (shows_progress(snapshot)) {
+        progress_clear(loader_progress(snapshot->loader));
+    }
+    return is_done;
+}
+
 bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
                    const struct snapshot_options *options, struct snapshot_counts *counts)
 {
-    const char *directory = options->temporary_directory;
     struct rdb_record record;
     struct rdb_file file;
 
-    snapshot->loader = loader;
-    snapshot->sorter = sorter_new(
-        (struct sorter_options){directory, directory != NULL ? RUN_SIZE : ORDERED_RUN_SIZE});
-    snapshot->is_increment = options->is_increment;
-    if (!snapshot->is_increment) {
-        progress_begin(loader_progress(loader));
-    }
+    snapshot_begin(snapshot, loader, options, counts);
     rdb_file_init(&file, snapshot->bytes);
     file.on_progress = drop_pages;
     file.context = snapshot;
     while (loader_tick(loader) && rdb_file_next(&file, &record)) {
         size_t size = rdb_file_offset(&file) - snapshot->offset;
         snapshot->offset += size;
-        if (check_record(snapshot, &record, options, counts)) {
-            add_key(snapshot, &record, size);
-        }
-        (void)load_declined(snapshot);
-        show_progress(snapshot);
+        add_record(snapshot, &record, size);
     }
     if (file.error != NULL) {
         loader_stop(loader, "cannot read the RDB file: %s", file.error);
     }
     rdb_file_release(&file);
-    send_sorted(snapshot);
-    sorter_free(snapshot->sorter);
-    bool is_done;
-    do {
-        is_done = loader_flush(loader);
-    } while (is_done && load_declined(snapshot));
-    if (!snapshot->is_increment) {
-        progress_clear(loader_progress(loader));
-    }
-    return is_done;
+    return snapshot_end(snapshot);
 }

@@ -5,7 +5,8 @@
  * it is open. Each key replaces the key of the same name, so a load can be repeated.
  *
  * Small keys are sorted into the order in which nodes store them, and are written in batches with
- * RF.BULKWRITE. All others, and those that the cluster declines, take ordinary commands. */
+ * RF.BULKWRITE. All others, and those that the cluster declines, take ordinary commands. So do
+ * all keys unless the loader has EXISTING_UNUSED, and with EXISTING_KEPT none is replaced. */
 #pragma once
 
 #include "base/bytes.h"
@@ -32,6 +33,8 @@ struct snapshot_options {
     bool is_increment;
 };
 
+/* Return a snapshot without a file, for snapshot_add. */
+struct snapshot *snapshot_new(void);
 /* Open the regular file `path`. Return NULL with errno set on failure. */
 struct snapshot *snapshot_open(const char *path);
 /* Open the file with the descriptor `file`, which the caller may then close. Return NULL with errno
@@ -51,3 +54,10 @@ uint64_t snapshot_stream_database(const struct snapshot *snapshot);
 MUST_CHECK bool snapshot_load(struct snapshot *snapshot, struct loader *loader,
                               const struct snapshot_options *options,
                               struct snapshot_counts *counts);
+
+/* The steps of snapshot_load, for records from another source. The arguments of snapshot_begin are
+ * borrowed until snapshot_end, which must follow. False means that the loader has stopped. */
+void snapshot_begin(struct snapshot *snapshot, struct loader *loader,
+                    const struct snapshot_options *options, struct snapshot_counts *counts);
+MUST_CHECK bool snapshot_add(struct snapshot *snapshot, const struct rdb_record *record);
+MUST_CHECK bool snapshot_end(struct snapshot *snapshot);

@@ -190,6 +190,10 @@ def verify(binary, recording, directories=None):
                     [42, 1, len(ELEMENTS) + 1], "transactions on the recorded keys")
 
         call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app")])
+        cluster.subcommand("backup", "--verify", "backup")
+        cluster.subcommand("restore", "--match", "sibling?", "backup")
+        check_equal((call_all(first, [("KEYS", "*")]), siblings(first, "siblings")), ([[b"siblings"]], ["a", "b"]), "a part")
+        call_all(first, [("FLUSHALL",)])
         cluster.subcommand("restore", "backup")
         check_replies(first, recording, "backup")
         for node in cluster.nodes:

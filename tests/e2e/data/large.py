@@ -183,12 +183,15 @@ def restored_and_imported_strings_are_ordinary_strings(binary):
     bits, log = [0, 77, 1 << 20, 1 << 31, (1 << 32) - 1], value_of(3 * LARGE + 5)
     with Cluster(binary, 1, {"max-value-bytes": LARGE}) as cluster, cluster[0].connect(60) as client:
         port, directory = str(cluster[0].port), os.path.join(cluster.root, "backup")
-        data = os.path.join(directory, "data.rdb")
+        data = os.path.join(cluster.root, "dump.rdb")
         client.pipeline([("SETBIT", "bits", bit, 1) for bit in bits] + [("SETRANGE", "log", len(log) - 1, "x")] +
                         [("SETRANGE", "log", at, log[at:at + LARGE]) for at in range(0, len(log), LARGE)])
         client.call("BITFIELD", "bits", "SET", "u2", bits[-1], 3)  # The field ends in one more byte.
         run([binary, "backup", "-p", port, directory], 120)
-        check(os.path.getsize(data) < 8 << 20, f"the backup has {os.path.getsize(data)} bytes")
+        size = sum(entry.stat().st_size for entry in os.scandir(directory))
+        check(size < len(log) + 100_000, f"the backup has {size} bytes")
+        run([binary, "export", "--from", directory, data], 120)
+        check(os.path.getsize(data) < 8 << 20, f"the export has {os.path.getsize(data)} bytes")
         for command in ["restore", "-p", port, directory], ["import", "-p", port, data]:
             check_equal(client.call("FLUSHALL"), "OK", "FLUSHALL")
             run([binary, *command], 120)

@@ -85,10 +85,11 @@ def a_backup_is_restored(cluster, connection, directory):
     check_equal((read_keys(connection), read_rest(connection)), expected, "the restored data")
 
 
-def its_rdb_file_is_imported(cluster, connection, directory):
+def its_export_is_imported(cluster, connection, directory):
     expected = read_keys(connection)
     served(connection, "FLUSHALL")
-    run([cluster.binary, "import", "-p", str(cluster[0].port), os.path.join(directory, "data.rdb")], 200)
+    check_equal(exit_of([cluster.binary, "export", "--from", directory, directory + ".rdb"], 200)[0], 3, "an export with siblings")
+    run([cluster.binary, "import", "-p", str(cluster[0].port), directory + ".rdb"], 200)
     check_equal(read_keys(connection), expected, "the imported data")
 
 
@@ -102,7 +103,7 @@ def a_smaller_limit_is_named(cluster, connection, directory):
 def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster, cluster[0].connect(60) as connection:
         fill(cluster)
-        run_claims([a_backup_is_restored, its_rdb_file_is_imported, a_smaller_limit_is_named],
+        run_claims([a_backup_is_restored, its_export_is_imported, a_smaller_limit_is_named],
                    cluster, connection, os.path.join(cluster.root, "backup"))
 
 

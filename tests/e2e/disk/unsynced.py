@@ -157,11 +157,13 @@ def a_corrupt_collection_is_left_out_of_a_backup_and_can_be_deleted(cluster, sto
     change_head("copy")
     check_equal(call(node, "LSET", "{a}damaged", -1, "x"), "OK", "LSET")
     change_head("back")
-    status, text = exit_of([cluster.binary, "backup", "-p", str(node.port), directory])
-    check(status == 3 and 'key "{a}damaged": the value is corrupt and was left out' in text, text)
-    check("is intact: 3 keys" in run([cluster.binary, "backup", "--verify", directory]), "the other keys are in the backup")
+    run([cluster.binary, "backup", "-p", str(node.port), directory])
+    for words in ["export", "-p", str(node.port), directory + ".rdb"], ["backup", "--verify", directory]:
+        status, text = exit_of([cluster.binary, *words])
+        check(status == 3 and 'key "{a}damaged": the value is corrupt and was left out' in text and " 3 keys" in text, text)
     check_equal(call(node, "DEL", "{a}damaged"), 1, "DEL")
-    check("is complete: 3 keys" in run([cluster.binary, "backup", "-p", str(node.port), directory + "2"]), "the next backup")
+    run([cluster.binary, "backup", "-p", str(node.port), directory])
+    check("is intact: 3 keys" in run([cluster.binary, "backup", "--verify", directory]), "the next snapshot")
 
 
 def body():

@@ -1,0 +1,250 @@
+/* cli/backup/converter.c - turns stored records into the values that clients see. */
+#include "cli/backup/converter.h"
+
+#include "cli/backup/scratch.h"
+#include "quorum/record/counter.h"
+#include "quorum/record/elements.h"
+#include "quorum/record/key.h"
+#include "quorum/record/page.h"
+#include "redis/script/catalog.h"
+#include "redis/types/generic/type_table.h"
+#include "redis/types/string_value.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+
+enum { MEMORY_MAX = 32 << 20, QUOTED_SIZE_MAX = 200 };
+
+struct converter {
+    struct converter_options options;
+    struct exporter *exporter;
+    bool has_failed;      /* The supplier of pages has. */
+    struct scratch value; /* The current value, as an RDB file of one key or as extents. */
+    struct buf text;
+    struct arena arena; /* The memory of one key. */
+};
+
+static bool get_pages(void *context, const struct bytes *keys, unsigned count, struct arena *arena,
+                      struct object *objects)
+{
+    struct converter *converter = context;
+    const struct export_pages pages = converter->options.pages;
+
+    converter->has_failed = !pages.get(pages.context, keys, count, arena, objects);
+    return !converter->has_failed;
+}
+
+struct converter *converter_new(const struct converter_options *options)
+{
+    struct converter *converter = mem_alloc_zero(1, sizeof(*converter));
+
+    converter->options = *options;
+    converter->exporter =
+        exporter_new((struct export_pages){get_pages, converter}, options->reader->dialect);
+    scratch_init(&converter->value, MEMORY_MAX);
+    buf_init(&converter->text, SIZE_MAX);
+    arena_init(&converter->arena, 4096);
+    return converter;
+}
+
+void converter_free(struct converter *converter)
+{
+    arena_release(&converter->arena);
+    buf_release(&converter->text);
+    scratch_release(&converter->value);
+    exporter_free(converter->exporter);
+    mem_free(converter);
+}
+
+void value_report(const char *subcommand, struct progress *progress, uint64_t database,
+                  struct bytes key, const char *text)
+{
+    progress_clear(progress);
+    fprintf(stderr, "ringfort %s: database %" PRIu64 ", key \"", subcommand, database);
+    for (size_t i = 0; i < MIN(key.size, (size_t)QUOTED_SIZE_MAX); i++) {
+        uint8_t byte = key.data[i];
+        fprintf(stderr, byte < ' ' || byte > '~' || byte == '"' || byte == '\\' ? "\\x%02x" : "%c",
+                byte);
+    }
+    fprintf(stderr, "%s\": %s\n", key.size > QUOTED_SIZE_MAX ? "..." : "", text);
+}
+
+static void report(const struct converter *converter, const struct key_parts *key, const char *text)
+{
+    value_report(converter->options.subcommand, converter->options.reader->progress, key->database,
+                 key->user, text);
+}
+
+bool value_reader_take(struct value_reader *reader, const struct value *value)
+{
+    *(value->records->kind == RDB_RECORD_KEY ? &reader->keys : &reader->libraries) += 1;
+    return reader->take == NULL || reader->take(reader->context, value);
+}
+
+static struct rdb_record string_record(const struct key_parts *key, const struct version *version)
+{
+    return (struct rdb_record){.kind = RDB_RECORD_KEY,
+                               .database = key->database,
+                               .key = key->user,
+                               .expiry_ms = version->expiry_ms,
+                               .type_byte = RDB_TYPE_STRING,
+                               .type = VALUE_STRING,
+                               .body = version->payload,
+                               .decoded_size = version->payload.size};
+}
+
+/* ---- Heads ---- */
+
+static bool append_part(void *context, struct bytes part)
+{
+    scratch_append(&((struct converter *)context)->value, part);
+    return true;
+}
+
+/* Begin an RDB file that has only this key. Reading that file checks the value and measures it. */
+static void begin_file(struct converter *converter, const struct key_parts *key,
+                       const struct version *head)
+{
+    bool has_ttls = page_head_ttls(head->type, head->payload).count > 0;
+    enum rdb_dialect dialect = has_ttls ? converter->options.reader->dialect : RDB_COMMON;
+
+    buf_clear(&converter->text);
+    rdb_file_put_header(&converter->text, dialect);
+    rdb_file_put_database(&converter->text, key->database);
+    rdb_file_put_key(&converter->text, key->user, head->expiry_ms,
+                     has_ttls ? rdb_hash_type_byte(dialect)
+                              : (uint8_t)data_type_of(head->type)->rdb_type);
+    scratch_append(&converter->value, buf_bytes(&converter->text));
+}
+
+static bool take_head(struct converter *converter, const struct key_parts *key,
+                      const struct version *head)
+{
+    const struct export_sink sink = {append_part, converter};
+    struct rdb_record record = string_record(key, head);
+    struct rdb_file file;
+
+    record.form = RDB_STRING_EXTENTS;
+    record.decoded_size = string_value_peek_size(head->payload);
+    bool has_extents = converter->options.reader->takes_extents &&
+                       head->type == VALUE_PAGED_STRING &&
+                       record.decoded_size > RDB_FILE_DECODED_MAX;
+    scratch_release(&converter->value);
+    if (!has_extents) {
+        begin_file(converter, key, head);
+    }
+    bool is_intact =
+        (has_extents ? exporter_extents : exporter_convert)(converter->exporter, head, sink);
+    if (converter->has_failed) {
+        return false;
+    }
+    if (!scratch_finish(&converter->value, &record.body)) {
+        report(converter, key,
+               arena_printf(&converter->arena, "cannot write a temporary file in %s: %s",
+                            scratch_directory(), strerror(errno)));
+        return false;
+    }
+    rdb_file_init(&file, record.body);
+    is_intact = is_intact && (has_extents || rdb_file_next(&file, &record));
+    if (!is_intact) {
+        report(converter, key,
+               "the value is corrupt and was left out: a page is missing or malformed");
+        converter->options.reader->corrupt_keys++;
+    }
+    bool goes_on = !is_intact ||
+                   value_reader_take(converter->options.reader, &(struct value){&record, 1, false});
+    rdb_file_release(&file);
+    return goes_on;
+}
+
+bool converter_put_head(struct converter *converter, struct bytes key, const struct version *head)
+{
+    struct key_parts parts;
+
+    return key_decode(key, &parts) != OK || take_head(converter, &parts, head);
+}
+
+/* ---- Keys ---- */
+
+static int compare_rank(const void *a, const void *b)
+{
+    return version_compare_rank(a, b);
+}
+
+struct version *value_siblings(const struct object *object, int64_t wall_ms, struct arena *arena,
+                               uint32_t *count)
+{
+    struct version *siblings = ARENA_ARRAY(arena, struct version, object->versions_count);
+    bool is_causal = false;
+
+    *count = 0;
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        const struct version *version = &object->versions[i];
+        if (version->kind == VERSION_VALUE && !version_is_head(version) &&
+            !version_is_gone(version, wall_ms)) {
+            is_causal = is_causal || (version->flags & VERSION_CAUSAL) != 0;
+            siblings[(*count)++] = *version;
+        }
+    }
+    *count = is_causal ? *count : 0;
+    qsort(siblings, *count, sizeof(*siblings), compare_rank);
+    return siblings;
+}
+
+/* Take a key whose visible value is `shown`. */
+static bool take_key(struct converter *converter, struct bytes stored_key,
+                     const struct key_parts *key, const struct object *object,
+                     const struct version *shown)
+{
+    struct reader in = reader_of(shown->payload);
+    struct collection_id id;
+    uint32_t count;
+    const struct version *siblings =
+        value_siblings(object, converter->options.wall_ms, &converter->arena, &count);
+
+    if (version_is_head(shown)) {
+        if (count > 0) {
+            report(converter, key, "warning: the older siblings of this collection were left out");
+        }
+        return converter->options.defer != NULL &&
+                       !value_is_elements(shown->type, shown->payload) && page_head_read(&in, &id)
+                   ? converter->options.defer(converter->options.pages.context, stored_key, shown,
+                                              &id)
+                   : take_head(converter, key, shown);
+    }
+    struct rdb_record *records = ARENA_ARRAY(&converter->arena, struct rdb_record, MAX(count, 1U));
+    for (uint32_t i = 0; i < MAX(count, 1U); i++) {
+        /* The visible value includes the key's counters. */
+        records[i] = string_record(key, i + 1 < count ? &siblings[i] : shown);
+    }
+    return value_reader_take(converter->options.reader,
+                             &(struct value){records, MAX(count, 1U), .is_causal = count > 0});
+}
+
+bool converter_put(struct converter *converter, struct bytes stored_key,
+                   const struct object *object)
+{
+    const struct value_reader *reader = converter->options.reader;
+    struct key_parts key;
+    struct version shown;
+
+    arena_reset(&converter->arena);
+    if (key_decode(stored_key, &key) != OK ||
+        !object_visible_value(object, converter->options.wall_ms, &converter->arena, &shown) ||
+        page_head_has_ended(shown.type, shown.payload, converter->options.wall_ms)) {
+        return true;
+    }
+    if (key.database >= QUORUM_DATABASES) {
+        const struct rdb_record library = {.kind = RDB_RECORD_LIBRARY, .body = shown.payload};
+        return !catalog_is_code_record(key.database, key.user) ||
+               value_reader_take(converter->options.reader, &(struct value){&library, 1, false});
+    }
+    if (key.database == 0 && bytes_equal(key.user, BYTES_LITERAL(RESTORE_MARKER_KEY))) {
+        report(converter, &key, "warning: a restore into the cluster had not finished");
+        return true;
+    }
+    return (reader->wants != NULL && !reader->wants(reader->context, key.database, key.user)) ||
+           take_key(converter, stored_key, &key, object, &shown);
+}

@@ -1,0 +1,70 @@
+/* cli/backup/converter.h - turns stored records into the values that clients see, in RDB's form.
+ *
+ * The value of a large collection is in scratch space (scratch.h). */
+#pragma once
+
+#include "cli/bulk/progress.h"
+#include "redis/rdb/file.h"
+#include "redis/types/generic/export.h"
+
+/* The key in database 0 that exists while a restore is unfinished. It is never converted. */
+#define RESTORE_MARKER_KEY "ringfort:restore-in-progress"
+
+struct collection_id;
+struct converter;
+
+/* A key or a function library. */
+struct value {
+    const struct rdb_record *records; /* One, or the siblings from the oldest to the newest. */
+    uint32_t count;
+    bool is_causal; /* The records are strings that RF.SET has written. */
+};
+
+/* Receives values. */
+struct value_reader {
+    /* Return true if the key should be converted and taken. NULL selects all keys. */
+    bool (*wants)(void *context, uint64_t database, struct bytes key);
+    /* Take a value, which is valid during the call. False ends the reading. NULL takes nothing. */
+    bool (*take)(void *context, const struct value *value);
+    void *context;
+    bool takes_extents;        /* A large string may have the form RDB_STRING_EXTENTS. */
+    enum rdb_dialect dialect;  /* Of hashes with field TTLs; not RDB_COMMON. */
+    struct progress *progress; /* It is cleared before each message. */
+    /* The results. */
+    uint64_t keys, libraries;
+    uint64_t corrupt_keys; /* The collections that were printed and left out. */
+};
+
+/* All pointers are borrowed. */
+struct converter_options {
+    const char *subcommand; /* Its name, for messages. */
+    struct export_pages pages;
+    int64_t wall_ms; /* What has expired at this time, in Unix ms, is left out. */
+    struct value_reader *reader;
+    /* If not NULL, this function takes each head that has pages, with the context of `pages`. Its
+     * owner passes the head to converter_put_head later. False ends the conversion. */
+    bool (*defer)(void *context, struct bytes key, const struct version *head,
+                  const struct collection_id *id);
+};
+
+/* Return a converter. */
+struct converter *converter_new(const struct converter_options *options);
+/* Free a converter. */
+void converter_free(struct converter *converter);
+/* Pass the value of a stored key to the reader, if it has one. Return false if the reader or the
+ * supplier of pages did, or after printing an error. */
+MUST_CHECK bool converter_put(struct converter *converter, struct bytes key,
+                              const struct object *object);
+/* Do the same for a head that was deferred. */
+MUST_CHECK bool converter_put_head(struct converter *converter, struct bytes key,
+                                   const struct version *head);
+
+/* Return the strings of a key that are live at `wall_ms`, from the oldest to the newest, with
+ * memory from `arena`. There are none if no causal write is among them. */
+struct version *value_siblings(const struct object *object, int64_t wall_ms, struct arena *arena,
+                               uint32_t *count);
+/* Count a value, and pass it to the reader. */
+MUST_CHECK bool value_reader_take(struct value_reader *reader, const struct value *value);
+/* Clear the progress line, and print a remark about a key. */
+void value_report(const char *subcommand, struct progress *progress, uint64_t database,
+                  struct bytes key, const char *text);

@@ -1,0 +1,235 @@
+/* cli/backup/inspect.c - lists, verifies and exports the snapshots of a backup. */
+#include "cli/backup/inspect.h"
+
+#include "cli/backup/chain.h"
+#include "cli/backup/legacy.h"
+#include "cli/bulk/rdb_writer.h"
+
+#include <errno.h>
+#include <inttypes.h>
+#include <stdio.h>
+
+static uint64_t total_size(const struct layers *layers)
+{
+    uint64_t size = 0;
+
+    for (size_t i = 0; i < layers->files_count; i++) {
+        size += layers->files[i].size;
+    }
+    return size;
+}
+
+static void print_row(int64_t time_ms, const char *kind, uint64_t size)
+{
+    char time[LAYER_TIME_SIZE];
+
+    printf("%s  %-10s %14" PRIu64 " bytes\n", layer_format_time(time_ms, time), kind, size);
+}
+
+bool inspect_list(const struct layers *layers)
+{
+    if (layers->count == 0) { /* It is a backup of release 1.0, or none. */
+        struct restore_point *point = restore_point_new(layers, RESTORE_POINT_LATEST);
+        bool is_backup = point != NULL;
+        if (is_backup) {
+            print_row(restore_point_time_ms(point), "full", total_size(layers));
+        }
+        restore_point_free(point);
+        return is_backup;
+    }
+    for (size_t i = 0; i < layers->count; i++) {
+        const struct layer *layer = &layers->items[i];
+        if (layer->name.is_complete || i + 1 == layers->count) {
+            print_row(layer->name.time_ms,
+                      layer->is_broken           ? "broken"
+                      : !layer->name.is_complete ? "unfinished"
+                      : layer->is_increment      ? "increment"
+                                                 : "full",
+                      layer->size);
+        }
+    }
+    return true;
+}
+
+bool inspect_users(const struct layers *layers, int64_t at_ms)
+{
+    struct restore_point *point = restore_point_new(layers, at_ms);
+
+    if (point == NULL) {
+        return false;
+    }
+    const struct bytes users = restore_point_users(point);
+    printf("%.*s", (int)users.size, users.size > 0 ? (const char *)users.data : "");
+    restore_point_free(point);
+    return true;
+}
+
+/* ---- Verifying ---- */
+
+static bool check_layer(const struct layers *layers, size_t index, struct progress *progress)
+{
+    struct chain *chain = chain_new(layers, &layers->items[index], 1 /* depth */);
+
+    if (index + 1 < layers->count) {
+        (void)location_prefetch(layers->location, layers->items[index + 1].file);
+    }
+    bool is_intact = chain != NULL && chain_check(chain, progress);
+    chain_free(chain);
+    return is_intact;
+}
+
+static bool check_latest(const struct layers *layers)
+{
+    const char *name = location_options(layers->location)->name;
+    char time[LAYER_TIME_SIZE];
+
+    if (!layers->has_latest) {
+        return location_report(layers->location,
+                               "%s/LATEST is missing or damaged, so later snapshots may be "
+                               "missing too; the next backup writes it again",
+                               name);
+    }
+    return !layers_lack_last(layers) ||
+           location_report(layers->location, "the snapshot of %s is missing from %s",
+                           layer_format_time(layers->last_ms, time), name);
+}
+
+/* Check each layer once, and say which snapshots the damage affects. */
+static bool check_layers(const struct layers *layers, struct progress *progress)
+{
+    bool *is_lost = mem_alloc_zero(layers->count, sizeof(*is_lost));
+    bool is_intact = check_latest(layers);
+    const struct layer *last_intact = NULL;
+    size_t count = 0, lost_count = 0;
+    char time[LAYER_TIME_SIZE];
+
+    for (size_t i = 0; i < layers->count; i++) {
+        const struct layer *layer = &layers->items[i];
+        is_lost[i] = !check_layer(layers, i, progress) ||
+                     (layer->base != NULL && is_lost[layer->base - layers->items]);
+        is_intact = is_intact && !is_lost[i];
+        count += layer->name.is_complete;
+        lost_count += layer->name.is_complete && is_lost[i];
+        last_intact = layer->name.is_complete && !is_lost[i] ? layer : last_intact;
+    }
+    if (!is_intact) {
+        (void)location_report(
+            layers->location, "%zu of the %zu snapshots that remain cannot be restored%s%s%s",
+            lost_count, count, last_intact != NULL ? "; the latest intact one is from " : "",
+            last_intact != NULL ? layer_format_time(last_intact->name.time_ms, time) : "",
+            is_lost[layers->count - 1] ? "; `ringfort backup --full` starts anew" : "");
+    }
+    mem_free(is_lost);
+    return is_intact;
+}
+
+bool inspect_verify(const struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys)
+{
+    struct progress progress = {0};
+    struct value_reader reader = {
+        .takes_extents = true, .dialect = RDB_REDIS, .progress = &progress};
+    char time[LAYER_TIME_SIZE];
+
+    progress_begin(&progress);
+    struct restore_point *point = layers->count == 0 || check_layers(layers, &progress)
+                                      ? restore_point_new(layers, at_ms)
+                                      : NULL;
+    bool is_ok = point != NULL && (layers->count > 0 || restore_point_check(point, &progress)) &&
+                 restore_point_read(point, "decoding", &reader);
+    if (is_ok) {
+        printf("The backup in %s is %s: %" PRIu64 " keys, %" PRIu64 " function libraries, %" PRIu64
+               " bytes, as of %s\n",
+               location_options(layers->location)->name,
+               reader.corrupt_keys > 0 ? "usable" : "intact", reader.keys, reader.libraries,
+               total_size(layers), layer_format_time(restore_point_time_ms(point), time));
+    }
+    *corrupt_keys = reader.corrupt_keys;
+    restore_point_free(point);
+    return is_ok;
+}
+
+/* ---- Exporting ---- */
+
+struct export
+{
+    const struct dump_options *options;
+    struct dump_result *result;
+    struct value_reader reader;
+    struct rdb_writer *file;
+    struct buf text;
+};
+
+static bool export_value(void *context, const struct value *value)
+{
+    struct export *export = context;
+    const struct rdb_record *record = &value->records[value->count - 1];
+
+    if (record->kind == RDB_RECORD_LIBRARY) {
+        rdb_writer_put_library(export->file, record->body);
+        return true;
+    }
+    if (value->count > 1) {
+        value_report(export->options->cluster.subcommand, export->reader.progress, record->database,
+                     record->key,
+                     "only the newest sibling was written, because RDB has one value per key");
+        export->result->incomplete_keys++;
+    }
+    if (rdb_object_has_field_ttls(record->type_byte)) {
+        rdb_writer_set_dialect(export->file, export->reader.dialect);
+        export->result->keys_with_field_ttls++;
+    }
+    rdb_writer_begin_key(export->file, (unsigned)record->database, record->key, record->expiry_ms,
+                         record->type_byte);
+    if (record->type == VALUE_STRING && record->form == RDB_STRING_DECODED) {
+        buf_clear(&export->text);
+        rdb_put_length(&export->text, record->body.size);
+        rdb_writer_append(export->file, buf_bytes(&export->text));
+    }
+    rdb_writer_append(export->file, record->body);
+    return !*export->options->cluster.is_interrupted && rdb_writer_error(export->file) == 0;
+}
+
+static bool write_file(struct export *export, struct restore_point *point, int *error)
+{
+    if ((export->file = rdb_writer_new(export->options->data_path)) == NULL) {
+        *error = errno;
+        return false;
+    }
+    buf_init(&export->text, SIZE_MAX);
+    bool is_ok = restore_point_read(point, export->options->verb, &export->reader);
+    *error = is_ok ? rdb_writer_finish(export->file) : rdb_writer_error(export->file);
+    buf_release(&export->text);
+    rdb_writer_free(export->file);
+    return is_ok && *error == 0;
+}
+
+bool inspect_export(const struct layers *layers, int64_t at_ms, const struct dump_options *options,
+                    struct dump_result *result)
+{
+    struct progress progress = {0};
+    struct export export = {.options = options,
+                            .result = result,
+                            .reader = {.take = export_value,
+                                       .context = &export,
+                                       .dialect = options->is_for_valkey ? RDB_VALKEY : RDB_REDIS,
+                                       .progress = &progress}};
+    int error = 0;
+
+    if (layers_have_file(layers, LEGACY_MANIFEST)) {
+        return location_report(layers->location,
+                               "%s is a backup of release 1.0, whose data.rdb is an RDB file",
+                               location_options(layers->location)->name);
+    }
+    struct restore_point *point = restore_point_new(layers, at_ms);
+    *result = (struct dump_result){0};
+    bool is_ok = point != NULL && write_file(&export, point, &error);
+    if (error != 0) {
+        (void)location_report(layers->location, "cannot write %s: %s", options->data_path,
+                              strerror(error));
+    }
+    result->keys = export.reader.keys;
+    result->libraries = export.reader.libraries;
+    result->corrupt_keys = export.reader.corrupt_keys;
+    restore_point_free(point);
+    return is_ok;
+}

@@ -1,0 +1,21 @@
+/* cli/backup/inspect.h - lists, verifies and exports the snapshots of a backup, without a cluster.
+ *
+ * `layers` must be loaded, and `at_ms` selects a snapshot as in restore_point_new. A function that
+ * fails prints the reason. */
+#pragma once
+
+#include "cli/backup/dump.h"
+#include "cli/backup/restore_point.h"
+
+/* Print one line for each snapshot. */
+MUST_CHECK bool inspect_list(const struct layers *layers);
+/* Print the users of a snapshot. */
+MUST_CHECK bool inspect_users(const struct layers *layers, int64_t at_ms);
+/* Check that every snapshot has all its layers and files, and compare them with their checksums.
+ * Then decode every value of the selected snapshot, and print a summary. `*corrupt_keys` receives
+ * the number of its corrupt collections, which are printed. */
+MUST_CHECK bool inspect_verify(const struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys);
+/* Write a snapshot to an RDB file, like dump_cluster. Of options->cluster, only `subcommand` and
+ * `is_interrupted` are used. */
+MUST_CHECK bool inspect_export(const struct layers *layers, int64_t at_ms,
+                               const struct dump_options *options, struct dump_result *result);

@@ -1,0 +1,361 @@
+/* cli/backup/layers.c - the snapshots in a location, as the names of its files describe them. */
+#include "cli/backup/layers.h"
+
+#include "base/hash.h"
+#include "base/map.h"
+
+#include <inttypes.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <time.h>
+
+#define LATEST "LATEST"
+
+enum { RUN_NAME_SIZE = sizeof("20260131T120000.000Z-0123456789ab-") - 1, LATEST_SIZE = 96 };
+
+/* ---- Names ---- */
+
+static const char *format_time(int64_t time_ms, bool is_compact, char out[LAYER_TIME_SIZE])
+{
+    time_t seconds = (time_t)(time_ms / 1000);
+    struct tm fields = {0};
+
+    (void)gmtime_r(&seconds, &fields);
+    size_t size = is_compact ? strftime(out, LAYER_TIME_SIZE, "%Y%m%dT%H%M%S", &fields)
+                             : strftime(out, LAYER_TIME_SIZE, "%Y-%m-%dT%H:%M:%S", &fields);
+    snprintf(out + size, LAYER_TIME_SIZE - size, ".%03dZ", (int)(time_ms % 1000));
+    return out;
+}
+
+const char *layer_format_time(int64_t time_ms, char out[LAYER_TIME_SIZE])
+{
+    return format_time(time_ms, false /* is_compact */, out);
+}
+
+static uint64_t run_of(uint64_t id)
+{
+    return id >> LAYER_STEP_BITS;
+}
+
+const char *layer_manifest_name(const struct layer_name *name, char out[LAYER_NAME_SIZE])
+{
+    char time[LAYER_TIME_SIZE];
+
+    snprintf(out, LAYER_NAME_SIZE, "%s-%012" PRIx64 "-%04x-%016" PRIx64 ".%s%s",
+             format_time(name->time_ms, true, time), run_of(name->id), (uint16_t)name->id,
+             name->base_id, name->is_complete ? "snapshot" : "partial",
+             name->is_encrypted ? LOCATION_ENCRYPTED : "");
+    return out;
+}
+
+const char *layer_data_name(const struct layer_name *name, uint64_t number,
+                            char out[LAYER_NAME_SIZE])
+{
+    char time[LAYER_TIME_SIZE];
+
+    snprintf(out, LAYER_NAME_SIZE, "%s-%012" PRIx64 "-%" PRIu64 ".data%s",
+             format_time(name->time_ms, true, time), run_of(name->id), number,
+             name->is_encrypted ? LOCATION_ENCRYPTED : "");
+    return out;
+}
+
+/* Return true if a file belongs to a run, and set the time and the first id of that run. */
+static bool parse_run(const char *file, struct layer_name *name)
+{
+    struct tm fields = {0};
+    const char *rest = strptime(file, "%Y%m%dT%H%M%S.", &fields);
+    char again[LAYER_NAME_SIZE];
+    unsigned ms;
+    uint64_t run;
+
+    if (rest == NULL || sscanf(rest, "%3uZ-%12" SCNx64, &ms, &run) != 2) {
+        return false;
+    }
+    *name = (struct layer_name){.time_ms = (int64_t)timegm(&fields) * 1000 + ms,
+                                .id = run << LAYER_STEP_BITS,
+                                .is_encrypted = strstr(file, LOCATION_ENCRYPTED) != NULL};
+    return strncmp(layer_data_name(name, 0, again), file, RUN_NAME_SIZE) == 0;
+}
+
+static bool parse_manifest(const char *file, struct layer_name *name)
+{
+    char again[LAYER_NAME_SIZE];
+    unsigned step;
+
+    if (!parse_run(file, name) ||
+        sscanf(file + RUN_NAME_SIZE, "%4x-%16" SCNx64, &step, &name->base_id) != 2) {
+        return false;
+    }
+    name->id |= step;
+    name->is_complete = strstr(file, ".snapshot") != NULL;
+    return strcmp(layer_manifest_name(name, again), file) == 0;
+}
+
+static bool is_data(const char *file)
+{
+    char again[LAYER_NAME_SIZE];
+    struct layer_name name;
+
+    return parse_run(file, &name) &&
+           strcmp(layer_data_name(&name, strtoull(file + RUN_NAME_SIZE, NULL, 10), again), file) ==
+               0;
+}
+
+/* ---- LATEST ---- */
+
+static struct bytes format_latest(int64_t last_ms, int64_t expired_ms, char out[LATEST_SIZE])
+{
+    size_t size = (size_t)snprintf(out, LATEST_SIZE, "ringfort-backup 2 %" PRId64 " %" PRId64 " ",
+                                   last_ms, expired_ms);
+
+    snprintf(out + size, LATEST_SIZE - size, "%016" PRIx64 "\n", hash_xxh3(bytes_of(out)));
+    return bytes_of(out);
+}
+
+static bool read_latest(struct layers *layers)
+{
+    char again[LATEST_SIZE];
+    int64_t last_ms, expired_ms;
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_ok = location_get(layers->location, LATEST, &text) == LOCATION_OK;
+    size_t size = text.size;
+    buf_put_u8(&text, '\0');
+    if (sscanf((char *)text.data, "ringfort-backup 2 %18" SCNd64 " %18" SCNd64, &last_ms,
+               &expired_ms) == 2 &&
+        bytes_equal(format_latest(last_ms, expired_ms, again), (struct bytes){text.data, size})) {
+        layers->has_latest = true;
+        layers->last_ms = last_ms;
+        layers->expired_ms = expired_ms;
+    }
+    buf_release(&text);
+    return is_ok;
+}
+
+static bool write_latest(struct layers *layers)
+{
+    char text[LATEST_SIZE];
+
+    return location_put(layers->location, LATEST,
+                        format_latest(layers->last_ms, layers->expired_ms, text)) &&
+           location_sync(layers->location);
+}
+
+/* ---- The list ---- */
+
+void layers_init(struct layers *layers, struct location *location)
+{
+    *layers = (struct layers){.location = location};
+    arena_init(&layers->arena, 16 * 1024);
+}
+
+void layers_release(struct layers *layers)
+{
+    arena_release(&layers->arena);
+}
+
+static bool is_same_run(const struct layers *layers, size_t a, size_t b)
+{
+    return strncmp(layers->files[a].name, layers->files[b].name, RUN_NAME_SIZE) == 0;
+}
+
+/* Compute the sums of the layer whose manifest is the file at `index`. The data files of a run are
+ * adjacent to its manifests, and count toward the first. */
+static void add_sums(const struct layers *layers, size_t index, struct layer *layer)
+{
+    const struct layer *base = layer->base != NULL ? layer->base : &(struct layer){0};
+    uint64_t size = 0, count = 0;
+    size_t at = index;
+
+    while (at > 0 && is_same_run(layers, at - 1, index)) {
+        at--;
+    }
+    for (; (uint16_t)layer->name.id == 0 && at < layers->files_count &&
+           is_same_run(layers, at, index);
+         at++) {
+        size += is_data(layers->files[at].name) ? layers->files[at].size : 0;
+        count += is_data(layers->files[at].name);
+    }
+    layer->is_broken = base->is_broken || (layer->base == NULL && layer->name.base_id != 0);
+    layer->is_increment = base->is_increment || base->name.is_complete || layer->is_broken;
+    layer->size = (base->name.is_complete ? 0 : base->size) + size + layers->files[index].size;
+    layer->depth = base->depth + 1;
+    layer->files_count = base->files_count + count;
+    layer->full_size = base->full_size + (layer->is_increment ? 0 : size);
+    layer->increments_size = base->increments_size + (layer->is_increment ? size : 0);
+}
+
+/* Collect the runs that a layer of the time layers->expired_ms or later builds on. */
+static void find_needed_runs(const struct layers *layers, struct map *runs)
+{
+    struct layer_name name;
+
+    map_init(runs);
+    for (size_t i = layers->files_count; i-- > 0;) {
+        if (parse_manifest(layers->files[i].name, &name) &&
+            (name.time_ms >= layers->expired_ms || map_get(runs, run_of(name.id)) != NULL)) {
+            (void)map_set(runs, run_of(name.base_id), runs);
+        }
+    }
+}
+
+static bool has_expired(const struct layers *layers, const struct map *needed_runs,
+                        const struct layer_name *name)
+{
+    return name->time_ms < layers->expired_ms && map_get(needed_runs, run_of(name->id)) == NULL;
+}
+
+static void find_layers(struct layers *layers)
+{
+    struct map needed_runs, by_id;
+    struct layer_name name;
+
+    find_needed_runs(layers, &needed_runs);
+    map_init(&by_id);
+    layers->items = ARENA_ARRAY(&layers->arena, struct layer, layers->files_count);
+    layers->count = 0;
+    for (size_t i = 0; i < layers->files_count; i++) {
+        if (parse_manifest(layers->files[i].name, &name) &&
+            !has_expired(layers, &needed_runs, &name)) {
+            struct layer *layer = &layers->items[layers->count++];
+            *layer = (struct layer){
+                .name = name, .file = layers->files[i].name, .base = map_get(&by_id, name.base_id)};
+            add_sums(layers, i, layer);
+            (void)map_set(&by_id, name.id, layer);
+        }
+    }
+    map_release(&by_id);
+    map_release(&needed_runs);
+}
+
+static bool list_files(struct layers *layers)
+{
+    arena_reset(&layers->arena);
+    bool is_ok =
+        location_list(layers->location, &layers->arena, &layers->files, &layers->files_count);
+    find_layers(layers);
+    return is_ok;
+}
+
+bool layers_load(struct layers *layers)
+{
+    layers->has_latest = false;
+    layers->last_ms = layers->expired_ms = 0;
+    if (!list_files(layers) || (layers_have_file(layers, LATEST) && !read_latest(layers))) {
+        return false;
+    }
+    find_layers(layers);
+    /* A writer may have added the layer since the files were listed. */
+    return !layers_lack_last(layers) || list_files(layers);
+}
+
+static int compare_name(const void *name, const void *file)
+{
+    return strcmp(name, ((const struct location_file *)file)->name);
+}
+
+bool layers_have_file(const struct layers *layers, const char *name)
+{
+    return layers->files_count > 0 && bsearch(name, layers->files, layers->files_count,
+                                              sizeof(*layers->files), compare_name) != NULL;
+}
+
+const char *layers_foreign_file(const struct layers *layers)
+{
+    struct layer_name name;
+
+    for (size_t i = 0; i < layers->files_count; i++) {
+        const char *file = layers->files[i].name;
+        if (!parse_run(file, &name) && strncmp(file, LATEST, strlen(LATEST)) != 0) {
+            return file;
+        }
+    }
+    return NULL;
+}
+
+const struct layer *layers_at(const struct layers *layers, int64_t at_ms)
+{
+    for (size_t i = layers->count; i-- > 0;) {
+        if (layers->items[i].name.is_complete && layers->items[i].name.time_ms <= at_ms) {
+            return &layers->items[i];
+        }
+    }
+    return NULL;
+}
+
+bool layers_lack_last(const struct layers *layers)
+{
+    const struct layer *last = layers_at(layers, INT64_MAX);
+
+    return layers->last_ms > (last != NULL ? last->name.time_ms : 0);
+}
+
+/* ---- Changes ---- */
+
+bool layers_create(struct layers *layers)
+{
+    location_create_bucket(layers->location);
+    return write_latest(layers);
+}
+
+bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_t base_ms,
+                    uint64_t files_count)
+{
+    const struct layer *layer = NULL;
+    char file[LAYER_NAME_SIZE];
+
+    if (!layers_load(layers)) {
+        return false;
+    }
+    for (size_t i = 0; i < layers->count; i++) {
+        layer = layers->items[i].name.id == name->id ? &layers->items[i] : layer;
+    }
+    if (layer == NULL || layer->is_broken || layer->files_count < files_count ||
+        base_ms < layers->expired_ms) {
+        (void)location_report(layers->location,
+                              "files that this snapshot needs are being deleted from %s; only one "
+                              "backup may write to a location",
+                              location_options(layers->location)->name);
+        (void)!location_delete(layers->location, &(const char *){layer_manifest_name(name, file)},
+                               1);
+        return false;
+    }
+    layers->last_ms = name->time_ms;
+    return write_latest(layers);
+}
+
+/* Append the names of the expired files to an array. */
+static void find_expired_files(const struct layers *layers, struct buf *names)
+{
+    struct map needed_runs;
+    struct layer_name name;
+
+    buf_clear(names);
+    find_needed_runs(layers, &needed_runs);
+    for (size_t i = 0; i < layers->files_count; i++) {
+        if (parse_run(layers->files[i].name, &name) && has_expired(layers, &needed_runs, &name)) {
+            buf_put(names, &layers->files[i].name, sizeof(const char *));
+        }
+    }
+    map_release(&needed_runs);
+}
+
+bool layers_expire(struct layers *layers, int64_t from_ms)
+{
+    const struct layer *first = layers_at(layers, from_ms);
+    struct buf names;
+
+    if (first == NULL || first->is_broken) {
+        return true;
+    }
+    layers->expired_ms = MAX(layers->expired_ms, first->name.time_ms);
+    buf_init(&names, SIZE_MAX);
+    find_expired_files(layers, &names);
+    bool is_ok = names.size == 0 || (write_latest(layers) && list_files(layers));
+    find_expired_files(layers, &names);
+    is_ok = is_ok && location_delete(layers->location, (const void *)names.data,
+                                     names.size / sizeof(const char *));
+    buf_release(&names);
+    return is_ok;
+}

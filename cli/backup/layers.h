@@ -1,0 +1,88 @@
+/* cli/backup/layers.h - the snapshots in a location, as the names of its files describe them.
+ *
+ * A *layer* holds what has changed since its *base*, which is another layer. A layer without a base
+ * begins a *chain*. Each *run* of the subcommand reads one snapshot of the cluster, and ends with a
+ * complete layer, which can be restored. A long or interrupted run also writes partial layers, with
+ * the partitions that it has finished. Only LATEST is ever replaced.
+ *
+ *     TIME-RUN-NUMBER.data         records (layer_writer.h)
+ *     TIME-RUN-STEP-BASE.partial   the manifest of a layer (manifest.h), written after its data
+ *     TIME-RUN-STEP-BASE.snapshot  the manifest of a complete layer
+ *     LATEST                       "ringfort-backup 2 LAST EXPIRED CHECKSUM"
+ *
+ * TIME is that of the snapshot, and is later than that of the base's run. RUN is random. RUN and
+ * STEP form the id of a layer, and BASE is an id or zero. All but LATEST end in .age if encrypted.
+ *
+ * LAST is the time of the latest complete layer, so that its loss is noticed. A run before the time
+ * EXPIRED no longer counts, unless a later layer builds on it, so its files can be deleted in any
+ * order. A writer that raises EXPIRED lists the files afterwards, and a writer that adds a layer
+ * reads EXPIRED afterwards. Hence the first spares the layer's base, or the second fails.
+ *
+ * A function that fails prints the reason. */
+#pragma once
+
+#include "cli/backup/location.h"
+
+enum { LAYER_NAME_SIZE = 96, LAYER_STEP_BITS = 16, LAYER_TIME_SIZE = 40 };
+
+/* What the name of a manifest says. */
+struct layer_name {
+    int64_t time_ms; /* Unix ms. */
+    uint64_t id, base_id;
+    bool is_complete, is_encrypted;
+};
+
+struct layer {
+    struct layer_name name;
+    const char *file;
+    const struct layer *base;
+    bool is_broken;    /* A layer of its chain is missing. */
+    bool is_increment; /* An earlier layer of its chain is complete. */
+    uint64_t size;     /* The bytes stored since the previous complete layer of its chain. */
+    /* The sums over the layer and those below it. The sizes are those of the data files. */
+    uint64_t depth, files_count, full_size, increments_size;
+};
+
+struct layers {
+    struct location *location;
+    struct layer *items; /* Oldest first, without those that have expired. */
+    size_t count;
+    struct location_file *files;
+    size_t files_count;
+    bool has_latest; /* LATEST exists and is intact. */
+    int64_t last_ms, expired_ms;
+    struct arena arena;
+};
+
+/* Initialize an empty list of the layers in `location`, which is borrowed. */
+void layers_init(struct layers *layers, struct location *location);
+/* Free the list. */
+void layers_release(struct layers *layers);
+/* Read the list again. All pointers into the previous one become invalid. */
+MUST_CHECK bool layers_load(struct layers *layers);
+/* Return true if the location has a file of this name. */
+bool layers_have_file(const struct layers *layers, const char *name);
+/* Return the name of a file that belongs to no backup of this format, or NULL. */
+const char *layers_foreign_file(const struct layers *layers);
+/* Return the last complete layer at or before `at_ms`, in Unix ms, or NULL. */
+const struct layer *layers_at(const struct layers *layers, int64_t at_ms);
+/* Return true if the latest complete layer that was written is missing. */
+bool layers_lack_last(const struct layers *layers);
+
+/* Make an empty location a backup. */
+MUST_CHECK bool layers_create(struct layers *layers);
+/* Check that the layer `name`, which was just written on a base of the time `base_ms`, has not lost
+ * any of the `files_count` data files of its chain to another writer, and record it in LATEST.
+ * This loads the list. */
+MUST_CHECK bool layers_confirm(struct layers *layers, const struct layer_name *name,
+                               int64_t base_ms, uint64_t files_count);
+/* Delete the files that no restore to the time `from_ms` or later needs. This loads the list. */
+MUST_CHECK bool layers_expire(struct layers *layers, int64_t from_ms);
+
+/* Write the name of a layer's manifest to `out`, and return it. */
+const char *layer_manifest_name(const struct layer_name *name, char out[LAYER_NAME_SIZE]);
+/* Write the name of a data file of a layer's run to `out`, and return it. */
+const char *layer_data_name(const struct layer_name *name, uint64_t number,
+                            char out[LAYER_NAME_SIZE]);
+/* Write a time in Unix ms to `out` as in 2026-01-31T12:00:00.000Z, and return it. */
+const char *layer_format_time(int64_t time_ms, char out[LAYER_TIME_SIZE]);

@@ -1,0 +1,554 @@
+/* cli/backup/location.c - the place that holds a backup: a flat set of files, each written whole.
+ */
+#include "cli/backup/location.h"
+
+#include "cli/backup/child.h"
+#include "cli/backup/scratch.h"
+#include "node/io/process.h"
+
+#include <dirent.h>
+#include <errno.h>
+#include <fcntl.h>
+#include <limits.h>
+#include <stdarg.h>
+#include <stdio.h>
+#include <stdlib.h>
+#include <sys/file.h>
+#include <sys/stat.h>
+#include <unistd.h>
+
+enum {
+    TRANSFERS_MAX = 6,
+    ATTEMPTS_MAX = 3,
+    RETRY_MS = 500, /* For each attempt so far. */
+    RCLONE_NO_DIRECTORY = 3,
+};
+
+/* One run of rclone on a file or on the whole remote. */
+struct transfer {
+    const char *verb; /* For messages. */
+    char name[NAME_MAX + 1], path[PATH_MAX], size[32];
+    const char *argv[10];
+    struct child child;
+};
+
+struct location {
+    struct location_options options;
+    char *remote;  /* In rclone's syntax; NULL for a directory. */
+    int directory; /* Open and locked while a directory is written, and otherwise -1. */
+    bool has_failed;
+    struct transfer *transfers[TRANSFERS_MAX]; /* Oldest first; either all puts or all gets. */
+    unsigned transfers_count;
+    void (*on_wait)(void *context);
+    void *context;
+    struct arena arena;
+};
+
+bool location_report(const struct location *location, const char *format, ...)
+{
+    va_list arguments;
+
+    (void)fflush(stdout);
+    /* The cursor may be at the end of a progress line. */
+    fprintf(stderr, "%sringfort %s: ", isatty(STDERR_FILENO) ? "\r\033[K" : "",
+            location->options.subcommand);
+    va_start(arguments, format);
+    vfprintf(stderr, format, arguments);
+    va_end(arguments);
+    fputc('\n', stderr);
+    return false;
+}
+
+/* `name` is empty for the location itself. */
+static bool fail(const struct location *location, const char *verb, const char *name,
+                 const char *reason)
+{
+    return location_report(location, "cannot %s %s%s%s: %s", verb, location->options.name,
+                           name[0] != '\0' ? "/" : "", name, reason);
+}
+
+const struct location_options *location_options(const struct location *location)
+{
+    return &location->options;
+}
+
+bool location_is_local(const struct location *location)
+{
+    return location->remote == NULL;
+}
+
+void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context)
+{
+    location->on_wait = on_wait;
+    location->context = context;
+}
+
+/* ---- rclone ---- */
+
+/* Start `rclone WORDS... PATH`. `words` ends with NULL, and "--size" gets the size of `input`. */
+static struct transfer *transfer_start(const struct location *location, const char *verb,
+                                       const char *const *words, const char *name,
+                                       struct bytes input)
+{
+    struct transfer *transfer = mem_alloc_zero(1, sizeof(*transfer));
+    bool has_separator = name[0] == '\0' || strchr(":/", strchr(location->remote, '\0')[-1]);
+    size_t count = 0;
+
+    transfer->verb = verb;
+    snprintf(transfer->name, sizeof(transfer->name), "%s", name);
+    snprintf(transfer->path, sizeof(transfer->path), "%s%s%s", location->remote,
+             has_separator ? "" : "/", name);
+    snprintf(transfer->size, sizeof(transfer->size), "--size=%zu", input.size);
+    transfer->argv[count++] = "rclone";
+    for (; *words != NULL; words++) {
+        transfer->argv[count++] = strcmp(*words, "--size") == 0 ? transfer->size : *words;
+    }
+    transfer->argv[count++] = "--";
+    transfer->argv[count++] = transfer->path;
+    ASSERT(count < ARRAY_COUNT(transfer->argv));
+    child_init(&transfer->child, input);
+    child_start(&transfer->child, transfer->argv);
+    return transfer;
+}
+
+static void transfer_free(struct transfer *transfer)
+{
+    child_release(&transfer->child);
+    mem_free(transfer);
+}
+
+/* Wait for a transfer, repeat it if necessary, and free it. `out` receives its output and may be
+ * NULL. A remote that does not exist has an empty listing. */
+static bool transfer_finish(const struct location *location, struct transfer *transfer,
+                            struct buf *out)
+{
+    bool is_ok = false;
+
+    for (unsigned attempts = 1; !is_ok && attempts <= ATTEMPTS_MAX; attempts++) {
+        if (attempts > 1) {
+            process_sleep_ms((attempts - 1) * RETRY_MS);
+            child_start(&transfer->child, transfer->argv);
+        }
+        while (location->on_wait != NULL && child_outlasts_second(&transfer->child)) {
+            location->on_wait(location->context);
+        }
+        int status = child_wait(&transfer->child);
+        is_ok =
+            status == 0 || (status == RCLONE_NO_DIRECTORY && strcmp(transfer->verb, "list") == 0);
+    }
+    is_ok = (is_ok && (out == NULL || child_output(&transfer->child, out))) ||
+            fail(location, transfer->verb, transfer->name, transfer->child.error);
+    transfer_free(transfer);
+    return is_ok;
+}
+
+static struct transfer *take_transfer(struct location *location, unsigned index)
+{
+    struct transfer *transfer = location->transfers[index];
+
+    location->transfers_count--;
+    memmove(&location->transfers[index], &location->transfers[index + 1],
+            (location->transfers_count - index) * sizeof(transfer));
+    return transfer;
+}
+
+void location_cancel(struct location *location)
+{
+    while (location->transfers_count > 0) {
+        transfer_free(take_transfer(location, 0));
+    }
+}
+
+/* ---- age ---- */
+
+static bool is_encrypted(const char *name)
+{
+    const char *suffix = strrchr(name, '.');
+
+    return suffix != NULL && strcmp(suffix, LOCATION_ENCRYPTED) == 0;
+}
+
+/* Replace `out` by the result of age with `mode` on `input`, which may point into `out`. */
+static enum location_result run_age(const struct location *location, const char *mode,
+                                    const char *name, struct bytes input, struct buf *out)
+{
+    const char *const argv[] = {"age", mode, "--identity", location->options.key_path, NULL};
+    struct child child;
+
+    if (location->options.key_path == NULL) {
+        (void)fail(location, "read", name, "it is encrypted; give the key with --key-file");
+        return LOCATION_FAILED;
+    }
+    child_init(&child, input);
+    child_start(&child, argv);
+    int status = child_wait(&child);
+    bool is_ok = status == 0 && child_output(&child, out);
+    if (!is_ok) {
+        char *advice = strstr(child.error, " age: report"); /* It asks for a bug report. */
+        *(advice != NULL ? advice : strchr(child.error, '\0')) = '\0';
+        (void)fail(location, mode + strlen("--"), name, child.error);
+    }
+    child_release(&child);
+    return is_ok ? LOCATION_OK : status > 0 ? LOCATION_DAMAGED : LOCATION_FAILED;
+}
+
+/* ---- Life cycle ---- */
+
+static const char *first_variable(const char *name, const char *other_name)
+{
+    const char *value = getenv(name);
+
+    return value != NULL && value[0] != '\0' ? value : getenv(other_name);
+}
+
+/* The settings are defaults in the environment, so that the user's own RCLONE_* variables win. */
+static bool prepare_rclone(const struct location *location, bool is_s3)
+{
+    const char *endpoint = first_variable("AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL");
+    const char *const settings[][2] = {
+        {"RCLONE_ASK_PASSWORD", "false"},
+        {"RCLONE_LOG_LEVEL", "ERROR"},
+        {"RCLONE_RETRIES", "1"},
+        {"RCLONE_LOW_LEVEL_RETRIES", "2"},
+        {"RCLONE_CONTIMEOUT", "10s"},
+        {"RCLONE_TIMEOUT", "30s"},
+        {"RCLONE_S3_NO_CHECK_BUCKET", "true"},
+        {"RCLONE_S3_ENV_AUTH", is_s3 ? "true" : NULL},
+        {"RCLONE_S3_PROVIDER", !is_s3             ? NULL
+                               : endpoint != NULL ? "Other"
+                                                  : "AWS"},
+        {"RCLONE_S3_ENDPOINT", is_s3 ? endpoint : NULL},
+        {"RCLONE_S3_REGION", is_s3 ? first_variable("AWS_REGION", "AWS_DEFAULT_REGION") : NULL}};
+    struct child child;
+
+    for (size_t i = 0; i < ARRAY_COUNT(settings); i++) {
+        if (settings[i][1] != NULL) {
+            (void)setenv(settings[i][0], settings[i][1], false /* replaces */);
+        }
+    }
+    child_init(&child, (struct bytes){0});
+    child_start(&child, (const char *const[]){"rclone", "version", NULL});
+    bool is_ok =
+        child_wait(&child) == 0 || location_report(location, "%s needs the program rclone: %s",
+                                                   location->options.name, child.error);
+    child_release(&child);
+    return is_ok;
+}
+
+static bool parse_name(struct location *location)
+{
+    const char *name = location->options.name;
+
+    if (strncmp(name, "s3://", strlen("s3://")) == 0 &&
+        strchr("/", name[strlen("s3://")]) == NULL) {
+        location->remote = arena_printf(&location->arena, ":s3:%s", name + strlen("s3://"));
+    } else if (strncmp(name, "rclone:", strlen("rclone:")) == 0 &&
+               strlen(name) > strlen("rclone:")) {
+        location->remote = arena_printf(&location->arena, "%s", name + strlen("rclone:"));
+    } else if (name[strcspn(name, ":/")] == ':' && strstr(name, "://") != NULL) {
+        return location_report(location,
+                               "the location must be a directory, s3://BUCKET/PATH or "
+                               "rclone:REMOTE:PATH, not '%s'",
+                               name);
+    }
+    return location->remote == NULL || prepare_rclone(location, name[0] == 's');
+}
+
+static bool check_key(struct location *location)
+{
+    struct buf output;
+
+    buf_init(&output, SIZE_MAX);
+    bool is_ok = location->options.key_path == NULL ||
+                 run_age(location, "--encrypt", "", (struct bytes){0}, &output) == LOCATION_OK ||
+                 location_report(location, "--key-file needs the program age, and a file that "
+                                           "age-keygen has written");
+    buf_release(&output);
+    return is_ok;
+}
+
+struct location *location_new(const struct location_options *options)
+{
+    struct location *location = mem_alloc_zero(1, sizeof(*location));
+
+    location->options = *options;
+    location->directory = -1;
+    arena_init(&location->arena, 256);
+    if (!parse_name(location) || !check_key(location)) {
+        location_free(location);
+        return NULL;
+    }
+    return location;
+}
+
+void location_free(struct location *location)
+{
+    if (location != NULL) {
+        location_end_writing(location);
+        arena_release(&location->arena);
+        mem_free(location);
+    }
+}
+
+/* ---- Writing ---- */
+
+bool location_begin_writing(struct location *location)
+{
+    const char *name = location->options.name;
+
+    location->has_failed = false;
+    if (location->remote != NULL) {
+        return true;
+    }
+    bool is_created = mkdir(name, 0700) == 0;
+    if (!is_created && errno != EEXIST) {
+        return fail(location, "create", "", strerror(errno));
+    }
+    location->directory = open(name, O_RDONLY | O_DIRECTORY | O_CLOEXEC);
+    if (location->directory < 0) {
+        return fail(location, "use", "", strerror(errno));
+    }
+    if (flock(location->directory, LOCK_EX | LOCK_NB) != 0 && errno == EWOULDBLOCK) {
+        return location_report(location, "another backup is writing to %s", name);
+    }
+    int parent = is_created ? openat(location->directory, "..", O_RDONLY | O_CLOEXEC) : -1;
+    bool is_ok = parent < 0 /* It need not be readable. */ || fsync(parent) == 0 ||
+                 fail(location, "sync", "..", strerror(errno));
+    if (parent >= 0) {
+        (void)close(parent);
+    }
+    return is_ok;
+}
+
+void location_end_writing(struct location *location)
+{
+    location_cancel(location);
+    if (location->directory >= 0) {
+        (void)close(location->directory);
+    }
+    location->directory = -1;
+}
+
+static bool put_in_directory(struct location *location, const char *name, struct bytes contents)
+{
+    int directory = location->directory;
+    char temporary[NAME_MAX + 1];
+
+    snprintf(temporary, sizeof(temporary), "%s.tmp", name);
+    int file = openat(directory, temporary, O_WRONLY | O_CREAT | O_TRUNC | O_CLOEXEC, 0600);
+    bool is_ok = file >= 0 && file_write_all(file, contents) && fsync(file) == 0 &&
+                 renameat(directory, temporary, directory, name) == 0;
+    if (!is_ok) {
+        (void)fail(location, "write", name, strerror(errno));
+        (void)unlinkat(directory, temporary, 0);
+    }
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return is_ok;
+}
+
+/* Wait until at most `count` files are being stored, or one has failed. */
+static bool wait_for_puts(struct location *location, unsigned count)
+{
+    while (!location->has_failed && location->transfers_count > count) {
+        location->has_failed = !transfer_finish(location, take_transfer(location, 0), NULL);
+    }
+    return !location->has_failed;
+}
+
+static bool put_in_remote(struct location *location, const char *name, struct bytes contents)
+{
+    static const char *const WORDS[] = {"rcat", "--size", NULL};
+
+    location->transfers[location->transfers_count++] =
+        transfer_start(location, "write", WORDS, name, contents);
+    return true;
+}
+
+bool location_put(struct location *location, const char *name, struct bytes contents)
+{
+    struct buf encrypted;
+
+    buf_init(&encrypted, SIZE_MAX);
+    location->has_failed =
+        !wait_for_puts(location, TRANSFERS_MAX - 1) ||
+        (is_encrypted(name) &&
+         run_age(location, "--encrypt", name, contents, &encrypted) != LOCATION_OK) ||
+        !(location->remote != NULL ? put_in_remote : put_in_directory)(
+            location, name, is_encrypted(name) ? buf_bytes(&encrypted) : contents);
+    buf_release(&encrypted);
+    return !location->has_failed;
+}
+
+bool location_sync(struct location *location)
+{
+    if (wait_for_puts(location, 0) && location->directory >= 0 && fsync(location->directory) != 0) {
+        location->has_failed = !fail(location, "sync", "", strerror(errno));
+    }
+    return !location->has_failed;
+}
+
+void location_create_bucket(struct location *location)
+{
+    static const char *const WORDS[] = {"mkdir", "--s3-no-check-bucket=false", NULL};
+
+    if (location->remote != NULL) {
+        struct transfer *transfer =
+            transfer_start(location, "create", WORDS, "", (struct bytes){0});
+        (void)child_wait(&transfer->child);
+        transfer_free(transfer);
+    }
+}
+
+bool location_delete(struct location *location, const char *const *names, size_t count)
+{
+    static const char *const WORDS[] = {"delete", "--files-from-raw=-", "--no-traverse", NULL};
+    struct buf list;
+    bool is_ok = true;
+
+    buf_init(&list, SIZE_MAX);
+    for (size_t i = 0; i < count && is_ok; i++) {
+        if (location->remote != NULL) {
+            buf_printf(&list, "%s\n", names[i]);
+        } else if (unlinkat(location->directory, names[i], 0) != 0 && errno != ENOENT) {
+            is_ok = fail(location, "delete", names[i], strerror(errno));
+        }
+    }
+    if (list.size > 0) {
+        is_ok = transfer_finish(
+            location, transfer_start(location, "delete from", WORDS, "", buf_bytes(&list)), NULL);
+    }
+    buf_release(&list);
+    return is_ok;
+}
+
+/* ---- Reading ---- */
+
+static void add_file(struct buf *files, struct arena *arena, const char *name, uint64_t size)
+{
+    const struct location_file file = {arena_printf(arena, "%s", name), size};
+
+    buf_put(files, &file, sizeof(file));
+}
+
+static bool list_directory(struct location *location, struct arena *arena, struct buf *files)
+{
+    DIR *entries = opendir(location->options.name);
+    const struct dirent *entry;
+    struct stat status;
+
+    if (entries == NULL) {
+        return errno == ENOENT || fail(location, "list", "", strerror(errno));
+    }
+    for (errno = 0; (entry = readdir(entries)) != NULL; errno = 0) {
+        if (fstatat(dirfd(entries), entry->d_name, &status, 0) == 0 && S_ISREG(status.st_mode)) {
+            add_file(files, arena, entry->d_name, (uint64_t)status.st_size);
+        }
+    }
+    bool is_ok = errno == 0 || fail(location, "list", "", strerror(errno));
+    (void)closedir(entries);
+    return is_ok;
+}
+
+static bool list_remote(struct location *location, struct arena *arena, struct buf *files)
+{
+    static const char *const WORDS[] = {"lsf", "--files-only", "--format=sp", NULL};
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_ok = transfer_finish(
+        location, transfer_start(location, "list", WORDS, "", (struct bytes){0}), &text);
+    buf_put_u8(&text, '\0');
+    for (char *line = (char *)text.data, *end; (end = strchr(line, '\n')) != NULL; line = end + 1) {
+        *end = '\0';
+        uint64_t size = strtoull(line, &line, 10);
+        add_file(files, arena, line + (*line == ';'), size);
+    }
+    buf_release(&text);
+    return is_ok;
+}
+
+static int compare_files(const void *a, const void *b)
+{
+    return strcmp(((const struct location_file *)a)->name, ((const struct location_file *)b)->name);
+}
+
+bool location_list(struct location *location, struct arena *arena, struct location_file **files,
+                   size_t *count)
+{
+    struct buf found;
+
+    buf_init(&found, SIZE_MAX);
+    bool is_ok = (location->remote != NULL ? list_remote : list_directory)(location, arena, &found);
+    *files = arena_copy(arena, found.data, found.size);
+    *count = found.size / sizeof(**files);
+    qsort(*files, *count, sizeof(**files), compare_files);
+    buf_release(&found);
+    return is_ok;
+}
+
+static struct transfer *start_get(struct location *location, const char *name)
+{
+    static const char *const WORDS[] = {"cat", "--no-traverse", NULL};
+
+    return transfer_start(location, "read", WORDS, name, (struct bytes){0});
+}
+
+/* Return the index of the transfer of a file, or their number. */
+static unsigned find_transfer(const struct location *location, const char *name)
+{
+    unsigned index = 0;
+
+    while (index < location->transfers_count &&
+           strcmp(location->transfers[index]->name, name) != 0) {
+        index++;
+    }
+    return index;
+}
+
+bool location_prefetch(struct location *location, const char *name)
+{
+    unsigned index = find_transfer(location, name);
+
+    if (location->remote == NULL || index == TRANSFERS_MAX) {
+        return false;
+    }
+    if (index == location->transfers_count) {
+        location->transfers[location->transfers_count++] = start_get(location, name);
+    }
+    return true;
+}
+
+static bool get_from_directory(struct location *location, const char *name, struct buf *out)
+{
+    char path[PATH_MAX];
+
+    snprintf(path, sizeof(path), "%s/%s", location->options.name, name);
+    int file = open(path, O_RDONLY | O_CLOEXEC | O_NONBLOCK); /* A FIFO must not block. */
+    bool is_ok =
+        (file >= 0 && file_read_all(file, out)) || fail(location, "read", name, strerror(errno));
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return is_ok;
+}
+
+static bool get_from_remote(struct location *location, const char *name, struct buf *out)
+{
+    unsigned index = find_transfer(location, name);
+
+    return transfer_finish(location,
+                           index < location->transfers_count ? take_transfer(location, index)
+                                                             : start_get(location, name),
+                           out);
+}
+
+enum location_result location_get(struct location *location, const char *name, struct buf *out)
+{
+    if (!(location->remote != NULL ? get_from_remote : get_from_directory)(location, name, out)) {
+        return LOCATION_FAILED;
+    }
+    return is_encrypted(name) ? run_age(location, "--decrypt", name, buf_bytes(out), out)
+                              : LOCATION_OK;
+}

@@ -1,0 +1,79 @@
+/* cli/backup/location.h - the place that holds a backup: a flat set of files, each written whole.
+ *
+ *     DIRECTORY            a local directory
+ *     s3://BUCKET/PATH     an S3-compatible store, as the variables AWS_* describe it
+ *     rclone:REMOTE:PATH   any remote of rclone
+ *
+ * A remote is reached through one rclone process for each file, of which several run at once. A
+ * failed transfer is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes through
+ * age. Both programs read and write files in memory, so they never see a part of their input, even
+ * if this process is killed.
+ *
+ * A function that fails prints the reason. */
+#pragma once
+
+#include "base/arena.h"
+
+#define LOCATION_ENCRYPTED ".age"
+
+struct location;
+
+/* The strings are borrowed. */
+struct location_options {
+    const char *subcommand; /* Its name, for messages. */
+    const char *name;
+    const char *key_path; /* An identity file of age, or NULL. */
+};
+
+struct location_file {
+    const char *name;
+    uint64_t size;
+};
+
+enum location_result {
+    LOCATION_OK,
+    LOCATION_DAMAGED, /* The file was fetched, but its contents cannot be used. */
+    LOCATION_FAILED,  /* The file could not be fetched, or needs a key. */
+};
+
+/* Return a location, without accessing it. Return NULL if the name is invalid, or if the key or a
+ * necessary program cannot be used. */
+struct location *location_new(const struct location_options *options);
+/* End the transfers in progress, and free the location. NULL is allowed. */
+void location_free(struct location *location);
+/* Return the options of location_new. */
+const struct location_options *location_options(const struct location *location);
+/* Return true for a local directory. */
+bool location_is_local(const struct location *location);
+/* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
+void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context);
+/* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
+bool location_report(const struct location *location, const char *format, ...) PRINTF_LIKE(2, 3);
+
+/* Prepare for writing. A directory is created if necessary, and locked against other writers. */
+MUST_CHECK bool location_begin_writing(struct location *location);
+/* Abandon the files that are still being stored, and unlock a directory. */
+void location_end_writing(struct location *location);
+/* Try to create the bucket of a remote. A failure is not reported, because the bucket may exist
+ * although the user may not create any. */
+void location_create_bucket(struct location *location);
+/* Begin to store a file, which replaces any of that name. Wait while too many are in progress.
+ * Return false if this file or an earlier one has failed. */
+MUST_CHECK bool location_put(struct location *location, const char *name, struct bytes contents);
+/* Wait until all files of location_put are durable. Return false if one has failed. */
+MUST_CHECK bool location_sync(struct location *location);
+/* Delete files, in any order. */
+MUST_CHECK bool location_delete(struct location *location, const char *const *names, size_t count);
+
+/* List the files in the order of their names, with memory from `arena`. A location that does not
+ * exist has none. */
+MUST_CHECK bool location_list(struct location *location, struct arena *arena,
+                              struct location_file **files, size_t *count);
+/* Begin to fetch a file that location_get will be asked for. Return false, without a message, if
+ * enough files are being fetched. */
+bool location_prefetch(struct location *location, const char *name);
+/* End the transfers in progress, such as those of files that will not be asked for after all. */
+void location_cancel(struct location *location);
+/* Replace `out` by the contents of a file that location_list has found. */
+MUST_CHECK enum location_result location_get(struct location *location, const char *name,
+                                             struct buf *out);
