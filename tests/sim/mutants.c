@@ -182,6 +182,8 @@ static const enum profile PROFILES[TABLE_SIZE] = {
 
 /* Mutants that a transcript kills. The transcripts run before any seed. */
 static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
+    [MUTANT_log_hold_ignored] = true,
+    [MUTANT_changes_listed_anywhere] = true,
     [MUTANT_copy_gets_new_rank] = true,
     [MUTANT_late_copy] = true,
     [MUTANT_range_tombstone_dropped] = true,

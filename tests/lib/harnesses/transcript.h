@@ -16,7 +16,7 @@
  *     n1 set k~1500 v           pad a word to 1500 bytes; it is printed as k~
  *     n1 echo "a b\nc"          quote a word with spaces; its first \n is a line end
  *     n1 rf.bulkwrite b 1 a 2   send these keys and values as a batch
- *     save NAME                 save the last context or client id; use it as @NAME
+ *     save NAME                 save the last context, token or client id; use it as @NAME
  *     wait 100                  advance time
  *     at 100 COMMAND            run COMMAND at this time after the start
  *     load 1000 n1 n2           send one request per ms, round-robin, and print the latencies

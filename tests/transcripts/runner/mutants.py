@@ -17,6 +17,10 @@ import sys
 
 # Mutants that need one exact order of events, and the transcript that produces it.
 KILLED_BY = {
+    "log_hold_ignored": "a_cursor_holds_the_log",
+    "changes_gap_ignored": "an_ended_hold_resets_the_consumer",
+    "changes_flush_ignored": "a_flush_resets_its_database",
+    "changes_listed_anywhere": "a_listing_changes_its_replica",
     "copy_gets_new_rank": "a_forwarded_set_takes_effect_once",
     "late_copy": "a_late_copy_of_a_set_revives_no_key",
     "message_follows_nothing": "the_last_event_agrees_with_the_key",
