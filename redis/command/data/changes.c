@@ -392,7 +392,7 @@ static bool waits(struct call *call, const struct changes_result *result)
 
     if (result->changes_count > 0 || result->failure.outcome != OUTCOME_DONE ||
         result->refusal != CHANGES_ACCEPTED || now_ns >= until_ns || call->session == NULL ||
-        hold_is_draining(call->clients)) {
+        call->session->closing || call->session->input.ended || hold_is_draining(call->clients)) {
         return false;
     }
     call_sleep(call, MIN(now_ns + reading->pause_ms * NS_PER_MS, until_ns), on_wake);

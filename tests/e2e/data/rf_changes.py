@@ -4,6 +4,7 @@
 import binascii
 import collections
 import os
+import socket
 import sys
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
@@ -96,6 +97,10 @@ def a_blocked_read_returns_the_next_change(cluster, consumer):
         call(cluster[1], "SET", KEYS[1], "2")
         check_equal(connection.read()[2], [[b"set", 0, KEYS[1], b"string", -1, b"2"]], "entries")
     consumer.drain(cluster[0])
+    with cluster[0].connect(30) as connection:
+        connection.send(b"RF.CHANGES READ c BLOCK 0\r\n")
+        connection.socket.shutdown(socket.SHUT_WR)
+        check_equal(connection.read(), [b"", 0, []], "the wait of a client that has left ends")
 
 
 def the_log_is_held_across_the_death_of_all_nodes(cluster, consumer):
