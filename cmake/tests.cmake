@@ -122,6 +122,8 @@ add_test(NAME txn_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/m
 add_test(NAME txn_model_scenarios COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/txn_scenarios.py)
 add_test(NAME collection_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py 250 1)
 add_test(NAME collection_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/collection_model.py --mutants)
+add_test(NAME increment_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/increment_model.py 2000 1)
+add_test(NAME increment_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/increment_model.py --mutants)
 add_test(NAME snapshot_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py 200 1)
 add_test(NAME snapshot_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/snapshot_model.py --mutants)
 busy(6 hint_model topology_model range_tombstone_model partition_model silent_loss_model)
