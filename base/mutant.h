@@ -84,6 +84,11 @@
     X(changes_flush_ignored, 0, "a flush in the log resets the database for a consumer")           \
     X(changes_listed_anywhere, 0, "a cursor gives up the dots that the listing replica lacks")     \
     X(log_hold_ignored, 0, "a cursor keeps the entries that it lacks in the dot log")              \
+    /* Incremental backups. */                                                                     \
+    X(increment_trusts_log, 0, "a partition is read whole if the logs lack an entry")              \
+    X(increment_keeps_lost_write, 0, "a partition is read whole if a write is lost")               \
+    X(increment_ignores_locks, 0, "an increment has the committed writes that are locked")         \
+    X(cursor_lists_no_keys, 0, "a key with a write outside the cursor is read again")              \
     /* Forwarding. */                                                                              \
     X(copy_gets_new_rank, 18, "all copies of a forwarded write have one rank")                     \
     X(late_copy, 18, "a copy of a forwarded write is not issued below the horizon")                \

@@ -104,7 +104,7 @@ static void add_key(struct snapshot_changes *changes, struct bytes key)
         give_up(changes);
     } else if (key_is_range_tombstone(key)) {
         add_flush(changes, parts.database);
-    } else {
+    } else if (!key_is_cursor(key)) {
         const struct bytes copy = arena_copy_bytes(&changes->keys, key);
         buf_put(&changes->found, &copy, sizeof(copy));
         (void)map_set(&changes->by_hash, hash, arena_copy(&changes->keys, &copy, sizeof(copy)));
@@ -161,10 +161,10 @@ static void proceed(struct snapshot_changes *changes)
         changes->asked = snapshot_sources_nearest(changes->sources, &changes->copies);
         changes->position = 0;
     }
-    if (!is_covered && changes->asked < 0) {
+    if (!is_covered && changes->asked < 0 && !MUTANT(increment_trusts_log)) {
         give_up(changes);
     }
-    changes->is_listed = is_covered || changes->replaced == SNAPSHOT_WHOLE;
+    changes->is_listed = is_covered || changes->asked < 0 || changes->replaced == SNAPSHOT_WHOLE;
     if (!changes->is_listed) {
         return;
     }
@@ -212,7 +212,8 @@ static void add_locked(struct snapshot_changes *changes, const struct snapshot_c
     struct snapshot_commits_cursor locked =
         snapshot_commits_seek(commits, key_at_slot(&changes->keys, first_slot(changes, 0)), end);
 
-    for (; !bytes_equal(locked.key, end); snapshot_commits_advance(&locked)) {
+    for (; !bytes_equal(locked.key, end) && !MUTANT(increment_ignores_locks);
+         snapshot_commits_advance(&locked)) {
         add_key(changes, locked.key);
     }
 }
@@ -235,7 +236,7 @@ void snapshot_changes_init(struct snapshot_changes *changes, const struct snapsh
     }
     /* Rule 1: the earlier snapshot may have a write that the cluster has lost. */
     if (cursor_decode(encoded, &cursor) && cursor.is_exact &&
-        dotset_covers(&changes->vector, &cursor.vector)) {
+        (dotset_covers(&changes->vector, &cursor.vector) || MUTANT(increment_keeps_lost_write))) {
         dotset_copy(&changes->covered, &cursor.vector);
         while (reader_left(&cursor.keys) > 0) {
             add_key(changes, snapshot_batch_field(&cursor.keys));
@@ -314,7 +315,7 @@ void snapshot_changes_note(struct snapshot_changes *changes, struct bytes key,
     for (uint32_t i = 0; i < object->versions_count; i++) {
         is_accounted = is_accounted && dotset_has(&changes->vector, object->versions[i].dot);
     }
-    if (is_accounted) {
+    if (is_accounted || MUTANT(cursor_lists_no_keys)) {
         return;
     }
     changes->is_exact = changes->is_exact && changes->again.size + key.size <= AGAIN_BYTES_MAX;

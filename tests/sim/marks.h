@@ -13,6 +13,7 @@
     X(CHANGES_CHECKED, "copy of a consumer compared with the keys")                                \
     X(CHANGES_FLUSH, "copy of a consumer compared after a flush")                                  \
     X(CHANGES_BEHIND, "copy of a consumer compared after it fell behind")                          \
+    X(INCREMENT_CHECKED, "increment of a partition compared with a whole read")                    \
     X(KILL, "process killed")                                                                      \
     X(POWER_LOSS, "power lost at one node")                                                        \
     X(POWER_LOSS_ALL, "power lost at all nodes")                                                   \

@@ -8,6 +8,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "tests/sim/check/audit.h"
+#include "tests/sim/check/backups.h"
 #include "tests/sim/check/caches.h"
 #include "tests/sim/check/check.h"
 #include "tests/sim/check/consensus.h"
@@ -146,6 +147,7 @@ static void begin(struct sim *sim, const struct sim_run_options *options)
     scans_begin(sim);
     messages_begin(sim);
     evictions_begin(sim);
+    backups_begin(sim);
     faults_begin(sim);
     regions_begin(sim);
     replica_moves_begin(sim);
@@ -164,6 +166,7 @@ static void end(struct sim *sim)
     scans_release(sim);
     messages_release(sim);
     evictions_release(sim);
+    backups_release(sim);
     workload_release(sim);
     transactions_release(sim);
     collections_release(sim);

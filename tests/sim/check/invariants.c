@@ -8,6 +8,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
+#include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
 #include "tests/sim/check/tombstones.h"
@@ -243,6 +244,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
     struct object object;
     if (effect->family == STORAGE_LOG && effect->key.data[0] != LOG_ARCHIVE_PREFIX) {
         note_logged(sim, node, effect->value);
+        backups_on_logged(sim, effect->value);
     }
     if (effect->family == STORAGE_HINT) {
         hints_on_put(sim, node, effect);

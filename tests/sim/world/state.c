@@ -3,6 +3,7 @@
 #include "quorum/env/placement.h"
 #include "quorum/membership.h"
 #include "quorum/modules.h"
+#include "quorum/snapshot/description.h"
 #include "quorum/transfer/receiver.h"
 #include "quorum/vnode/handoff_state.h"
 #include "quorum/vnode/vnodes.h"
@@ -97,4 +98,11 @@ void state_print(const struct sim *sim, FILE *out)
             print_partition(quorum, i, (uint16_t)p, out);
         }
     }
+}
+
+void state_describe(const struct sim *sim, unsigned i, struct buf *out)
+{
+    static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
+
+    snapshot_description_encode(&node_quorum(sim->nodes[i].core)->txn.voter, CLUSTER_ID, out);
 }

@@ -8,6 +8,7 @@
 
 #include "quorum/record/rank.h"
 
+struct buf;
 struct sim;
 
 /* Print one line for each partition of each node that is in a transfer, in a handoff or damaged. */
@@ -17,3 +18,5 @@ void state_print(const struct sim *sim, FILE *out);
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
 bool state_has_attempts(const struct sim *sim, unsigned i);
+/* Append the snapshot description of running node `i`, which must have no open batch. */
+void state_describe(const struct sim *sim, unsigned i, struct buf *out);

@@ -1,0 +1,480 @@
+#include "tests/sim/check/backups.h"
+
+#include <inttypes.h>
+#include <stdlib.h>
+
+#include "base/hash.h"
+#include "base/time_units.h"
+#include "node/wiring.h"
+#include "quorum/quorum.h"
+#include "quorum/record/counter.h"
+#include "quorum/record/key.h"
+#include "quorum/snapshot/reader.h"
+#include "ring/slot.h"
+#include "storage/memory.h"
+#include "tests/sim/sim.h"
+#include "tests/sim/world/state.h"
+
+enum { BACKUPS_MAX = 40 };
+
+/* A key of a backup. */
+struct item {
+    uint16_t partition;
+    size_t key_size;
+    struct buf bytes; /* The key, and then its record. */
+};
+
+/* What a backup would restore. */
+struct image {
+    uint32_t partitions_count;
+    struct map items; /* By the hash of the key. */
+    struct buf cursors[SIM_PARTITIONS_MAX];
+    unsigned incremental_count; /* The partitions that did not come whole. */
+};
+
+struct source {
+    struct buf records; /* An array of struct quorum_scanned. */
+    struct buf replies; /* An array of struct bytes. */
+    size_t received, lifetime;
+};
+
+struct sim_backups {
+    struct sim_event step;
+    struct prng prng;
+    unsigned count;
+    struct buf logs[SIM_PARTITIONS_MAX]; /* Each entry that any node has logged. */
+    struct map logged;                   /* The same, by a hash. */
+    struct image image;
+
+    /* The current snapshot. */
+    struct sim *sim;
+    struct arena arena;
+    struct source sources[SIM_NODES_MAX];
+    uint32_t batch_entries;
+    bool has_gaps; /* The logs lack entries. */
+};
+
+void backups_on_logged(struct sim *sim, struct bytes segment)
+{
+    struct sim_backups *backups = sim->backups;
+
+    for (struct reader in = reader_of(segment); backups != NULL && reader_left(&in) > 0;) {
+        const uint8_t *start = in.at;
+        uint16_t partition = reader_be16(&in);
+        (void)reader_be64(&in);
+        (void)reader_varint(&in);
+        (void)snapshot_batch_field(&in);
+        const struct bytes entry = {start, (size_t)(in.at - start)};
+        if (!in.failed && map_set(&backups->logged, hash_xxh3(entry), backups) == NULL) {
+            buf_put(&backups->logs[partition], entry.data + 2, entry.size - 2);
+        }
+    }
+}
+
+/* -- Serving the reader. */
+
+static void add_record(void *context, struct bytes key, struct bytes value)
+{
+    buf_put(context, &(struct quorum_scanned){key, value}, sizeof(struct quorum_scanned));
+}
+
+static void put_batch(const struct sim_backups *backups, const struct source *source,
+                      const struct snapshot_request *request, struct buf *out)
+{
+    const struct quorum_scanned *records = (const void *)source->records.data;
+    struct snapshot_selection selection;
+    struct snapshot_batch batch;
+    bool is_complete = false;
+
+    ASSERT(snapshot_selection_decode(request->options, &selection));
+    selection.entries_max = MIN(selection.entries_max, backups->batch_entries);
+    struct prefix_filter filter = prefix_filter_of(selection.prefixes);
+    snapshot_batch_init(&batch, &selection, request->key);
+    for (size_t i = 0; i < source->records.size / sizeof(*records) && !is_complete; i++) {
+        if (bytes_compare(records[i].key, request->key) >= 0 &&
+            bytes_compare(records[i].key, request->end) < 0 &&
+            prefix_filter_test(&filter, records[i].key) == PREFIX_MATCHES) {
+            is_complete = snapshot_batch_add(&batch, &records[i], 1, true /* more */);
+        }
+    }
+    ASSERT(is_complete || snapshot_batch_add(&batch, NULL, 0, false /* more */));
+    snapshot_batch_encode(&batch, out);
+    snapshot_batch_release(&batch);
+}
+
+static void put_log_page(struct sim_backups *backups, const struct snapshot_request *request,
+                         struct buf *out)
+{
+    struct reader known_in = reader_of(request->end);
+    struct dotset known = {0};
+    int64_t partition;
+
+    ASSERT(bytes_to_i64(request->key, &partition));
+    ASSERT(dotset_decode(&known, &known_in, UINT32_MAX) == OK);
+    buf_put_be64(out, UINT64_MAX);
+    for (struct reader in = reader_of(buf_bytes(&backups->logs[partition]));
+         reader_left(&in) > 0;) {
+        const uint8_t *start = in.at;
+        struct dot dot = {.actor = reader_be64(&in)};
+        dot.counter = reader_varint(&in);
+        (void)snapshot_batch_field(&in);
+        if (!dotset_has(&known, dot) && !(backups->has_gaps && prng_chance(&backups->prng, 2))) {
+            buf_put(out, start, (size_t)(in.at - start));
+        }
+    }
+    dotset_release(&known);
+}
+
+struct lookup {
+    struct bytes key;
+    struct buf *out;
+};
+
+static void put_if_found(void *context, struct bytes key, struct bytes value)
+{
+    const struct lookup *lookup = context;
+
+    if (bytes_equal(key, lookup->key)) {
+        buf_put_bytes(lookup->out, value);
+    }
+}
+
+static void on_send(void *context, unsigned index, const struct snapshot_request *request)
+{
+    struct sim_backups *backups = context;
+    struct buf body;
+
+    buf_init(&body, SIZE_MAX);
+    if (request->action == SNAPSHOT_SCAN) {
+        put_batch(backups, &backups->sources[index], request, &body);
+    } else if (request->action == SNAPSHOT_LOG) {
+        put_log_page(backups, request, &body);
+    } else {
+        memory_for_each(backups->sim->nodes[index].storage, STORAGE_META, put_if_found,
+                        &(struct lookup){request->key, &body});
+    }
+    const struct bytes reply = arena_copy_bytes(&backups->arena, buf_bytes(&body));
+    buf_put(&backups->sources[index].replies, &reply, sizeof(reply));
+    buf_release(&body);
+}
+
+static bool on_receive(void *context, unsigned index, struct arena *arena, struct bytes *body)
+{
+    struct source *source = &((struct sim_backups *)context)->sources[index];
+    const struct bytes *replies = (const void *)source->replies.data;
+
+    if (source->received == source->lifetime) {
+        return false;
+    }
+    ASSERT(source->received < source->replies.size / sizeof(*replies));
+    *body = arena_copy_bytes(arena, replies[source->received++]);
+    return true;
+}
+
+/* -- Images. */
+
+static struct bytes key_of(const struct item *item)
+{
+    return (struct bytes){item->bytes.data, item->key_size};
+}
+
+static void image_init(struct image *image, uint32_t partitions_count)
+{
+    *image = (struct image){.partitions_count = partitions_count};
+    map_init(&image->items);
+    for (unsigned p = 0; p < SIM_PARTITIONS_MAX; p++) {
+        buf_init(&image->cursors[p], SIZE_MAX);
+    }
+}
+
+static void image_release(struct image *image)
+{
+    MAP_FOR (i, &image->items) {
+        buf_release(&((struct item *)image->items.slots[i].value)->bytes);
+        mem_free(image->items.slots[i].value);
+    }
+    map_release(&image->items);
+    for (unsigned p = 0; p < SIM_PARTITIONS_MAX; p++) {
+        buf_release(&image->cursors[p]);
+    }
+}
+
+static bool image_begin(void *context, uint16_t partition, uint32_t replaced)
+{
+    struct image *image = context;
+
+    image->incremental_count += replaced != SNAPSHOT_WHOLE;
+    buf_clear(&image->cursors[partition]);
+    MAP_FOR (i, &image->items) {
+        struct item *item = image->items.slots[i].value;
+        unsigned database = key_database(key_of(item));
+        if (item->partition == partition &&
+            (replaced == SNAPSHOT_WHOLE ||
+             (database < QUORUM_DATABASES && (replaced >> database & 1) != 0))) {
+            item->bytes.size = item->key_size;
+        }
+    }
+    return true;
+}
+
+static bool image_visit(void *context, uint16_t partition, struct bytes key,
+                        const struct object *object)
+{
+    struct image *image = context;
+    struct item *item = map_get(&image->items, hash_xxh3(key));
+
+    ASSERT(slot_partition(key_slot(key), image->partitions_count) == partition);
+    if (item == NULL) {
+        item = mem_alloc(sizeof(*item));
+        *item = (struct item){.partition = partition, .key_size = key.size};
+        buf_init(&item->bytes, SIZE_MAX);
+        buf_put_bytes(&item->bytes, key);
+        (void)map_set(&image->items, hash_xxh3(key), item);
+    }
+    item->bytes.size = item->key_size;
+    if (!object_is_empty(object)) {
+        object_encode(object, key, &item->bytes);
+    }
+    return true;
+}
+
+static bool image_end(void *context, uint16_t partition, struct bytes cursor)
+{
+    buf_put_bytes(&((struct image *)context)->cursors[partition], cursor);
+    return true;
+}
+
+static bool image_update(struct image *image, struct snapshot_reader *reader)
+{
+    struct bytes cursors[SIM_PARTITIONS_MAX];
+
+    for (unsigned p = 0; p < SIM_PARTITIONS_MAX; p++) {
+        cursors[p] = buf_bytes(&image->cursors[p]);
+    }
+    return snapshot_reader_read(
+        reader, cursors,
+        (struct snapshot_changes_visitor){image_begin, image_visit, image_end, image});
+}
+
+/* -- Checks. */
+
+/* Expiry has no dot, so values are compared at a time that no clock has exceeded. */
+static int64_t latest_wall_ms(const struct sim *sim)
+{
+    return wall_lowest_ms(sim, sim->now_ns) - sim->wall_low_ms + sim->wall_high_ms + 1;
+}
+
+static struct object object_of(struct sim_backups *backups, const struct image *image,
+                               struct bytes key)
+{
+    const struct item *item = map_get(&image->items, hash_xxh3(key));
+    struct object object = {0};
+
+    if (item != NULL && item->bytes.size > key.size) {
+        const struct bytes record = {item->bytes.data + key.size, item->bytes.size - key.size};
+        ASSERT(object_decode(record, key, &backups->arena, &object) == OK);
+    }
+    return object;
+}
+
+/* Return a hash of what a restore makes of a key, or 0 if the key does not exist. */
+static uint64_t digest_of(struct sim_backups *backups, const struct image *image, struct bytes key)
+{
+    const struct object object = object_of(backups, image, key);
+    int64_t wall_ms = latest_wall_ms(backups->sim);
+    struct version shown;
+
+    if (!object_visible_value(&object, wall_ms, &backups->arena, &shown)) {
+        return 0;
+    }
+    uint64_t digest = hash_seeded(shown.payload, (uint64_t)shown.expiry_ms + shown.type);
+    for (uint32_t i = 0; i < object.versions_count; i++) {
+        const struct version *version = &object.versions[i];
+        if (version_is_sibling(version) && !version_is_gone(version, wall_ms)) {
+            digest += hash_xxh3(version->payload);
+        }
+    }
+    return digest;
+}
+
+static void compare(struct sim_backups *backups, const struct image *whole)
+{
+    const struct image *images[] = {&backups->image, whole};
+
+    for (unsigned side = 0; side < ARRAY_COUNT(images); side++) {
+        MAP_FOR (i, &images[side]->items) {
+            const struct bytes key = key_of(images[side]->items.slots[i].value);
+            uint64_t have = digest_of(backups, &backups->image, key);
+            uint64_t expected = digest_of(backups, whole, key);
+            struct key_parts parts = {0};
+            if (have != expected && key_decode(key, &parts) == OK) {
+                sim_fail(backups->sim, CHECK_BACKUP,
+                         "key %.*s of database %u is %s in backup %u, which differs from a whole "
+                         "read, where it is %s",
+                         key_is_internal(key) ? 0 : (int)parts.user.size, parts.user.data,
+                         parts.database, have != 0 ? "present" : "absent", backups->count,
+                         expected != 0 ? "present" : "absent");
+            }
+        }
+    }
+}
+
+static void check_accounts(struct sim_backups *backups)
+{
+    struct sim *sim = backups->sim;
+    char *unbalanced = sim->transactions.unbalanced;
+    int64_t total = 0;
+
+    for (unsigned i = 0; i < sim->workload.keys_count; i++) {
+        const struct sim_key *key = &sim->workload.keys[i];
+        const struct object object =
+            object_of(backups, &backups->image,
+                      key_encode(&backups->arena, (uint8_t)key->database, bytes_of(key->name)));
+        struct version shown;
+        int64_t balance;
+        if (key->class == KEY_ACCOUNT &&
+            object_visible_value(&object, latest_wall_ms(sim), &backups->arena, &shown) &&
+            bytes_to_i64(shown.payload, &balance)) {
+            total += balance;
+        }
+    }
+    if (total != 0 && unbalanced[0] == '\0') {
+        (void)snprintf(unbalanced, sizeof(sim->transactions.unbalanced),
+                       "backup %u had the total %" PRId64 " at %" PRIu64 " us", backups->count,
+                       total, sim->now_ns / 1000);
+    }
+}
+
+/* -- Taking a backup. */
+
+/* Add a node as a source, unless it could not describe its store now. */
+static void add_source(struct sim_backups *backups, struct snapshot_sources *sources,
+                       unsigned index)
+{
+    const struct sim_node *node = &backups->sim->nodes[index];
+    struct buf description;
+
+    if (node->core == NULL || node->core->env.state != NODE_SERVING ||
+        !view_cache_get(&node->core->view)->serving ||
+        quorum_batch_is_open(node->core->env.quorum)) {
+        return;
+    }
+    buf_init(&description, SIZE_MAX);
+    state_describe(backups->sim, index, &description);
+    if (snapshot_sources_add(sources, index, buf_bytes(&description)) == NULL) {
+        memory_for_each(node->storage, STORAGE_DATA, add_record, &backups->sources[index].records);
+    }
+    buf_release(&description);
+}
+
+static bool has_quorums(const struct snapshot_sources *sources)
+{
+    for (uint32_t p = 0; p < sources->partitions_count; p++) {
+        const struct snapshot_copies copies = snapshot_sources_copies(sources, (uint16_t)p);
+        if (!snapshot_sources_have_quorum(sources, &copies)) {
+            return false;
+        }
+    }
+    return sources->partitions_count > 0;
+}
+
+static void back_up(struct sim_backups *backups, struct snapshot_sources *sources)
+{
+    struct prng *prng = &backups->prng;
+    bool has_failure = prng_chance(prng, 8);
+    struct snapshot_reader reader;
+    struct image whole;
+
+    backups->count++;
+    backups->batch_entries = 1U << prng_below(prng, 8);
+    backups->has_gaps = prng_chance(prng, 6);
+    backups->image.incremental_count = 0;
+    if (has_failure) {
+        backups->sources[prng_below(prng, sources->count)].lifetime = prng_below(prng, 8);
+    }
+    image_init(&whole, sources->partitions_count);
+    snapshot_reader_init(&reader, sources, (struct snapshot_io){backups, on_send, on_receive});
+    if (image_update(&backups->image, &reader)) {
+        check_accounts(backups);
+        /* After a failure, the other copies may lack writes that were never acknowledged. */
+        if (!has_failure && image_update(&whole, &reader)) {
+            compare(backups, &whole);
+            backups->sim->marks.counts[MARK_INCREMENT_CHECKED] += backups->image.incremental_count;
+        }
+    }
+    snapshot_reader_release(&reader);
+    image_release(&whole);
+}
+
+static void run_step(struct sim *sim, struct sim_event *event)
+{
+    struct sim_backups *backups = sim->backups;
+    unsigned count = sim->swarm.shape.nodes;
+    uint64_t left_out = prng_below(&backups->prng, 3 * count);
+    struct snapshot_sources sources;
+
+    snapshot_sources_init(&sources, count);
+    for (unsigned i = 0; i < count; i++) {
+        backups->sources[i] = (struct source){.lifetime = SIZE_MAX};
+        buf_init(&backups->sources[i].records, SIZE_MAX);
+        buf_init(&backups->sources[i].replies, SIZE_MAX);
+        if (i != left_out) {
+            add_source(backups, &sources, i);
+        }
+    }
+    bool is_possible = has_quorums(&sources);
+    if (is_possible) {
+        back_up(backups, &sources);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        buf_release(&backups->sources[i].records);
+        buf_release(&backups->sources[i].replies);
+    }
+    snapshot_sources_release(&sources);
+    arena_release(&backups->arena);
+    if (backups->count < BACKUPS_MAX && !sim->converged) {
+        uint64_t period_ns = sim->swarm.load_ns / (BACKUPS_MAX - BACKUPS_MAX / 4);
+        sim_after(sim, event, around(&backups->prng, is_possible ? period_ns : period_ns / 4));
+    }
+}
+
+void backups_begin(struct sim *sim)
+{
+    const struct swarm *swarm = &sim->swarm;
+    struct prng prng;
+
+    prng_init(&prng, swarm->seed ^ 0x4241434bULL);
+    /* These faults change records without a write. */
+    if (swarm->faults[FAULT_CORRUPTION] || swarm->faults[FAULT_SILENT_LOSS] ||
+        swarm->faults[FAULT_CLONE] || swarm->reverts_records || prng_chance(&prng, 2)) {
+        return;
+    }
+    struct sim_backups *backups = sim->backups = mem_alloc_zero(1, sizeof(*backups));
+    backups->sim = sim;
+    backups->prng = prng;
+    backups->step.run = run_step;
+    for (unsigned p = 0; p < SIM_PARTITIONS_MAX; p++) {
+        buf_init(&backups->logs[p], SIZE_MAX);
+    }
+    map_init(&backups->logged);
+    image_init(&backups->image, swarm->partitions);
+    arena_init(&backups->arena, 16 * 1024);
+    sim_after(sim, &backups->step, 300 * NS_PER_MS);
+}
+
+void backups_release(struct sim *sim)
+{
+    struct sim_backups *backups = sim->backups;
+
+    if (backups == NULL) {
+        return;
+    }
+    sim_cancel(sim, &backups->step);
+    for (unsigned p = 0; p < SIM_PARTITIONS_MAX; p++) {
+        buf_release(&backups->logs[p]);
+    }
+    map_release(&backups->logged);
+    image_release(&backups->image);
+    mem_free(backups);
+    sim->backups = NULL;
+}

@@ -1,0 +1,17 @@
+/* tests/sim/check/backups.h - takes incremental backups during a run, and checks each of them.
+ *
+ * The reader of quorum/snapshot/ runs on the stores as they are at one instant, which needs no
+ * barrier. Members may be left out or fail, and logs may have gaps. The full backup plus its
+ * increments must show the same values as a whole read, and its accounts must be balanced. */
+#pragma once
+
+#include "base/bytes.h"
+
+struct sim;
+
+/* Begin to take backups, in some runs. */
+void backups_begin(struct sim *sim);
+/* Record the entries of a segment of the dot log, which some node stores. */
+void backups_on_logged(struct sim *sim, struct bytes segment);
+/* Free all memory. */
+void backups_release(struct sim *sim);
