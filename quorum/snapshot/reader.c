@@ -11,7 +11,7 @@ enum {
     FIRST_BATCH_DIVISOR = 16,
     PREFIXES_BYTES_MAX = 64 * 1024, /* A request ends with the prefix that exceeds this size. */
     AHEAD_COUNT_MAX = 1024,
-    AHEAD_BYTES_MAX = 16 * 1024 * 1024,
+    AHEAD_BYTES_MAX = 32 * 1024 * 1024,
 };
 
 void snapshot_reader_init(struct snapshot_reader *reader, struct snapshot_sources *sources,
@@ -59,8 +59,8 @@ fetch_options(struct snapshot_reader *reader, struct snapshot_copies *copies, st
                                            .copies = copies,
                                            .arena = arena,
                                            .selection = {.has_pages = true,
-                                                         .entries_max = SNAPSHOT_BATCH_ENTRIES_MAX,
-                                                         .bytes_max = SNAPSHOT_BATCH_BYTES_MAX}};
+                                                         .entries_max = SNAPSHOT_BATCH_ENTRIES,
+                                                         .bytes_max = SNAPSHOT_BATCH_BYTES}};
 }
 
 static void complete_fetch(struct snapshot_fetch *fetch)
@@ -202,8 +202,12 @@ static void part_fetch(struct pass *pass, struct part *part, bool is_active)
     options.from = arena_copy_bytes(&part->arena, buf_bytes(&part->from));
     options.end = (struct bytes){part->end, sizeof(part->end)};
     options.selection.has_pages = pass->has_pages;
-    options.selection.entries_max /= is_active ? 1 : FIRST_BATCH_DIVISOR;
-    options.selection.bytes_max /= is_active ? 1 : FIRST_BATCH_DIVISOR;
+    /* With fewer partitions, larger batches keep the same amount in flight. */
+    unsigned times =
+        MIN(MAX(SNAPSHOT_ACTIVE_MAX / pass->open_count, 1U), (unsigned)SNAPSHOT_BATCH_TIMES_MAX);
+    unsigned divisor = is_active ? 1 : FIRST_BATCH_DIVISOR;
+    options.selection.entries_max = times * SNAPSHOT_BATCH_ENTRIES / divisor;
+    options.selection.bytes_max = times * SNAPSHOT_BATCH_BYTES / divisor;
     if (part->changes.replaced != SNAPSHOT_WHOLE) {
         select_prefixes(part, &options);
     }
@@ -273,6 +277,9 @@ static bool part_visit(struct pass *pass, struct part *part)
     struct bytes key;
 
     while (snapshot_fetch_next(&part->fetch, &key, &object)) {
+        if (key_is_cursor(key)) {
+            continue;
+        }
         snapshot_changes_note(&part->changes, key, &object, part->fetch.is_partial);
         if (is_deleted(&object)) {
             continue;
@@ -405,6 +412,7 @@ static void read_ahead_start(struct scan *scan, struct bytes key, const struct o
     options.from = page_key(arena, id, PAGE_DESCRIPTOR + 1);
     options.end = page_key(arena, id, UINT64_MAX);
     ahead->copies = copies_of(scan->reader, options.from);
+    options.selection.bytes_max *= SNAPSHOT_BATCH_TIMES_MAX;
     ahead->size = arena->used + MIN(paged_size, options.selection.bytes_max);
     snapshot_fetch_start(&ahead->fetch, &options);
     list_push_back(&scan->heads, &ahead->link);

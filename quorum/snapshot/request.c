@@ -46,8 +46,8 @@ size_t snapshot_selection_count(const struct snapshot_selection *selection)
 
 bool snapshot_selection_decode(struct bytes options, struct snapshot_selection *out)
 {
-    struct snapshot_selection selection = {.entries_max = SNAPSHOT_BATCH_ENTRIES_MAX,
-                                           .bytes_max = SNAPSHOT_BATCH_BYTES_MAX};
+    struct snapshot_selection selection = {.entries_max = SNAPSHOT_BATCH_ENTRIES,
+                                           .bytes_max = SNAPSHOT_BATCH_BYTES};
 
     if (options.size > 0) {
         struct reader in = reader_of(options);
@@ -61,8 +61,9 @@ bool snapshot_selection_decode(struct bytes options, struct snapshot_selection *
                                                 .wanted = snapshot_batch_field(&in)};
         selection.prefixes = reader_bytes(&in, reader_left(&in));
         if (in.failed || flags > (HAS_PAGES | HAS_DIGESTS) || entries_max == 0 ||
-            entries_max > SNAPSHOT_BATCH_ENTRIES_MAX || bytes_max == 0 ||
-            bytes_max > SNAPSHOT_BATCH_BYTES_MAX || options.size > SNAPSHOT_BATCH_BYTES_MAX ||
+            entries_max > SNAPSHOT_BATCH_TIMES_MAX * SNAPSHOT_BATCH_ENTRIES || bytes_max == 0 ||
+            bytes_max > SNAPSHOT_BATCH_TIMES_MAX * SNAPSHOT_BATCH_BYTES ||
+            options.size > SNAPSHOT_BATCH_BYTES ||
             snapshot_selection_count(&selection) > SNAPSHOT_PREFIXES_MAX) {
             return false;
         }

@@ -37,8 +37,9 @@ struct snapshot_reply {
 };
 
 enum {
-    SNAPSHOT_BATCH_ENTRIES_MAX = 8192,
-    SNAPSHOT_BATCH_BYTES_MAX = 1024 * 1024,
+    SNAPSHOT_BATCH_ENTRIES = 8192, /* The usual limits. */
+    SNAPSHOT_BATCH_BYTES = 1024 * 1024,
+    SNAPSHOT_BATCH_TIMES_MAX = 8, /* A request may ask for this multiple of them. */
     SNAPSHOT_PREFIXES_MAX = 512,
 };
 

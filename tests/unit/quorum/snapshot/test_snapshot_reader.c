@@ -19,7 +19,7 @@ struct plan {
     unsigned absent;  /* These nodes make no copy. */
     unsigned failing; /* These fail after `lifetime` replies. */
     unsigned lifetime;
-    unsigned logless;       /* These have no segments. */
+    unsigned logless;       /* These have no segments, and no dot log. */
     unsigned batch_entries; /* 0 stands for 1. */
     void (*edit)(struct snapshot_description *description);
 };
@@ -32,8 +32,11 @@ struct backup {
     struct snapshot_reader reader;
     struct {
         struct bytes replies[REPLIES_MAX];
+        unsigned due[REPLIES_MAX]; /* When each arrives. */
         unsigned sent, received;
+        size_t bytes; /* Of all replies. */
     } nodes[TXN_CLUSTER_MAX];
+    unsigned round_trips;  /* The virtual time. */
     char values[3];        /* '+' stands for several siblings. */
     unsigned others_count; /* The other keys that were visited. */
 };
@@ -75,6 +78,31 @@ static struct bytes batch_of(struct backup *backup, const struct txn_cluster_nod
     return buf_bytes(&body);
 }
 
+/* The page has the writes of all nodes, whose own logs may have been collected. */
+static struct bytes log_page_of(struct backup *backup, struct bytes partition)
+{
+    struct buf page = arena_buf(&backup->cluster->arena, 64 * 1024);
+
+    buf_put_be64(&page, UINT64_MAX);
+    for (unsigned n = 0; n < backup->cluster->count; n++) {
+        const struct buf *all = &backup->cluster->nodes[n].writes;
+        const struct txn_cluster_write *writes = (const void *)all->data;
+        for (size_t i = 0; i < all->size / sizeof(*writes); i++) {
+            bool is_segment = writes[i].family == QUORUM_FAMILY_LOG && writes[i].key.size == 8;
+            for (struct reader in = reader_of(writes[i].value);
+                 is_segment && reader_left(&in) > 0;) {
+                bool is_wanted = reader_be16(&in) == partition.data[0] - '0';
+                const uint8_t *start = in.at;
+                (void)reader_be64(&in);
+                (void)reader_varint(&in);
+                (void)snapshot_batch_field(&in);
+                buf_put(&page, start, is_wanted ? (size_t)(in.at - start) : 0);
+            }
+        }
+    }
+    return buf_bytes(&page);
+}
+
 static void on_send(void *context, unsigned source, const struct snapshot_request *request)
 {
     struct backup *backup = context;
@@ -84,8 +112,11 @@ static void on_send(void *context, unsigned source, const struct snapshot_reques
     if (request->action == SNAPSHOT_SCAN) {
         reply = batch_of(backup, node, request);
     } else if ((backup->plan.logless >> source & 1) == 0) {
-        reply = segment_of(node, request->key);
+        reply = request->action == SNAPSHOT_LOG ? log_page_of(backup, request->key)
+                                                : segment_of(node, request->key);
     }
+    backup->nodes[source].bytes += reply.size;
+    backup->nodes[source].due[backup->nodes[source].sent % REPLIES_MAX] = backup->round_trips + 1;
     ck_assert_uint_lt(backup->nodes[source].sent, backup->nodes[source].received + REPLIES_MAX);
     backup->nodes[source].replies[backup->nodes[source].sent++ % REPLIES_MAX] = reply;
 }
@@ -99,6 +130,7 @@ static bool on_receive(void *context, unsigned source, struct arena *arena, stru
     if ((backup->plan.failing >> source & 1) != 0 && index >= backup->plan.lifetime) {
         return false;
     }
+    backup->round_trips = MAX(backup->round_trips, backup->nodes[source].due[index % REPLIES_MAX]);
     *body = arena_copy_bytes(arena, backup->nodes[source].replies[index % REPLIES_MAX]);
     return true;
 }
@@ -683,7 +715,180 @@ TEST(a_handoff_needs_both_sets_in_the_latest_epoch)
     txn_cluster_free(cluster);
 }
 
-UNIT_MAIN(a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_source,
+/* -- Round trips and bytes. */
+
+enum { LARGE_COUNT = 20, LARGE_SIZE = 1000 };
+
+static void set_large(struct txn_cluster *cluster, unsigned count)
+{
+    for (unsigned i = 0; i < count; i++) {
+        ck_assert(set(cluster, A, arena_printf(&cluster->arena, "key %u", i),
+                      arena_printf(&cluster->arena, "1%*d", LARGE_SIZE - 1, 0))
+                      ->ok);
+    }
+}
+
+TEST(values_come_from_the_nearest_copy_and_only_differences_from_the_others)
+{
+    struct txn_cluster *cluster = txn_cluster_new(3, 3, 2, 2);
+    struct backup backup;
+
+    set_large(cluster, LARGE_COUNT);
+    for (unsigned missed = 0; missed <= 1; missed++) {
+        backup_init(&backup, cluster, (struct plan){.batch_entries = 100});
+        backup.sources.round_trips_us[A] = backup.sources.round_trips_us[B] = 100000;
+        ck_assert(backup_scan(&backup));
+        ck_assert_uint_eq(backup.others_count, LARGE_COUNT);
+        ck_assert_uint_eq(backup.round_trips, 1 + missed);
+        ck_assert_uint_eq(backup.nodes[A].bytes / LARGE_SIZE, missed);
+        ck_assert_uint_ge(backup.nodes[C].bytes / LARGE_SIZE, LARGE_COUNT);
+        backup_release(&backup);
+        txn_cluster_set_reach(cluster, C, REACH_DOWN);
+        txn_cluster_filter(cluster, isolate_c);
+        set_large(cluster, 1);
+    }
+    txn_cluster_free(cluster);
+}
+
+TEST(malformed_or_excessive_options_are_refused)
+{
+    struct snapshot_selection out;
+    uint8_t many[4 + SNAPSHOT_PREFIXES_MAX + 1] = {0, 1, 1, 0};
+
+    ck_assert(snapshot_selection_decode((struct bytes){many, sizeof(many) - 1}, &out));
+    ck_assert(!snapshot_selection_decode((struct bytes){many, sizeof(many)}, &out));
+    ck_assert(!snapshot_selection_decode(BYTES_LITERAL("\0\1\1"), &out));
+    ck_assert(!snapshot_selection_decode(BYTES_LITERAL("\4\1\1\0"), &out));
+    ck_assert(!snapshot_selection_decode(BYTES_LITERAL("\0\0\1\0"), &out));
+    ck_assert(!snapshot_selection_decode(BYTES_LITERAL("\0\1\xff\xff\xff\x7f\0"), &out));
+}
+
+/* -- Increments. */
+
+struct chain {
+    struct backup backup;
+    struct bytes cursors[TXN_CLUSTER_PARTITIONS];
+    uint32_t replaced; /* In any partition. */
+};
+
+static bool on_begin(void *context, uint16_t partition, uint32_t replaced)
+{
+    (void)partition;
+    ((struct chain *)context)->replaced |= replaced;
+    return true;
+}
+
+static bool on_change(void *context, uint16_t partition, struct bytes key,
+                      const struct object *object)
+{
+    (void)partition;
+    return visit(&((struct chain *)context)->backup, key, object);
+}
+
+static bool on_end(void *context, uint16_t partition, struct bytes cursor)
+{
+    struct chain *chain = context;
+
+    chain->cursors[partition] = arena_copy_bytes(&chain->backup.cluster->arena, cursor);
+    return true;
+}
+
+/* Return the values of x, y and z, or '.' if not visited, and then the replaced databases. */
+static const char *add_increment(struct chain *chain, struct txn_cluster *cluster,
+                                 struct plan plan)
+{
+    backup_init(&chain->backup, cluster, plan);
+    memset(chain->backup.values, '.', sizeof(chain->backup.values));
+    chain->replaced = 0;
+    ck_assert(snapshot_reader_read(
+        &chain->backup.reader, chain->cursors,
+        (struct snapshot_changes_visitor){on_begin, on_change, on_end, chain}));
+    backup_release(&chain->backup);
+    return chain->replaced == SNAPSHOT_WHOLE
+               ? arena_printf(&cluster->arena, "%.3s whole", chain->backup.values)
+               : arena_printf(&cluster->arena, "%.3s %x", chain->backup.values,
+                              chain->replaced);
+}
+
+TEST(an_increment_has_only_the_changes_even_if_a_tombstone_was_collected)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct chain it = {0};
+
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "... 0");
+    ck_assert_uint_eq(it.backup.round_trips, 0);
+    ck_assert(set(cluster, A, "y", NULL)->ok);
+    ck_assert(set(cluster, A, "z", "1")->ok);
+    for (unsigned node = A; node <= C; node++) {
+        collect(cluster, node, "y");
+    }
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){.logless = 1U << A | 1U << B}),
+                     ".-1 0");
+    ck_assert(set(cluster, A, "x", "2")->ok);
+    ck_assert(strstr(add_increment(&it, cluster, (struct plan){.logless = 7}), "whole") != NULL);
+    ck_assert_int_eq(it.backup.values[0], '2');
+    txn_cluster_free(cluster);
+}
+
+TEST(a_flush_replaces_only_its_database)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct chain it = {0};
+
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    for (uint32_t p = 0; p < TXN_CLUSTER_PARTITIONS; p++) {
+        const struct bytes key = key_encode_range_tombstone(
+            &cluster->arena, 0 /* database */, slot_partition_first(p, TXN_CLUSTER_PARTITIONS));
+        ck_assert(txn_cluster_start(cluster, A, (struct op){.kind = OP_SET, .key = key})->ok);
+    }
+    ck_assert(set(cluster, A, "z", "2")->ok);
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "..2 1");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "... 0");
+    txn_cluster_free(cluster);
+}
+
+TEST(a_locked_write_is_read_again_because_the_cluster_may_abort_it)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct chain it = {0};
+
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    ck_assert(!change_all(cluster, drop_votes));
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "1-1 0");
+    first_entry(cluster, B)->outcome = TXN_ABORT;
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00- 0");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "... 0");
+    first_entry(cluster, B)->outcome = TXN_UNDECIDED;
+    txn_cluster_free(cluster);
+}
+
+static void store_unknown_dot(struct snapshot_description *description)
+{
+    for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS && description->member == C; p++) {
+        (void)dotset_add(&description->partitions[p].stored, (struct dot){1ULL << 50, 1});
+    }
+}
+
+TEST(a_partition_comes_whole_once_if_a_copy_may_have_an_unlisted_orphan)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    const struct plan plan = {.edit = store_unknown_dot};
+    struct chain it = {0};
+
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    ck_assert_str_eq(add_increment(&it, cluster, plan), "00. whole");
+    ck_assert_str_eq(add_increment(&it, cluster, plan), "... 0");
+    txn_cluster_free(cluster);
+}
+
+UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others,
+          malformed_or_excessive_options_are_refused,
+          an_increment_has_only_the_changes_even_if_a_tombstone_was_collected,
+          a_flush_replaces_only_its_database,
+          a_locked_write_is_read_again_because_the_cluster_may_abort_it,
+          a_partition_comes_whole_once_if_a_copy_may_have_an_unlisted_orphan,
+          a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_source,
           an_attempt_has_committed_if_all_copies_have_said_yes,
           a_missing_yes_aborts_only_if_it_is_that_of_a_voter_whose_copy_counts,
           votes_do_not_commit_a_two_round_attempt, an_accepted_commit_outweighs_a_missing_yes,
