@@ -47,8 +47,10 @@ struct page {
 
     struct changed_key *keys;
     uint32_t keys_count, keys_max;
-    bool is_last; /* No key follows those in `keys`. */
-    uint32_t started_count, ended_count;
+    bool is_last;                        /* No key follows those in `keys`. */
+    uint32_t started_count, ended_count; /* Of the reads. */
+    uint32_t good_count;  /* The first keys, whose reads have succeeded or are in flight. */
+    enum outcome failure; /* Of the read of the key after them. */
     size_t bytes;
     bool is_starting_reads;
 
@@ -57,7 +59,7 @@ struct page {
     struct dotset listed; /* The dots of the cursor and of `entries`. */
     struct map by_hash;   /* The keys. */
     uint64_t block;       /* The position of the last read of the log. */
-    bool has_used_hint;
+    bool is_cut_short;    /* The time has ended before the log. */
 
     /* CURSOR_LISTING */
     struct bytes scanned_to; /* The lower bound of the next scan. */
@@ -158,11 +160,12 @@ static void end_following(struct page *page)
     struct log_cursor *cursor = &page->cursor;
     size_t count = 0, all_count = page->entries.size / sizeof(*entries);
 
-    for (; count < all_count && entries[count].keys_count <= page->started_count; count++) {
+    for (; count < all_count && entries[count].keys_count <= page->good_count; count++) {
         (void)dotset_add(&cursor->dots, entries[count].dot);
         cursor->databases |= entries[count].flushed;
     }
-    bool has_moved = count > 0 || change_source_should_renew(page->source->vnodes, cursor);
+    bool has_moved =
+        count > 0 || page->is_cut_short || change_source_should_renew(page->source->vnodes, cursor);
     if (count == all_count) {
         cursor->block = page->block;
     }
@@ -174,7 +177,7 @@ static void end_following(struct page *page)
         cursor->phase = CURSOR_RESETTING;
         cursor->reason = RESET_FLUSH;
     }
-    page->response.keys_count = page->started_count;
+    page->response.keys_count = page->good_count;
     respond(page, has_moved);
 }
 
@@ -183,15 +186,15 @@ static void end_listing(struct page *page)
 {
     struct log_cursor *cursor = &page->cursor;
 
-    if (page->started_count < page->keys_count) {
-        cursor->position = page->keys[page->started_count].key;
+    if (page->good_count < page->keys_count) {
+        cursor->position = page->keys[page->good_count].key;
     } else if (!page->is_last) {
         cursor->position = page->scanned_to;
     } else {
         *cursor = (struct log_cursor){
             .sequence = cursor->sequence, .renewed_ms = cursor->renewed_ms, .dots = cursor->dots};
     }
-    for (uint32_t i = 0; i < page->started_count; i++) {
+    for (uint32_t i = 0; i < page->good_count; i++) {
         if (page->keys[i].exists) {
             page->keys[page->response.keys_count++] = page->keys[i];
         }
@@ -212,7 +215,8 @@ static void on_key(void *context, uint64_t index, const void *answer)
     page->ended_count++;
     page->bytes += key->key.size + result->value.size;
     if (result->outcome != OUTCOME_DONE) {
-        page->response.outcome = result->outcome;
+        page->failure = result->outcome;
+        page->good_count = MIN(page->good_count, (uint32_t)index);
     } else if (result->found) {
         key->exists = true;
         key->type = result->type;
@@ -229,14 +233,15 @@ static bool may_read_next(const struct page *page)
 {
     uint32_t in_flight = page->started_count - page->ended_count;
 
-    return page->started_count < page->keys_count && page->response.outcome == OUTCOME_DONE &&
+    return page->started_count < page->keys_count && page->failure == OUTCOME_DONE &&
            change_source_has_room(page->source->env, in_flight,
                                   MIN(READS_FIRST + page->ended_count, (uint32_t)READS_MAX)) &&
            page->bytes < PAGE_BYTES &&
            (page->started_count == 0 || page->source->env->now.ns < page->stop_ns);
 }
 
-/* Read the keys in order, as far as the limits allow, and then respond. */
+/* Read the keys in order, as far as the limits allow, and then respond with those before the first
+ * failure. */
 static void read_keys(struct page *page)
 {
     struct change_source *source = page->source;
@@ -247,6 +252,7 @@ static void read_keys(struct page *page)
     page->is_starting_reads = true;
     while (may_read_next(page)) {
         uint32_t index = page->started_count++;
+        page->good_count++;
         struct op op = change_source_operation(source->env, OP_GET, page->keys[index].key);
         op.is_local = true;
         coordinator_start(source->coordinator, &op, (struct callback){on_key, page, index});
@@ -256,8 +262,8 @@ static void read_keys(struct page *page)
         return;
     }
     page->response.keys = page->keys;
-    if (page->response.outcome != OUTCOME_DONE) {
-        fail(page, page->response.outcome);
+    if (page->failure != OUTCOME_DONE && page->good_count == 0) {
+        fail(page, page->failure);
     } else if (page->cursor.phase == CURSOR_LISTING) {
         end_listing(page);
     } else {
@@ -332,15 +338,16 @@ static void on_log(void *context, uint64_t token, const void *answer)
     page->is_last = has_taken_all && log->is_last;
     bool has_gap = page->is_last && !dotset_covers(&page->listed, &vnode_of(page)->vector) &&
                    !MUTANT(changes_gap_ignored);
-    if (has_gap && page->has_used_hint) {
-        page->has_used_hint = false; /* An archive that was empty numbers its blocks anew. */
-        read_log(page, 0);
-    } else if (has_gap || page->listed.count > CURSOR_INTERVALS_MAX) {
+    if (has_gap || page->listed.count > CURSOR_INTERVALS_MAX) {
         page->response.has_gap = true;
         respond(page, false /* has_moved */);
-    } else if (has_taken_all && !log->is_last && has_room) {
+    } else if (!has_taken_all || log->is_last || !has_room) {
+        read_keys(page);
+    } else if (page->source->env->now.ns < page->stop_ns) {
         read_log(page, log->position);
     } else {
+        page->block = log->position;
+        page->is_cut_short = true;
         read_keys(page);
     }
 }
@@ -494,11 +501,10 @@ static void begin(struct page *page)
     struct log_cursor *cursor = &page->cursor;
 
     if (cursor->phase == CURSOR_FOLLOWING) {
-        page->has_used_hint =
-            cursor->member == page->source->env->options.self && cursor->block > 0;
+        uint64_t block = cursor->member == page->source->env->options.self ? cursor->block : 0;
         cursor->member = page->source->env->options.self;
         dotset_copy(&page->listed, &cursor->dots);
-        read_log(page, page->has_used_hint ? cursor->block : 0);
+        read_log(page, block);
     } else if (cursor->phase == CURSOR_LISTING) {
         begin_listing(page);
     } else if (cursor->phase == CURSOR_STARTING) {

@@ -29,6 +29,7 @@ enum {
     OVERLAP_MS = 1000, /* For this long after a pull, one with fewer dots is a duplicate. */
     IDLE_MS = 4000,    /* A reader without pulls frees its entries after this time. */
     TRIMMED_RUNS_MAX = 256,
+    BATCH_BLOCKS_MAX = 1 << 16, /* More than a batch writes for one partition. */
     PAGE_ENTRIES_MAX = 8192,
     PAGE_BYTES = 256 * 1024, /* A page of the tail ends with the entry that reaches this size. */
 
@@ -432,7 +433,9 @@ void log_archive_add(struct vnodes *vnodes, uint16_t index)
         return;
     }
     if (*archive == NULL) {
+        /* Cursors keep the numbers of blocks, so those of an earlier archive must not return. */
         *archive = mem_alloc_zero(1, sizeof(**archive));
+        (*archive)->deleted = (*archive)->first = vnodes->commit->sequence * BATCH_BLOCKS_MAX;
     }
     struct run run = {.end = next_block(*archive)};
     blocks_write(vnodes, index, size, &run);
@@ -800,7 +803,10 @@ void log_archive_list(struct vnodes *vnodes, const struct log_query *query, stru
     ASSERT(query->partition < vnodes->env->options.partitions_count);
     const struct partition_archive *archive = vnodes->archive.partitions[query->partition];
     const struct vnode *vnode = &vnodes->partitions[query->partition];
-    uint64_t block = query->position, end;
+    /* A position beyond the archive is from before this node lost its disk. */
+    uint64_t block =
+        archive != NULL && query->position <= next_block(archive) ? query->position : 0;
+    uint64_t end;
 
     if (archive == NULL || !seek(vnode, archive, query->dots, &block, &end)) {
         list_tail(vnode, query->dots, archive != NULL ? next_block(archive) : 0, waiter);
