@@ -9,9 +9,12 @@ enum {
     IDLE_MS = 60 * 1000,
     CHECK_MS = 250, /* Between two searches for closed connections. */
     BATCH_MS = 4000,
-    STEP_UNITS_MAX = 2048,
+    /* A unit of the throttle pays for this many keys or kilobytes, since nothing is written. */
+    READS_PER_UNIT = 4,
+    STEP_UNITS_MAX = 512,
+    UNPACED_STEP_UNITS = 32,
     STEP_BYTES_MAX = 256 * 1024,
-    UNIT_SIZE = 1024,
+    KILOBYTE = 1024,
 };
 
 /* The ids of disk requests: this number plus the index of the slot. */
@@ -158,6 +161,13 @@ static void scan(struct node *node, struct snapshot_slot *snapshot, struct stora
     node_env_scan(&node->env, FIRST_ID + range.snapshot - 1, &range);
 }
 
+/* An increment selects its keys. It must keep up with the writes, each of which has cost far more
+ * than its lookup, so it has no rate. */
+static bool is_paced(const struct snapshot_batch *batch)
+{
+    return batch->selection.prefixes.size == 0;
+}
+
 /* Read the next part of a batch, or wait for the throttle. A batch that is overdue does not wait,
  * because it must have at least one part. */
 static void continue_batch(void *context, struct timer *timer)
@@ -165,20 +175,20 @@ static void continue_batch(void *context, struct timer *timer)
     struct node *node = context;
     struct snapshot_slot *snapshot = CONTAINER_OF(timer, struct snapshot_slot, step);
     const struct snapshot_batch *batch = &snapshot->batch;
+    size_t units = UNPACED_STEP_UNITS;
     uint64_t retry_ns = 0;
-    size_t units =
-        node->env.state != NODE_SERVING || node->env.now.ns >= snapshot->until_ns
-            ? 1
-            : quorum_begin_background_step(node->env.quorum, node->env.now, &node->snapshots.stream,
-                                           STEP_UNITS_MAX, &retry_ns);
 
+    if (is_paced(batch) && node->env.state == NODE_SERVING &&
+        node->env.now.ns < snapshot->until_ns) {
+        units = quorum_begin_background_step(node->env.quorum, node->env.now,
+                                             &node->snapshots.stream, STEP_UNITS_MAX, &retry_ns);
+    }
     if (units == 0) {
         timer_set(node->env.timers, timer, retry_ns);
         return;
     }
+    size_t entries = units * READS_PER_UNIT;
     size_t bytes_left = batch->selection.bytes_max - batch->bytes;
-    size_t lookups = batch->selection.prefixes.size > 0 ? THROTTLE_LOOKUP_UNITS : 1;
-    size_t entries = MAX(units / lookups, (size_t)1);
     scan(node, snapshot,
          (struct storage_range){
              .family = STORAGE_DATA,
@@ -186,7 +196,7 @@ static void continue_batch(void *context, struct timer *timer)
              .to = {snapshot->arguments.data, snapshot->end_size},
              .prefixes = batch->selection.prefixes,
              .entries_max = MIN(entries, batch->selection.entries_max - batch->entries_count),
-             .bytes_max = MIN(MIN(units * UNIT_SIZE, (size_t)STEP_BYTES_MAX), bytes_left)});
+             .bytes_max = MIN(MIN(entries * KILOBYTE, (size_t)STEP_BYTES_MAX), bytes_left)});
 }
 
 static void start_batch(struct node *node, struct snapshot_slot *snapshot,
@@ -304,9 +314,10 @@ static void add_to_batch(struct node *node, struct snapshot_slot *snapshot,
     for (size_t i = 0; i < scan->entries_count; i++) {
         bytes += entries[i].key.size + entries[i].value.size;
     }
-    size_t lookups = MIN(snapshot_selection_count(&batch->selection), scan->entries_count);
-    throttle_end(&node->snapshots.stream,
-                 scan->entries_count + bytes / UNIT_SIZE + lookups * THROTTLE_LOOKUP_UNITS);
+    if (is_paced(batch)) {
+        throttle_end(&node->snapshots.stream,
+                     (scan->entries_count + bytes / KILOBYTE) / READS_PER_UNIT);
+    }
     if (!snapshot_batch_add(batch, entries, scan->entries_count, scan->more) &&
         node->env.now.ns < snapshot->until_ns && node->env.state == NODE_SERVING) {
         continue_batch(node, &snapshot->step);

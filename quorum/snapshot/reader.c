@@ -8,10 +8,13 @@
 
 enum {
     ARENA_BLOCK_SIZE = 16 * 1024,
-    FIRST_BATCH_DIVISOR = 16,
+    /* A partition that is not active gets one page of the log, and a few small batches. */
+    SMALL_BATCH_DIVISOR = 8,
+    SMALL_BATCHES_MAX = 4,
     PREFIXES_BYTES_MAX = 64 * 1024, /* A request ends with the prefix that exceeds this size. */
     AHEAD_COUNT_MAX = 1024,
-    AHEAD_BYTES_MAX = 32 * 1024 * 1024,
+    AHEAD_BYTES_MAX = 16 * 1024 * 1024,
+    COLLECTION_BYTES_MAX = 48 * 1024 * 1024,
 };
 
 void snapshot_reader_init(struct snapshot_reader *reader, struct snapshot_sources *sources,
@@ -108,7 +111,7 @@ struct pass {
 struct part {
     struct list open_link, waiting_link;
     bool has_begun;
-    bool has_asked; /* For a page of the log or, once it has begun, for a batch. */
+    uint64_t asked_count; /* The pages of the log or, once it has begun, the batches. */
     struct snapshot_copies copies;
     struct snapshot_changes changes;
     size_t prefix_index; /* The first of changes.prefixes that is not finished. */
@@ -205,7 +208,7 @@ static void part_fetch(struct pass *pass, struct part *part, bool is_active)
     /* With fewer partitions, larger batches keep the same amount in flight. */
     unsigned times =
         MIN(MAX(SNAPSHOT_ACTIVE_MAX / pass->open_count, 1U), (unsigned)SNAPSHOT_BATCH_TIMES_MAX);
-    unsigned divisor = is_active ? 1 : FIRST_BATCH_DIVISOR;
+    unsigned divisor = is_active ? 1 : SMALL_BATCH_DIVISOR;
     options.selection.entries_max = times * SNAPSHOT_BATCH_ENTRIES / divisor;
     options.selection.bytes_max = times * SNAPSHOT_BATCH_BYTES / divisor;
     if (part->changes.replaced != SNAPSHOT_WHOLE) {
@@ -222,7 +225,7 @@ static bool part_advance(struct pass *pass, struct part *part, bool is_active)
     if (part->changes.is_listed && partition == pass->begun) {
         pass->begun++;
         part->has_begun = true;
-        part->has_asked = false;
+        part->asked_count = 0;
         if (!pass->visitor.begin(pass->visitor.context, partition, part->changes.replaced)) {
             return false;
         }
@@ -230,7 +233,8 @@ static bool part_advance(struct pass *pass, struct part *part, bool is_active)
     if (part->has_begun && part_is_read(part)) {
         return part_end(pass, part);
     }
-    if ((part->has_asked && !is_active) || part->changes.is_listed != part->has_begun) {
+    bool may_ask = is_active || part->asked_count < (part->has_begun ? SMALL_BATCHES_MAX : 1);
+    if (!may_ask || part->changes.is_listed != part->has_begun) {
         return true;
     }
     if (part->has_begun) {
@@ -238,7 +242,7 @@ static bool part_advance(struct pass *pass, struct part *part, bool is_active)
     } else {
         snapshot_changes_ask(&part->changes);
     }
-    part->has_asked = true;
+    part->asked_count++;
     list_push_back(&pass->waiting, &part->waiting_link);
     return true;
 }
@@ -372,7 +376,8 @@ struct read_ahead {
     size_t size; /* An estimate of the memory. */
     struct snapshot_copies copies;
     struct snapshot_fetch fetch;
-    struct map pages; /* The objects, by page number. */
+    struct bytes first; /* The pages from this key up to the end of the fetch have been read. */
+    struct map pages;   /* The objects, by page number. */
     struct arena arena;
 };
 
@@ -413,6 +418,7 @@ static void read_ahead_start(struct scan *scan, struct bytes key, const struct o
     options.end = page_key(arena, id, UINT64_MAX);
     ahead->copies = copies_of(scan->reader, options.from);
     options.selection.bytes_max *= SNAPSHOT_BATCH_TIMES_MAX;
+    ahead->first = options.from;
     ahead->size = arena->used + MIN(paged_size, options.selection.bytes_max);
     snapshot_fetch_start(&ahead->fetch, &options);
     list_push_back(&scan->heads, &ahead->link);
@@ -420,22 +426,41 @@ static void read_ahead_start(struct scan *scan, struct bytes key, const struct o
     scan->size += ahead->size;
 }
 
-static bool visit_oldest_head(struct scan *scan)
+/* The order of the pages is not that of the elements, so a range is of use only while all of it is
+ * in memory. The pages beyond that limit are read as they are needed. */
+static bool read_ahead_finish(struct snapshot_reader *reader, struct read_ahead *ahead)
 {
-    struct read_ahead *ahead = CONTAINER_OF(scan->heads.next, struct read_ahead, link);
+    struct snapshot_fetch_options options = ahead->fetch.options;
     struct collection_id id;
     struct object page;
     struct bytes key;
     uint64_t number;
 
-    complete_fetch(&ahead->fetch);
-    while (snapshot_fetch_next(&ahead->fetch, &key, &page)) {
-        if (page_key_parse(key, &id, &number)) {
-            (void)map_set(&ahead->pages, number, arena_copy(&ahead->arena, &page, sizeof(page)));
+    for (;;) {
+        complete_fetch(&ahead->fetch);
+        while (snapshot_fetch_next(&ahead->fetch, &key, &page)) {
+            if (page_key_parse(key, &id, &number)) {
+                (void)map_set(&ahead->pages, number,
+                              arena_copy(&ahead->arena, &page, sizeof(page)));
+            }
         }
+        if (!check_fetch(reader, &ahead->fetch)) {
+            return false;
+        }
+        options.from = ahead->fetch.end;
+        if (bytes_equal(options.from, options.end) || ahead->arena.used >= COLLECTION_BYTES_MAX) {
+            return true;
+        }
+        snapshot_fetch_start(&ahead->fetch, &options);
     }
+}
+
+static bool visit_oldest_head(struct scan *scan)
+{
+    struct read_ahead *ahead = CONTAINER_OF(scan->heads.next, struct read_ahead, link);
+
     scan->reader->ahead = ahead;
-    bool is_ok = check_fetch(scan->reader, &ahead->fetch) &&
+    bool is_ok = read_ahead_finish(scan->reader, ahead) &&
                  scan->visitor.visit(scan->visitor.context, ahead->key, &ahead->object);
     scan->reader->ahead = NULL;
     read_ahead_free(scan, ahead);
@@ -511,7 +536,7 @@ static bool find_ahead(const struct read_ahead *ahead, struct bytes key, struct 
     struct collection_id id;
     uint64_t number;
 
-    if (ahead == NULL || bytes_compare(key, ahead->fetch.options.from) < 0 ||
+    if (ahead == NULL || bytes_compare(key, ahead->first) < 0 ||
         bytes_compare(key, ahead->fetch.end) >= 0 || !page_key_parse(key, &id, &number)) {
         return false;
     }

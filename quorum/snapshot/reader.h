@@ -14,9 +14,9 @@
 #include "quorum/snapshot/fetch.h"
 
 enum {
-    SNAPSHOT_GET_KEYS_MAX = 64,
+    SNAPSHOT_GET_KEYS_MAX = 128,
     SNAPSHOT_OPEN_MAX = 256,  /* The partitions that have begun and not ended. */
-    SNAPSHOT_ACTIVE_MAX = 32, /* Only so many of the oldest get more than a small first batch. */
+    SNAPSHOT_ACTIVE_MAX = 32, /* Only so many of the oldest get more than a few small batches. */
 };
 
 struct snapshot_reader {

@@ -34,7 +34,7 @@ void snapshot_selection_encode(const struct snapshot_selection *selection, struc
     buf_put_bytes(out, selection->prefixes);
 }
 
-size_t snapshot_selection_count(const struct snapshot_selection *selection)
+static size_t count_prefixes(const struct snapshot_selection *selection)
 {
     size_t count = 0;
 
@@ -64,7 +64,7 @@ bool snapshot_selection_decode(struct bytes options, struct snapshot_selection *
             entries_max > SNAPSHOT_BATCH_TIMES_MAX * SNAPSHOT_BATCH_ENTRIES || bytes_max == 0 ||
             bytes_max > SNAPSHOT_BATCH_TIMES_MAX * SNAPSHOT_BATCH_BYTES ||
             options.size > SNAPSHOT_BATCH_BYTES ||
-            snapshot_selection_count(&selection) > SNAPSHOT_PREFIXES_MAX) {
+            count_prefixes(&selection) > SNAPSHOT_PREFIXES_MAX) {
             return false;
         }
     }

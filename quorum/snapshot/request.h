@@ -66,8 +66,6 @@ void snapshot_selection_encode(const struct snapshot_selection *selection, struc
 /* Decode options, into which `*out` then points. Empty options select records without pages. Return
  * false if the options are malformed or exceed the limits above. */
 MUST_CHECK bool snapshot_selection_decode(struct bytes options, struct snapshot_selection *out);
-/* Return the number of a selection's prefixes. */
-size_t snapshot_selection_count(const struct snapshot_selection *selection);
 
 /* Initialize a batch that starts at `from`. It borrows what `selection` points to. */
 void snapshot_batch_init(struct snapshot_batch *batch, const struct snapshot_selection *selection,

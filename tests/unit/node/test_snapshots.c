@@ -1,0 +1,103 @@
+/* tests/unit/node/test_snapshots.c - the reads of a snapshot yield to clients. */
+#include "node/snapshots.h"
+
+#include "base/time_units.h"
+#include "tests/lib/harnesses/cluster.h"
+#include "tests/lib/harnesses/resp_client.h"
+#include "tests/lib/unit.h"
+
+enum { KEYS_COUNT = 6000, BATCH = 100, WAIT_MS = 100 };
+
+#define SCAN_ALL "RF.SNAPSHOT SCAN \"\" \"\"\r\n"
+/* The options select the prefixes 0x00 to 0x3f, which all keys have. */
+#define SCAN_SELECTED_START "RF.SNAPSHOT SCAN \"\" \"\" \"\\x00\\x80\\x40\\x80\\x80\\x40\\x00"
+
+static uint64_t reader_id;
+static size_t received;
+
+static bool count_received(struct cluster *cluster, unsigned index, struct effect *effect)
+{
+    (void)cluster, (void)index;
+    if (effect->type == EFFECT_CLIENT_SEND && effect->client_send.id == reader_id) {
+        received += effect->client_send.bytes.size;
+    }
+    return true;
+}
+
+static void start(struct cluster *cluster)
+{
+    struct buf lines;
+
+    cluster_init(cluster, 1);
+    cluster_set_members(cluster, 1);
+    cluster->options->partitions = 4;
+    cluster->options->n = cluster->options->r = cluster->options->w = 1;
+    cluster->options->background_min_rate = 100;
+    cluster->hooks.effect = count_received;
+    cluster_start(cluster, 0);
+    cluster_run(cluster, 2 * NS_PER_SECOND);
+    uint64_t id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    buf_init(&lines, SIZE_MAX);
+    for (unsigned i = 1; i <= KEYS_COUNT; i++) {
+        buf_printf(&lines, "SET key:%u v\r\n", i);
+        if (i % BATCH == 0) {
+            cluster_send(cluster, 0, id, buf_bytes(&lines));
+            cluster_run(cluster, 20 * NS_PER_MS);
+            buf_clear(&lines);
+        }
+    }
+    buf_release(&lines);
+    reader_id = cluster_connect(cluster, 0, LISTENER_STANDALONE);
+    cluster_send(cluster, 0, reader_id,
+                 BYTES_LITERAL("RF.SNAPSHOT CREATE\r\nRF.SNAPSHOT RESUME\r\n"));
+    cluster_run(cluster, 20 * NS_PER_SECOND);
+}
+
+/* Return the size of the reply that has arrived after WAIT_MS. */
+static size_t scan(struct cluster *cluster, struct bytes command)
+{
+    received = 0;
+    cluster_send(cluster, 0, reader_id, command);
+    cluster_run(cluster, WAIT_MS * NS_PER_MS);
+    return received;
+}
+
+TEST(a_scan_has_a_rate_only_beside_clients_and_an_increment_never)
+{
+    struct cluster cluster;
+    struct buf selected;
+
+    start(&cluster);
+    size_t whole = scan(&cluster, BYTES_LITERAL(SCAN_ALL));
+    ck_assert_uint_gt(whole, KEYS_COUNT * 20);
+
+    buf_init(&selected, SIZE_MAX);
+    buf_printf(&selected, SCAN_SELECTED_START);
+    for (unsigned byte = 0; byte < 0x40; byte++) {
+        buf_printf(&selected, "\\x01\\x%02x", byte);
+    }
+    buf_printf(&selected, "\"\r\n");
+    (void)cluster_call(&cluster, 0, 0, "GET key:1");
+    ck_assert_uint_eq(scan(&cluster, buf_bytes(&selected)), whole);
+    buf_release(&selected);
+
+    ck_assert_uint_eq(scan(&cluster, BYTES_LITERAL(SCAN_ALL)), 0);
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    ck_assert_uint_eq(received, whole);
+    cluster_release(&cluster);
+}
+
+TEST(a_node_can_end_while_a_scan_waits)
+{
+    struct cluster cluster;
+
+    start(&cluster);
+    (void)cluster_call(&cluster, 0, 0, "GET key:1");
+    ck_assert_uint_eq(scan(&cluster, BYTES_LITERAL(SCAN_ALL)), 0);
+    cluster_disconnect(&cluster, 0, reader_id);
+    cluster_run(&cluster, WAIT_MS * NS_PER_MS);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(a_scan_has_a_rate_only_beside_clients_and_an_increment_never,
+          a_node_can_end_while_a_scan_waits)
