@@ -18,7 +18,7 @@ enum {
     LARGE_PAUSE_MS = 1000,  /* Between two rounds, because a snapshot briefly delays writes. */
     TURN_MS = 50,           /* The least time that a round gets between two batches. */
     BLOCK_MS = 250,
-    DRAIN_MS = 10 * 1000, /* The time to catch up after an interruption. */
+    DRAIN_MS = 10 * 1000, /* For how long changes may keep arriving after an interruption. */
 };
 
 /* What the changes of the current batch have left to do. */
@@ -26,10 +26,7 @@ struct batch {
     struct map keys; /* A set of the hashes of the keys that are being written. */
     struct buf
         expiries; /* For each of them with a TTL: database u8 | time be64 | size be32 | key */
-    uint8_t reset_slots[QUORUM_DATABASES][SLOTS_COUNT / 8];
-    uint16_t reset_databases;
-    bool is_behind; /* Some reset is not due to a flush. */
-    bool is_new;    /* The batch is among the first of a new consumer. */
+    bool is_new;  /* The batch is among the first of a new consumer. */
     bool has_functions;
 };
 
@@ -125,7 +122,10 @@ static void on_key(struct follower *follower, const struct change *change)
         return;
     }
     follower->changes_count++;
-    follower->used_databases |= (uint16_t)((unsigned)(change->kind == CHANGE_SET) << database);
+    if (change->kind == CHANGE_SET) {
+        follower->used_databases |= (uint16_t)(1U << database);
+        stale_keys_on_write(&follower->stale, database, change->key);
+    }
     if (change->error != NULL || large_keys_has(follower->large, database, change->key)) {
         large_keys_add(follower->large, database, change->key);
         return;
@@ -145,43 +145,19 @@ static void on_key(struct follower *follower, const struct change *change)
 /* ---- Resets ---- */
 
 /* A new consumer has written nothing yet, and leaves the target's other keys alone. */
-static void on_reset(struct batch *batch, const struct change *change)
+static void on_reset(struct follower *follower, const struct change *change)
 {
     if (strcmp(change->reason, "new") == 0) {
-        batch->is_new = true;
+        follower->batch.is_new = true;
         return;
     }
-    batch->is_behind = batch->is_behind || strcmp(change->reason, "flush") != 0;
-    for (int database = 0; database < QUORUM_DATABASES; database++) {
-        if (change->database == CHANGE_ALL_DATABASES || change->database == database) {
-            batch->reset_databases |= (uint16_t)(1U << database);
-            for (unsigned slot = change->first_slot; slot <= change->last_slot; slot++) {
-                batch->reset_slots[database][slot / 8] |= (uint8_t)(1U << slot % 8);
-            }
-        }
-    }
-}
-
-/* A flush that arrives in one batch is repeated on the target, which is quicker than a scan. That
- * would also remove the work list, so it is not done while the work list has large keys. */
-static void reset_database(struct follower *follower, unsigned database)
-{
-    const struct bytes flush[] = {BYTES_LITERAL("FLUSHDB"), BYTES_LITERAL("ASYNC")};
-    const uint8_t *slots = follower->batch.reset_slots[database];
-    bool may_flush = !large_keys_invalidate(follower->large, database) &&
-                     !follower->batch.is_behind && !is_incomplete(follower);
-
-    for (size_t i = 0; i < SLOTS_COUNT / 8; i++) {
-        may_flush = may_flush && slots[i] == UINT8_MAX;
-    }
-    if (may_flush) {
-        freeReplyObject(loader_require(follower->loader, database, flush, ARRAY_COUNT(flush)));
-        stale_keys_forget(&follower->stale, database);
-        return;
-    }
-    for (uint16_t slot = 0; slot < SLOTS_COUNT; slot++) {
-        if ((slots[slot / 8] >> slot % 8 & 1) != 0) {
-            stale_keys_add(&follower->stale, database, slot, slot);
+    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
+        if ((change->database == CHANGE_ALL_DATABASES || change->database == (int)database) &&
+            (follower->used_databases >> database & 1) != 0) {
+            large_keys_invalidate(follower->large, database);
+            stale_keys_add(&follower->stale, database,
+                           (struct stale_slots){change->first_slot, change->last_slot,
+                                                strcmp(change->reason, "flush") == 0});
         }
     }
 }
@@ -224,31 +200,19 @@ static void visit(void *context, const struct change *change)
     if (change->kind == CHANGE_SET || change->kind == CHANGE_DELETE) {
         on_key(follower, change);
     } else if (change->kind == CHANGE_RESET) {
-        on_reset(&follower->batch, change);
+        on_reset(follower, change);
     } else if (change->kind == CHANGE_FUNCTIONS) {
         follower->batch.has_functions = true;
     }
 }
 
-/* The keys of a reset follow in later batches, so it can come after the keys of this one. */
 static bool end_batch(struct follower *follower)
 {
     struct batch *batch = &follower->batch;
+    bool is_done = write_keys(follower) && (!batch->has_functions || copy_functions(follower));
 
-    if (!write_keys(follower) || (batch->has_functions && !copy_functions(follower))) {
-        return false;
-    }
-    for (unsigned database = 0; database < QUORUM_DATABASES; database++) {
-        if ((batch->reset_databases >> database & 1) != 0) {
-            if ((follower->used_databases >> database & 1) != 0) {
-                reset_database(follower, database);
-            }
-            memset(batch->reset_slots[database], 0, sizeof(batch->reset_slots[database]));
-        }
-    }
-    batch->reset_databases = 0;
-    batch->is_behind = batch->is_new = batch->has_functions = false;
-    return true;
+    batch->is_new = batch->has_functions = false;
+    return is_done;
 }
 
 static bool note_failures(struct follower *follower)
@@ -291,20 +255,29 @@ static void take_turn(struct follower *follower, bool may_block)
                   end_batch(follower) && note_failures(follower) &&
                   consumer_acknowledge(follower->consumer);
     }
+    /* A flush would remove the other entries of the work list. */
+    bool may_flush = large_keys_count(follower->large) == 0 && !is_incomplete(follower);
     follower->has_failed =
-        !is_done || !stale_keys_step(&follower->stale) || !note_failures(follower);
+        !is_done || !stale_keys_step(&follower->stale, may_flush) || !note_failures(follower);
     follower->next_turn_ms = progress_now_ms() + TURN_MS;
     show_progress(follower);
 }
 
+/* The work that is left when the stream has ended is finite, so it has no time limit. */
 static void on_tick(void *context)
 {
     struct follower *follower = context;
 
-    if (*follower->options.is_interrupted && follower->interrupted_ms == 0) {
+    if (!*follower->options.is_interrupted) {
+        return;
+    }
+    if (follower->interrupted_ms == 0) {
+        progress_clear(loader_progress(follower->loader));
+        fprintf(stderr, "catching up; a second signal ends the import at once\n");
         follower->interrupted_ms = progress_now_ms();
     }
-    if (follower->interrupted_ms != 0 && progress_now_ms() - follower->interrupted_ms > DRAIN_MS) {
+    if (follower->last.pending_count > 0 &&
+        progress_now_ms() - follower->interrupted_ms > DRAIN_MS) {
         loader_stop(follower->loader,
                     "the target has not caught up within %d s of the signal; stop the writes to "
                     "the source, and run the same command to resume",
@@ -388,7 +361,8 @@ static void on_work_list_entry(void *context, struct work_list_entry entry)
     struct follower *follower = context;
 
     if (entry.kind == WORK_LIST_STALE_KEYS) {
-        stale_keys_add(&follower->stale, entry.database, 0, SLOTS_COUNT - 1);
+        stale_keys_add(&follower->stale, entry.database,
+                       (struct stale_slots){.last = SLOTS_COUNT - 1});
     } else if (entry.kind == WORK_LIST_LARGE_KEY && entry.key.size <= KEY_USER_MAX) {
         large_keys_add(follower->large, entry.database, entry.key);
     } else if (entry.kind == WORK_LIST_INCOMPLETE) {
@@ -489,6 +463,12 @@ static enum follower_result run(struct follower *follower)
     follower->last = (struct consumer_batch){.changes_count = 1};
     follower->has_failed = !open_stream(follower);
     follow(follower);
+    /* Only a request shows that an idle Redis server has restarted. */
+    if (!follower->has_failed) {
+        freeReplyObject(
+            loader_require(follower->loader, 0, (struct bytes[]){BYTES_LITERAL("PING")}, 1));
+        follower->has_failed = !loader_tick(follower->loader);
+    }
     progress_clear(loader_progress(follower->loader));
     key_file_release(&follower->file);
     large_keys_free(follower->large);

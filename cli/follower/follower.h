@@ -29,6 +29,6 @@ enum follower_result {
     FOLLOWER_FAILED,     /* An error was printed. */
 };
 
-/* Follow the source until the interruption, and then for a few more seconds if the target has not
- * caught up. The consumer stays in the source, so a later run resumes. */
+/* Follow the source until the interruption, and then until the target has caught up, unless
+ * changes keep arriving for 10 s. The consumer stays in the source, so a later run resumes. */
 enum follower_result follower_run(const struct follower_options *options);

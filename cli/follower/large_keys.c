@@ -100,18 +100,14 @@ void large_keys_add(struct large_keys *large, unsigned database, struct bytes na
     key->round = large->round + 1;
 }
 
-bool large_keys_invalidate(struct large_keys *large, unsigned database)
+void large_keys_invalidate(struct large_keys *large, unsigned database)
 {
-    bool has_any = false;
-
     LIST_FOR (item, &large->queue) {
         struct large_key *key = CONTAINER_OF(item, struct large_key, link);
         if (key->database == database) {
             key->round = large->round + 1;
-            has_any = true;
         }
     }
-    return has_any;
 }
 
 bool large_keys_has(const struct large_keys *large, unsigned database, struct bytes key)

@@ -30,8 +30,8 @@ void large_keys_free(struct large_keys *large);
 
 /* Add a key to the queue and to the work list, or note that it has changed again. */
 void large_keys_add(struct large_keys *large, unsigned database, struct bytes key);
-/* Note that all the queue's keys in a database may have changed. Return whether there are any. */
-bool large_keys_invalidate(struct large_keys *large, unsigned database);
+/* Note that all the queue's keys in a database may have changed. */
+void large_keys_invalidate(struct large_keys *large, unsigned database);
 /* Return whether a key is in the queue. */
 bool large_keys_has(const struct large_keys *large, unsigned database, struct bytes key);
 /* Return the number of keys in the queue. */

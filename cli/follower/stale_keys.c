@@ -9,25 +9,46 @@
 
 enum { ABSENT = -2 }; /* The reply of PEXPIRETIME for a key that does not exist. */
 
-void stale_keys_add(struct stale_keys *stale, unsigned database, uint16_t first_slot,
-                    uint16_t last_slot)
+static bool has_slot(const struct stale_keys_database *pass, unsigned slot)
+{
+    return (pass->slots[slot / 8] >> slot % 8 & 1) != 0;
+}
+
+static struct work_list_entry entry_of(unsigned database)
+{
+    return (struct work_list_entry){database, .kind = WORK_LIST_STALE_KEYS};
+}
+
+void stale_keys_add(struct stale_keys *stale, unsigned database, struct stale_slots slots)
 {
     struct stale_keys_database *pass = &stale->databases[database];
 
     if (!pass->is_pending) {
-        work_list_add(stale->work_list,
-                      (struct work_list_entry){database, .kind = WORK_LIST_STALE_KEYS});
+        work_list_add(stale->work_list, entry_of(database));
     }
     pass->is_pending = true;
     pass->must_repeat = pass->cursor[0] != '\0';
-    for (unsigned slot = first_slot; slot <= last_slot; slot++) {
+    pass->must_scan = pass->must_scan || !slots.are_flushed;
+    for (unsigned slot = slots.first; slot <= slots.last; slot++) {
         pass->slots[slot / 8] |= (uint8_t)(1U << slot % 8);
     }
 }
 
-void stale_keys_forget(struct stale_keys *stale, unsigned database)
+void stale_keys_on_write(struct stale_keys *stale, unsigned database, struct bytes key)
 {
-    stale->databases[database] = (struct stale_keys_database){0};
+    struct stale_keys_database *pass = &stale->databases[database];
+
+    pass->must_scan = pass->must_scan || (pass->is_pending && has_slot(pass, slot_of(key)));
+}
+
+static bool is_all_stale(const struct stale_keys_database *pass)
+{
+    size_t at = 0;
+
+    while (at < sizeof(pass->slots) && pass->slots[at] == UINT8_MAX) {
+        at++;
+    }
+    return at == sizeof(pass->slots) && !pass->must_scan;
 }
 
 /* Return the first database with an unfinished pass, or QUORUM_DATABASES. */
@@ -50,7 +71,6 @@ bool stale_keys_are_pending(const struct stale_keys *stale)
  * named. The target therefore gets its expiry time now. */
 static bool examine(struct stale_keys *stale, unsigned database, const redisReply *page)
 {
-    const uint8_t *slots = stale->databases[database].slots;
     struct loader *loader = stale->work_list->loader;
     struct bytes *keys = mem_alloc_zero(page->elements + 1, sizeof(*keys));
     int64_t *times = mem_alloc_zero(page->elements + 1, sizeof(*times));
@@ -58,9 +78,8 @@ static bool examine(struct stale_keys *stale, unsigned database, const redisRepl
 
     for (size_t i = 0; i < page->elements; i++) {
         keys[count] = (struct bytes){(const uint8_t *)page->element[i]->str, page->element[i]->len};
-        unsigned slot = slot_of(keys[count]);
-        count += (slots[slot / 8] >> slot % 8 & 1) != 0 && keys[count].size <= KEY_USER_MAX &&
-                 !work_list_owns(stale->work_list, keys[count]);
+        count += has_slot(&stale->databases[database], slot_of(keys[count])) &&
+                 keys[count].size <= KEY_USER_MAX && !work_list_owns(stale->work_list, keys[count]);
     }
     bool is_done = consumer_read_expiries(stale->consumer, database, keys, count, times);
     for (size_t i = 0; i < count && is_done; i++) {
@@ -76,7 +95,7 @@ static bool examine(struct stale_keys *stale, unsigned database, const redisRepl
     return is_done && loader_flush(loader);
 }
 
-bool stale_keys_step(struct stale_keys *stale)
+bool stale_keys_step(struct stale_keys *stale, bool may_flush)
 {
     struct loader *loader = stale->work_list->loader;
     unsigned database = first_pending(stale);
@@ -85,6 +104,12 @@ bool stale_keys_step(struct stale_keys *stale)
         return true;
     }
     struct stale_keys_database *pass = &stale->databases[database];
+    if (may_flush && is_all_stale(pass)) {
+        const struct bytes flush[] = {BYTES_LITERAL("FLUSHDB"), BYTES_LITERAL("ASYNC")};
+        freeReplyObject(loader_require(loader, database, flush, ARRAY_COUNT(flush)));
+        *pass = (struct stale_keys_database){0};
+        return loader_tick(loader);
+    }
     const struct bytes argv[] = {BYTES_LITERAL("SCAN"),
                                  bytes_of(pass->cursor[0] == '\0' ? "0" : pass->cursor),
                                  BYTES_LITERAL("COUNT"), BYTES_LITERAL("1000")};
@@ -100,9 +125,8 @@ bool stale_keys_step(struct stale_keys *stale)
         pass->must_repeat = false;
         pass->cursor[0] = '\0';
     } else if (is_done) {
-        stale_keys_forget(stale, database);
-        work_list_remove(stale->work_list,
-                         (struct work_list_entry){database, .kind = WORK_LIST_STALE_KEYS});
+        *pass = (struct stale_keys_database){0};
+        work_list_remove(stale->work_list, entry_of(database));
     }
     freeReplyObject(reply);
     return is_done && loader_tick(loader);

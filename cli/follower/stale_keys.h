@@ -2,7 +2,8 @@
  *
  * A reset of some slots does not name the keys that were deleted there. This module scans one
  * database of the target, and asks the source for each key in such slots. One pass serves all the
- * resets that precede it, and the other keys stay readable meanwhile. */
+ * resets that precede it, and the other keys stay readable meanwhile.
+ * A database whose slots were all flushed, and have got no keys since, is flushed instead. */
 #pragma once
 
 #include "cli/follower/work_list.h"
@@ -14,6 +15,7 @@ struct consumer;
 struct stale_keys_database {
     bool is_pending;
     bool must_repeat; /* Slots were added after the pass had begun. */
+    bool must_scan;   /* The slots may have keys that are not stale. */
     char cursor[32];  /* Of SCAN; empty before the pass. */
     uint8_t slots[SLOTS_COUNT / 8];
 };
@@ -25,13 +27,18 @@ struct stale_keys {
     struct stale_keys_database databases[QUORUM_DATABASES];
 };
 
+struct stale_slots {
+    uint16_t first, last;
+    bool are_flushed;
+};
+
 /* Add a range of slots, and note that in the work list. */
-void stale_keys_add(struct stale_keys *stale, unsigned database, uint16_t first_slot,
-                    uint16_t last_slot);
-/* Forget a database that has been emptied, together with its work list. */
-void stale_keys_forget(struct stale_keys *stale, unsigned database);
+void stale_keys_add(struct stale_keys *stale, unsigned database, struct stale_slots slots);
+/* Note that a key is being written to the target. */
+void stale_keys_on_write(struct stale_keys *stale, unsigned database, struct bytes key);
 /* Return whether any pass is unfinished. */
 bool stale_keys_are_pending(const struct stale_keys *stale);
-/* Examine one page of keys, if a pass is unfinished. The work list's loader must have no commands
- * in flight, and has none afterwards. Return false after printing an error. */
-MUST_CHECK bool stale_keys_step(struct stale_keys *stale);
+/* Examine one page of keys, or flush a database if `may_flush` allows that. The work list's loader
+ * must have no commands in flight, and has none afterwards. Return false after printing an error.
+ */
+MUST_CHECK bool stale_keys_step(struct stale_keys *stale, bool may_flush);

@@ -15,6 +15,7 @@ from cluster import (Cluster, Connection, Error, arguments, check, check_equal, 
 from migrate import FAR_MS, LIBRARY, World, contents, fill
 
 QUORUM_DATABASE = 5
+RULES = "~* +@read +select +rf.changes +rf.snapshot +rf.status +rf.with +config|get +function|dump"  # As in the manual.
 WIDE = "w" * 50000  # Fifty of these make a large key.
 EVERYWHERE = ("MSET", *range(400))  # It writes to every partition.
 
@@ -107,7 +108,7 @@ class Follower:
         self.source, self.port = source, port
         self.log = os.path.join(source.root, "follow.log")
         self.command = [source.binary, "import", "--follow", "-p", str(port), "--temp-dir", source.root, *flags,
-                        f"redis://127.0.0.1:{source[0].port}"]
+                        f"redis://follower:secret@127.0.0.1:{source[0].port}"]
 
     def __enter__(self):
         open(self.log, "wb").close()
@@ -143,7 +144,7 @@ def large_hash(name):
 
 
 def a_cluster_with_other_options_gets_every_type(source, target):
-    write(source[0], ("FLUSHALL",))
+    write(source[0], ("FLUSHALL",), ("ACL", "SETUSER", "follower", "on", ">secret", *RULES.split()))
     fill(World(source, source[0].port))
     write(source[0], large_hash("huge"), ("PEXPIREAT", "huge", FAR_MS), ("HPEXPIREAT", "hash:plain", FAR_MS, "FIELDS", 1, "a" * 100),
           ("SETBIT", "sparse", 40000000, 1), ("SELECT", QUORUM_DATABASE), ("SADD", "set", 1, 2), ("INCR", "number"))
@@ -185,15 +186,45 @@ def a_hot_large_key_delays_no_other_and_survives_a_kill(source, target):
 def a_flush_is_followed(source, target):
     """The first flush resets only the partitions that have keys, and the second one all."""
     for before in (("PING",), EVERYWHERE):
-        write(source[0], before, ("FLUSHDB",), ("SET", f"after {before[0]}", 1))
+        write(source[0], before, ("FLUSHDB",))
+        if before != EVERYWHERE:
+            write(source[0], ("SET", "after", 1))
         with Follower(source, target[0].port) as follower:
             follower.cut_over()
+    with target[0].connect() as client:
+        check("cmdstat_flushdb" in client.info("commandstats"), "the second flush needs no scan")
 
 
 def an_unfinished_scan_deletes_the_keys_that_the_source_lacks(source, target):
     write(source[0], ("SET", "kept", 1))
     write(target[0], ("MSET", *(word for i in range(2500) for word in (f"stale:{i}", i))), ("SADD", "ringfort:work-list:hot", "s"))
     with Follower(source, target[0].port, "--name", "hot") as follower:
+        follower.cut_over()
+
+
+def configure(cluster, *words):
+    for node in cluster.nodes:
+        write(node, ("CONFIG", "SET", *words))
+
+
+def log_size(node):
+    with node.connect() as client:
+        info = client.info()
+    return int(info["log_entries"]) + int(info["log_archive_entries"])
+
+
+def consumers_that_are_too_far_behind_get_everything(source, target):
+    write(source[0], EVERYWHERE)
+    read_changes(source[0], "late")
+    with Follower(source, target[0].port) as follower:
+        follower.cut_over()
+    configure(source, "log-hold-max-age-s", 1)
+    write(source[0], ("DEL", *range(200)), ("SET", 300, "new"))
+    wait_until(lambda: not any(map(log_size, source.nodes)), "the log is gone")
+    configure(source, "log-hold-max-age-s", 1000)
+    lines = read_changes(source[0], "late")
+    check("behind" in [line.get("reason") for line in lines] and by_key(lines)["300"]["value"] == "new", f"the lines: {lines[:9]}")
+    with Follower(source, target[0].port) as follower:
         follower.cut_over()
 
 
@@ -234,6 +265,20 @@ def redis_is_a_target_while_a_source_node_fails(source, _):
     source.wait_all_live()
 
 
+def a_restart_of_redis_is_noticed(source, _):
+    write(source[0], ("FLUSHALL",), ("SET", "lost", 1))
+    redis, port = start_redis(os.path.join(source.root, "redis"))
+    try:
+        with Follower(source, port) as follower:
+            follower.wait_for("has caught up")
+            stop(redis)
+            redis = spawn(["redis-server", "--port", str(port), "--save", "", "--dir", source.root], os.path.join(source.root, "redis.log"))
+            follower.finish(1)
+            follower.wait_for("the server has restarted")
+    finally:
+        stop(redis)
+
+
 def body():
     binary = arguments().ringfort
     with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as source, \
@@ -241,9 +286,10 @@ def body():
         run_claims([every_type_is_printed, nothing_is_acknowledged_that_was_not_written, a_flush_is_a_reset, a_consumer_outlives_its_node,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
                     a_hot_large_key_delays_no_other_and_survives_a_kill, a_flush_is_followed,
-                    an_unfinished_scan_deletes_the_keys_that_the_source_lacks, an_emptied_target_gets_everything_again,
+                    an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
+                    an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
-                    redis_is_a_target_while_a_source_node_fails], source, target)
+                    redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed], source, target)
 
 
 if __name__ == "__main__":
