@@ -172,6 +172,15 @@ def a_transfer_without_a_quorum_is_cut_off(cluster):
     cluster.wait_all_live()
 
 
+def a_stalled_client_does_not_keep_a_node_from_stopping(cluster):
+    client, mark = stalled(cluster[1])
+    cluster[1].terminate()
+    check(not client.file.read().endswith(mark), "the connection is closed before the mark")
+    client.close()
+    cluster[1].start()
+    cluster.wait_all_live()
+
+
 def an_import_copies_a_cluster_once(cluster):
     redis, port = start_redis(os.path.join(cluster.root, "target"), "--repl-diskless-sync-delay", "0")
     try:
@@ -190,7 +199,7 @@ def body():
         run_claims([both_forms_have_every_key_and_library, the_libraries_can_be_fetched_alone, a_user_needs_only_sync,
                     a_replica_is_refused, transfers_balance_in_the_file, a_client_that_leaves_frees_the_snapshots,
                     a_slow_client_holds_the_transfer_back_and_a_member_may_fail, a_transfer_without_a_quorum_is_cut_off,
-                    an_import_copies_a_cluster_once], cluster)
+                    a_stalled_client_does_not_keep_a_node_from_stopping, an_import_copies_a_cluster_once], cluster)
 
 
 if __name__ == "__main__":
