@@ -1,7 +1,7 @@
 /* cli/backup/child.h - runs a program whose input and output are files in memory.
  *
- * No pipe can fill, so the caller need not attend to a running child. The child has a process group
- * of its own, so that Ctrl-C does not reach it. */
+ * No pipe can fill, so the caller need not attend to a running child. The child has a session of
+ * its own, so that Ctrl-C does not reach it, and it cannot wait for a password. */
 #pragma once
 
 #include "base/bytes.h"

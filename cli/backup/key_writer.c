@@ -22,6 +22,7 @@ struct key_writer {
     /* For each key: database | key | count | (expiry time | value)..., as varints and fields. */
     struct buf siblings;
     struct buf note;
+    bool are_absent; /* No key in `siblings` exists. */
     /* Two sets of the hashes of keys with siblings. */
     struct map selected;  /* The keys of the current round; empty in the first, which has all. */
     struct map uncertain; /* The keys that may have got a sibling twice in the current round. */
@@ -33,12 +34,18 @@ struct key_writer *key_writer_new(struct loader *loader)
 
     writer->loader = loader;
     writer->plain = snapshot_new();
+    writer->are_absent = loader_existing(loader) == EXISTING_KEPT;
     buf_init(&writer->siblings, SIZE_MAX);
     buf_init(&writer->note, SIZE_MAX);
     map_init(&writer->selected);
     map_init(&writer->uncertain);
     snapshot_begin(writer->plain, loader, &writer->options, &writer->counts);
     return writer;
+}
+
+void key_writer_expect_empty(struct key_writer *writer)
+{
+    writer->are_absent = true;
 }
 
 static void on_uncertain(void *context, unsigned database, struct bytes key)
@@ -94,8 +101,7 @@ static bool run_round(struct key_writer *writer, uint64_t first_pass)
 static bool write_siblings(struct key_writer *writer)
 {
     /* The probes in flight still add keys. */
-    bool is_ok = loader_flush(writer->loader) &&
-                 run_round(writer, loader_existing(writer->loader) == EXISTING_KEPT ? 1 : 0);
+    bool is_ok = loader_flush(writer->loader) && run_round(writer, writer->are_absent ? 1 : 0);
 
     for (unsigned rounds = 1; is_ok && writer->uncertain.count > 0; rounds++) {
         if (rounds == ROUNDS_MAX) {

@@ -17,6 +17,8 @@ struct key_writer_counts {
 
 /* Return a writer that uses `loader`, which is borrowed. Refused keys are reported through it. */
 struct key_writer *key_writer_new(struct loader *loader);
+/* Declare that none of the keys exists, which saves deleting those with siblings. */
+void key_writer_expect_empty(struct key_writer *writer);
 /* Begin to write a value, which is copied if necessary. This is the `take` of a struct value_reader
  * whose context is the writer. Return false if the loader has stopped. */
 MUST_CHECK bool key_writer_take(void *writer, const struct value *value);

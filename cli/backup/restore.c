@@ -151,6 +151,9 @@ static bool restore_keys(struct restore *restore)
                                   .progress = loader_progress(restore->loader)};
 
     restore->writer = key_writer_new(restore->loader);
+    if (restore->options->existing == EXISTING_UNUSED && !restore->is_repeated) {
+        key_writer_expect_empty(restore->writer);
+    }
     bool is_done = restore_point_read(restore->point, "loading", &reader);
     is_done = key_writer_finish(restore->writer, &restore->result->counts) && is_done;
     restore->result->corrupt_keys = reader.corrupt_keys;
