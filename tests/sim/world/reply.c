@@ -9,6 +9,7 @@
 #include "tests/sim/check/ttl.h"
 #include "tests/sim/faults/recover.h"
 #include "tests/sim/sim.h"
+#include "tests/sim/world/state.h"
 
 enum { CLEAN_FROM_MS = 3000 };           /* Without faults, every node is serving by this time. */
 enum { CONTEXT_AHEAD_MS = 3600 * 1000 }; /* A node accepts a context that is this far ahead. */
@@ -77,7 +78,7 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     /* A transaction cannot commit while its key has expired for the voters but not for itself. */
     expected = expected || (!invariants_clocks_are_close(sim) &&
                             begins_with(reply, "TRYAGAIN the transaction did not commit within"));
-    if (expected || member_has_left(sim, client->node) ||
+    if (expected || member_has_left(sim, client->node) || state_awaits_cleanup(sim) ||
         sim->now_ns <= (uint64_t)CLEAN_FROM_MS * 1000 * 1000) {
         return;
     }

@@ -16,6 +16,9 @@ void state_print(const struct sim *sim, FILE *out);
 /* Set `*damaged` to whether node `i` needs or is running a rebuild of `partition`. Return false if
  * the node is down or has not loaded the partition. */
 bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *damaged);
+/* Return true if writes need all replicas of a partition, and one of them is still deleting the
+ * copy that it had before. That replica refuses writes until it is done. */
+bool state_awaits_cleanup(const struct sim *sim);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
 bool state_has_attempts(const struct sim *sim, unsigned i);
 /* Append the snapshot description of running node `i`, which must have no open batch. */
