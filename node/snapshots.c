@@ -9,6 +9,7 @@ enum {
     IDLE_MS = 60 * 1000,
     CHECK_MS = 250, /* Between two searches for closed connections. */
     BATCH_MS = 4000,
+    OUTPUT_DIVISOR = 4, /* A batch leaves room for others below client-output-max-bytes. */
     /* A unit of the throttle pays for this many keys or kilobytes, since nothing is written. */
     READS_PER_UNIT = 4,
     STEP_UNITS_MAX = 512,
@@ -216,6 +217,8 @@ static void start_batch(struct node *node, struct snapshot_slot *snapshot,
         refuse(snapshot->waiter, "ERR the options of the scan are malformed or exceed a limit");
         return;
     }
+    selection.bytes_max = (uint32_t)MIN((uint64_t)selection.bytes_max,
+                                        node->env.options.client_output_max_bytes / OUTPUT_DIVISOR);
     snapshot_batch_init(&snapshot->batch, &selection, request->key);
     snapshot->is_reading = true;
     snapshot->until_ns = node_env_after_ns(&node->env, BATCH_MS);

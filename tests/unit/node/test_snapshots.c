@@ -87,6 +87,19 @@ TEST(a_scan_has_a_rate_only_beside_clients_and_an_increment_never)
     cluster_release(&cluster);
 }
 
+TEST(a_batch_stays_below_the_limit_of_a_connection)
+{
+    struct cluster cluster;
+
+    start(&cluster);
+    (void)cluster_call(&cluster, 0, 0, "CONFIG SET client-output-max-bytes 64kb");
+    cluster_run(&cluster, 2 * NS_PER_SECOND);
+    size_t size = scan(&cluster, BYTES_LITERAL(SCAN_ALL));
+    ck_assert_uint_gt(size, 8 * 1024);
+    ck_assert_uint_lt(size, 32 * 1024);
+    cluster_release(&cluster);
+}
+
 TEST(a_node_can_end_while_a_scan_waits)
 {
     struct cluster cluster;
@@ -100,4 +113,4 @@ TEST(a_node_can_end_while_a_scan_waits)
 }
 
 UNIT_MAIN(a_scan_has_a_rate_only_beside_clients_and_an_increment_never,
-          a_node_can_end_while_a_scan_waits)
+          a_batch_stays_below_the_limit_of_a_connection, a_node_can_end_while_a_scan_waits)
