@@ -103,6 +103,8 @@ add_test(NAME field_expiry_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/
 add_test(NAME field_expiry_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/field_expiry_model.py --mutants)
 add_test(NAME clock_jump_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clock_jump_model.py 1000)
 add_test(NAME clock_jump_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/clock_jump_model.py --mutants)
+add_test(NAME flush_undo_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/flush_undo_model.py 300 1)
+add_test(NAME flush_undo_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/flush_undo_model.py --mutants)
 add_test(NAME range_tombstone_model COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py 40 1)
 add_test(NAME range_tombstone_model_mutants COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/model/range_tombstone_model.py --mutants)
 # test_model_replay covers most of this model. Partition transfers, crashes and counter TTLs run only here.
