@@ -304,6 +304,9 @@
     X(digest_not_compared, 2, "a replica skips its disk read only if the slot digests are equal")  \
     X(unsynced_copy_read, 1, "only a committed version is read before its sync")                   \
     X(digest_unsynced, 1, "a slot digest confirms only what is durable")                           \
+    X(undo_ignores_vectors, 5, "an undo omits a version that another replica had seen replaced")   \
+    X(undo_ignores_implied, 0, "a replica keeps a flush from its first implied tombstone on")      \
+    X(undo_ignores_late_commit, 0, "an undo has the transactions that commit below the flush")     \
     X(digest_ignores_flush, 5, "a slot digest confirms nothing under a range tombstone")           \
     X(digest_for_any_record, 6, "a slot digest confirms only a single plain value")                \
     X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \

@@ -93,6 +93,27 @@ static const char *failure_of(const struct report *report)
     return "the compaction failed; see the node's log";
 }
 
+/* Have a member delete the flushed keys that it keeps, so that the compaction removes them too. */
+static void discard_flushed(struct redis_client *redis, const char *label)
+{
+    for (bool is_first = true; !is_interrupted; is_first = false) {
+        redisReply *reply = redis_client_command(redis, "RF.FLUSHED DISCARD");
+        bool has_more = reply != NULL && reply->type == REDIS_REPLY_STRING && reply->str[0] != 0;
+        if (reply != NULL && reply->type == REDIS_REPLY_ERROR) {
+            fprintf(stderr, "ringfort compact: %s: warning: flushed keys may remain: %s\n", label,
+                    reply->str);
+        }
+        freeReplyObject(reply);
+        if (!has_more) {
+            return;
+        }
+        if (is_first) {
+            fprintf(stderr, "%s: deleting the keys that were kept for undo-flush\n", label);
+        }
+        process_sleep_ms(POLL_MS);
+    }
+}
+
 /* Compact one member. Return false after printing an error. */
 static bool compact_member(const struct member_list *members, size_t index)
 {
@@ -106,6 +127,7 @@ static bool compact_member(const struct member_list *members, size_t index)
         return false;
     }
     snprintf(label, sizeof(label), "%s:%d", target->host, target->port);
+    discard_flushed(redis, label);
     bool has_ended = follow(redis, label, &report);
     redis_client_free(redis);
     if (!has_ended) {

@@ -693,6 +693,11 @@ enum err options_set_quorum_databases(struct options *options, uint16_t mask, st
     return err;
 }
 
+uint32_t options_flush_undo_s(const struct options *options)
+{
+    return MIN(options->flush_undo_s, options->deleted_data_max_age_s / 2);
+}
+
 bool options_has_transactions(const struct options *options, unsigned database)
 {
     ASSERT(database < OPTIONS_DATABASES_COUNT);

@@ -198,6 +198,8 @@ uint16_t options_quorum_databases(const struct options *options);
  * ERR_INVALID, with a message in `error`, if a database that changes has an unsuitable R or W. */
 MUST_CHECK enum err options_set_quorum_databases(struct options *options, uint16_t mask,
                                                  struct buf *error);
+/* Return flush-undo-s, limited so that compaction has the rest of deleted-data-max-age-s. */
+uint32_t options_flush_undo_s(const struct options *options);
 /* Return true if `database` offers transactions: it has consistency = linearizable, and its R and W
  * are at least those of the node, which overlap. */
 bool options_has_transactions(const struct options *options, unsigned database);

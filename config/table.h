@@ -233,6 +233,9 @@ OPTION("deleted-data-max-age-s", uint32_t, deleted_data_max_age_s, RANGE(NUMBER,
     "604800", SET_AT_RESTART,
     "Time within which compaction removes deleted and overwritten data from the disk. A node may "
     "rewrite all its data once in this time.")
+OPTION("flush-undo-s", uint32_t, flush_undo_s, RANGE(NUMBER, 0, 315360000), "3600", SET_AT_RESTART,
+    "Time for which the node keeps flushed keys on its disk, for ringfort undo-flush. At most half "
+    "of deleted-data-max-age-s is used. 0 keeps nothing.")
 OPTION("disk-reserve", uint64_t, disk_reserve_bytes, RANGE(SIZE, 0, 1024 * GB), "2gb",
     SET_AT_RUN_TIME,
     "Disk space to keep free. Below it, the node forwards writes to other replicas. 0 disables "

@@ -264,7 +264,7 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
             node,
             quorum_recover_range_tombstone(quorum, be16_at(name.data + 1), name.data[3], value),
             "the record of a FLUSHALL");
-    } else {
+    } else if (!quorum_recover_kept_flush(quorum, name, value)) {
         actor_load(&node->actor, name, value);
     }
 }
@@ -396,7 +396,9 @@ static void request_page(struct node *node, struct bytes from)
                                                                               : STORAGE_HINT,
                                         .from = from,
                                         .to = state == NODE_LOADING_LOG ? quorum_log_tail_end()
-                                                                        : (struct bytes){NULL, 0},
+                                              : state == NODE_LOADING_HINTS
+                                                  ? quorum_hints_end()
+                                                  : (struct bytes){NULL, 0},
                                         .entries_max = 10000,
                                         .bytes_max = 64 * 1024 * 1024};
 

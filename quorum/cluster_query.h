@@ -19,6 +19,7 @@
 #include "quorum/snapshot/request.h"
 
 struct barrier_request;
+struct kept_request;
 struct server_request;
 
 /* Each comment gives the argument of the query and the type of its result. */
@@ -30,6 +31,7 @@ enum cluster_query_kind {
     CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
     CLUSTER_QUERY_CHANGES,     /* `changes`, of a consumer or backup -> struct changes_result */
     CLUSTER_QUERY_LOG,         /* `log`, of this node -> struct log_page */
+    CLUSTER_QUERY_FLUSHED,     /* `flushed`, to this node -> struct kept_reply */
 
     /* The node answers these. */
     CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct snapshot_reply */
@@ -48,6 +50,7 @@ struct cluster_query {
         struct count_query count;
         const struct changes_query *changes;
         const struct log_query *log;
+        const struct kept_request *flushed;
         struct {
             uint64_t client;
             const struct snapshot_request *request;

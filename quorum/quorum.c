@@ -209,6 +209,9 @@ void quorum_query(struct quorum *quorum, struct now now, const struct cluster_qu
     case CLUSTER_QUERY_LIST:
         key_scan_start(&quorum->key_scans, query->list, query->waiter);
         break;
+    case CLUSTER_QUERY_FLUSHED:
+        kept_flushes_on_request(&quorum->vnode.kept, query->flushed, query->waiter);
+        break;
     case CLUSTER_QUERY_COUNT:
         dbsize_start(&quorum->dbsize, query->count, query->waiter);
         break;
@@ -337,6 +340,7 @@ void quorum_set_write_stall(struct quorum *quorum, enum write_stall write_stall)
 void quorum_set_disk_free(struct quorum *quorum, struct now now, uint64_t free_bytes)
 {
     env_set_now(&quorum->env, now);
+    kept_flushes_on_disk(&quorum->vnode.kept, free_bytes);
     size_limits_on_disk(&quorum->eviction.limits, free_bytes);
     eviction_wake(&quorum->eviction);
 }

@@ -22,6 +22,21 @@ enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t partition, s
     return log_archive_recover(&quorum->vnode.vnodes, partition, value);
 }
 
+struct bytes quorum_hints_end(void)
+{
+    return kept_entries_begin();
+}
+
+bool quorum_recover_kept_flush(struct quorum *quorum, struct bytes name, struct bytes value)
+{
+    ASSERT(!quorum->env.serving);
+    if (!kept_flushes_owns_record(name)) {
+        return false;
+    }
+    kept_flushes_recover(&quorum->vnode.kept, name, value);
+    return true;
+}
+
 struct bytes quorum_log_tail_end(void)
 {
     static const uint8_t KEY[] = {LOG_ARCHIVE_PREFIX};

@@ -21,6 +21,10 @@ MUST_CHECK enum err quorum_recover_log_archive(struct quorum *quorum, uint16_t p
 /* Return the static key before which the segments of the log family end. A start reads no further.
  */
 struct bytes quorum_log_tail_end(void);
+/* Return the static key before which the hints end in their family. A start reads no further. */
+struct bytes quorum_hints_end(void);
+/* Restore a meta record about the flushes that can be undone. Return false for any other name. */
+bool quorum_recover_kept_flush(struct quorum *quorum, struct bytes name, struct bytes value);
 /* Replay one segment of the dot log. */
 MUST_CHECK enum err quorum_recover_log(struct quorum *quorum, struct bytes key, struct bytes value);
 /* Restore one entry of the hint family. A corrupt hint is logged and dropped; anti-entropy replaces

@@ -40,7 +40,7 @@ struct compactor {
 };
 
 /* Initialize an idle compactor. It borrows `storage`, whose files are in `directory`. `age_s` is
- * deleted-data-max-age-s. */
+ * the part of deleted-data-max-age-s that flush-undo-s leaves. */
 void compactor_init(struct compactor *compactor, struct storage *storage, const char *directory,
                     uint32_t age_s);
 /* Start what is due, and update `report`. Call once a second. `shrinkage` is that of

@@ -228,7 +228,8 @@ static enum err open_storage(struct datadir *datadir, const struct options *opti
         storage_close(datadir->storage);
         return ERR_UNSUPPORTED;
     }
-    compactor_init(&datadir->compactor, datadir->storage, path, options->deleted_data_max_age_s);
+    compactor_init(&datadir->compactor, datadir->storage, path,
+                   options->deleted_data_max_age_s - options_flush_undo_s(options));
     if (err == OK && datadir->is_low_on_space) {
         log_line(datadir->log, LOG_WARNING,
                  "only %llu MB are free on %s: compaction is paused, so deleted or overwritten "

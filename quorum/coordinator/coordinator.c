@@ -359,7 +359,7 @@ static void send_forward(struct forward *forward, uint16_t member)
     if (request_fail_if_overdue(coordinator, request)) {
         return;
     }
-    if (request->op.step == OP_STEP_QUERY) {
+    if (request->op.step == OP_STEP_QUERY && !key_is_range_tombstone(request->op.key)) {
         message.forward.op.value = (struct bytes){NULL, 0};
     } else if (request->op.step == OP_STEP_WRITE) { /* The query has dealt with these. */
         message.forward.op.want_old = message.forward.op.string_only = false;

@@ -258,10 +258,9 @@ static bool is_empty_everywhere(const struct coordinator *coordinator,
                                 const struct request *request)
 {
     const struct dotset *applied = &coordinator->vnodes->partitions[request->partition].vector;
-    bool empty =
-        !locks_have(coordinator->locks, request->op.key, LOCKS_ALL) &&
-        summary_is_empty(coordinator->summary, request->partition, key_database(request->op.key)) &&
-        request_has_w_responders(request);
+    bool empty = !locks_have(coordinator->locks, request->op.key, LOCKS_ALL) &&
+                 store_has_nothing_to_flush(coordinator->store, request->op.key) &&
+                 request_has_w_responders(request);
 
     for (unsigned i = 0; i < request->round.replicas_count && empty; i++) {
         const struct response *response = &request->round.responses[i];
@@ -307,7 +306,10 @@ static struct bytes deleted_dots(struct coordinator *coordinator, struct request
             dotset_release(&earlier.gone);
         }
     }
-    struct bytes encoded = range_tombstone_encode(&deleted, &request->arena);
+    /* The value is the label, or after an earlier query a payload, which ends with the label. */
+    const struct bytes value = request->op.value;
+    uint64_t label = value.size >= 8 ? be64_at(value.data + value.size - 8) : 0;
+    struct bytes encoded = range_tombstone_encode(&deleted, label, &request->arena);
     dotset_release(&deleted);
     return encoded;
 }

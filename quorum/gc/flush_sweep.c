@@ -10,6 +10,7 @@
 #include "quorum/gc/sweep.h"
 #include "quorum/vnode/group_commit.h"
 #include "quorum/vnode/health.h"
+#include "quorum/vnode/kept_flushes.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/store.h"
 #include "quorum/vnode/summary.h"
@@ -216,6 +217,7 @@ static void end_pass(struct flush_sweep *flush)
     if (sweep_schedule_finish(flush->sweep->schedule, flush->partition)) {
         store_invalidate_cache(flush->sweep->store, flush->partition,
                                flush->databases & ((1U << QUORUM_DATABASES) - 1));
+        kept_flushes_on_swept(flush->sweep->store->kept, flush->partition);
         summary_on_swept(flush->sweep->summary, flush->partition);
     }
 }
@@ -257,8 +259,9 @@ static bool begin_pass(struct flush_sweep *flush)
 static void advance(struct flush_sweep *flush)
 {
     struct env *env = flush->env;
-    /* Freeing a full disk is urgent. */
-    bool yields = sweep_has_clients(flush->sweep) && disk_space_here(env, false /* deletes */);
+    /* Freeing a full disk is urgent, and so is an undo. */
+    bool yields = sweep_has_clients(flush->sweep) && disk_space_here(env, false /* deletes */) &&
+                  !kept_flushes_are_read(flush->sweep->store->kept);
     uint32_t keys_max = yields ? KEYS_BUSY_MAX : KEYS_MAX;
     uint32_t first, end;
 

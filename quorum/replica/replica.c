@@ -127,7 +127,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
     if (key_is_range_tombstone(read->key)) {
         response.read_response.vector = &known;
         response.read_response.nothing_to_flush =
-            summary_is_empty(replica->summary, read->partition, key_database(read->key)) &&
+            store_has_nothing_to_flush(replica->store, read->key) &&
             !locks_have(replica->locks, read->key, LOCKS_ALL);
         sequence = group_commit_newest(replica->commit);
     } else if (read->read.want_vector || response.read_response.may_lack ||

@@ -224,6 +224,9 @@ static bool apply_item(struct txn_voter *voter, struct entry *entry,
     if (applies && voter_load(voter, entry, it->key, &object, &sequence) != VOTER_LOADED) {
         return false;
     }
+    if (applies) {
+        kept_flushes_on_commit(&voter->layer->kept, it->key, &it->version, &object);
+    }
     if (item->state == ITEM_NEEDS_OWN_DOT) {
         applies = applies && apply_is_news(it, &object);
         it->version.dot = applies

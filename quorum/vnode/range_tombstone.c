@@ -121,12 +121,15 @@ bool range_tombstone_covers(const struct vnodes *vnodes, struct bytes key, uint6
 
 /* -- The range tombstones of a vnode. */
 
-struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *arena)
+struct bytes range_tombstone_encode(const struct dotset *gone, uint64_t label, struct arena *arena)
 {
     struct buf payload;
 
     buf_init(&payload, SIZE_MAX);
     dotset_encode(gone, &payload);
+    if (label != 0) {
+        buf_put_be64(&payload, label);
+    }
     struct bytes out = arena_copy_bytes(arena, buf_bytes(&payload));
     buf_release(&payload);
     return out;
@@ -150,7 +153,7 @@ const struct range_tombstone *range_tombstone_find(const struct vnode *vnode, st
 
 struct version range_tombstone_version(const struct range_tombstone *range, struct arena *arena)
 {
-    struct bytes gone = range_tombstone_encode(&range->gone, arena);
+    struct bytes gone = range_tombstone_encode(&range->gone, range->label, arena);
 
     return (struct version){
         .dot = range->dot,
@@ -170,6 +173,7 @@ void range_tombstone_put(const struct range_tombstone *range, struct buf *out)
     buf_put_be64(out, range->timestamp);
     buf_put_be64(out, range->origin.actor);
     buf_put_be64(out, range->origin.counter);
+    buf_put_be64(out, range->label);
     buf_put_u8(out, range->database);
     dotset_encode(&range->gone, out);
 }
@@ -183,6 +187,7 @@ bool range_tombstone_get(struct reader *in, struct range_tombstone *out)
     range.timestamp = reader_be64(in);
     range.origin.actor = reader_be64(in);
     range.origin.counter = reader_be64(in);
+    range.label = reader_be64(in);
     range.database = reader_u8(in);
     if (dotset_decode(&range.gone, in, UINT32_MAX) != OK || range.dot.actor == 0 ||
         range.dot.counter == 0 || range.dot.counter > DOT_COUNTER_MAX ||
@@ -205,7 +210,9 @@ bool range_tombstone_decode(const struct version *version, uint8_t database,
                                     .database = database};
     dotset_init(&out->gone);
     bool valid = version->kind == VERSION_RANGE_TOMBSTONE &&
-                 dotset_decode(&out->gone, &in, UINT32_MAX) == OK && reader_done(&in);
+                 dotset_decode(&out->gone, &in, UINT32_MAX) == OK;
+    out->label = valid && reader_left(&in) > 0 ? reader_be64(&in) : 0;
+    valid = valid && reader_done(&in);
     if (!valid) {
         dotset_release(&out->gone);
     }

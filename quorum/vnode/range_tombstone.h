@@ -3,7 +3,8 @@
  *
  * model/range_tombstone_model.py is the specification. A range tombstone is a version of a special
  * key, and is read, replicated, logged and collected like any other. Its payload is the dot set
- * that a read quorum had applied.
+ * that a read quorum had applied, and a label u64 that identifies the command. The low 16 bits of
+ * the label are 0, or in cluster mode, where a client flushes node by node, the member plus 1.
  *
  * While a vnode holds a range tombstone, every record of the database must pass through
  * range_tombstone_apply before use; store.c does this for cached records. Versions with the listed
@@ -27,8 +28,9 @@ struct version;
 struct vnode;
 struct vnodes;
 
-/* Return the payload of a range tombstone that deletes the dots `gone`, allocated from `arena`. */
-struct bytes range_tombstone_encode(const struct dotset *gone, struct arena *arena);
+/* Return the payload of a range tombstone that deletes the dots `gone`, allocated from `arena`. A
+ * `label` of 0 is omitted. */
+struct bytes range_tombstone_encode(const struct dotset *gone, uint64_t label, struct arena *arena);
 /* Decode a range tombstone. Return false if `version` is not a valid one; otherwise the caller
  * releases `out->gone`. */
 bool range_tombstone_decode(const struct version *version, uint8_t database,
@@ -38,7 +40,7 @@ bool range_tombstone_includes(const struct version *version, struct dot dot);
 /* Return the version that stores `range`, with its payload in `arena`. */
 struct version range_tombstone_version(const struct range_tombstone *range, struct arena *arena);
 /* Append a range tombstone: actor u64, counter u64, timestamp u64, the origin like the dot,
- * database u8 and the dot set. */
+ * label u64, database u8 and the dot set. */
 void range_tombstone_put(const struct range_tombstone *range, struct buf *out);
 /* Read what range_tombstone_put has written. Return false if it is malformed; otherwise the caller
  * releases `out->gone`. */

@@ -22,6 +22,7 @@
 struct group_commit;
 struct env;
 struct health;
+struct kept_flushes;
 struct message;
 struct object;
 struct orphan_set;
@@ -59,6 +60,7 @@ struct store {
     struct quarantine *quarantine;
     struct orphan_set *orphans;
     struct health *health;
+    struct kept_flushes *kept;
 
     struct cache cache;
     /* By partition and database; the internal databases share the last column. A cache entry of an
@@ -75,8 +77,8 @@ struct store {
 
 /* Free all memory. Waiters are dropped without a callback. */
 void store_release(struct store *store);
-/* Initialize the store with an empty cache, on the modules that `health` uses. */
-void store_init(struct store *store, struct health *health);
+/* Initialize the store with an empty cache, on the modules that `kept` uses. */
+void store_init(struct store *store, struct kept_flushes *kept);
 /* Handle the result of disk read `id`: cache the record and call its waiters in order. An unknown
  * id is ignored. */
 void store_on_read(struct store *store, uint64_t id, enum err err, struct bytes record);
@@ -146,6 +148,8 @@ void store_discard(struct store *store, struct bytes key);
 
 /* Range tombstones. */
 
+/* Return true if a range tombstone under `key` would certainly affect no stored record. */
+bool store_has_nothing_to_flush(const struct store *store, struct bytes key);
 /* Delete the range tombstones of a partition that has no keys left, even if their records are
  * lost. */
 void store_drop_range_tombstones(struct store *store, uint16_t index);

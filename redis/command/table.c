@@ -1,6 +1,7 @@
 #include "redis/command/table.h"
 
 #include "quorum/snapshot/request.h"
+#include "quorum/vnode/kept_flush.h"
 #include "redis/command/admin/acl.h"
 #include "redis/command/admin/acl_log.h"
 #include "redis/command/admin/client.h"
@@ -12,6 +13,7 @@
 #include "redis/command/admin/connection.h"
 #include "redis/command/admin/consistency.h"
 #include "redis/command/admin/debug.h"
+#include "redis/command/admin/flushed.h"
 #include "redis/command/admin/help.h"
 #include "redis/command/admin/info.h"
 #include "redis/command/admin/latency.h"

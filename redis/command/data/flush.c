@@ -37,6 +37,17 @@ static void on_end_flush(struct call *call)
     call_finish(call);
 }
 
+/* Return the label of this command's range tombstones (quorum/vnode/range_tombstone.h). */
+static struct bytes make_label(const struct invocation *in, struct arena *arena)
+{
+    bool is_whole = in->session->listener_mode == LISTENER_STANDALONE;
+    struct buf label = arena_buf(arena, sizeof(uint64_t));
+
+    buf_put_be64(&label, 1ULL << 63 | in->clients->now.ns << 16 |
+                             (is_whole ? 0 : clients_view(in->clients)->self + 1));
+    return buf_bytes(&label);
+}
+
 enum run run_flush(struct invocation *in)
 {
     const struct cluster_view *view = clients_view(in->clients);
@@ -64,11 +75,13 @@ enum run run_flush(struct invocation *in)
     }
     uint32_t partitions = view->place == NULL ? 0 : view->place->partitions_count;
     struct fanout *fanout = fanout_new(in->call, partitions);
+    const struct bytes label = make_label(in, &fanout->arena);
     uint32_t count = 0;
     for (uint32_t i = 0; i < partitions; i++) {
         if (in->session->listener_mode == LISTENER_STANDALONE || slot_map_is_local(view, i) ||
             routing_was_local(in->session, i)) {
             uint16_t slot = (uint16_t)slot_partition_first(i, partitions);
+            fanout->parts[count].value = label;
             fanout->parts[count++].key = key_encode_range_tombstone(&fanout->arena, database, slot);
         }
     }

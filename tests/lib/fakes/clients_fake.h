@@ -11,6 +11,7 @@
 #include "quorum/record/key.h"
 #include "quorum/scheduler/view.h"
 #include "quorum/snapshot/request.h"
+#include "quorum/vnode/kept_flush.h"
 #include "redis/command/clients.h"
 #include "redis/host/event_log.h"
 #include "redis/session/env.h"
@@ -619,6 +620,9 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
     case CLUSTER_QUERY_LOG:
         callback_run(&pending->waiter, &(struct log_page){.is_last = true});
         break;
+    case CLUSTER_QUERY_FLUSHED:
+        callback_run(&pending->waiter, &(struct kept_reply){0});
+        break;
     case CLUSTER_QUERY_SNAPSHOT:
         callback_run(&pending->waiter, &(struct snapshot_reply){.body = pending->op.value});
         break;
@@ -668,6 +672,7 @@ static inline void fake_io_query(void *context, const struct cluster_query *quer
         break;
     case CLUSTER_QUERY_CHANGES:
     case CLUSTER_QUERY_LOG:
+    case CLUSTER_QUERY_FLUSHED:
         break;
     case CLUSTER_QUERY_SNAPSHOT:
         pending.op.value = query->snapshot.request->key;

@@ -821,6 +821,10 @@ static bool do_line(struct world *world, struct line line)
         print_evictions(world);
         return true;
     }
+    if (line_is(&line, "flushed", 1)) {
+        print_flushed(world);
+        return true;
+    }
     if (line_is(&line, "reads", 1)) {
         print_reads(world);
         return true;

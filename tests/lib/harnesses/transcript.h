@@ -75,6 +75,7 @@
  *     hide connections          print no log lines about members that connect or go down
  *                               (`show` and `hide` take any list of these words)
  *     disk                      print the contents of every disk
+ *     flushed                   print the strings that `ringfort undo-flush` would restore
  *     reads                     print the number of disk reads since the last `reads`
  *     evictions                 print the evictions since the last `evictions`, what they have
  *                               read, and the size of the index of live keys

@@ -129,6 +129,8 @@ void print_reads(struct world *world);
 /* Print the evictions of all nodes since the last call, the records that each has read, and the
  * entries that the indexes of live keys have now. */
 void print_evictions(struct world *world);
+/* Print the string values that an undo of each flush would read from the running nodes. */
+void print_flushed(struct world *world);
 /* Return the name of an actor: its node's name, with one apostrophe per earlier actor of that
  * node. */
 const char *format_actor(struct world *world, uint64_t actor);

@@ -9,6 +9,7 @@
 #include "quorum/membership.h"
 #include "quorum/modules.h"
 #include "quorum/record/key.h"
+#include "quorum/vnode/kept_flush.h"
 #include "quorum/vnode/vnodes.h"
 #include "storage/memory.h"
 #include "tests/sim/sim.h"
@@ -224,10 +225,17 @@ void hints_on_reply(struct sim *sim, const char *key, uint64_t value, uint64_t s
     }
 }
 
+static void count_hint(void *count, struct bytes key, struct bytes value)
+{
+    (void)value;
+    *(uint64_t *)count += bytes_compare(key, kept_entries_begin()) < 0;
+}
+
 bool hints_are_gone(struct sim *sim, char *detail, size_t detail_size)
 {
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
-        uint64_t count = memory_keys(sim->nodes[i].storage, STORAGE_HINT);
+        uint64_t count = 0;
+        memory_for_each(sim->nodes[i].storage, STORAGE_HINT, count_hint, &count);
         if (count > 0 && !member_has_left(sim, i)) {
             (void)snprintf(detail, detail_size, "n%u still stores %" PRIu64 " hints", i + 1, count);
             return false;

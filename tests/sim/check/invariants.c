@@ -8,6 +8,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
+#include "quorum/vnode/kept_flush.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
@@ -246,7 +247,7 @@ void invariants_on_put(struct sim *sim, unsigned node, const struct effect_disk_
         note_logged(sim, node, effect->value);
         backups_on_logged(sim, effect->value);
     }
-    if (effect->family == STORAGE_HINT) {
+    if (effect->family == STORAGE_HINT && bytes_compare(effect->key, kept_entries_begin()) < 0) {
         hints_on_put(sim, node, effect);
     }
     if (effect->family != STORAGE_DATA) {
@@ -276,7 +277,8 @@ void invariants_on_delete(struct sim *sim, unsigned node, const struct effect_di
         object_init(&object);
         trace_record(sim, node, effect->key, &object);
         tombstones_on_change(sim, node, effect->key, &object);
-    } else if (effect->family == STORAGE_HINT) {
+    } else if (effect->family == STORAGE_HINT &&
+               bytes_compare(effect->key, kept_entries_begin()) < 0) {
         hints_on_delete(sim, node, effect);
     }
 }

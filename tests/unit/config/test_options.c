@@ -86,6 +86,7 @@ static const struct limits {
     {"scrub-period-s", "86400", 1, 31536000},
     {"deleted-data-max-age-s", "604800", 4, 315360000},
     {"log-hold-max-age-s", "259200", 1, 315360000},
+    {"flush-undo-s", "3600", 0, 315360000},
     {"backup-max-age-s", "172800", 0, 315360000},
     {"script-max-time-ms", "5000", 1, 3600000},
     {"stream-node-max-entries", "100", 1, 1000000},

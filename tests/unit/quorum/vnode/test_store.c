@@ -205,7 +205,7 @@ TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
 
     dotset_add_interval(&gone, (struct dotset_interval){PEER_ACTOR, 1, 2});
     flush.kind = VERSION_RANGE_TOMBSTONE;
-    flush.payload = range_tombstone_encode(&gone, &fixture.arena);
+    flush.payload = range_tombstone_encode(&gone, 0 /* label */, &fixture.arena);
     flush.payload_size = flush.payload.size;
     dotset_release(&gone);
     partition_slots(&fixture.env, fixture.partition, &slot, &end);
@@ -229,7 +229,7 @@ TEST(a_restored_range_tombstone_leaves_no_residual_dots_in_a_reliable_checksum)
     begin();
     flush.kind = VERSION_RANGE_TOMBSTONE;
     flush.flags = VERSION_CAUSAL;
-    flush.payload = range_tombstone_encode(&(struct dotset){0}, &fixture.arena);
+    flush.payload = range_tombstone_encode(&(struct dotset){0}, 0 /* label */, &fixture.arena);
     flush.payload_size = flush.payload.size;
     partition_slots(&fixture.env, fixture.partition, &slot, &end);
     struct bytes key = key_encode_range_tombstone(&fixture.arena, 0, (uint16_t)slot);

@@ -293,6 +293,7 @@ TEST(a_query_may_outlive_its_client_and_its_node)
         [CLUSTER_QUERY_COUNT] = "DBSIZE\r\n",
         [CLUSTER_QUERY_CHANGES] = "RF.CHANGES READ c BLOCK 0\r\n",
         [CLUSTER_QUERY_LOG] = "RF.SNAPSHOT LOG 0 \"\\x00\" 0\r\n",
+        [CLUSTER_QUERY_FLUSHED] = "RF.FLUSHED LIST 0\r\n",
         [CLUSTER_QUERY_SNAPSHOT] = "RF.SNAPSHOT CREATE\r\n",
         [CLUSTER_QUERY_SHARE_USERS] = "ACL SETUSER u\r\n",
         [CLUSTER_QUERY_SERVERS] = "RF.ACTIVITY\r\n",

@@ -1,0 +1,835 @@
+#include "quorum/snapshot/flush_reader.h"
+
+#include "base/hash.h"
+#include "base/mutant.h"
+#include "quorum/record/key.h"
+#include "ring/slot.h"
+
+#include <stdlib.h>
+
+enum {
+    ARENA_BLOCK_SIZE = 16 * 1024,
+    CLUSTER_FLUSH_MS = 10000, /* A client in cluster mode flushes all nodes within this time. */
+    LABEL_MEMBER_MASK = 0xffff,
+};
+
+struct flush_source {
+    bool is_listed;
+    uint16_t member;
+    uint64_t room_bytes;     /* What the restored keys may still take of its disk. */
+    uint32_t next_partition; /* Of the list that is being read. */
+};
+
+/* One member's kept flush. */
+struct flush_copy {
+    struct kept_flush kept;
+    unsigned source;
+    bool is_failed;
+    uint32_t flush; /* The index of its struct listed_flush. */
+};
+
+/* The copies of one flush of one partition. */
+struct flush_part {
+    struct flush_copy *copies;
+    unsigned count;
+};
+
+/* -- Rule 6. */
+
+static bool is_readable(const struct flush_copy *copy)
+{
+    return !copy->is_failed && copy->kept.state == KEPT_COMPLETE;
+}
+
+static bool is_not_failed(const struct flush_copy *copy)
+{
+    return !copy->is_failed;
+}
+
+static bool meet_every_quorum(const struct flush_part *part,
+                              bool (*counts)(const struct flush_copy *),
+                              const struct flush_source *sources)
+{
+    const struct kept_flush *latest = &part->copies[0].kept;
+    int found = 0;
+
+    for (unsigned i = 1; i < part->count; i++) {
+        latest = part->copies[i].kept.epoch > latest->epoch ? &part->copies[i].kept : latest;
+    }
+    for (unsigned i = 0; i < part->count; i++) {
+        found += counts(&part->copies[i]) &&
+                 replica_set_index(&latest->replicas, sources[part->copies[i].source].member) >= 0;
+    }
+    return found > latest->replicas.count - latest->replicas.w;
+}
+
+static bool suffice(const struct flush_reader *reader, const struct flush_part *part,
+                    bool (*counts)(const struct flush_copy *))
+{
+    struct dotset applied = {0};
+    bool has_any = false;
+
+    for (unsigned i = 0; i < part->count; i++) {
+        if (counts(&part->copies[i])) {
+            dotset_join(&applied, &part->copies[i].kept.vector);
+            has_any = true;
+        }
+    }
+    bool has_all = has_any && dotset_covers(&applied, &part->copies[0].kept.range.gone);
+    dotset_release(&applied);
+    return has_all || meet_every_quorum(part, counts, reader->sources);
+}
+
+/* -- Listing. */
+
+struct list_header {
+    uint16_t member;
+    uint64_t partitions_count, next_partition, room_bytes;
+};
+
+static struct list_header read_header(struct reader *in)
+{
+    struct list_header header = {.member = reader_be16(in)};
+
+    header.partitions_count = reader_varint(in);
+    header.next_partition = reader_varint(in);
+    header.room_bytes = reader_varint(in) / 2; /* The rest is for the logs and for clients. */
+    return header;
+}
+
+/* Read the start of a list. Return false if it is malformed or from another cluster. */
+static bool read_list_header(struct flush_reader *reader, struct flush_source *source,
+                             struct reader *in)
+{
+    const struct list_header header = read_header(in);
+    uint64_t partitions_count = header.partitions_count, next = header.next_partition;
+
+    if (in->failed || partitions_count == 0 || partitions_count > SLOTS_COUNT ||
+        next > partitions_count || next <= source->next_partition ||
+        (reader->partitions_count != 0 && reader->partitions_count != partitions_count)) {
+        return false;
+    }
+    for (const struct flush_source *other = reader->sources; other < source; other++) {
+        if (other->is_listed && other->member == header.member) {
+            return false; /* Two addresses lead to one member, which must not count twice. */
+        }
+    }
+    reader->partitions_count = (uint32_t)partitions_count;
+    source->member = header.member;
+    source->room_bytes = header.room_bytes;
+    source->next_partition = (uint32_t)next;
+    return true;
+}
+
+/* Append the struct flush_copy of each flush of a source, whose first request has been sent. */
+static void list_source(struct flush_reader *reader, unsigned index, struct buf *copies)
+{
+    struct flush_source *source = &reader->sources[index];
+    struct arena arena;
+    struct bytes body;
+
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    while (!source->is_listed && reader->io.receive(reader->io.context, index, &arena, &body)) {
+        struct reader in = reader_of(body);
+        struct flush_copy copy = {.source = index};
+        if (!read_list_header(reader, source, &in)) {
+            break;
+        }
+        while (reader_left(&in) > 0 && kept_flush_decode(&in, &copy.kept)) {
+            copy.is_failed = copy.kept.partition >= reader->partitions_count;
+            buf_put(copies, &copy, sizeof(copy));
+        }
+        source->is_listed = source->next_partition == reader->partitions_count;
+        if (!source->is_listed) {
+            reader->io.send(reader->io.context, index,
+                            &(struct kept_request){KEPT_LIST, .partition = source->next_partition});
+        }
+        arena_reset(&arena);
+    }
+    arena_release(&arena);
+}
+
+static void list_sources(struct flush_reader *reader, struct buf *copies)
+{
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        reader->sources[i].is_listed = false;
+        reader->sources[i].next_partition = 0;
+        reader->io.send(reader->io.context, i, &(struct kept_request){.action = KEPT_LIST});
+    }
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        list_source(reader, i, copies);
+    }
+}
+
+static int compare_u64(uint64_t a, uint64_t b)
+{
+    return (a > b) - (a < b);
+}
+
+/* The result is 0 for two copies of one part. */
+static int compare_parts_of(const struct kept_flush *a, const struct kept_flush *b)
+{
+    return a->partition != b->partition ? compare_u64(a->partition, b->partition)
+           : a->range.timestamp != b->range.timestamp
+               ? compare_u64(b->range.timestamp, a->range.timestamp)
+               : compare_u64(a->range.label, b->range.label);
+}
+
+static int compare_copies(const void *first, const void *second)
+{
+    const struct flush_copy *a = first, *b = second;
+    int order = compare_parts_of(&a->kept, &b->kept);
+
+    return order != 0 ? order : compare_u64(a->source, b->source);
+}
+
+static const struct range_tombstone *range_of(const struct flush_part *part)
+{
+    return &part->copies[0].kept.range;
+}
+
+static int compare_by_time(const void *a, const void *b)
+{
+    int order = compare_u64(range_of(b)->timestamp, range_of(a)->timestamp);
+
+    return order != 0 ? order
+                      : compare_copies(((const struct flush_part *)a)->copies,
+                                       ((const struct flush_part *)b)->copies);
+}
+
+static int compare_by_flush(const void *first, const void *second)
+{
+    const struct flush_copy *a = ((const struct flush_part *)first)->copies;
+    const struct flush_copy *b = ((const struct flush_part *)second)->copies;
+
+    return a->flush != b->flush ? compare_u64(a->flush, b->flush) : compare_copies(a, b);
+}
+
+/* A command, and the index of the listed flush to which it belongs. */
+struct command {
+    uint64_t label;
+    uint8_t database;
+    uint32_t flush;
+};
+
+/* Return true if the command of `kept` is one more of those that make up the last listed flush. */
+static bool continues_last(const struct flush_reader *reader, const struct command *commands,
+                           uint32_t count, const struct kept_flush *kept)
+{
+    uint64_t member = kept->range.label & LABEL_MEMBER_MASK;
+    uint32_t last = reader->flushes_count - 1;
+
+    if (member == 0 || count == 0 || reader->flushes[last].database != kept->range.database ||
+        reader->flushes[last].wall_ms - kept->wall_ms > CLUSTER_FLUSH_MS) {
+        return false;
+    }
+    for (; count > 0 && commands[count - 1].flush == last; count--) {
+        uint64_t other = commands[count - 1].label & LABEL_MEMBER_MASK;
+        if (other == 0 || other == member) {
+            return false;
+        }
+    }
+    return true;
+}
+
+/* Create the listed flushes, and tell each copy its own. The parts are in the order of time. */
+static void group_parts(struct flush_reader *reader, uint32_t parts_count)
+{
+    struct command *commands = mem_alloc_zero(parts_count + 1, sizeof(*commands));
+    uint32_t count = 0;
+
+    for (struct flush_part *part = reader->parts; part < reader->parts + parts_count; part++) {
+        const struct kept_flush *kept = &part->copies[0].kept;
+        uint32_t at = count;
+        while (at > 0 && (commands[at - 1].label != kept->range.label ||
+                          commands[at - 1].database != kept->range.database)) {
+            at--;
+        }
+        if (at == 0) {
+            uint8_t name[9] = {[8] = kept->range.database};
+            be64_set(name, kept->range.label);
+            if (!continues_last(reader, commands, count, kept)) {
+                reader->flushes[reader->flushes_count++] = (struct listed_flush){
+                    .id = (uint32_t)hash_xxh3((struct bytes){name, sizeof(name)}),
+                    .database = kept->range.database,
+                    .wall_ms = kept->wall_ms};
+            }
+            commands[count] = (struct command){kept->range.label, kept->range.database,
+                                               reader->flushes_count - 1};
+            at = ++count;
+        }
+        for (unsigned i = 0; i < part->count; i++) {
+            part->copies[i].flush = commands[at - 1].flush;
+        }
+    }
+    mem_free(commands);
+}
+
+/* Return the keys of a part according to the replica that was least behind. */
+static uint64_t count_keys(const struct flush_part *part)
+{
+    uint64_t keys_count = 0, least = UINT64_MAX;
+
+    for (unsigned i = 0; i < part->count; i++) {
+        const struct kept_flush *kept = &part->copies[i].kept;
+        uint64_t missing = dotset_missing_count(&kept->range.gone, &kept->vector);
+        if (missing < least || (missing == least && kept->keys_count > keys_count)) {
+            least = missing;
+            keys_count = kept->keys_count;
+        }
+    }
+    return keys_count;
+}
+
+/* A partition that had nothing to flush looks like one whose replicas have all failed, or have all
+ * given the flush up. Return true if there are enough such members. */
+static bool may_lack_parts(const struct flush_reader *reader, const struct listed_flush *flush)
+{
+    enum { NAMED = 1, HAS_COPY = 2 };
+    uint8_t *members = mem_alloc_zero(QUORUM_MEMBER_NONE + 1, 1);
+    unsigned absent_count = 0, replicas_count = REPLICA_SET_MAX;
+
+    for (uint32_t p = flush->first_part; p < flush->first_part + flush->parts_count; p++) {
+        for (unsigned i = 0; i < reader->parts[p].count; i++) {
+            const struct flush_copy *copy = &reader->parts[p].copies[i];
+            members[reader->sources[copy->source].member] |= HAS_COPY;
+            replicas_count = MIN(replicas_count, copy->kept.replicas.count);
+            for (unsigned j = 0; j < copy->kept.replicas.count; j++) {
+                members[copy->kept.replicas.members[j]] |= NAMED;
+            }
+        }
+    }
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        absent_count +=
+            !reader->sources[i].is_listed || members[reader->sources[i].member] == NAMED;
+    }
+    mem_free(members);
+    return absent_count >= replicas_count;
+}
+
+static void list_flushes(struct flush_reader *reader)
+{
+    uint32_t count = 0;
+
+    reader->parts = mem_alloc_zero(reader->copies_count + 1, sizeof(*reader->parts));
+    reader->flushes = mem_alloc_zero(reader->copies_count + 1, sizeof(*reader->flushes));
+    qsort(reader->copies, reader->copies_count, sizeof(*reader->copies), compare_copies);
+    for (uint32_t i = 0; i < reader->copies_count; i++) {
+        struct flush_copy *copy = &reader->copies[i];
+        if (i == 0 || compare_parts_of(&copy[-1].kept, &copy->kept) != 0) {
+            reader->parts[count++].copies = copy;
+        }
+        reader->parts[count - 1].count++;
+    }
+    qsort(reader->parts, count, sizeof(*reader->parts), compare_by_time);
+    group_parts(reader, count);
+    qsort(reader->parts, count, sizeof(*reader->parts), compare_by_flush);
+    for (uint32_t p = 0; p < count; p++) {
+        const struct flush_part *part = &reader->parts[p];
+        struct listed_flush *flush = &reader->flushes[part->copies[0].flush];
+        flush->first_part = flush->parts_count++ == 0 ? p : flush->first_part;
+        flush->keys_count += count_keys(part);
+        flush->lacking_count += !suffice(reader, part, is_not_failed);
+        for (unsigned i = 0; i < part->count; i++) {
+            flush->stored_size += part->copies[i].kept.stored_size;
+        }
+    }
+    for (uint32_t i = 0; i < reader->flushes_count; i++) {
+        reader->flushes[i].may_lack_parts = may_lack_parts(reader, &reader->flushes[i]);
+    }
+}
+
+void flush_reader_init(struct flush_reader *reader, unsigned sources_count, struct flush_io io)
+{
+    struct buf copies;
+
+    *reader = (struct flush_reader){
+        .io = io,
+        .sources_count = sources_count,
+        .sources = mem_alloc_zero(sources_count + 1, sizeof(*reader->sources))};
+    buf_init(&copies, SIZE_MAX);
+    list_sources(reader, &copies);
+    reader->copies_count = (uint32_t)(copies.size / sizeof(*reader->copies));
+    reader->copies = mem_alloc_zero(reader->copies_count + 1, sizeof(*reader->copies));
+    if (copies.size > 0) {
+        memcpy(reader->copies, copies.data, copies.size);
+    }
+    buf_release(&copies);
+    list_flushes(reader);
+}
+
+void flush_reader_release(struct flush_reader *reader)
+{
+    for (uint32_t i = 0; i < reader->copies_count; i++) {
+        kept_flush_release(&reader->copies[i].kept);
+    }
+    mem_free(reader->copies);
+    mem_free(reader->parts);
+    mem_free(reader->flushes);
+    mem_free(reader->sources);
+}
+
+uint16_t flush_reader_partition(const struct flush_reader *reader, uint32_t part)
+{
+    return reader->parts[part].copies[0].kept.partition;
+}
+
+/* Return the first copy of `partition` or of a later one. */
+static struct flush_copy *seek_copies(const struct flush_reader *reader, uint16_t partition)
+{
+    struct flush_copy *low = reader->copies, *high = low + reader->copies_count;
+
+    while (low < high) {
+        struct flush_copy *middle = low + (high - low) / 2;
+        if (middle->kept.partition < partition) {
+            low = middle + 1;
+        } else {
+            high = middle;
+        }
+    }
+    return low;
+}
+
+/* Update a copy from a later list. */
+static void update_copy(struct flush_reader *reader, const struct flush_copy *listed)
+{
+    for (struct flush_copy *copy = seek_copies(reader, listed->kept.partition);
+         copy < reader->copies + reader->copies_count &&
+         copy->kept.partition == listed->kept.partition;
+         copy++) {
+        if (copy->source == listed->source && copy->kept.number == listed->kept.number) {
+            copy->kept.state = listed->kept.state;
+            copy->kept.stored_size = listed->kept.stored_size;
+            copy->is_failed = false;
+        }
+    }
+}
+
+void flush_reader_refresh(struct flush_reader *reader)
+{
+    struct buf copies;
+
+    for (uint32_t i = 0; i < reader->copies_count; i++) {
+        reader->copies[i].is_failed = true;
+    }
+    buf_init(&copies, SIZE_MAX);
+    list_sources(reader, &copies);
+    for (size_t at = 0; at < copies.size; at += sizeof(struct flush_copy)) {
+        struct flush_copy listed;
+        memcpy(&listed, copies.data + at, sizeof(listed));
+        update_copy(reader, &listed);
+        kept_flush_release(&listed.kept);
+    }
+    buf_release(&copies);
+}
+
+bool flush_reader_must_wait(const struct flush_reader *reader, uint32_t index)
+{
+    const struct flush_part *part = &reader->parts[index];
+    bool is_sweeping = false;
+
+    for (unsigned i = 0; i < part->count; i++) {
+        is_sweeping = is_sweeping || (!part->copies[i].is_failed && !is_readable(&part->copies[i]));
+    }
+    /* Only a quorum is sure to have the transactions that have committed below the flush. */
+    return is_sweeping && !meet_every_quorum(part, is_readable, reader->sources);
+}
+
+void flush_reader_keep_alive(struct flush_reader *reader)
+{
+    const struct kept_request nothing = {KEPT_SCAN, .from = BYTES_LITERAL("\xfe"),
+                                         .to = BYTES_LITERAL("\xff")};
+    struct arena arena;
+    struct bytes body;
+
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        reader->io.send(reader->io.context, i, &nothing);
+    }
+    for (unsigned i = 0; i < reader->sources_count; i++) {
+        (void)reader->io.receive(reader->io.context, i, &arena, &body);
+    }
+    arena_release(&arena);
+}
+
+/* -- Disk space. */
+
+/* The entries lack the pages that are still live, and the logical size leaves out their overhead.
+ */
+static uint64_t size_of(const struct flush_copy *copy)
+{
+    return copy->is_failed ? 0 : MAX(copy->kept.stored_size, copy->kept.flushed_size);
+}
+
+bool flush_reader_take_room(struct flush_reader *reader, uint32_t index)
+{
+    const struct flush_part *part = &reader->parts[index];
+
+    for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
+        if (size_of(copy) > reader->sources[copy->source].room_bytes) {
+            return false;
+        }
+    }
+    for (const struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
+        uint64_t *room_bytes = &reader->sources[copy->source].room_bytes;
+        *room_bytes -= MIN(size_of(copy), *room_bytes);
+    }
+    return true;
+}
+
+void flush_reader_release_part(struct flush_reader *reader, uint32_t index)
+{
+    const struct flush_part *part = &reader->parts[index];
+    struct arena arena;
+    struct bytes body;
+
+    for (unsigned i = 0; i < part->count; i++) {
+        if (part->copies[i].kept.has_foreign_pages) {
+            return;
+        }
+    }
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    for (struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
+        reader->io.send(reader->io.context, copy->source,
+                        &(struct kept_request){KEPT_RELEASE, .partition = copy->kept.partition,
+                                               .number = copy->kept.number});
+        (void)reader->io.receive(reader->io.context, copy->source, &arena, &body);
+        copy->is_failed = true;
+    }
+    arena_release(&arena);
+}
+
+/* -- Keys. */
+
+/* The position in the entries of one copy. */
+struct cursor {
+    struct flush_copy *copy;
+    bool is_current; /* The copy had applied every write that the flush has deleted. */
+    struct arena arena;
+    struct reader in;
+    bool has_more;
+    struct bytes entry_key, record; /* The key is empty at the end. */
+    struct object object;           /* The versions and residual dots of the key being merged. */
+    bool is_corrupt;                /* One of that key's entries cannot be decoded. */
+};
+
+static struct bytes read_field(struct reader *in)
+{
+    return reader_bytes(in, (size_t)reader_varint(in));
+}
+
+static struct bytes key_of(const struct cursor *cursor)
+{
+    return (struct bytes){cursor->entry_key.data, cursor->entry_key.size - KEPT_SUFFIX_SIZE};
+}
+
+/* Return `key` followed by `size` more bytes, from `arena`. */
+static struct bytes extend(struct arena *arena, struct bytes key, const char *bytes, size_t size)
+{
+    struct buf longer = arena_buf(arena, key.size + size);
+
+    buf_put_bytes(&longer, key);
+    buf_put(&longer, bytes, size);
+    return buf_bytes(&longer);
+}
+
+/* Request the entries after the current one. */
+static void cursor_request(struct flush_reader *reader, struct cursor *cursor)
+{
+    const struct kept_flush *kept = &cursor->copy->kept;
+
+    reader->io.send(reader->io.context, cursor->copy->source,
+                    &(struct kept_request){KEPT_SCAN, kept->partition, kept->number,
+                                           extend(&cursor->arena, cursor->entry_key, "", 1),
+                                           BYTES_LITERAL("\xff")});
+}
+
+static void cursor_receive(struct flush_reader *reader, struct cursor *cursor)
+{
+    struct bytes body = {NULL, 0};
+
+    arena_reset(&cursor->arena);
+    cursor->copy->is_failed =
+        !reader->io.receive(reader->io.context, cursor->copy->source, &cursor->arena, &body);
+    cursor->in = reader_of(body);
+    cursor->has_more = reader_u8(&cursor->in) != 0 && reader_left(&cursor->in) > 0;
+}
+
+static void cursor_advance(struct flush_reader *reader, struct cursor *cursor)
+{
+    if (reader_left(&cursor->in) == 0 && cursor->has_more) {
+        cursor_request(reader, cursor);
+        cursor_receive(reader, cursor);
+    }
+    cursor->entry_key = (struct bytes){NULL, 0};
+    if (reader_left(&cursor->in) > 0) {
+        cursor->entry_key = read_field(&cursor->in);
+        cursor->record = read_field(&cursor->in);
+        cursor->in.failed |= cursor->entry_key.size <= KEY_PREFIX_SIZE + KEPT_SUFFIX_SIZE;
+    }
+    cursor->copy->is_failed |= cursor->in.failed;
+    cursor->entry_key.size = cursor->copy->is_failed ? 0 : cursor->entry_key.size;
+}
+
+/* Rule 8. A convergent collection can be later than the flush and still have earlier elements. */
+static bool precedes(const struct version *version, const struct range_tombstone *range)
+{
+    return version->timestamp < range->timestamp || dotset_has(&range->gone, version->dot) ||
+           version->kind == VERSION_CONVERGENT;
+}
+
+/* Move the cursor past the entries of `key`, and join them in its object. */
+static void cursor_take(struct flush_reader *reader, struct cursor *cursor, struct bytes key,
+                        struct arena *arena)
+{
+    const struct dotset none = {0};
+
+    object_init(&cursor->object);
+    cursor->is_corrupt = false;
+    for (; cursor->entry_key.size > 0 && bytes_equal(key_of(cursor), key);
+         cursor_advance(reader, cursor)) {
+        struct object entry;
+        if (key_is_internal(key)) {
+            continue;
+        }
+        if (object_decode(arena_copy_bytes(arena, cursor->record), key, arena, &entry) != OK) {
+            cursor->is_corrupt = true;
+            continue;
+        }
+        for (uint32_t i = 0; i < entry.versions_count; i++) {
+            const struct version *version = &entry.versions[i];
+            if (precedes(version, &cursor->copy->kept.range)) {
+                (void)object_insert(&cursor->object, &none, version, arena);
+            }
+        }
+        for (uint32_t i = 0; i < entry.residual_count; i++) {
+            object_drop(&cursor->object, entry.residual[i], arena);
+        }
+    }
+}
+
+static bool cursor_counts(const struct cursor *cursor)
+{
+    return !cursor->copy->is_failed && !cursor->is_corrupt;
+}
+
+/* Rule 7. */
+static bool is_replaced(const struct cursor *cursors, unsigned count, struct dot dot)
+{
+    for (const struct cursor *other = cursors; other < cursors + count; other++) {
+        if (cursor_counts(other) && object_find(&other->object, dot) == NULL &&
+            object_covers(&other->object, &other->copy->kept.vector, dot)) {
+            return !MUTANT(undo_ignores_vectors);
+        }
+    }
+    return false;
+}
+
+static struct object merge(const struct cursor *cursors, unsigned count, struct bytes key,
+                           struct arena *arena)
+{
+    const struct dotset none = {0};
+    struct object merged = {0};
+
+    for (const struct cursor *cursor = cursors; cursor < cursors + count; cursor++) {
+        for (uint32_t i = 0; cursor_counts(cursor) && i < cursor->object.versions_count; i++) {
+            const struct version *version = &cursor->object.versions[i];
+            if (cursor->is_current || version_deletes(version) ||
+                !is_replaced(cursors, count, version->dot)) {
+                (void)object_insert(&merged, &none, version, arena);
+            }
+        }
+    }
+    for (unsigned i = 0; i < count; i++) { /* Rule 8. */
+        kept_flush_apply_earlier(&cursors[i].copy->kept, key, &merged, arena);
+    }
+    return merged;
+}
+
+/* Return true if the copies suffice without those that have failed or have a corrupt entry. */
+static bool cursors_suffice(const struct flush_reader *reader, const struct flush_part *part,
+                            const struct cursor *cursors, unsigned count)
+{
+    bool are_intact = true;
+
+    for (unsigned i = 0; i < count; i++) {
+        are_intact = are_intact && cursor_counts(&cursors[i]);
+        cursors[i].copy->kept.state = cursors[i].is_corrupt ? KEPT_GIVEN_UP : KEPT_COMPLETE;
+    }
+    bool are_enough = are_intact || suffice(reader, part, is_readable);
+    for (unsigned i = 0; i < count; i++) {
+        cursors[i].copy->kept.state = KEPT_COMPLETE;
+    }
+    return are_enough;
+}
+
+static enum flush_read visit_keys(struct flush_reader *reader, const struct flush_part *part,
+                                  struct cursor *cursors, unsigned count,
+                                  struct flush_visitor visitor, struct arena *arena)
+{
+    enum flush_read result = FLUSH_READ_DONE;
+
+    for (;; arena_reset(arena)) {
+        struct bytes key = {NULL, 0};
+        for (unsigned i = 0; i < count; i++) {
+            if (cursors[i].entry_key.size > 0 &&
+                (key.size == 0 || bytes_compare(key_of(&cursors[i]), key) < 0)) {
+                key = key_of(&cursors[i]);
+            }
+        }
+        if (key.size == 0) {
+            return suffice(reader, part, is_readable) ? result : FLUSH_READ_LACKING;
+        }
+        key = arena_copy_bytes(arena, key);
+        for (unsigned i = 0; i < count; i++) {
+            cursor_take(reader, &cursors[i], key, arena);
+        }
+        if (!cursors_suffice(reader, part, cursors, count)) {
+            result = FLUSH_READ_LACKING;
+        } else if (kept_flush_covers(&part->copies[0].kept, key_database(key))) {
+            const struct object merged = merge(cursors, count, key, arena);
+            if (!visitor.visit(visitor.context, key, &merged)) {
+                return FLUSH_READ_STOPPED;
+            }
+        }
+    }
+}
+
+static enum flush_read scan_part(struct flush_reader *reader, const struct flush_part *part,
+                                 struct flush_visitor visitor, struct arena *arena)
+{
+    struct cursor *cursors = mem_alloc_zero(part->count, sizeof(*cursors));
+    unsigned count = 0;
+
+    for (struct flush_copy *copy = part->copies; copy < part->copies + part->count; copy++) {
+        if (is_readable(copy)) {
+            struct cursor *cursor = &cursors[count++];
+            cursor->copy = copy;
+            cursor->is_current = dotset_covers(&copy->kept.vector, &copy->kept.range.gone);
+            arena_init(&cursor->arena, ARENA_BLOCK_SIZE);
+            cursor_request(reader, cursor);
+        }
+    }
+    for (unsigned i = 0; i < count; i++) {
+        cursor_receive(reader, &cursors[i]);
+    }
+    for (unsigned i = 0; i < count; i++) {
+        cursor_advance(reader, &cursors[i]);
+    }
+    enum flush_read result = visit_keys(reader, part, cursors, count, visitor, arena);
+    for (unsigned i = 0; i < count; i++) {
+        arena_release(&cursors[i].arena);
+    }
+    mem_free(cursors);
+    return result;
+}
+
+enum flush_read flush_reader_scan(struct flush_reader *reader, uint32_t index,
+                                  struct flush_visitor visitor)
+{
+    const struct flush_part *part = &reader->parts[index];
+    struct arena arena;
+
+    if (!suffice(reader, part, is_readable)) {
+        return FLUSH_READ_LACKING;
+    }
+    arena_init(&arena, ARENA_BLOCK_SIZE);
+    enum flush_read result = scan_part(reader, part, visitor, &arena);
+    arena_release(&arena);
+    return result;
+}
+
+/* -- Pages. */
+
+/* Keep the newest value among the records of `key` in a source's next reply. */
+static void receive_page(struct flush_reader *reader, unsigned source, struct bytes key,
+                         struct arena *arena, struct object *page)
+{
+    struct bytes body;
+
+    if (!reader->io.receive(reader->io.context, source, arena, &body)) {
+        return;
+    }
+    struct reader in = reader_of(body);
+    for ((void)reader_u8(&in); reader_left(&in) > 0 && !in.failed;) {
+        struct object object;
+        (void)read_field(&in);
+        const struct bytes record = read_field(&in);
+        const struct version *top = !in.failed && object_decode(record, key, arena, &object) == OK
+                                        ? object_top(&object)
+                                        : NULL;
+        if (top != NULL && !version_deletes(top) &&
+            (page->versions_count == 0 || version_compare_rank(top, object_top(page)) > 0)) {
+            *page = object;
+        }
+    }
+}
+
+/* The copies in which some pages are looked up. */
+struct page_lookup {
+    const struct flush_copy *first, *end; /* All copies of the pages' partition. */
+    uint32_t flush;
+    bool is_own; /* Use the copies of `flush`, or else all others. */
+    const struct bytes *keys;
+    bool *is_wanted;
+    unsigned count;
+};
+
+/* A page is live until the page collector gets to it, and then has an entry. Looking in this order
+ * cannot miss it. */
+static void look_up(struct flush_reader *reader, const struct page_lookup *lookup,
+                    struct arena *arena, struct object *objects)
+{
+    static const char AFTER_ENTRIES[] = "\xff\xff\xff\xff\xff\xff\xff\xff\xff";
+
+    for (int receives = 0; receives <= 1; receives++) {
+        for (const struct flush_copy *copy = lookup->first; copy < lookup->end; copy++) {
+            for (unsigned i = 0; i < 2 * lookup->count; i++) {
+                const struct bytes key = lookup->keys[i / 2];
+                if ((copy->flush == lookup->flush) != lookup->is_own || copy->is_failed ||
+                    !lookup->is_wanted[i / 2]) {
+                    continue;
+                }
+                if (receives) {
+                    receive_page(reader, copy->source, key, arena, &objects[i / 2]);
+                    continue;
+                }
+                reader->io.send(reader->io.context, copy->source,
+                                &(struct kept_request){
+                                    KEPT_SCAN, copy->kept.partition,
+                                    i % 2 == 0 ? 0 : copy->kept.number, key,
+                                    extend(arena, key, AFTER_ENTRIES, sizeof(AFTER_ENTRIES) - 1)});
+            }
+        }
+    }
+}
+
+void flush_reader_get_pages(struct flush_reader *reader, const struct listed_flush *flush,
+                            const struct bytes *keys, unsigned count, struct arena *arena,
+                            struct object *objects)
+{
+    ASSERT(count >= 1);
+    uint16_t partition = slot_partition(key_slot(keys[0]), reader->partitions_count);
+    const struct flush_copy *end = reader->copies + reader->copies_count;
+    struct page_lookup lookup = {.first = seek_copies(reader, partition),
+                                 .flush = (uint32_t)(flush - reader->flushes),
+                                 .is_own = true,
+                                 .keys = keys,
+                                 .is_wanted = ARENA_ARRAY(arena, bool, count),
+                                 .count = count};
+
+    for (lookup.end = lookup.first; lookup.end < end && lookup.end->kept.partition == partition;) {
+        lookup.end++;
+    }
+    for (unsigned i = 0; i < count; i++) {
+        object_init(&objects[i]);
+        lookup.is_wanted[i] = true;
+    }
+    look_up(reader, &lookup, arena, objects);
+    /* A collection that was written during a flush can survive it, and be ended by the next. */
+    for (unsigned i = 0; i < count; i++) {
+        lookup.is_wanted[i] = objects[i].versions_count == 0;
+    }
+    lookup.is_own = false;
+    look_up(reader, &lookup, arena, objects);
+}

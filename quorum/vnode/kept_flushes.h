@@ -1,0 +1,99 @@
+/* quorum/vnode/kept_flushes.h - sets aside what a flush deletes, for `flush-undo-s`.
+ *
+ * model/flush_undo_model.py is the specification. The flush itself is unchanged: the sweep deletes
+ * its records, and its range tombstone is collected. The batch that changes a record also copies
+ * the earlier form into an entry (kept_flush.h), which nothing but an undo reads.
+ *
+ *  1. A flush reaches a replica with its range tombstone or with the first implied tombstone. The
+ *     replica then saves its version vector, before that gains the dots of any flushed write.
+ *  2. A replica keeps no flush that reaches it after a later one, or whose range tombstone does,
+ *     or while its copy is not trusted.
+ *  3. A transaction that commits below a flush still changes its pages, so its versions get entries
+ *     although they are never stored.
+ *  4. A page gets an entry when it is deleted, if a flush may have ended its collection.
+ *  5. After RENAME, pages can be in a partition without keys. Such a partition is flushed too.
+ *
+ * A node gives a flush up when it is too old, when the disk is nearly down to `disk-reserve`, or
+ * when a partition has more than KEPT_PER_PARTITION_MAX. In the last case the smallest flush goes,
+ * except for the newest few: a test suite that is run against the wrong cluster deletes everything
+ * with the first of many flushes. Pure. */
+#pragma once
+
+#include "base/callback.h"
+#include "base/list.h"
+#include "base/timers.h"
+#include "quorum/vnode/kept_flush.h"
+
+struct env;
+struct health;
+
+enum { KEPT_PER_PARTITION_MAX = 16, KEPT_NEWEST = 4 };
+
+/* The struct must not move after kept_flushes_init. */
+struct kept_flushes {
+    struct env *env;
+    struct health *health;
+
+    struct kept_partition *partitions;
+    uint32_t count;                 /* The flushes in all partitions. */
+    uint64_t number;                /* The highest in use. */
+    uint64_t stored_size;           /* Of all entries, including those that are being deleted. */
+    uint64_t free_bytes;            /* Of the disk. */
+    uint64_t given_up_before;       /* No flush with a lower timestamp is kept. */
+    uint64_t read_until_ns;         /* See kept_flushes_are_read. */
+    struct ended_collection *ended; /* The latest ones, by the hash of their id. May be NULL. */
+    struct list scans;              /* The requests that wait for the disk. */
+    struct buf scratch;
+    struct timer timer;
+
+    /* The deletion of entries. */
+    struct list given_up;
+    uint32_t given_up_count;
+    struct buf from_key; /* Where the first flush of `given_up` continues; empty: at its start. */
+    bool is_deleting;    /* A scan is in flight. */
+    uint32_t work;       /* The entries since the last pause. */
+    uint64_t checked_ns; /* When the ages were last checked. */
+};
+
+/* Initialize without flushes, on the modules that `health` uses. */
+void kept_flushes_init(struct kept_flushes *kept, struct health *health);
+/* Free all memory. Requests are dropped without a callback. */
+void kept_flushes_release(struct kept_flushes *kept);
+/* Return true if `name` is that of a meta record of this module. */
+bool kept_flushes_owns_record(struct bytes name);
+/* Restore such a record. A malformed one is given up, since no other data depends on it. */
+void kept_flushes_recover(struct kept_flushes *kept, struct bytes name, struct bytes value);
+
+/* -- Changes of records. */
+
+/* Rule 1. The record of a range tombstone is about to become `object`. */
+void kept_flushes_on_range_tombstones(struct kept_flushes *kept, struct bytes key,
+                                      const struct object *object);
+/* Rule 1. `key` will be saved as `object`, which may have an implied tombstone. Only a caller that
+ * adds dots to the version vector before it saves needs this function. */
+void kept_flushes_on_versions(struct kept_flushes *kept, struct bytes key,
+                              const struct object *object);
+/* The open batch changes the stored form of a record. Both objects are borrowed. */
+void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
+                            const struct object *stored, const struct object *after);
+/* Rule 3. A committed `version` is applied to `loaded`, which may have an implied tombstone. */
+void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
+                            const struct version *version, const struct object *loaded);
+/* No stored record of the partition is left to which one of its range tombstones applies. */
+void kept_flushes_on_swept(struct kept_flushes *kept, uint16_t partition);
+/* Rule 5. Return true if the partition may have pages of a key in another partition, in `database`
+ * or KEY_DATABASE_ALL. */
+bool kept_flushes_have_foreign_pages(const struct kept_flushes *kept, uint16_t partition,
+                                     uint8_t database);
+
+/* -- The node. */
+
+/* Return true for a while after a KEPT_SCAN. An undo is then running, which awaits the sweep, and
+ * for which no flush becomes too old. */
+bool kept_flushes_are_read(const struct kept_flushes *kept);
+/* Record the free space of the disk, and give up all flushes if it is short. */
+void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes);
+/* Execute a request, which is borrowed. `waiter` receives a struct kept_reply, now or later. The
+ * errors are a flush that is not kept, and an unreadable store. */
+void kept_flushes_on_request(struct kept_flushes *kept, const struct kept_request *request,
+                             struct callback waiter);

@@ -1,0 +1,37 @@
+#include "redis/command/admin/flushed.h"
+
+#include "quorum/vnode/kept_flush.h"
+#include "redis/session/invocation.h"
+#include "redis/session/operation.h"
+#include "ring/slot.h"
+
+static void on_reply(struct call *call, const void *answer)
+{
+    const struct kept_reply *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (result->error != NULL) {
+        reply_error(&reply, result->error);
+    } else {
+        reply_bulk(&reply, result->body);
+    }
+    call_finish(call);
+}
+
+enum run run_rf_flushed(struct invocation *in)
+{
+    int64_t partition = 0, number = 0;
+
+    if ((in->argc > 2 && !bytes_to_i64(in->argv[2], &partition)) ||
+        (in->argc > 3 && !bytes_to_i64(in->argv[3], &number)) || partition < 0 ||
+        partition >= SLOTS_COUNT || number < 0) {
+        reply_error(&in->reply, "ERR value is not an integer or out of range");
+        return RUN_REPLIED;
+    }
+    const struct kept_request request = {(enum kept_action)in->command->variant,
+                                         (uint32_t)partition, (uint64_t)number,
+                                         invocation_arg(in, 4), invocation_arg(in, 5)};
+    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_FLUSHED, .flushed = &request},
+                    on_reply, &(struct kept_reply){.error = "BUSY too many requests in flight"});
+    return RUN_STARTED;
+}
