@@ -12,6 +12,7 @@
 #include "cli/repair.h"
 #include "cli/server.h"
 #include "cli/status.h"
+#include "cli/undo_flush.h"
 #include "config/options.h"
 #include "config/parse.h"
 #include "node/io/config_file.h"
@@ -95,7 +96,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Remove deleted data from a node's disk now.",
      "The node at HOST (default 127.0.0.1) and PORT (default 6379) rewrites its store without the "
      "deleted and overwritten data, a few files at a time. It keeps serving clients. Compaction "
-     "also does this automatically, within deleted-data-max-age-s.\n"
+     "also does this automatically, within deleted-data-max-age-s. The node first deletes the keys "
+     "that it keeps for `ringfort undo-flush`.\n"
      "--all compacts all members of the cluster, one after another. Ctrl-C cancels the "
      "compaction. The exit status is 0 if every node was compacted."},
     {"backup", backup_main,
@@ -142,6 +144,16 @@ static const struct subcommand SUBCOMMANDS[] = {
      "9 or later. Neither server reads the other's format. The default is --format redis.\n"
      "RDB has one value per key. A key with several siblings is exported with the value that GET "
      "returns, and is listed on standard error. The exit status is then 3."},
+    {"undo-flush", undo_flush_main,
+     "undo-flush [-h HOST] [-p PORT] [--nodes LIST] [--list | --discard | ID]",
+     "Restore the keys that a recent FLUSHALL or FLUSHDB has deleted.",
+     "Restores the keys of the latest flush that has deleted any, or of the flush ID, in the "
+     "cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). Keys that exist are "
+     "left as they are, so the command can be repeated. It needs no backup: the nodes keep flushed "
+     "keys for flush-undo-s (one hour by default), while they have the disk space.\n"
+     "--list shows the flushes that are kept, with their ids. --discard makes the nodes delete "
+     "them all now. --nodes HOST:PORT,HOST:PORT... replaces the addresses of the members.\n"
+     "The exit status is 0 if the flush was undone, and 3 if some keys could not be restored."},
     {"bench", bench_main, "bench [-h HOST] [-p PORT] [--rate N] [--duration SECONDS] [OPTION ...]",
      "Generate load, and measure throughput and latency.",
      "Sends GETs and SETs to a node or a Redis server, or to each of --nodes HOST:PORT,... Every "

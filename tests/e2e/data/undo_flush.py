@@ -1,0 +1,210 @@
+#!/usr/bin/python3 -B
+"""Checks that `ringfort undo-flush` restores what a flush has deleted and nothing else, through failures and
+joins, and that the nodes keep a bounded amount.
+"""
+
+import json
+import os
+import random
+import re
+import shutil
+import sys
+
+sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
+from cluster import (Cluster, Connection, DemoNode, Error, arguments, check, check_equal, count, exit_of, main, run,
+                     run_claims, served, wait_until)
+
+QUORUM_DATABASE = 1
+RESERVE_MAX = 1 << 40
+READS = {"string": ("GET",), "hash": ("HGETALL",), "list": ("LRANGE", 0, -1), "set": ("SMEMBERS",),
+         "zset": ("ZRANGE", 0, -1, "WITHSCORES"), "stream": ("XRANGE", "-", "+")}
+
+
+def write(node, commands, database=0):
+    with node.connect(60) as connection:
+        for reply in connection.pipeline([("SELECT", database), *commands]):
+            check(not isinstance(reply, Error), f"a write: {reply}")
+
+
+def contents(node):
+    """Return the type, expiry time and value of every key."""
+    found = {}
+    with node.connect(60) as connection:
+        for database in (0, QUORUM_DATABASE, 2):
+            connection.call("SELECT", database)
+            keys = served(connection, "KEYS", "*")
+            for key, kind in zip(keys, connection.pipeline([("TYPE", key) for key in keys])):
+                value = connection.call(READS[kind][0], key, *READS[kind][1:])
+                if kind in ("hash", "set"):
+                    value = sorted(zip(value[::2], value[1::2]) if kind == "hash" else value)
+                found[database, key] = (kind, connection.call("PEXPIRETIME", key), value)
+    return found
+
+
+def check_contents(node, expected):
+    found = contents(node)
+    check_equal([key for key in {*found, *expected} if found.get(key) != expected.get(key)], [], "keys that differ")
+
+
+def undo(cluster, *more):
+    node = next(node for node in cluster if node.is_running())
+    return run([cluster.binary, "undo-flush", "-p", str(node.port), *more], 120)
+
+
+def figure(node, name):
+    with node.connect() as connection:
+        return int(connection.info()[name])
+
+
+def restart(cluster, nodes):
+    for node in nodes:
+        node.start()
+    for node in nodes:
+        node.wait_serving()
+    cluster.wait_all_live()
+
+
+def start_afresh(cluster):
+    write(cluster[0], [("FLUSHALL",)])
+    wait_until(lambda: undo(cluster, "--discard") and not any(figure(node, "flush_undo_bytes") for node in cluster),
+               "the nodes have deleted the flushed keys")
+
+
+def large_hash(key):
+    return ("HSET", key, *[word for i in range(3000) for word in (f"field:{i}", "x" * 40)])
+
+
+def pages_deleted(cluster):
+    return sum(figure(node, "page_gc_pages_deleted") for node in cluster)
+
+
+def every_type_returns_after_a_crash_of_all_nodes(cluster):
+    write(cluster[0], [
+        *[("SET", f"key:{i}", i) for i in range(500)], ("SET", "ttl", "v", "EX", 5000), ("SET", "gone", "v"), ("DEL", "gone"),
+        large_hash("hash"), large_hash("moved"), ("RENAME", "moved", "renamed"), ("HSET", "small", "a", 1, "b", 2),
+        ("HEXPIRE", "small", 5000, "FIELDS", 1, "a"), ("RPUSH", "list", *range(5000)), ("SADD", "set", "a", "b"),
+        ("ZADD", "zset", 1.5, "a"), ("XADD", "stream", "1-1", "a", "b"), ("XGROUP", "CREATE", "stream", "group", 0),
+        ("SET", "large", random.randbytes(3 << 20)), ("SETBIT", "bitmap", 1 << 24, 1),
+        ("RF.SET", "cart", "milk"), ("RF.SET", "cart", "eggs")])
+    for node in cluster:
+        write(node, [("INCRBY", "counter", 5), ("SADD", "set", node.name), ("SET", node.name, "v")], QUORUM_DATABASE)
+    expected = contents(cluster[0])
+    write(cluster[1], [("FLUSHALL",), ("SET", "key:1", "since"), ("SET", "new", "since")])
+    write(cluster[1], [("SET", "n1", "since")], QUORUM_DATABASE)
+    expected.update(contents(cluster[0]))
+    wait_until(lambda: pages_deleted(cluster) > 0, "the page collector is at work")
+    check(sum(figure(node, "flush_undo_bytes") for node in cluster) > 0, "the space is shown")
+    for node in cluster:
+        node.kill()
+    restart(cluster, cluster.nodes)
+    check(f"Restored {len(expected) - 3} keys; 2 existed" in undo(cluster), "the counts")
+    check_contents(cluster[2], expected)
+    with cluster[0].connect() as connection:
+        check("milk" in repr(connection.call("RF.GET", "cart")), "the older sibling")
+        check(connection.call("HTTL", "small", "FIELDS", 1, "a")[0] > 0, "the TTL of a field")
+        check_equal(len(connection.call("XINFO", "GROUPS", "stream")), 1, "consumer groups")
+    check("Restored 0 keys" in undo(cluster), "a repeated undo changes nothing")
+
+
+def pages_in_a_partition_without_keys_return(cluster):
+    start_afresh(cluster)
+    write(cluster[0], [large_hash("{a}"), ("RENAME", "{a}", "{b}")], 2)
+    write(cluster[0], [("SET", "other", "v")])
+    expected = contents(cluster[0])
+    before = pages_deleted(cluster)
+    write(cluster[0], [("FLUSHDB",), ("FLUSHDB",)], 2)
+    wait_until(lambda: pages_deleted(cluster) > before, "the pages are deleted")
+    check("FLUSHDB 2" in undo(cluster), "the flush that has deleted a key is chosen")
+    check_contents(cluster[0], expected)
+
+
+def a_node_that_was_down_revives_nothing(cluster):
+    start_afresh(cluster)
+    write(cluster[0], [("SET", f"key:{i}", "old") for i in range(300)])
+    cluster[3].kill()
+    write(cluster[0], [("DEL", f"key:{i}") if i % 2 else ("SET", f"key:{i}", "new") for i in range(200)])
+    expected = contents(cluster[0])
+    write(cluster[0], [("FLUSHALL",), ("FLUSHALL",)])
+    restart(cluster, [cluster[3]])
+    cluster[0].kill()
+    check("continuing without" in undo(cluster), "the node that is down is named")
+    check_contents(cluster[3], expected)
+    restart(cluster, [cluster[0]])
+
+
+def the_flushes_of_a_cluster_client_are_undone_together(cluster):
+    start_afresh(cluster)
+    write(cluster[0], [("SET", f"key:{i}", i) for i in range(200)])
+    expected = contents(cluster[0])
+    for node in cluster:
+        with Connection(node.cluster_port) as connection:
+            check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL in cluster mode")
+    check_contents(cluster[0], {})
+    undo(cluster)
+    check_contents(cluster[0], expected)
+
+
+def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
+    expected = contents(cluster[0])
+    with cluster[0].connect(60) as connection:
+        for i in range(100):
+            check_equal(connection.call("FLUSHALL"), "OK", "FLUSHALL")
+            connection.call("SET", "fixture", i)
+        check_equal(connection.call("DBSIZE"), 1, "DBSIZE")
+        connection.call("DEL", "fixture")
+    rows = re.findall(r"^(\w{8}) +\S+ +FLUSHALL +(\d+)", undo(cluster, "--list"), re.MULTILINE)
+    count("flushes_kept", len(rows))
+    check(len(rows) <= 20, f"the nodes keep {len(rows)} flushes")
+    undo(cluster, next(name for name, keys in rows if int(keys) == len(expected)))
+    check_contents(cluster[0], expected)
+
+
+def a_flush_can_be_undone_after_a_join(cluster):
+    write(cluster[0], [large_hash(f"hash:{i}") for i in range(4)])
+    expected = contents(cluster[0])
+    write(cluster[0], [("FLUSHALL",)])
+    node = DemoNode(cluster, len(cluster.nodes) + 1)
+    node.log = os.path.join(cluster.root, f"{node.name}.log")
+    cluster.nodes.append(node)
+    cluster.nodes_count += 1
+    node.launch([cluster.binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", node.name, "--data-dir",
+                 node.directory, "--client-listen", f"127.0.0.1:{node.port}", "--peer-listen", f"127.0.0.1:{node.peer_port}"])
+    node.wait_serving()
+
+    def has_its_share():
+        with node.connect() as connection:
+            status = json.loads(served(connection, "RF.STATUS", "JSON"))
+        return status["partitions_moving"] == 0 and all(member["partitions"] >= 9 for member in status["members"])
+    wait_until(has_its_share, "the new node has its partitions")
+    undo(cluster)
+    check_contents(node, expected)
+
+
+def compaction_and_a_short_disk_end_the_undo(cluster):
+    run([cluster.binary, "compact", "-p", str(cluster[0].port)])
+    check_equal(figure(cluster[0], "flush_undo_bytes"), 0, "the space after `ringfort compact`")
+    check(figure(cluster[1], "flush_undo_bytes") > 0, "another node keeps its part")
+    if shutil.disk_usage(cluster.root).free >= RESERVE_MAX:
+        undo(cluster, "--discard")  # No reserve is large enough for this disk.
+    for node in cluster:
+        write(node, [("CONFIG", "SET", "disk-reserve", RESERVE_MAX)])
+    wait_until(lambda: not any(figure(node, "flush_undo_bytes") for node in cluster), "the space is given up")
+    status, output = exit_of([cluster.binary, "undo-flush", "-p", str(cluster[0].port)])
+    check(status == 1 and "no flushed keys are kept" in output, output)
+
+
+def body():
+    with Cluster(arguments().ringfort, 4, {"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
+        run_claims([
+            every_type_returns_after_a_crash_of_all_nodes,
+            pages_in_a_partition_without_keys_return,
+            a_node_that_was_down_revives_nothing,
+            the_flushes_of_a_cluster_client_are_undone_together,
+            a_test_suite_keeps_little_and_spares_the_first_flush,
+            a_flush_can_be_undone_after_a_join,
+            compaction_and_a_short_disk_end_the_undo,
+        ], cluster)
+
+
+if __name__ == "__main__":
+    main(body)
