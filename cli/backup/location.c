@@ -218,6 +218,7 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
                                : endpoint != NULL ? "Other"
                                                   : "AWS"},
         {"RCLONE_S3_ENDPOINT", is_s3 ? endpoint : NULL},
+        {"RCLONE_CA_CERT", is_s3 ? first_variable("AWS_CA_BUNDLE", "RCLONE_CA_CERT") : NULL},
         {"RCLONE_S3_REGION", is_s3 ? first_variable("AWS_REGION", "AWS_DEFAULT_REGION") : NULL}};
     struct child child;
 
@@ -226,6 +227,7 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
             (void)setenv(settings[i][0], settings[i][1], false /* replaces */);
         }
     }
+    (void)unsetenv("AWS_CA_BUNDLE"); /* With this variable, rclone cannot use any S3 store. */
     child_init(&child, (struct bytes){0});
     child_start(&child, (const char *const[]){"rclone", "version", NULL});
     bool is_ok =

@@ -48,7 +48,6 @@ class Seaweed:
         base, self.budget = reserve_ports(), float("inf")
         self.port, listener = base + 3, socket.create_server(("127.0.0.1", 0))
         os.mkdir(f"{root}/weed")
-        os.environ.pop("AWS_CA_BUNDLE", None)
         os.environ.update(AWS_ENDPOINT_URL=f"http://127.0.0.1:{listener.getsockname()[1]}", AWS_ACCESS_KEY_ID="id",
                           AWS_SECRET_ACCESS_KEY="secret")  # The server takes its credentials from these too.
         ports = [f"-{name}.port{kind}={base + offset + i}" for i, name in enumerate(["master", "volume", "filer", "s3"])
@@ -127,10 +126,20 @@ def expired_files_are_deleted(cluster, connection, store):
     check("is intact: 1 keys" in run(tool(cluster, "backup", store, "--verify"), 120), "the second chain")
 
 
+def a_bundle_of_certificates_is_accepted(cluster):
+    environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
+                   "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
+    run(["openssl", "req", "-x509", "-newkey", "ed25519", "-nodes", "-subj", "/CN=ca", "-keyout", os.devnull,
+         "-out", environment["AWS_CA_BUNDLE"]])
+    output = run([cluster.binary, "backup", "--list", "s3://backups"], check_status=False, env=environment)
+    check("connection refused" in output, f"rclone tries to connect: {output}")
+
+
 def body():
     with Cluster(arguments().ringfort, 1, {"partitions": 16, "request-timeout-ms": 8000}) as cluster, cluster[0].connect(60) as connection:
         for key in "key", "other":
             run(["age-keygen", "-o", f"{cluster.root}/{key}"])
+        run_claims([a_bundle_of_certificates_is_accepted], cluster)
         for kind in [Directory] + [Seaweed] * bool(shutil.which("weed")):
             store = kind(cluster.root)
             try:
