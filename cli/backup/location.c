@@ -118,13 +118,16 @@ static void transfer_free(struct transfer *transfer)
 }
 
 /* Wait for a transfer, repeat it if necessary, and free it. `out` receives its output and may be
- * NULL. A remote that does not exist has an empty listing. */
+ * NULL. A remote that does not exist has an empty listing.
+ *
+ * If the store fails to describe a file, rclone takes it for an empty directory and reports
+ * success. A backup has no empty file, so such a read is repeated too. */
 static bool transfer_finish(const struct location *location, struct transfer *transfer,
                             struct buf *out)
 {
-    bool is_ok = false;
+    bool is_listing = strcmp(transfer->verb, "list") == 0, is_ok = false, is_done = false;
 
-    for (unsigned attempts = 1; !is_ok && attempts <= ATTEMPTS_MAX; attempts++) {
+    for (unsigned attempts = 1; !is_done && attempts <= ATTEMPTS_MAX; attempts++) {
         if (attempts > 1) {
             process_sleep_ms((attempts - 1) * RETRY_MS);
             child_start(&transfer->child, transfer->argv);
@@ -133,11 +136,11 @@ static bool transfer_finish(const struct location *location, struct transfer *tr
             location->on_wait(location->context);
         }
         int status = child_wait(&transfer->child);
-        is_ok =
-            status == 0 || (status == RCLONE_NO_DIRECTORY && strcmp(transfer->verb, "list") == 0);
+        is_ok = (status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing)) &&
+                (out == NULL || child_output(&transfer->child, out));
+        is_done = is_ok && (out == NULL || is_listing || out->size > 0);
     }
-    is_ok = (is_ok && (out == NULL || child_output(&transfer->child, out))) ||
-            fail(location, transfer->verb, transfer->name, transfer->child.error);
+    is_ok = is_ok || fail(location, transfer->verb, transfer->name, transfer->child.error);
     transfer_free(transfer);
     return is_ok;
 }

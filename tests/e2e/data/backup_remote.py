@@ -20,6 +20,7 @@ from cluster import Cluster, arguments, check, check_equal, main, read_text, res
 VALUES = [random.Random(i).randbytes(500_000) for i in range(24)]  # They need two files.
 WRAPPER = """#!/bin/sh
 case "$*" in rcat*.snapshot*) [ -e "$0.fails" ] && echo "the store is down" >&2 && exit 1;; esac
+case "$*" in cat*.data*) rm "$0.reads-nothing" 2>/dev/null && exit 0;; esac
 exec %s "$@"
 """
 
@@ -126,6 +127,12 @@ def expired_files_are_deleted(cluster, connection, store):
     check("is intact: 1 keys" in run(tool(cluster, "backup", store, "--verify"), 120), "the second chain")
 
 
+def an_empty_read_is_repeated(cluster, _, store):
+    os.symlink(store.wrapper, store.wrapper + ".reads-nothing")
+    check("is intact" in run(tool(cluster, "backup", store, "--verify"), 120), "the backup verifies")
+    check(not os.path.exists(store.wrapper + ".reads-nothing"), "a read was empty")
+
+
 def a_bundle_of_certificates_is_accepted(cluster):
     environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
                    "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
@@ -145,6 +152,8 @@ def body():
             try:
                 run_claims([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
                            cluster, connection, store)
+                if kind is Directory:
+                    run_claims([an_empty_read_is_repeated], cluster, connection, store)
             finally:
                 if kind is Seaweed:
                     store.process.kill()
