@@ -321,7 +321,7 @@ bool layers_confirm(struct layers *layers, const struct layer_name *name, int64_
                                1);
         return false;
     }
-    layers->last_ms = name->time_ms;
+    layers->last_ms = MAX(layers->last_ms, name->time_ms);
     return write_latest(layers);
 }
 
@@ -341,12 +341,20 @@ static void find_expired_files(const struct layers *layers, struct buf *names)
     map_release(&needed_runs);
 }
 
-bool layers_expire(struct layers *layers, int64_t from_ms)
+/* Return the snapshot of the time `from_ms`, or NULL unless the list has its whole chain. */
+static const struct layer *first_kept(const struct layers *layers, int64_t from_ms)
 {
     const struct layer *first = layers_at(layers, from_ms);
+
+    return first != NULL && !first->is_broken ? first : NULL;
+}
+
+bool layers_expire(struct layers *layers, int64_t from_ms)
+{
+    const struct layer *first = first_kept(layers, from_ms);
     struct buf names;
 
-    if (first == NULL || first->is_broken) {
+    if (first == NULL) {
         return true;
     }
     layers->expired_ms = MAX(layers->expired_ms, first->name.time_ms);
@@ -354,8 +362,9 @@ bool layers_expire(struct layers *layers, int64_t from_ms)
     find_expired_files(layers, &names);
     bool is_ok = names.size == 0 || (write_latest(layers) && list_files(layers));
     find_expired_files(layers, &names);
-    is_ok = is_ok && location_delete(layers->location, (const void *)names.data,
-                                     names.size / sizeof(const char *));
+    is_ok = is_ok && (first_kept(layers, from_ms) == NULL ||
+                      location_delete(layers->location, (const void *)names.data,
+                                      names.size / sizeof(const char *)));
     buf_release(&names);
     return is_ok;
 }

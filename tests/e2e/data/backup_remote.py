@@ -21,6 +21,7 @@ VALUES = [random.Random(i).randbytes(500_000) for i in range(24)]  # They need t
 WRAPPER = """#!/bin/sh
 case "$*" in rcat*.snapshot*) [ -e "$0.fails" ] && echo "the store is down" >&2 && exit 1;; esac
 case "$*" in cat*.data*) rm "$0.reads-nothing" 2>/dev/null && exit 0;; esac
+case "$*" in lsf*) [ -e "$0.omits" ] && echo >>"$0.lists" && [ "$(wc -l <"$0.lists")" = 3 ] && set -- "--exclude=$(cat "$0.omits")" "$@";; esac
 exec %s "$@"
 """
 
@@ -133,6 +134,18 @@ def an_empty_read_is_repeated(cluster, _, store):
     check(not os.path.exists(store.wrapper + ".reads-nothing"), "a read was empty")
 
 
+def an_incomplete_listing_deletes_nothing(cluster, _, store):
+    run(tool(cluster, "backup", store, "--full"), 120)
+    run(tool(cluster, "backup", store), 120)
+    middle = max(name for name in files_of(store) if ".snapshot" in name)
+    run(tool(cluster, "backup", store), 120)
+    with open(store.wrapper + ".omits", "w", encoding="ascii") as file:  # From the listing that precedes the deletion.
+        file.write(middle)
+    run(tool(cluster, "backup", store, "--retain", "1ms"), 120)
+    check_equal(read_text(store.wrapper + ".lists"), "\n" * 3, "the listings")
+    check("is intact" in run(tool(cluster, "backup", store, "--verify"), 120), "the backup verifies")
+
+
 def a_bundle_of_certificates_is_accepted(cluster):
     environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
                    "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
@@ -153,7 +166,7 @@ def body():
                 run_claims([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
                            cluster, connection, store)
                 if kind is Directory:
-                    run_claims([an_empty_read_is_repeated], cluster, connection, store)
+                    run_claims([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing], cluster, connection, store)
             finally:
                 if kind is Seaweed:
                     store.process.kill()
