@@ -333,6 +333,16 @@ static void print_summary(const struct layer_run *run)
     (void)fflush(stdout);
 }
 
+static bool expire(const struct layer_run *run)
+{
+    struct backup *backup = run->backup;
+    int64_t retain_ms = backup->options->retain_ms;
+    /* One clock that jumps ahead deletes nothing. */
+    int64_t now_ms = MIN(progress_unix_ms(), run->manifest.wall_ms);
+
+    return retain_ms == 0 || layers_expire(&backup->layers, now_ms - retain_ms);
+}
+
 /* Tell the cluster of a stored snapshot, and delete what has become needless. */
 static enum result finish(struct layer_run *run)
 {
@@ -346,11 +356,7 @@ static enum result finish(struct layer_run *run)
     MAYBE(is_held); /* A failure has been printed, and the hold ends by its age. */
     cluster_snapshot_record_backup(backup->cluster, run->manifest.wall_ms);
     print_summary(run);
-    /* One clock that jumps ahead deletes nothing. */
-    int64_t now_ms = MIN(progress_unix_ms(), run->manifest.wall_ms);
-    return options->retain_ms == 0 || layers_expire(&backup->layers, now_ms - options->retain_ms)
-               ? RESULT_DONE
-               : RESULT_FAILED;
+    return expire(run) ? RESULT_DONE : RESULT_FAILED;
 }
 
 static enum result take_snapshot(struct layer_run *run)
@@ -371,8 +377,14 @@ static enum result take_snapshot(struct layer_run *run)
         !cluster_snapshot_list_users(backup->cluster, &run->users)) {
         return RESULT_FAILED;
     }
-    result = begin_layers(run);
-    result = result == RESULT_DONE ? store_layers(run) : result;
+    if ((result = begin_layers(run)) != RESULT_DONE) {
+        return result;
+    }
+    result = store_layers(run);
+    if (result == RESULT_FAILED && location_is_local(backup->location)) { /* It may be full. */
+        location_cancel(backup->location);
+        (void)!(layers_load(&backup->layers) && expire(run));
+    }
     return result == RESULT_DONE ? finish(run) : result;
 }
 

@@ -360,7 +360,10 @@ bool layers_expire(struct layers *layers, int64_t from_ms)
     layers->expired_ms = MAX(layers->expired_ms, first->name.time_ms);
     buf_init(&names, SIZE_MAX);
     find_expired_files(layers, &names);
-    bool is_ok = names.size == 0 || (write_latest(layers) && list_files(layers));
+    /* A full disk has no room for LATEST, and the lock of a directory excludes other writers. */
+    bool is_ok =
+        names.size == 0 ||
+        ((write_latest(layers) || location_is_local(layers->location)) && list_files(layers));
     find_expired_files(layers, &names);
     is_ok = is_ok && (first_kept(layers, from_ms) == NULL ||
                       location_delete(layers->location, (const void *)names.data,

@@ -160,6 +160,7 @@ void location_cancel(struct location *location)
     while (location->transfers_count > 0) {
         transfer_free(take_transfer(location, 0));
     }
+    location->has_failed = false;
 }
 
 /* ---- age ---- */
@@ -301,7 +302,6 @@ bool location_begin_writing(struct location *location)
 {
     const char *name = location->options.name;
 
-    location->has_failed = false;
     if (location->remote != NULL) {
         return true;
     }

@@ -72,7 +72,8 @@ MUST_CHECK bool location_list(struct location *location, struct arena *arena,
 /* Begin to fetch a file that location_get will be asked for. Return false, without a message, if
  * enough files are being fetched. */
 bool location_prefetch(struct location *location, const char *name);
-/* End the transfers in progress, such as those of files that will not be asked for after all. */
+/* End the transfers in progress, such as those of files that will not be asked for after all, and
+ * forget that a file could not be stored. */
 void location_cancel(struct location *location);
 /* Replace `out` by the contents of a file that location_list has found. */
 MUST_CHECK enum location_result location_get(struct location *location, const char *name,

@@ -5,6 +5,7 @@ import glob
 import os
 import random
 import re
+import resource
 import shutil
 import signal
 import sys
@@ -185,6 +186,18 @@ def a_periodic_backup_outlives_a_failure_and_deletes_old_chains(cluster, directo
     check("is intact: 1 keys" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies after kill -9")
 
 
+def retention_frees_a_full_disk(cluster, directory):
+    directory += ".full"
+    for _ in range(2):
+        run(tool(cluster, "backup", "--full", directory))
+    latest = snapshots(cluster, directory)[-1]
+    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False,
+                 preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0)))
+    check("cannot write" in output, output)
+    check_equal(snapshots(cluster, directory), [latest], "the snapshots that remain")
+    check("is intact" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies")
+
+
 def another_cluster_is_refused(cluster, directory):
     with Cluster(cluster.binary, 1, {"partitions": 16}) as other:
         check_fails(tool(other, "backup", "--every", "1s", directory), "another cluster")
@@ -195,6 +208,7 @@ def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
         run_claims([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
+                    retention_frees_a_full_disk,
                     another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
 
 
