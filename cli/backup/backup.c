@@ -159,8 +159,10 @@ static enum result begin_layers(struct layer_run *run)
                             .id = random << LAYER_STEP_BITS,
                             .base_id = run->base != NULL ? run->base->name.id : 0,
                             .is_encrypted = location_options(backup->location)->key_path != NULL};
+    const struct layer *previous = layers_at(layers, INT64_MAX);
     *manifest = (struct manifest){.hold = manifest->hold,
                                   .wall_ms = sources->wall_ms,
+                                  .previous_ms = previous != NULL ? previous->name.time_ms : 0,
                                   .files_count = run->base != NULL ? run->base->files_count : 0,
                                   .users = buf_bytes(&run->users),
                                   .partitions = run->base != NULL ? manifest->partitions : NULL,

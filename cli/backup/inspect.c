@@ -66,7 +66,18 @@ bool inspect_users(const struct layers *layers, int64_t at_ms)
 
 /* ---- Verifying ---- */
 
-static bool check_layer(const struct layers *layers, size_t index, struct progress *progress)
+static bool report_missing(const struct layers *layers, int64_t time_ms)
+{
+    char time[LAYER_TIME_SIZE];
+
+    return location_report(layers->location, "the snapshot of %s is missing from %s",
+                           layer_format_time(time_ms, time),
+                           location_options(layers->location)->name);
+}
+
+/* Return true if a layer is intact. Set `*previous_ms` as in its manifest, if that can be read. */
+static bool check_layer(const struct layers *layers, size_t index, struct progress *progress,
+                        int64_t *previous_ms)
 {
     struct chain *chain = chain_new(layers, &layers->items[index], 1 /* depth */);
 
@@ -74,6 +85,7 @@ static bool check_layer(const struct layers *layers, size_t index, struct progre
         (void)location_prefetch(layers->location, layers->items[index + 1].file);
     }
     bool is_intact = chain != NULL && chain_check(chain, progress);
+    *previous_ms = chain != NULL ? chain_manifest(chain)->previous_ms : *previous_ms;
     chain_free(chain);
     return is_intact;
 }
@@ -81,7 +93,6 @@ static bool check_layer(const struct layers *layers, size_t index, struct progre
 static bool check_latest(const struct layers *layers)
 {
     const char *name = location_options(layers->location)->name;
-    char time[LAYER_TIME_SIZE];
 
     if (!layers->has_latest) {
         return location_report(layers->location,
@@ -89,9 +100,7 @@ static bool check_latest(const struct layers *layers)
                                "missing too; the next backup writes it again",
                                name);
     }
-    return !layers_lack_last(layers) ||
-           location_report(layers->location, "the snapshot of %s is missing from %s",
-                           layer_format_time(layers->last_ms, time), name);
+    return !layers_lack_last(layers) || report_missing(layers, layers->last_ms);
 }
 
 /* Check each layer once, and say which snapshots the damage affects. */
@@ -105,8 +114,13 @@ static bool check_layers(const struct layers *layers, struct progress *progress)
 
     for (size_t i = 0; i < layers->count; i++) {
         const struct layer *layer = &layers->items[i];
-        is_lost[i] = !check_layer(layers, i, progress) ||
+        int64_t previous_ms = 0;
+        is_lost[i] = !check_layer(layers, i, progress, &previous_ms) ||
                      (layer->base != NULL && is_lost[layer->base - layers->items]);
+        /* No layer builds on the last snapshot of the preceding chain. */
+        if (layer->name.base_id == 0 && layers_lack(layers, previous_ms)) {
+            is_intact = report_missing(layers, previous_ms);
+        }
         is_intact = is_intact && !is_lost[i];
         count += layer->name.is_complete;
         lost_count += layer->name.is_complete && is_lost[i];

@@ -284,6 +284,16 @@ const struct layer *layers_at(const struct layers *layers, int64_t at_ms)
     return NULL;
 }
 
+bool layers_lack(const struct layers *layers, int64_t time_ms)
+{
+    const struct layer *found = layers_at(layers, time_ms);
+    struct layer_name oldest;
+
+    return (found == NULL || found->name.time_ms != time_ms) && time_ms >= layers->expired_ms &&
+           layers->files_count > 0 && parse_run(layers->files[0].name, &oldest) &&
+           time_ms >= oldest.time_ms;
+}
+
 bool layers_lack_last(const struct layers *layers)
 {
     const struct layer *last = layers_at(layers, INT64_MAX);

@@ -66,6 +66,9 @@ bool layers_have_file(const struct layers *layers, const char *name);
 const char *layers_foreign_file(const struct layers *layers);
 /* Return the last complete layer at or before `at_ms`, in Unix ms, or NULL. */
 const struct layer *layers_at(const struct layers *layers, int64_t at_ms);
+/* Return true if the complete layer of this time is missing, although it has not expired and is not
+ * older than all files. */
+bool layers_lack(const struct layers *layers, int64_t time_ms);
 /* Return true if the latest complete layer that was written is missing. */
 bool layers_lack_last(const struct layers *layers);
 

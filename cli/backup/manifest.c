@@ -16,6 +16,7 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
     buf_put(out, manifest->cluster_id, sizeof(manifest->cluster_id));
     buf_put_be64(out, manifest->hold);
     buf_put_varint(out, (uint64_t)manifest->wall_ms);
+    buf_put_varint(out, (uint64_t)manifest->previous_ms);
     buf_put_varint(out, manifest->files_count);
     frame_put_field(out, manifest->users);
     buf_put_varint(out, manifest->partitions_count);
@@ -86,6 +87,7 @@ static bool decode(struct bytes body, const struct layer_name *name, struct aren
     }
     manifest->hold = reader_be64(&in);
     manifest->wall_ms = (int64_t)reader_varint(&in);
+    manifest->previous_ms = (int64_t)reader_varint(&in);
     manifest->files_count = reader_varint(&in);
     manifest->users = frame_field(&in);
     uint64_t count = reader_varint(&in);

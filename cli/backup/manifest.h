@@ -1,7 +1,7 @@
 /* cli/backup/manifest.h - the file that describes one layer of a backup (layers.h).
  *
  *     manifest    "ringfort-backup 2\n" | Zstandard frame of the body | XXH3-64 of all that
- *     body        id u64 | base u64 | cluster id 16 | hold u64 | time | files | users
+ *     body        id u64 | base u64 | cluster id 16 | hold u64 | time | previous | files | users
  *                 | count | partitions | count | segments
  *     partition   replaced | cursor
  *     segment     stream | file | offset | size | XXH3-64 of those bytes
@@ -34,6 +34,7 @@ struct manifest {
     uint8_t cluster_id[MANIFEST_CLUSTER_ID_SIZE];
     uint64_t hold;        /* Identifies the backup to the cluster. */
     int64_t wall_ms;      /* When the snapshot was taken, in Unix ms. */
+    int64_t previous_ms;  /* The TIME of the last complete layer before the run, or 0. */
     uint64_t files_count; /* The data files that the chain had when the layer was written. */
     struct bytes users;   /* The lines of RF.USERS. */
     struct manifest_partition *partitions;

@@ -98,6 +98,11 @@ def the_loss_or_damage_of_any_file_is_found(cluster, directory):
         shutil.copytree(directory, copy)
         os.remove(sorted(glob.glob(os.path.join(copy, lost)))[2])
         check("so this one is full" in run(tool(cluster, "backup", copy)), f"a backup does not build on a chain that lacks {lost}")
+    shutil.rmtree(copy)
+    shutil.copytree(directory, copy)
+    run(tool(cluster, "backup", "--full", copy))
+    os.remove(sorted(glob.glob(os.path.join(copy, "*.snapshot")))[-2])
+    check_fails(tool(cluster, "backup", "--verify", copy), f"the snapshot of {snapshots(cluster, directory)[-1][0]} is missing")
 
 
 def a_part_is_restored_into_a_live_cluster(cluster, directory):
