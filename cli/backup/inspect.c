@@ -137,7 +137,7 @@ static bool check_layers(const struct layers *layers, struct progress *progress)
     return is_intact;
 }
 
-bool inspect_verify(const struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys)
+static bool verify(const struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys)
 {
     struct progress progress = {0};
     struct value_reader reader = {
@@ -160,6 +160,20 @@ bool inspect_verify(const struct layers *layers, int64_t at_ms, uint64_t *corrup
     *corrupt_keys = reader.corrupt_keys;
     restore_point_free(point);
     return is_ok;
+}
+
+bool inspect_verify(struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys)
+{
+    while (!verify(layers, at_ms, corrupt_keys)) {
+        int64_t expired_ms = layers->expired_ms;
+        location_cancel(layers->location);
+        if (!layers_load(layers) || layers->expired_ms <= expired_ms) {
+            return false;
+        }
+        (void)location_report(layers->location,
+                              "a backup has deleted old snapshots meanwhile; verifying again");
+    }
+    return true;
 }
 
 /* ---- Exporting ---- */

@@ -13,8 +13,9 @@ MUST_CHECK bool inspect_list(const struct layers *layers);
 MUST_CHECK bool inspect_users(const struct layers *layers, int64_t at_ms);
 /* Check that every snapshot has all its layers and files, and compare them with their checksums.
  * Then decode every value of the selected snapshot, and print a summary. `*corrupt_keys` receives
- * the number of its corrupt collections, which are printed. */
-MUST_CHECK bool inspect_verify(const struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys);
+ * the number of its corrupt collections, which are printed. After a failure, load the list again,
+ * and start over if snapshots have expired meanwhile. */
+MUST_CHECK bool inspect_verify(struct layers *layers, int64_t at_ms, uint64_t *corrupt_keys);
 /* Write a snapshot to an RDB file, like dump_cluster. Of options->cluster, only `subcommand` and
  * `is_interrupted` are used. */
 MUST_CHECK bool inspect_export(const struct layers *layers, int64_t at_ms,

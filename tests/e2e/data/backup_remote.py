@@ -22,6 +22,7 @@ WRAPPER = """#!/bin/sh
 case "$*" in rcat*.snapshot*) [ -e "$0.fails" ] && echo "the store is down" >&2 && exit 1;; esac
 case "$*" in cat*.data*) rm "$0.reads-nothing" 2>/dev/null && exit 0;; esac
 case "$*" in lsf*) [ -e "$0.omits" ] && echo >>"$0.lists" && [ "$(wc -l <"$0.lists")" = 3 ] && set -- "--exclude=$(cat "$0.omits")" "$@";; esac
+case "$*" in cat*.snapshot*) mv "$0.script" "$0.running" 2>/dev/null && sh "$0.running" >&2;; esac
 exec %s "$@"
 """
 
@@ -146,6 +147,12 @@ def an_incomplete_listing_deletes_nothing(cluster, _, store):
     check("is intact" in run(tool(cluster, "backup", store, "--verify"), 120), "the backup verifies")
 
 
+def a_chain_that_expires_during_verification_is_no_damage(cluster, _, store):
+    with open(store.wrapper + ".script", "w", encoding="ascii") as file:
+        file.write("\n".join(" ".join(tool(cluster, "backup", store, *words)) for words in (["--full"], ["--retain", "1ms"])))
+    check("verifying again" in run(tool(cluster, "backup", store, "--verify"), 120), "the second attempt succeeds")
+
+
 def a_bundle_of_certificates_is_accepted(cluster):
     environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
                    "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
@@ -166,7 +173,8 @@ def body():
                 run_claims([a_backup_is_encrypted, a_store_that_fails_damages_no_snapshot, expired_files_are_deleted],
                            cluster, connection, store)
                 if kind is Directory:
-                    run_claims([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing], cluster, connection, store)
+                    run_claims([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing,
+                                a_chain_that_expires_during_verification_is_no_damage], cluster, connection, store)
             finally:
                 if kind is Seaweed:
                     store.process.kill()
