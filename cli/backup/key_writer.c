@@ -12,7 +12,11 @@
 #include "cli/bulk/snapshot.h"
 #include "config/options.h"
 
-enum { SIBLINGS_SIZE = 16 << 20, ROUNDS_MAX = 20 };
+enum {
+    SIBLINGS_SIZE = 16 << 20,
+    LIVE_SIBLINGS_SIZE = 256 << 10, /* Clients can write between the passes, so those are short. */
+    ROUNDS_MAX = 20,
+};
 
 struct key_writer {
     struct loader *loader;
@@ -21,7 +25,6 @@ struct key_writer {
     struct snapshot_counts counts;
     /* For each key: database | key | count | (expiry time | value)..., as varints and fields. */
     struct buf siblings;
-    struct buf note;
     bool are_absent; /* No key in `siblings` exists. */
     /* Two sets of the hashes of keys with siblings. */
     struct map selected;  /* The keys of the current round; empty in the first, which has all. */
@@ -36,7 +39,6 @@ struct key_writer *key_writer_new(struct loader *loader)
     writer->plain = snapshot_new();
     writer->are_absent = loader_existing(loader) == EXISTING_KEPT;
     buf_init(&writer->siblings, SIZE_MAX);
-    buf_init(&writer->note, SIZE_MAX);
     map_init(&writer->selected);
     map_init(&writer->uncertain);
     snapshot_begin(writer->plain, loader, &writer->options, &writer->counts);
@@ -98,9 +100,32 @@ static bool run_round(struct key_writer *writer, uint64_t first_pass)
     return is_ok;
 }
 
+/* Empty `siblings`. The keys that do not exist return to it as the replies arrive. */
+static void probe_siblings(struct key_writer *writer)
+{
+    struct buf all = writer->siblings;
+
+    buf_init(&writer->siblings, SIZE_MAX);
+    for (struct reader in = reader_of(buf_bytes(&all)); reader_left(&in) > 0;) {
+        size_t start = all.size - reader_left(&in);
+        unsigned database = (unsigned)reader_varint(&in);
+        const struct bytes key = frame_field(&in);
+        for (uint64_t count = reader_varint(&in); count > 0; count--) {
+            (void)reader_varint(&in);
+            (void)frame_field(&in);
+        }
+        (void)loader_probe(writer->loader, database, key,
+                           (struct bytes){all.data + start, all.size - reader_left(&in) - start},
+                           &writer->siblings);
+    }
+    buf_release(&all);
+}
+
 static bool write_siblings(struct key_writer *writer)
 {
-    /* The probes in flight still add keys. */
+    if (loader_existing(writer->loader) == EXISTING_KEPT) {
+        probe_siblings(writer);
+    }
     bool is_ok = loader_flush(writer->loader) && run_round(writer, writer->are_absent ? 1 : 0);
 
     for (unsigned rounds = 1; is_ok && writer->uncertain.count > 0; rounds++) {
@@ -129,14 +154,16 @@ static void add_siblings(struct key_writer *writer, const struct value *value)
 {
     const struct rdb_record *records = value->records;
     int64_t now_ms = progress_unix_ms();
-    struct buf *note = &writer->note;
+    struct buf *note = &writer->siblings;
     uint32_t count = 0;
 
     for (uint32_t i = 0; i < value->count; i++) {
         count += is_live(&records[i], now_ms);
     }
     *(count > 0 ? &writer->counts.keys : &writer->counts.expired) += 1;
-    buf_clear(note);
+    if (count == 0) {
+        return;
+    }
     buf_put_varint(note, records->database);
     frame_put_field(note, records->key);
     buf_put_varint(note, count);
@@ -145,12 +172,6 @@ static void add_siblings(struct key_writer *writer, const struct value *value)
             buf_put_varint(note, (uint64_t)records[i].expiry_ms);
             frame_put_field(note, records[i].body);
         }
-    }
-    if (count > 0 && loader_existing(writer->loader) == EXISTING_KEPT) {
-        (void)loader_probe(writer->loader, (unsigned)records->database, records->key,
-                           buf_bytes(note), &writer->siblings);
-    } else if (count > 0) {
-        buf_put_bytes(&writer->siblings, buf_bytes(note));
     }
 }
 
@@ -163,8 +184,9 @@ bool key_writer_take(void *context, const struct value *value)
         return snapshot_add(writer->plain, value->records);
     }
     add_siblings(writer, value);
-    return writer->siblings.size < SIBLINGS_SIZE ? loader_tick(writer->loader)
-                                                 : write_siblings(writer);
+    size_t size_max =
+        loader_existing(writer->loader) == EXISTING_UNUSED ? SIBLINGS_SIZE : LIVE_SIBLINGS_SIZE;
+    return writer->siblings.size < size_max ? loader_tick(writer->loader) : write_siblings(writer);
 }
 
 bool key_writer_finish(struct key_writer *writer, struct key_writer_counts *counts)
@@ -179,7 +201,6 @@ bool key_writer_finish(struct key_writer *writer, struct key_writer_counts *coun
                                    .libraries = writer->counts.libraries};
     snapshot_free(writer->plain);
     buf_release(&writer->siblings);
-    buf_release(&writer->note);
     map_release(&writer->selected);
     map_release(&writer->uncertain);
     mem_free(writer);

@@ -144,6 +144,16 @@ def a_part_is_restored_into_a_live_cluster(cluster, directory):
     check_equal((states(5, "b"), states(4, "b")), ({"old"}, {None}), "the other database has the keys")
 
 
+def siblings_do_not_hide_a_write_during_the_restore(cluster, directory):
+    directory += ".siblings"
+    write(cluster, (0, "FLUSHALL"), (0, "RF.SET", "cart", "old"), (0, "HSET", "large", *range(18000)))
+    run(tool(cluster, "backup", "--last", directory))
+    write(cluster, (0, "FLUSHALL"))
+    port = proxy(cluster[0].port, {1: lambda: write(cluster, (0, "SET", "cart", "new"))}, b"RENAMENX")
+    run([cluster.binary, "restore", "-p", str(port), "--keep", directory])
+    check_equal(write(cluster, (0, "GET", "cart")), b"new", "the key that was written meanwhile")
+
+
 def an_interrupted_backup_is_resumed(cluster, directory):
     directory += ".resumed"
     is_waiting, may_continue = threading.Event(), threading.Event()
@@ -213,7 +223,7 @@ def body():
     with Cluster(arguments().ringfort, 1, OPTIONS) as cluster:
         run_claims([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
-                    retention_frees_a_full_disk,
+                    siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
                     another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
 
 
