@@ -24,6 +24,7 @@ enum {
     RUNS_MAX = 3,         /* For one snapshot, while too many members fail. */
     RETRY_MS = 30000,
     TICK_MS = 200,
+    CLOCK_SLACK_MS = 60000,
 };
 
 enum result {
@@ -159,6 +160,12 @@ static enum result begin_layers(struct layer_run *run)
                             .id = random << LAYER_STEP_BITS,
                             .base_id = run->base != NULL ? run->base->name.id : 0,
                             .is_encrypted = location_options(backup->location)->key_path != NULL};
+    if (run->name.time_ms > sources->wall_ms + CLOCK_SLACK_MS) {
+        (void)location_report(backup->location,
+                              "warning: %s has a snapshot from the future, so this one gets a "
+                              "wrong time too; correct the clocks, or use another location",
+                              backup->name);
+    }
     const struct layer *previous = layers_at(layers, INT64_MAX);
     *manifest = (struct manifest){.hold = manifest->hold,
                                   .wall_ms = sources->wall_ms,

@@ -213,6 +213,15 @@ def retention_frees_a_full_disk(cluster, directory):
     check("is intact" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies")
 
 
+def a_snapshot_from_the_future_is_reported(cluster, directory):
+    directory += ".future"
+    run(tool(cluster, "backup", directory))
+    for name in glob.glob("2*", root_dir=directory):
+        os.rename(os.path.join(directory, name), os.path.join(directory, "2400" + name[4:]))
+    check("from the future" in run(tool(cluster, "backup", "--last", "--retain", "1ms", directory)), "the warning")
+    check_equal(len(snapshots(cluster, directory)), 2, "the snapshots")
+
+
 def another_cluster_is_refused(cluster, directory):
     with Cluster(cluster.binary, 1, {"partitions": 16}) as other:
         check_fails(tool(other, "backup", "--every", "1s", directory), "another cluster")
@@ -224,7 +233,7 @@ def body():
         run_claims([each_snapshot_equals_its_export, the_loss_or_damage_of_any_file_is_found, a_part_is_restored_into_a_live_cluster,
                     an_interrupted_backup_is_resumed, a_periodic_backup_outlives_a_failure_and_deletes_old_chains,
                     siblings_do_not_hide_a_write_during_the_restore, retention_frees_a_full_disk,
-                    another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
+                    a_snapshot_from_the_future_is_reported, another_cluster_is_refused], cluster, os.path.join(cluster.root, "backup"))
 
 
 if __name__ == "__main__":
