@@ -57,8 +57,8 @@ set(CPACK_DEBIAN_FILE_NAME DEB-DEFAULT)
 set(CPACK_DEBIAN_PACKAGE_SECTION database)
 set(CPACK_DEBIAN_PACKAGE_SHLIBDEPS ON)
 set(CPACK_DEBIAN_PACKAGE_DEPENDS adduser)
-set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "python3, iproute2, nftables, redis-tools") # For ringfort-chaos, and redis-cli.
-set(CPACK_DEBIAN_PACKAGE_SUGGESTS "rclone, age") # For remote and encrypted backups.
+# For ringfort-chaos, redis-cli, and remote and encrypted backups.
+set(CPACK_DEBIAN_PACKAGE_RECOMMENDS "python3, iproute2, nftables, redis-tools, rclone, age, ca-certificates")
 set(CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA postinst prerm postrm)
 list(TRANSFORM CPACK_DEBIAN_PACKAGE_CONTROL_EXTRA PREPEND ${CMAKE_CURRENT_SOURCE_DIR}/debian/)
 set(CPACK_DEBIAN_PACKAGE_CONTROL_STRICT_PERMISSION ON)

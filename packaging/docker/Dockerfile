@@ -9,7 +9,7 @@ COPY --from=build /src/build/release/ringfort_*.deb /tmp/
 RUN groupadd --gid 10001 ringfort \
  && useradd --uid 10001 --gid 10001 --home-dir /var/lib/ringfort --shell /usr/sbin/nologin ringfort \
  && apt-get update \
- && apt-get install -y --no-install-recommends /tmp/ringfort_*.deb redis-tools \
+ && apt-get install -y --no-install-recommends /tmp/ringfort_*.deb redis-tools rclone age ca-certificates \
  && install -d -m 700 -o ringfort -g ringfort /etc/ringfort/secrets \
  && rm -rf /tmp/ringfort_*.deb /var/lib/apt/lists/*
 USER 10001:10001
