@@ -635,7 +635,7 @@ static bool command_any(struct cluster_snapshot *snapshot, size_t count,
 {
     char problem[256] = "no member is available";
 
-    for (unsigned i = 0; i < HOLD_ATTEMPTS && !*snapshot->options.is_interrupted; i++) {
+    for (unsigned i = 0; i < (*snapshot->options.is_interrupted ? 1U : HOLD_ATTEMPTS); i++) {
         if (nearest_source(snapshot) == NULL) {
             probe_all(snapshot);
         }
