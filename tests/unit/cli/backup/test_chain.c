@@ -193,6 +193,32 @@ TEST(each_snapshot_has_the_state_of_its_time)
     end();
 }
 
+TEST(files_beyond_the_memory_of_a_pass_go_to_temporary_space)
+{
+    char path[256];
+
+    begin();
+    for (unsigned number = 1; number <= 4; number++) {
+        ck_assert(add_run(number, number == 1 ? NULL : newest(), false /* may_stop */));
+    }
+    /* The first file of a layer is needed until its last partition. A reader ignores its end. */
+    for (size_t i = 0; i < world.layers.files_count; i++) {
+        snprintf(path, sizeof(path), "%s/%s", world.directory, world.layers.files[i].name);
+        ck_assert(strstr(path, "-0.data") == NULL || truncate(path, 130 << 20) == 0);
+    }
+    check_snapshot(newest());
+
+    struct chain *chain = chain_new(&world.layers, newest(), newest()->depth);
+    struct chain_pass *pass = chain_pass_new(chain, MANIFEST_KEYS, NULL);
+    ck_assert_int_eq(setenv("TMPDIR", "/nonexistent", true /* replaces */), 0);
+    while (chain_pass_next(pass, &(struct bytes){0}, &(struct object){0})) {
+    }
+    ck_assert(!chain_pass_free(pass));
+    ck_assert_int_eq(unsetenv("TMPDIR"), 0);
+    chain_free(chain);
+    end();
+}
+
 TEST(retention_keeps_the_chain_of_the_last_snapshot_before_its_start)
 {
     begin();
@@ -233,6 +259,7 @@ TEST(scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
 }
 
 UNIT_MAIN(each_snapshot_has_the_state_of_its_time,
+          files_beyond_the_memory_of_a_pass_go_to_temporary_space,
           retention_keeps_the_chain_of_the_last_snapshot_before_its_start,
           a_layer_whose_base_has_expired_meanwhile_is_withdrawn,
           scratch_space_has_the_same_bytes_in_memory_and_in_a_file)
