@@ -74,6 +74,7 @@ fuzzer(peer fuzz_node)
 fuzzer(signed fuzz_node)
 fuzzer(collection fuzz_node) # Each input runs about 20 commands.
 fuzzer(sandbox fuzz_node rf_node_io) # Many inputs run until their time limit.
+fuzzer(backup rf_cli_backup) # Each input is written to disk.
 set(MUTATIONS 3000) # Each input gets a new Lua interpreter.
 fuzzer(script rf_node)
 fuzzer(sketch rf_node)
