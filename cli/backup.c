@@ -72,6 +72,9 @@ static bool request_open(struct request *request, const char *name)
     request->location = location_new(
         &(struct location_options){request->cluster.subcommand, name, request->key_path});
     layers_init(&request->layers, request->location);
+    if (request->location != NULL) {
+        location_watch(request->location, &is_interrupted);
+    }
     return request->location != NULL;
 }
 

@@ -4,6 +4,7 @@
 
 #include "cli/backup/child.h"
 #include "cli/backup/scratch.h"
+#include "cli/bulk/progress.h"
 #include "node/io/process.h"
 
 #include <dirent.h>
@@ -20,7 +21,9 @@
 enum {
     TRANSFERS_MAX = 6,
     ATTEMPTS_MAX = 3,
-    RETRY_MS = 500, /* For each attempt so far. */
+    RETRY_MS = 500,         /* For each attempt so far. */
+    RETRIES_END_MS = 45000, /* rclone has then made attempts of its own. */
+    SLOW_MS = 10000,
     RCLONE_NO_DIRECTORY = 3,
 };
 
@@ -41,6 +44,7 @@ struct location {
     unsigned transfers_count;
     void (*on_wait)(void *context);
     void *context;
+    const volatile sig_atomic_t *is_interrupted; /* May be NULL. */
     struct arena arena;
 };
 
@@ -83,6 +87,11 @@ void location_on_wait(struct location *location, void (*on_wait)(void *context),
     location->context = context;
 }
 
+void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted)
+{
+    location->is_interrupted = is_interrupted;
+}
+
 /* ---- rclone ---- */
 
 /* Start `rclone WORDS... PATH`. `words` ends with NULL, and "--size" gets the size of `input`. */
@@ -117,6 +126,22 @@ static void transfer_free(struct transfer *transfer)
     mem_free(transfer);
 }
 
+/* Wait for the end of a transfer's process. Return false if it is slow and the user gives up. */
+static bool transfer_wait(const struct location *location, const struct transfer *transfer,
+                          uint64_t began_ms)
+{
+    while (child_outlasts_second(&transfer->child)) {
+        if (location->is_interrupted != NULL && *location->is_interrupted &&
+            progress_now_ms() - began_ms >= SLOW_MS) {
+            return fail(location, transfer->verb, transfer->name, "the store does not answer");
+        }
+        if (location->on_wait != NULL) {
+            location->on_wait(location->context);
+        }
+    }
+    return true;
+}
+
 /* Wait for a transfer, repeat it if necessary, and free it. `out` receives its output and may be
  * NULL. A remote that does not exist has an empty listing.
  *
@@ -126,14 +151,18 @@ static bool transfer_finish(const struct location *location, struct transfer *tr
                             struct buf *out)
 {
     bool is_listing = strcmp(transfer->verb, "list") == 0, is_ok = false, is_done = false;
+    uint64_t began_ms = progress_now_ms();
 
-    for (unsigned attempts = 1; !is_done && attempts <= ATTEMPTS_MAX; attempts++) {
+    for (unsigned attempts = 1;
+         !is_done && attempts <= ATTEMPTS_MAX && progress_now_ms() - began_ms < RETRIES_END_MS;
+         attempts++) {
         if (attempts > 1) {
             process_sleep_ms((attempts - 1) * RETRY_MS);
             child_start(&transfer->child, transfer->argv);
         }
-        while (location->on_wait != NULL && child_outlasts_second(&transfer->child)) {
-            location->on_wait(location->context);
+        if (!transfer_wait(location, transfer, began_ms)) {
+            transfer_free(transfer);
+            return false;
         }
         int status = child_wait(&transfer->child);
         is_ok = (status == 0 || (status == RCLONE_NO_DIRECTORY && is_listing)) &&
@@ -215,7 +244,7 @@ static bool prepare_rclone(const struct location *location, bool is_s3)
         {"RCLONE_RETRIES", "1"},
         {"RCLONE_LOW_LEVEL_RETRIES", "2"},
         {"RCLONE_CONTIMEOUT", "10s"},
-        {"RCLONE_TIMEOUT", "30s"},
+        {"RCLONE_TIMEOUT", "20s"},
         {"RCLONE_S3_NO_CHECK_BUCKET", "true"},
         {"RCLONE_S3_ENV_AUTH", is_s3 ? "true" : NULL},
         {"RCLONE_S3_PROVIDER", !is_s3             ? NULL
@@ -401,7 +430,7 @@ void location_create_bucket(struct location *location)
     if (location->remote != NULL) {
         struct transfer *transfer =
             transfer_start(location, "create", WORDS, "", (struct bytes){0});
-        (void)child_wait(&transfer->child);
+        (void)transfer_wait(location, transfer, progress_now_ms());
         transfer_free(transfer);
     }
 }

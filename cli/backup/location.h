@@ -5,14 +5,16 @@
  *     rclone:REMOTE:PATH   any remote of rclone
  *
  * A remote is reached through one rclone process for each file, of which several run at once. A
- * failed transfer is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes through
- * age. Both programs read and write files in memory, so they never see a part of their input, even
- * if this process is killed.
+ * transfer that fails soon is repeated twice. A file whose name ends in LOCATION_ENCRYPTED passes
+ * through age. Both programs read and write files in memory, so they never see a part of their
+ * input, even if this process is killed.
  *
  * A function that fails prints the reason. */
 #pragma once
 
 #include "base/arena.h"
+
+#include <signal.h>
 
 #define LOCATION_ENCRYPTED ".age"
 
@@ -47,6 +49,8 @@ const struct location_options *location_options(const struct location *location)
 bool location_is_local(const struct location *location);
 /* Call `on_wait` about once per second while a remote is slow. NULL ends that. */
 void location_on_wait(struct location *location, void (*on_wait)(void *context), void *context);
+/* Let a transfer that has taken ten seconds fail once `*is_interrupted` is set. */
+void location_watch(struct location *location, const volatile sig_atomic_t *is_interrupted);
 /* Print "ringfort SUBCOMMAND: " and a line to standard error. Return false. */
 bool location_report(const struct location *location, const char *format, ...) PRINTF_LIKE(2, 3);
 

@@ -23,6 +23,7 @@ case "$*" in rcat*.snapshot*) [ -e "$0.fails" ] && echo "the store is down" >&2 
 case "$*" in cat*.data*) rm "$0.reads-nothing" 2>/dev/null && exit 0;; esac
 case "$*" in lsf*) [ -e "$0.omits" ] && echo >>"$0.lists" && [ "$(wc -l <"$0.lists")" = 3 ] && set -- "--exclude=$(cat "$0.omits")" "$@";; esac
 case "$*" in cat*.snapshot*) mv "$0.script" "$0.running" 2>/dev/null && sh "$0.running" >&2;; esac
+case "$*" in lsf*) rm "$0.hangs" 2>/dev/null && exec sleep 600;; esac
 exec %s "$@"
 """
 
@@ -153,6 +154,14 @@ def a_chain_that_expires_during_verification_is_no_damage(cluster, _, store):
     check("verifying again" in run(tool(cluster, "backup", store, "--verify"), 120), "the second attempt succeeds")
 
 
+def a_signal_ends_the_wait_for_a_silent_store(cluster, _, store):
+    os.symlink(store.wrapper, store.wrapper + ".hangs")
+    process = spawn(tool(cluster, "backup", store), store.wrapper + ".log")
+    wait_until(lambda: not os.path.exists(store.wrapper + ".hangs"), "the backup lists the store")
+    process.terminate()
+    check(process.wait(120) == 1 and "does not answer" in read_text(store.wrapper + ".log"), read_text(store.wrapper + ".log"))
+
+
 def a_bundle_of_certificates_is_accepted(cluster):
     environment = {**os.environ, "AWS_CA_BUNDLE": f"{cluster.root}/ca.pem", "AWS_ENDPOINT_URL": "https://127.0.0.1:1",
                    "AWS_ACCESS_KEY_ID": "id", "AWS_SECRET_ACCESS_KEY": "secret", "RCLONE_LOW_LEVEL_RETRIES": "1"}
@@ -174,7 +183,8 @@ def body():
                            cluster, connection, store)
                 if kind is Directory:
                     run_claims([an_empty_read_is_repeated, an_incomplete_listing_deletes_nothing,
-                                a_chain_that_expires_during_verification_is_no_damage], cluster, connection, store)
+                                a_chain_that_expires_during_verification_is_no_damage, a_signal_ends_the_wait_for_a_silent_store],
+                               cluster, connection, store)
             finally:
                 if kind is Seaweed:
                     store.process.kill()
