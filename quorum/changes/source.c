@@ -153,6 +153,12 @@ static bool is_served(const struct change_source *source, uint16_t partition)
            !vnode_is_excluded(source->vnodes, partition);
 }
 
+/* Unlike dotset_add, this takes the dot of the reserved actor, which closes a generation. */
+static void add_dot(struct dotset *dots, struct dot dot)
+{
+    dotset_add_interval(dots, (struct dotset_interval){dot.actor, dot.counter, dot.counter});
+}
+
 /* Pass the log entries whose keys have been read. */
 static void end_following(struct page *page)
 {
@@ -161,7 +167,7 @@ static void end_following(struct page *page)
     size_t count = 0, all_count = page->entries.size / sizeof(*entries);
 
     for (; count < all_count && entries[count].keys_count <= page->good_count; count++) {
-        (void)dotset_add(&cursor->dots, entries[count].dot);
+        add_dot(&cursor->dots, entries[count].dot);
         cursor->databases |= entries[count].flushed;
     }
     bool has_moved =
@@ -300,6 +306,14 @@ static bool is_user_key(const struct page *page, struct bytes key)
            partition_of_key(page->source->env, key) == page->partition;
 }
 
+static void add_entry(struct page *page, struct dot dot, uint16_t flushed)
+{
+    const struct passed_entry passed = {dot, page->keys_count, flushed};
+
+    buf_put(&page->entries, &passed, sizeof(passed));
+    add_dot(&page->listed, dot);
+}
+
 /* Take the first entries of a page of the log, and each of their keys once. Return true if all have
  * been taken. */
 static bool take_entries(struct page *page, struct bytes entries)
@@ -317,11 +331,20 @@ static bool take_entries(struct page *page, struct bytes entries)
             }
             (void)map_set(&page->by_hash, hash, add_key(page, entry.key));
         }
-        const struct passed_entry passed = {entry.dot, page->keys_count, flushed_by(entry.key)};
-        buf_put(&page->entries, &passed, sizeof(passed));
-        (void)dotset_add(&page->listed, entry.dot);
+        add_entry(page, entry.dot, flushed_by(entry.key));
     }
     return true;
+}
+
+/* A replica closes a generation only if it has all its dots. A cursor that has those may do so. */
+static void take_closing(struct page *page)
+{
+    const struct vnode *vnode = vnode_of(page);
+
+    if (dotset_closed(&page->listed) < vnode->closed_generation &&
+        dotset_covers(&page->listed, &vnode->before_closing)) {
+        add_entry(page, (struct dot){0, vnode->closed_generation}, 0);
+    }
 }
 
 static void read_log(struct page *page, uint64_t block);
@@ -335,6 +358,7 @@ static void on_log(void *context, uint64_t token, const void *answer)
                     page->arena.used < 2 * PAGE_BYTES;
 
     (void)token;
+    take_closing(page);
     page->is_last = has_taken_all && log->is_last;
     bool has_gap = page->is_last && !dotset_covers(&page->listed, &vnode_of(page)->vector) &&
                    !MUTANT(changes_gap_ignored);

@@ -22,6 +22,7 @@ void vnode_release(struct vnode *vnode)
     dotlog_release(&vnode->log);
     dotset_release(&vnode->held);
     dotset_release(&vnode->cursor_dots);
+    dotset_release(&vnode->before_closing);
     for (unsigned i = 0; i < VNODE_REPLICAS_MAX; i++) {
         dotset_release(&vnode->reports[i]);
     }

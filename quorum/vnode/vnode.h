@@ -51,6 +51,9 @@ struct vnode {
     bool is_held;              /* Cursors hold the log: holds.h. */
     struct dotset held;        /* The dots that all of them have. */
     struct dotset cursor_dots; /* Some of the dots of the writes of cursors, the latest included. */
+    /* `vector` just before it was closed for `closed_generation`, if cursors held the log then. */
+    struct dotset before_closing;
+    unsigned closed_generation;
     struct dotset reports[VNODE_REPLICAS_MAX]; /* By replica index. */
     bool report_valid[VNODE_REPLICAS_MAX];
     bool lags; /* At the last anti-entropy round, `vector` lacked dots of some report. */

@@ -179,6 +179,10 @@ void vnode_close_generation(struct vnodes *vnodes, uint16_t index, unsigned gene
         generation <= dotset_closed(&partition->vector)) {
         return; /* A transfer brings the closed generation with the sender's dot set. */
     }
+    if (partition->is_held) {
+        dotset_copy(&partition->before_closing, &partition->vector);
+        partition->closed_generation = generation;
+    }
     dotset_close(&partition->vector, generation);
     partition->vector_version++;
     partition->tombstones_due = true;
