@@ -229,8 +229,10 @@ static void end_forward(struct task *task)
 static void on_no_page(struct task *task)
 {
     if (task->refusal != OUTCOME_DONE) {
-        task_fail(task, &(struct op_result){
-                            .outcome = task->refusal, .slot = key_slot(task->key), .needed = 1});
+        enum outcome outcome = task->refusal == OUTCOME_UNREADABLE || task->refusal == OUTCOME_BUSY
+                                   ? task->refusal
+                                   : OUTCOME_NO_QUORUM;
+        task_fail(task, &(struct op_result){.outcome = outcome, .slot = key_slot(task->key)});
     } else if (task->has_gap) {
         fall_behind(task);
     } else {

@@ -179,7 +179,20 @@ static enum run start(struct call *call, const struct changes_query *query,
 /* Return true if the request has succeeded. Otherwise write its error. */
 static bool check_result(struct reply *reply, const struct changes_result *result)
 {
-    if (!outcome_check(reply, &result->failure, result->failure.outcome == OUTCOME_UNCERTAIN)) {
+    const struct op_result *failure = &result->failure;
+    bool is_unreadable = failure->outcome == OUTCOME_UNREADABLE;
+
+    /* A failed page has no counts of replicas. */
+    if (failure->needed == 0 && (is_unreadable || failure->outcome == OUTCOME_NO_QUORUM)) {
+        reply_error_printf(reply,
+                           "TRYAGAIN no replica could supply the changes of the partition that "
+                           "begins at slot %u: %s",
+                           failure->slot,
+                           is_unreadable ? "a record is unreadable"
+                                         : "too few are available, or a transaction blocks a key");
+        return false;
+    }
+    if (!outcome_check(reply, failure, failure->outcome == OUTCOME_UNCERTAIN)) {
         return false;
     }
     if (result->refusal == CHANGES_NAME_UNKNOWN) {
