@@ -43,9 +43,15 @@ static void add_address(struct nodes *nodes, char *address)
         !parse_digits(colon + 1, strlen(colon + 1), &port) || port == 0 || port > UINT16_MAX) {
         return;
     }
-    struct nodes_entry *entry = &nodes->entries[nodes->count++];
     bool has_brackets = address[0] == '[';
     colon[has_brackets ? -1 : 0] = '\0';
+    for (unsigned i = 0; i < nodes->count; i++) {
+        if (nodes->entries[i].port == (int)port &&
+            strcmp(nodes->entries[i].host, address + has_brackets) == 0) {
+            return;
+        }
+    }
+    struct nodes_entry *entry = &nodes->entries[nodes->count++];
     snprintf(entry->host, sizeof(entry->host), "%s", address + has_brackets);
     entry->port = (int)port;
 }
@@ -59,10 +65,8 @@ static void add_members(struct nodes *nodes, const char *json)
 
     while ((at = copy_string(at, "\"id\":\"", id, sizeof(id))) != NULL &&
            (weight = strstr(at, "\"weight\":")) != NULL && (at = strstr(at, "\"self\":")) != NULL) {
-        if (strncmp(at, "\"self\":true", 11) == 0) {
-            memcpy(nodes->member_id, id, sizeof(id));
-        } else if (strncmp(weight, "\"weight\":0,", 11) != 0 &&
-                   copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
+        if (strncmp(at, "\"self\":true", 11) != 0 && strncmp(weight, "\"weight\":0,", 11) != 0 &&
+            copy_string(at, "\"client\":\"", address, sizeof(address)) != NULL) {
             add_address(nodes, address);
         }
     }
@@ -162,6 +166,16 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     return nodes->error[0] == '\0';
 }
 
+void nodes_add_new_members(struct nodes *nodes, struct redis_client *client)
+{
+    redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
+
+    if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+        add_members(nodes, reply->str);
+    }
+    freeReplyObject(reply);
+}
+
 bool nodes_require_ringfort(struct nodes *nodes)
 {
     if (nodes->is_redis) {
@@ -201,12 +215,12 @@ int nodes_choose(const struct nodes *nodes, unsigned preferred, uint64_t now_ms)
 
 static bool is_same_cluster(const struct nodes *nodes, struct redis_client *client)
 {
-    if (nodes->member_id[0] == '\0') {
+    if (nodes->is_redis || nodes->data_id[0] == '\0') {
         return true;
     }
     redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
     bool is_same = reply != NULL && reply->type == REDIS_REPLY_STRING &&
-                   strstr(reply->str, nodes->member_id) != NULL;
+                   strstr(reply->str, nodes->data_id) != NULL;
     freeReplyObject(reply);
     return is_same;
 }

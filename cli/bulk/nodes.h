@@ -22,7 +22,6 @@ struct nodes {
     const struct redis_client_options *options;
     struct nodes_entry entries[NODES_COUNT_MAX];
     unsigned count;
-    char member_id[NODES_ID_SIZE]; /* The first node's id; empty if RF.STATUS is not permitted. */
     /* The id of the cluster, or the run_id of Redis; empty if the user may not read it. */
     char data_id[NODES_ID_SIZE];
     bool is_redis;
@@ -39,6 +38,9 @@ struct nodes {
  * `nodes->error` set if it does not answer or refuses the client. */
 MUST_CHECK bool nodes_init(struct nodes *nodes, const char *host, int port,
                            const struct redis_client_options *options);
+/* Add the members that have joined since, as far as there is room. `client` is connected to a node.
+ * Nothing is added if the request fails. */
+void nodes_add_new_members(struct nodes *nodes, struct redis_client *client);
 /* Return false with `nodes->error` set if the server is not a Ringfort node. */
 MUST_CHECK bool nodes_require_ringfort(struct nodes *nodes);
 /* Return the first node from index `preferred` on that is not avoided. If all are, return one that

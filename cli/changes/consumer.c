@@ -147,6 +147,9 @@ static bool open_connection(struct consumer *consumer)
         consumer->node = (unsigned)node;
         consumer->client = nodes_connect(&consumer->nodes, consumer->node, 0, &is_denied);
     }
+    if (consumer->client != NULL) {
+        nodes_add_new_members(&consumer->nodes, consumer->client);
+    }
     return consumer->client != NULL;
 }
 
