@@ -5,11 +5,13 @@
 #include "cli/common/target.h"
 
 #include <errno.h>
+#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <inttypes.h>
 #include <stdio.h>
 #include <stdlib.h>
 #include <sys/random.h>
+#include <sys/stat.h>
 #include <unistd.h>
 
 enum { BLOCK_MS = 1000, VALUE_SIZE_MAX = 64 << 20, OUTPUT_SIZE = 256 << 10, EXIT_USAGE = 2 };
@@ -47,6 +49,24 @@ static void write_lines(struct changes *changes)
         changes->error = size < 0 && errno != EINTR ? errno : 0;
     }
     buf_clear_shrink(&changes->lines, 2 * OUTPUT_SIZE);
+}
+
+/* Return true if the output is a file that ends within a line, as an earlier run can leave it. */
+static bool has_unfinished_line(void)
+{
+    struct stat status;
+    char last = '\n';
+
+    if (fstat(STDOUT_FILENO, &status) != 0 || !S_ISREG(status.st_mode) || status.st_size == 0) {
+        return false;
+    }
+    int file = open("/proc/self/fd/1", O_RDONLY | O_CLOEXEC); /* The output is not readable. */
+    bool is_unfinished =
+        file >= 0 && pread(file, &last, 1, status.st_size - 1) == 1 && last != '\n';
+    if (file >= 0) {
+        (void)close(file);
+    }
+    return is_unfinished;
 }
 
 static void end_range(struct changes *changes)
@@ -130,6 +150,9 @@ static bool consume(struct changes *changes)
         return false;
     }
     fprintf(stderr, "%s the consumer %s.\n", is_new ? "Created" : "Resuming", changes->name);
+    if (has_unfinished_line()) {
+        buf_put_u8(&changes->lines, '\n');
+    }
     bool is_done = print_changes(changes);
     return (changes->temporary_name[0] == '\0' ||
             consumer_delete(changes->consumer, &has_existed)) &&
@@ -213,6 +236,11 @@ int changes_main(int count, char **arguments)
                                                                .is_interrupted = &is_interrupted});
     (void)sigaction(SIGINT, &action, NULL);
     (void)sigaction(SIGTERM, &action, NULL);
+    /* A shell repeats SIGHUP when its terminal closes. Under nohup, the signal stays ignored. */
+    if (signal(SIGHUP, SIG_IGN) != SIG_IGN) {
+        (void)sigaction(SIGHUP,
+                        &(struct sigaction){.sa_handler = on_signal, .sa_flags = SA_RESTART}, NULL);
+    }
     signal(SIGPIPE, SIG_IGN); /* A temporary consumer is deleted when the reader has gone. */
     buf_init(&changes.lines, SIZE_MAX);
     bool is_done = changes.consumer != NULL && (changes.lists     ? list(&changes)

@@ -10,8 +10,8 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served, spawn,
-                     start_redis, stop, wait_until)
+from cluster import (Cluster, Connection, DemoNode, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served,
+                     spawn, start_redis, stop, wait_until)
 from migrate import FAR_MS, LIBRARY, World, contents, fill
 
 QUORUM_DATABASE = 5
@@ -70,6 +70,15 @@ def nothing_is_acknowledged_that_was_not_written(source, _):
     check_equal(list(by_key(read_changes(source[0], "types"))), ["precious"], "the next run")
 
 
+def a_cut_off_line_spoils_no_other(source, _):
+    write(source[0], ("SET", "repeated", 1))
+    path = os.path.join(source.root, "appended.jsonl")
+    with open(path, "ab", buffering=0) as file:
+        file.write(b'{"event":"se')
+        subprocess.run(changes_command(source[0], "--once", "types"), stdout=file, stderr=subprocess.DEVNULL, timeout=60, check=True)
+    check_equal([json.loads(line)["key"] for line in read_text(path).splitlines()[1:]], ["repeated"], "the keys after the first line")
+
+
 def a_flush_is_a_reset(source, _):
     write(source[0], EVERYWHERE, ("FLUSHDB",), ("SET", "after", 1))
     lines = read_changes(source[0], "types")
@@ -93,6 +102,11 @@ def a_consumer_outlives_its_node(source, _):
 
 def only_a_named_consumer_stays(source, _):
     check("after" in by_key(read_changes(source[0])), "a new consumer gets the existing keys")
+    with subprocess.Popen(changes_command(source[0]), stdout=subprocess.PIPE, stderr=subprocess.DEVNULL,
+                          preexec_fn=lambda: signal.signal(signal.SIGHUP, signal.SIG_DFL)) as process:
+        process.stdout.readline()
+        process.send_signal(signal.SIGHUP)
+        process.communicate(timeout=60)
     check_equal([line.split()[0] for line in run(changes_command(source[0], "--list")).splitlines()], ["NAME", "types"], "the list")
     run(changes_command(source[0], "--delete", "types"))
     status, output = exit_of(changes_command(source[0], "--delete", "types"))
@@ -279,17 +293,41 @@ def a_restart_of_redis_is_noticed(source, _):
         stop(redis)
 
 
+def a_consumer_outlives_all_nodes_that_it_began_with(binary):
+    with Cluster(binary, 2, options={"partitions": 4, "n": 1, "r": 1, "w": 1}) as cluster:
+        path = os.path.join(cluster.root, "changes.jsonl")
+        process = spawn(changes_command(cluster[0], "moving"), path)
+        try:
+            wait_until(lambda: '"complete"' in read_text(path), "the consumer has begun")
+            last = DemoNode(cluster, 3)
+            os.makedirs(last.directory)
+            cluster.nodes.append(last)
+            last.launch([binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", last.name, "--data-dir", last.directory,
+                         "--client-listen", f"127.0.0.1:{last.port}", "--peer-listen", f"127.0.0.1:{last.peer_port}"])
+            last.wait_serving()
+            for node in cluster.nodes[:2]:
+                run([binary, "leave", "-p", str(last.port), node.name])
+                wait_until(node.has_ended, f"{node.name} has exited")
+                write(last, ("SET", f"after {node.name}", 1))
+                wait_until(lambda: f"after {node.name}" in read_text(path), lambda: f"the key is in: {read_text(path)}")
+        finally:
+            process.kill()
+            process.wait()
+
+
 def body():
     binary = arguments().ringfort
     with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as source, \
             Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}) as target:
-        run_claims([every_type_is_printed, nothing_is_acknowledged_that_was_not_written, a_flush_is_a_reset, a_consumer_outlives_its_node,
+        run_claims([every_type_is_printed, nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
+                    a_flush_is_a_reset, a_consumer_outlives_its_node,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
                     a_hot_large_key_delays_no_other_and_survives_a_kill, a_flush_is_followed,
                     an_unfinished_scan_deletes_the_keys_that_the_source_lacks, consumers_that_are_too_far_behind_get_everything,
                     an_emptied_target_gets_everything_again,
                     a_key_that_the_target_refuses_is_never_forgotten, a_cluster_does_not_follow_itself,
                     redis_is_a_target_while_a_source_node_fails, a_restart_of_redis_is_noticed], source, target)
+    run_claims([a_consumer_outlives_all_nodes_that_it_began_with], binary)
 
 
 if __name__ == "__main__":
