@@ -36,8 +36,9 @@ enum stage {
 struct task {
     struct changes_request *request;
     uint16_t partition;
-    uint16_t member;     /* The replica to ask first. */
-    uint64_t lag;        /* See struct polled_partition. */
+    uint16_t member; /* The replica to ask first. */
+    uint64_t lag;    /* This and the next: see struct polled_partition. */
+    uint32_t due_replicas;
     uint32_t keys_max;   /* Its share of the READ. */
     struct bytes given;  /* The cursor in the query. */
     struct bytes key;    /* Of the cursor's record. */
@@ -302,6 +303,11 @@ static void continue_reading(struct task *task)
         return;
     }
     dotset_release(&cursor.dots);
+    /* Any other replica would have to search its archive for the position again. */
+    int last = replica_index(request->env, task->partition, cursor.member);
+    if (cursor.block != 0 && last >= 0 && (task->due_replicas >> last & 1) != 0) {
+        task->member = cursor.member;
+    }
     task->has_gap = false;
     task->refusal = OUTCOME_DONE;
     task->forward = mem_alloc(sizeof(*task->forward));
@@ -507,6 +513,7 @@ static void on_due(void *context, uint64_t token, const void *answer)
             struct task *task = add_task(request, (first + i) % count);
             task->member = polled->member;
             task->lag = polled->lag;
+            task->due_replicas = polled->due_replicas;
         }
     }
     request->changes = ARENA_ARRAY(&request->arena, struct partition_changes, request->tasks_count);

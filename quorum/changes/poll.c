@@ -174,6 +174,10 @@ static void take(const struct env *env, struct poll *poll, uint16_t from,
         }
         struct polled_partition *polled = &poll->partitions[due->partition];
         polled->is_locked = polled->is_locked || due->is_locked;
+        int replica = replica_index(env, due->partition, from);
+        if (due->lag > 0 && replica >= 0) {
+            polled->due_replicas |= 1U << replica;
+        }
         if (due->lag > 0 && (!polled->is_due || due->sequence > polled->sequence)) {
             polled->is_due = true;
             polled->member = from;

@@ -19,6 +19,7 @@ struct polled_partition {
     uint16_t member;        /* A replica that can move it. */
     uint64_t sequence;      /* Of that replica's copy. */
     uint64_t lag;           /* The writes that it lacks; UINT64_MAX: all keys. */
+    uint32_t due_replicas;  /* Bit i: replica i can move its copy. */
 };
 
 /* Everything is borrowed for the duration of the callback. */

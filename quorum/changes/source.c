@@ -277,6 +277,18 @@ static void read_keys(struct page *page)
     }
 }
 
+/* Finding the keys and reading them each get this much time. */
+static uint64_t end_of_phase_ns(const struct env *env)
+{
+    return env->now.ns + env->config->request_timeout_ms * NS_PER_MS / 4;
+}
+
+static void begin_reading(struct page *page)
+{
+    page->stop_ns = end_of_phase_ns(page->source->env);
+    read_keys(page);
+}
+
 static struct changed_key *add_key(struct page *page, struct bytes key)
 {
     ASSERT(page->keys_count < page->keys_max);
@@ -366,13 +378,13 @@ static void on_log(void *context, uint64_t token, const void *answer)
         page->response.has_gap = true;
         respond(page, false /* has_moved */);
     } else if (!has_taken_all || log->is_last || !has_room) {
-        read_keys(page);
+        begin_reading(page);
     } else if (page->source->env->now.ns < page->stop_ns) {
         read_log(page, log->position);
     } else {
         page->block = log->position;
         page->is_cut_short = true;
-        read_keys(page);
+        begin_reading(page);
     }
 }
 
@@ -448,7 +460,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     }
     if (page->is_last || page->keys_count == page->keys_max || page->arena.used >= 2 * PAGE_BYTES ||
         ++page->scans_count == PAGE_SCANS_MAX || env->now.ns >= page->stop_ns) {
-        read_keys(page);
+        begin_reading(page);
     } else {
         scan(page);
     }
@@ -554,7 +566,7 @@ void change_source_on_request(struct change_source *source, uint16_t from,
         .origin = from,
         .partition = message->partition,
         .request = message->request,
-        .stop_ns = env->now.ns + env->config->request_timeout_ms * NS_PER_MS / 4,
+        .stop_ns = end_of_phase_ns(env),
         .keys_max = MAX(1U, MIN(request->keys_max, (uint32_t)PAGE_KEYS_MAX)),
     };
     arena_init(&page->arena, 4096);
