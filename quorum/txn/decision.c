@@ -287,7 +287,10 @@ static void send_outcome(struct txn_decision *decision, uint16_t only)
         send_to(decisions, header->id.coordinator, learn);
     }
     decision->is_sending = false;
-    wake_in(decision, (awaits_live ? RESEND_MS : ABSENT_MS) * NS_PER_MS);
+    /* A member that returns again and again must not put off the resend to the others. */
+    uint64_t at_ns = decisions->env->now.ns + (awaits_live ? RESEND_MS : ABSENT_MS) * NS_PER_MS;
+    pending_wake_at(decisions->env, &decision->pending,
+                    only == QUORUM_MEMBER_NONE ? at_ns : MIN(at_ns, decision->pending.wake_ns));
     evaluate(decision);
 }
 
