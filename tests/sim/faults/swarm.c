@@ -468,6 +468,9 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
         profile == PROFILE_CACHES || (options->profile == PROFILE_RANDOM &&
                                       profile != PROFILE_REGIONS && options->seed % 5 == 2);
     swarm->has_consumer = profile == PROFILE_CHANGES;
+    if (swarm->has_consumer) { /* The reads of one page must fit in the queue of a connection. */
+        swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 64U << 10);
+    }
     swarm->has_scans = profile == PROFILE_SCANS || swarm->has_consumer;
     limit_silent_loss(swarm);
     draw_leaving(swarm);
