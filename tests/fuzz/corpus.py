@@ -688,6 +688,11 @@ def seeds_collection():
         seed("collection", 10, kind, tag, varint(500), packed(b"group", b"key"), packed(b"LPUSH", b"key", b"x"))
 
 
+def seeds_backup():
+    seed("backup", 0)  # corpus/backup has the records of real backups.
+    seed("backup", 1)
+
+
 def seeds_sketch():
     sparse, dense = b"HYLL\x01" + bytes(10) + b"\x80", b"HYLL" + bytes(12)
     for runs in (b"\x7f\xff", b"\x7f\xfa\x00\xff", b"\x7f\xff\x80", b"\x7f", b"", b"\x3f" * 256, b"\x83" * 4096):
