@@ -19,10 +19,12 @@ enum {
     ENDED_MAX = 4096,   /* Far more collections than the page collector works on at once. */
     CHECK_MS = 1000,    /* Between two checks of the ages. */
     READ_LEASE_S = 600, /* An undo counts as running for at most this long after a read. */
+    GATHER_MS = 200,    /* The flushes that are given up within this time are deleted together. */
     PAUSE_MS = 10,
-    PAUSE_SHORT_MS = 1, /* The pause while the disk is short of space. */
-    WORK_MAX = 2000,    /* The entries that are deleted between two pauses. */
-    SEEK_WORK = 8,      /* A scan counts as this many entries more. */
+    PAUSE_SHORT_MS = 1,   /* The pause while the disk is short of space. */
+    GIVEN_UP_MAX = 65536, /* No flush is kept while more than these await their deletion. */
+    WORK_MAX = 2000,      /* The entries that are deleted between two pauses. */
+    SEEK_WORK = 8,        /* A scan counts as this many entries more. */
     DELETE_BYTES_MAX = 8 * 1024 * 1024,
     REPLY_BYTES_MAX = 512 * 1024,
     REPLY_ENTRIES_MAX = 4096,
@@ -34,7 +36,7 @@ enum {
 
 struct kept_entry {
     struct kept_flush flush;
-    struct list link;    /* In its partition, by arrival, or in `given_up`. */
+    struct list link;    /* In its partition, by arrival, or given up. */
     uint64_t sequence;   /* The batch of the last change of the state. */
     uint64_t saved_size; /* The `stored_size` in the meta record. */
     bool may_have_entries;
@@ -91,6 +93,7 @@ void kept_flushes_init(struct kept_flushes *kept, struct health *health)
         list_init(&kept->partitions[p].flushes);
     }
     list_init(&kept->given_up);
+    list_init(&kept->deleting);
     list_init(&kept->scans);
     buf_init(&kept->scratch, SIZE_MAX);
     buf_init(&kept->from_key, SIZE_MAX);
@@ -111,6 +114,9 @@ void kept_flushes_release(struct kept_flushes *kept)
         }
     }
     LIST_FOR_SAFE (link, next, &kept->given_up) {
+        entry_free(entry_at(link));
+    }
+    LIST_FOR_SAFE (link, next, &kept->deleting) {
         entry_free(entry_at(link));
     }
     LIST_FOR_SAFE (link, next, &kept->scans) {
@@ -216,7 +222,8 @@ static void give_up(struct kept_flushes *kept, struct kept_entry *entry)
     list_remove(&entry->link);
     list_push_back(&kept->given_up, &entry->link);
     kept->given_up_count++;
-    wake(kept, PAUSE_MS);
+    kept->given_up_sequence = entry->sequence;
+    wake(kept, GATHER_MS);
 }
 
 static void give_up_all(struct kept_flushes *kept)
@@ -333,68 +340,100 @@ static void check_ages(struct kept_flushes *kept)
     }
 }
 
+/* -- Deleting entries. One range covers all given-up flushes up to the next one that is kept. */
+
+/* Choose the range with the lowest numbers, and move its flushes to `deleting`. */
+static void begin_range(struct kept_flushes *kept)
+{
+    uint64_t first = UINT64_MAX, next_kept = UINT64_MAX;
+
+    LIST_FOR (link, &kept->given_up) {
+        first = MIN(first, entry_at(link)->flush.number);
+    }
+    for (uint32_t p = 0; p < kept->env->options.partitions_count; p++) {
+        LIST_FOR (link, &kept->partitions[p].flushes) {
+            uint64_t number = entry_at(link)->flush.number;
+            next_kept = number > first ? MIN(next_kept, number) : next_kept;
+        }
+    }
+    kept->last_number = first;
+    LIST_FOR_SAFE (link, next, &kept->given_up) {
+        const struct kept_flush *flush = &entry_at(link)->flush;
+        /* A damaged name can give a number above those of the flushes to come. */
+        if (flush->number == first ||
+            (flush->number < next_kept && flush->number <= kept->number)) {
+            kept->last_number = MAX(kept->last_number, flush->number);
+            kept->deleting_size += flush->stored_size;
+            list_remove(link);
+            list_push_back(&kept->deleting, link);
+        }
+    }
+    buf_clear(&kept->from_key);
+    buf_put_bytes(&kept->from_key, kept_entry_key(&kept->env->step, first, (struct bytes){0}));
+}
+
 static void delete_next(struct kept_flushes *kept);
 
 static void on_deletion_scan(void *context, uint64_t id, enum err err,
                              const struct quorum_scanned *entries, size_t count, bool more)
 {
     struct kept_flushes *kept = context;
-    struct kept_entry *entry = entry_at(kept->given_up.next);
     uint64_t size = 0;
 
-    ASSERT(entry->flush.number == id);
-    kept->is_deleting = false;
-    buf_clear(&kept->from_key);
-    if (err != OK) { /* The other flushes go first. */
-        list_remove(&entry->link);
-        list_push_back(&kept->given_up, &entry->link);
+    (void)id;
+    kept->is_scanning = false;
+    if (err != OK) {
         vnodes_notify_scan_failed(kept->health->vnodes, err);
         wake(kept, CHECK_MS);
         return;
     }
+    bool defers = group_commit_defer(kept->health->commit, true);
     for (size_t i = 0; i < count; i++) {
         group_commit_put(kept->health->commit, QUORUM_FAMILY_HINT, entries[i].key, NULL);
         size += entries[i].key.size + entries[i].value.size;
     }
     kept->work += (uint32_t)count + SEEK_WORK;
-    more = more && count > 0;
-    size = more ? MIN(size, entry->flush.stored_size) : entry->flush.stored_size;
-    entry->flush.stored_size -= size;
-    kept->stored_size -= size;
-    if (more) {
+    if (more && count > 0) {
+        buf_clear(&kept->from_key);
         buf_put_bytes(&kept->from_key, entries[count - 1].key);
         buf_put_u8(&kept->from_key, 0);
     } else {
-        put_description(kept, id, NULL);
-        entry_free(entry);
-        kept->given_up_count--;
+        size = kept->deleting_size;
+        LIST_FOR_SAFE (link, next, &kept->deleting) {
+            put_description(kept, entry_at(link)->flush.number, NULL);
+            entry_free(entry_at(link));
+            kept->given_up_count--;
+        }
     }
+    (void)group_commit_defer(kept->health->commit, defers);
+    size = MIN(size, kept->deleting_size);
+    kept->deleting_size -= size;
+    kept->stored_size -= size;
     delete_next(kept);
 }
 
 /* Start the next scan for entries to delete, or set the timer. */
 static void delete_next(struct kept_flushes *kept)
 {
-    struct arena *step = &kept->env->step;
-
-    if (kept->is_deleting || list_empty(&kept->given_up)) {
+    if (kept->is_scanning || kept->given_up_count == 0) {
         return;
     }
-    const struct kept_entry *entry = entry_at(kept->given_up.next);
-    uint64_t number = entry->flush.number;
     /* A scan would miss the entries in the open batch. */
-    if (kept->work >= WORK_MAX || entry->sequence == kept->health->commit->sequence) {
+    if (kept->work >= WORK_MAX || (list_empty(&kept->deleting) &&
+                                   kept->given_up_sequence == kept->health->commit->sequence)) {
         wake(kept, is_disk_short(kept) ? PAUSE_SHORT_MS : PAUSE_MS);
         return;
     }
-    kept->is_deleting = true;
+    if (list_empty(&kept->deleting)) {
+        begin_range(kept);
+    }
+    const struct bytes to =
+        kept_entry_key(&kept->env->step, kept->last_number, BYTES_LITERAL("\xff"));
+    kept->is_scanning = true;
     range_scan_family(kept->env, QUORUM_FAMILY_HINT,
-                      (struct scan_waiter){on_deletion_scan, kept, number},
-                      (struct scan_range){kept->from_key.size > 0
-                                              ? buf_bytes(&kept->from_key)
-                                              : kept_entry_key(step, number, (struct bytes){0}),
-                                          kept_entry_key(step, number, BYTES_LITERAL("\xff")),
-                                          WORK_MAX - kept->work, DELETE_BYTES_MAX});
+                      (struct scan_waiter){on_deletion_scan, kept, 0},
+                      (struct scan_range){buf_bytes(&kept->from_key), to, WORK_MAX - kept->work,
+                                          DELETE_BYTES_MAX});
 }
 
 static void on_timer(void *context, struct timer *timer)
@@ -468,8 +507,7 @@ static struct kept_entry *begin(struct kept_flushes *kept, struct bytes key,
     if (has_arrived(kept, key, version->timestamp, KEPT_IMPLIED) ||
         version->timestamp < kept->given_up_before ||
         is_too_old(env, version->timestamp, wall_ms) || !is_trusted(kept, partition) ||
-        is_disk_short(kept) ||
-        kept->given_up_count > KEPT_PER_PARTITION_MAX * env->options.partitions_count) {
+        is_disk_short(kept) || kept->given_up_count > GIVEN_UP_MAX) {
         return NULL;
     }
     make_room(kept, partition);

@@ -48,9 +48,13 @@ struct kept_flushes {
 
     /* The deletion of entries. */
     struct list given_up;
-    uint32_t given_up_count;
-    struct buf from_key; /* Where the first flush of `given_up` continues; empty: at its start. */
-    bool is_deleting;    /* A scan is in flight. */
+    struct list deleting; /* The given-up flushes in the range from `from_key` to `last_number`. */
+    uint32_t given_up_count;    /* In both lists. */
+    uint64_t given_up_sequence; /* The batch in which a flush was last given up. */
+    uint64_t deleting_size;     /* What the range still adds to `stored_size`. */
+    struct buf from_key;
+    uint64_t last_number;
+    bool is_scanning;
     uint32_t work;       /* The entries since the last pause. */
     uint64_t checked_ns; /* When the ages were last checked. */
 };
