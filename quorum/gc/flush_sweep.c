@@ -24,6 +24,7 @@ enum {
     KEYS_BUSY_MAX = 100, /* That limit while clients are active. */
     KEYS_FIRST = 16,     /* The keys of the first scan. */
     SEEK_KEYS = 3,       /* A scan counts as this many keys more. */
+    COPY_BYTES = 8192,   /* So many bytes that are set aside for an undo count as a key. */
     PAUSE_MS = 10,
     WRITTEN_MS = 1, /* The wait for the open batch to close. */
     IDLE_MS = 250,  /* The polling interval while nothing is due. */
@@ -185,6 +186,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
 {
     struct flush_sweep *flush = context;
     uint32_t flushed = 0;
+    size_t copied = 0;
 
     (void)id;
     buf_clear(&flush->from_key);
@@ -200,6 +202,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     for (size_t i = 0; i < count; i++) {
         if (key_has_slot(entries[i].key) && is_flushed(flush, key_database(entries[i].key))) {
             flushed++;
+            copied += flush->sweep->store->kept->count > 0 ? entries[i].value.size : 0;
             read_entry(flush, &entries[i]);
         }
     }
@@ -207,7 +210,7 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
         continue_after(flush, entries[count - 1].key);
     }
     flush->scan_max = MAX(1 + 2 * flushed, flushed == count ? flush->scan_max : 0);
-    flush->work += (uint32_t)count + SEEK_KEYS;
+    flush->work += (uint32_t)(count + copied / COPY_BYTES) + SEEK_KEYS;
     count_down(flush);
 }
 
@@ -275,7 +278,7 @@ static void advance(struct flush_sweep *flush)
         }
     }
     if (flush->work >= keys_max) {
-        sleep_ms(flush, PAUSE_MS);
+        sleep_ms(flush, (uint64_t)PAUSE_MS * (flush->work / keys_max));
         return;
     }
     partition_slots(env, flush->partition, &first, &end);
