@@ -486,8 +486,7 @@ MESSAGE(32, CHUNK_REQUEST, chunk_request, NO_KEY, EPOCH_FENCED,
 MESSAGE(33, CHUNK, chunk, NO_KEY, EPOCH_ANY,
         pending_on_response, &quorum->env, true,
     FIELD_BYTES(2, last)             /* The end of the range, as a cursor, unless `complete`. */
-    /* All that the sender holds, encoded as in a snapshot. Each is actor u64, counter u64,
-     * timestamp u64, database u8 and the set of deleted dots. */
+    /* All that the sender holds, encoded as in a snapshot. See range_tombstone_put. */
     FIELD_BYTES(3, range_tombstones)
     FIELD_POINTER(4, message_digests, digests) /* In place of keys. */
     /* A dot in this set that no key holds was replaced. */

@@ -7,7 +7,7 @@
  *     partition     epoch varint | copied epoch varint | old set | new set | trust u8
  *                   | unless the trust is 0: vector | stored | count varint | range tombstones
  *     set           count u8 | r u8 | w u8 | members, u16 each
- *     range tombstone   dot (u64, u64) | timestamp u64 | database u8 | dot set
+ *     range tombstone   see range_tombstone_put
  *     orphan        dot (u64, varint) | size varint | key
  *     entry         attempt id | has yes u8 | outcome u8 | accepted u8 | its ballot varint
  *                   | count varint | segments, u64 each | unless the count is 0: size varint |
