@@ -43,21 +43,17 @@ static void add_address(struct nodes *nodes, char *address)
         !parse_digits(colon + 1, strlen(colon + 1), &port) || port == 0 || port > UINT16_MAX) {
         return;
     }
+    struct nodes_entry *entry = &nodes->entries[nodes->count];
     bool has_brackets = address[0] == '[';
     colon[has_brackets ? -1 : 0] = '\0';
-    for (unsigned i = 0; i < nodes->count; i++) {
-        if (nodes->entries[i].port == (int)port &&
-            strcmp(nodes->entries[i].host, address + has_brackets) == 0) {
-            return;
-        }
-    }
-    struct nodes_entry *entry = &nodes->entries[nodes->count++];
+    *entry = (struct nodes_entry){.port = (int)port};
     snprintf(entry->host, sizeof(entry->host), "%s", address + has_brackets);
-    entry->port = (int)port;
+    nodes->count +=
+        entry->port != nodes->entries[0].port || strcmp(entry->host, nodes->entries[0].host) != 0;
 }
 
-/* Add all members but the answering node, which is known by the address that the user gave, and
- * the routers, which often listen only on their own machines. */
+/* Add all members but the answering node, whose address is known, and the routers, which often
+ * listen only on their own machines. */
 static void add_members(struct nodes *nodes, const char *json)
 {
     char id[NODES_ID_SIZE], address[NODES_HOST_SIZE];
@@ -166,14 +162,18 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
     return nodes->error[0] == '\0';
 }
 
-void nodes_add_new_members(struct nodes *nodes, struct redis_client *client)
+unsigned nodes_refresh(struct nodes *nodes, unsigned index, struct redis_client *client)
 {
     redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
 
     if (reply != NULL && reply->type == REDIS_REPLY_STRING) {
+        nodes->entries[1] = nodes->entries[index];
+        index = MIN(index, 1U);
+        nodes->count = index + 1;
         add_members(nodes, reply->str);
     }
     freeReplyObject(reply);
+    return index;
 }
 
 bool nodes_require_ringfort(struct nodes *nodes)
@@ -215,8 +215,8 @@ int nodes_choose(const struct nodes *nodes, unsigned preferred, uint64_t now_ms)
 
 static bool is_same_cluster(const struct nodes *nodes, struct redis_client *client)
 {
-    if (nodes->is_redis || nodes->data_id[0] == '\0') {
-        return true;
+    if (nodes->is_redis || nodes->data_id[strspn(nodes->data_id, "0")] == '\0') {
+        return true; /* The id cannot be read, or the cluster had none yet. */
     }
     redisReply *reply = redis_client_command(client, "RF.STATUS JSON");
     bool is_same = reply != NULL && reply->type == REDIS_REPLY_STRING &&

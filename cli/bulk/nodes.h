@@ -38,9 +38,10 @@ struct nodes {
  * `nodes->error` set if it does not answer or refuses the client. */
 MUST_CHECK bool nodes_init(struct nodes *nodes, const char *host, int port,
                            const struct redis_client_options *options);
-/* Add the members that have joined since, as far as there is room. `client` is connected to a node.
- * Nothing is added if the request fails. */
-void nodes_add_new_members(struct nodes *nodes, struct redis_client *client);
+/* Replace the list by the present members, as the node at `index` names them through `client`, and
+ * return the new index of that node. The first entry stays. If the node does not answer, nothing
+ * changes, and the next use of `client` reports that. */
+unsigned nodes_refresh(struct nodes *nodes, unsigned index, struct redis_client *client);
 /* Return false with `nodes->error` set if the server is not a Ringfort node. */
 MUST_CHECK bool nodes_require_ringfort(struct nodes *nodes);
 /* Return the first node from index `preferred` on that is not avoided. If all are, return one that

@@ -16,6 +16,7 @@ enum {
     TIMEOUT_MIN_MS = 5000, /* The timeout doubles with each failure of a request. */
     TIMEOUT_MAX_MS = 60 * 1000,
     RETRY_MS = 200,
+    REFRESH_MS = 1000, /* A consumer can outlive all the members that it knew at first. */
     INTERRUPTED_ATTEMPTS = 3,
     WINDOW_SIZE = 4 << 20, /* The values that are fetched together. */
     TOKEN_SIZE_MAX = 64 << 20,
@@ -28,6 +29,7 @@ struct consumer {
     struct redis_client *client; /* NULL while there is no connection. */
     unsigned node;               /* The node of the connection, or the one to try next. */
     struct buf token;            /* Of the last batch, until it is acknowledged. */
+    uint64_t refreshed_ms;       /* When the list of nodes was last renewed. */
 };
 
 /* Commands that are sent and repeated together. */
@@ -146,9 +148,6 @@ static bool open_connection(struct consumer *consumer)
     if (node >= 0) {
         consumer->node = (unsigned)node;
         consumer->client = nodes_connect(&consumer->nodes, consumer->node, 0, &is_denied);
-    }
-    if (consumer->client != NULL) {
-        nodes_add_new_members(&consumer->nodes, consumer->client);
     }
     return consumer->client != NULL;
 }
@@ -524,6 +523,10 @@ bool consumer_read(struct consumer *consumer, unsigned block_ms, struct change_v
 
     ASSERT(block_ms < TIMEOUT_MIN_MS);
     buf_clear(&consumer->token);
+    if (consumer->client != NULL && progress_now_ms() >= consumer->refreshed_ms + REFRESH_MS) {
+        consumer->node = nodes_refresh(&consumer->nodes, consumer->node, consumer->client);
+        consumer->refreshed_ms = progress_now_ms();
+    }
     redisReply *reply = call_changes(consumer, "READ", block, block_ms > 0 ? 2 : 0);
     bool is_done = reply != NULL && expect(consumer, "RF.CHANGES READ", reply, REDIS_REPLY_ARRAY);
     if (is_done && (reply->elements < 3 || reply->element[1]->type != REDIS_REPLY_INTEGER ||

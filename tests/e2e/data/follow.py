@@ -10,7 +10,7 @@ import sys
 import threading
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Cluster, Connection, DemoNode, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served,
+from cluster import (Cluster, Connection, Error, arguments, check, check_equal, exit_of, main, read_text, run, run_claims, served,
                      spawn, start_redis, stop, wait_until)
 from migrate import FAR_MS, LIBRARY, World, contents, fill
 
@@ -294,22 +294,22 @@ def a_restart_of_redis_is_noticed(source, _):
 
 
 def a_consumer_outlives_all_nodes_that_it_began_with(binary):
-    with Cluster(binary, 2, options={"partitions": 4, "n": 1, "r": 1, "w": 1}) as cluster:
+    def status_calls():
+        with cluster[0].connect() as client:
+            return client.info("commandstats").get("cmdstat_rf.status", "").partition(",")[0]
+
+    with Cluster(binary, 1, options={"partitions": 4}) as cluster:
         path = os.path.join(cluster.root, "changes.jsonl")
         process = spawn(changes_command(cluster[0], "moving"), path)
         try:
             wait_until(lambda: '"complete"' in read_text(path), "the consumer has begun")
-            last = DemoNode(cluster, 3)
-            os.makedirs(last.directory)
-            cluster.nodes.append(last)
-            last.launch([binary, "join", f"127.0.0.1:{cluster[0].port}", "--node-name", last.name, "--data-dir", last.directory,
-                         "--client-listen", f"127.0.0.1:{last.port}", "--peer-listen", f"127.0.0.1:{last.peer_port}"])
-            last.wait_serving()
-            for node in cluster.nodes[:2]:
-                run([binary, "leave", "-p", str(last.port), node.name])
-                wait_until(node.has_ended, f"{node.name} has exited")
-                write(last, ("SET", f"after {node.name}", 1))
-                wait_until(lambda: f"after {node.name}" in read_text(path), lambda: f"the key is in: {read_text(path)}")
+            second = cluster.add_node()
+            calls = status_calls()
+            wait_until(lambda: status_calls() != calls, "the consumer asks for the members")
+            run([binary, "leave", "-p", str(second.port), "--force", "n1"])
+            wait_until(cluster[0].has_ended, "n1 has exited")
+            write(second, ("SET", "after", 1))
+            wait_until(lambda: '"key":"after"' in read_text(path), lambda: f"the key is in: {read_text(path)}")
         finally:
             process.kill()
             process.wait()

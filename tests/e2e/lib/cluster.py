@@ -533,16 +533,20 @@ class Cluster:
 
     def add_router(self):
         """Join a node of weight 0 that has the cluster's request timeout, and wait until it reaches all members."""
+        return self.add_node("--weight", "0", "--request-timeout-ms", str(self.options["request-timeout-ms"]))
+
+    def add_node(self, *options):
+        """Join a node, and wait until it reaches all members."""
         node = DemoNode(self, len(self.nodes) + 1)
         node.log = os.path.join(self.root, f"{node.name}.log")
-        node.command = [self.binary, "join", f"127.0.0.1:{self[0].port}", "--node-name", node.name, "--weight", "0",
+        node.command = [self.binary, "join", f"127.0.0.1:{self[0].port}", "--node-name", node.name,
                         "--data-dir", node.directory, "--client-listen", f"127.0.0.1:{node.port}",
-                        "--peer-listen", f"127.0.0.1:{node.peer_port}",
-                        "--request-timeout-ms", str(self.options["request-timeout-ms"])]
+                        "--peer-listen", f"127.0.0.1:{node.peer_port}", *options]
         self.nodes.append(node)
         node.launch(node.command)
         node.wait_serving()
         wait_until(lambda: node.live_count() == len(self.nodes), f"{node.name} reaches all members")
+        return node
 
     def wait_all_live(self, seconds=START_S):
         """Wait until every node sees all nodes alive."""
