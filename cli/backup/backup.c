@@ -155,12 +155,13 @@ static enum result begin_layers(struct layer_run *run)
         return RESULT_FAILED;
     }
     int64_t newest_ms = layers->count > 0 ? layers->items[layers->count - 1].name.time_ms : 0;
+    int64_t taken_ms = snapshot_sources_time_ms(sources);
     run->name =
-        (struct layer_name){.time_ms = MAX(sources->wall_ms, MAX(newest_ms, layers->last_ms) + 1),
+        (struct layer_name){.time_ms = MAX(taken_ms, MAX(newest_ms, layers->last_ms) + 1),
                             .id = random << LAYER_STEP_BITS,
                             .base_id = run->base != NULL ? run->base->name.id : 0,
                             .is_encrypted = location_options(backup->location)->key_path != NULL};
-    if (run->name.time_ms > sources->wall_ms + CLOCK_SLACK_MS) {
+    if (run->name.time_ms > taken_ms + CLOCK_SLACK_MS) {
         (void)location_report(backup->location,
                               "warning: %s has a snapshot from the future, so this one gets a "
                               "wrong time too; correct the clocks, or use another location",

@@ -33,7 +33,7 @@ struct manifest_segment {
 struct manifest {
     uint8_t cluster_id[MANIFEST_CLUSTER_ID_SIZE];
     uint64_t hold;        /* Identifies the backup to the cluster. */
-    int64_t wall_ms;      /* When the snapshot was taken, in Unix ms. */
+    int64_t wall_ms;      /* The time by which its keys expire, in Unix ms. */
     int64_t previous_ms;  /* The TIME of the last complete layer before the run, or 0. */
     uint64_t files_count; /* The data files that the chain had when the layer was written. */
     struct bytes users;   /* The lines of RF.USERS. */

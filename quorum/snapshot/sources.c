@@ -5,6 +5,8 @@
 #include "quorum/txn/apply.h"
 #include "quorum/vnode/range_tombstone.h"
 
+#include <stdlib.h>
+
 enum { NEAR_SLACK_US = 5000 }; /* A round trip that is longer by less than this is as good. */
 
 void snapshot_sources_init(struct snapshot_sources *sources, unsigned count)
@@ -61,6 +63,29 @@ const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned sour
     sources->wall_ms = MIN(sources->wall_ms, added.wall_ms);
     memcpy(sources->cluster_id, added.cluster_id, sizeof(added.cluster_id));
     return NULL;
+}
+
+static int compare_times(const void *left, const void *right)
+{
+    int64_t a = *(const int64_t *)left, b = *(const int64_t *)right;
+
+    return (a > b) - (a < b);
+}
+
+int64_t snapshot_sources_time_ms(const struct snapshot_sources *sources)
+{
+    int64_t *times = mem_alloc_zero(sources->count, sizeof(*times));
+    size_t count = 0;
+
+    for (unsigned i = 0; i < sources->count; i++) {
+        if (sources->descriptions[i].partitions_count != 0) {
+            times[count++] = sources->descriptions[i].wall_ms;
+        }
+    }
+    qsort(times, count, sizeof(*times), compare_times);
+    int64_t time_ms = count > 0 ? times[(count - 1) / 2] : sources->wall_ms;
+    mem_free(times);
+    return time_ms;
 }
 
 void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source)

@@ -60,6 +60,9 @@ void snapshot_sources_release(struct snapshot_sources *sources);
  * description is malformed, is from another cluster, or repeats a member. */
 const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned source,
                                  struct bytes description);
+/* Return when the snapshot was taken, in Unix ms: the lower median of the times of the sources in
+ * use, which one wrong clock among three does not move. */
+int64_t snapshot_sources_time_ms(const struct snapshot_sources *sources);
 /* Make all copies of a source unusable. Its epochs still count. */
 void snapshot_sources_exclude(struct snapshot_sources *sources, unsigned source);
 /* Return the usable copies of a partition: those of its replicas in the latest epoch. */

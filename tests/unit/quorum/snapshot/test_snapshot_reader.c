@@ -794,8 +794,7 @@ static bool on_end(void *context, uint16_t partition, struct bytes cursor)
 }
 
 /* Return the values of x, y and z, or '.' if not visited, and then the replaced databases. */
-static const char *add_increment(struct chain *chain, struct txn_cluster *cluster,
-                                 struct plan plan)
+static const char *add_increment(struct chain *chain, struct txn_cluster *cluster, struct plan plan)
 {
     backup_init(&chain->backup, cluster, plan);
     memset(chain->backup.values, '.', sizeof(chain->backup.values));
@@ -806,8 +805,7 @@ static const char *add_increment(struct chain *chain, struct txn_cluster *cluste
     backup_release(&chain->backup);
     return chain->replaced == SNAPSHOT_WHOLE
                ? arena_printf(&cluster->arena, "%.3s whole", chain->backup.values)
-               : arena_printf(&cluster->arena, "%.3s %x", chain->backup.values,
-                              chain->replaced);
+               : arena_printf(&cluster->arena, "%.3s %x", chain->backup.values, chain->replaced);
 }
 
 TEST(an_increment_has_only_the_changes_even_if_a_tombstone_was_collected)
@@ -882,6 +880,17 @@ TEST(a_partition_comes_whole_once_if_a_copy_may_have_an_unlisted_orphan)
     txn_cluster_free(cluster);
 }
 
+TEST(one_wrong_clock_does_not_move_the_time_of_a_snapshot)
+{
+    struct snapshot_description descriptions[] = {{.partitions_count = 1, .wall_ms = 9000},
+                                                  {.partitions_count = 1, .wall_ms = 10},
+                                                  {.wall_ms = 0},
+                                                  {.partitions_count = 1, .wall_ms = 500}};
+    const struct snapshot_sources sources = {descriptions, .count = 4, .wall_ms = 10};
+
+    ck_assert_int_eq(snapshot_sources_time_ms(&sources), 500);
+}
+
 UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others,
           malformed_or_excessive_options_are_refused,
           an_increment_has_only_the_changes_even_if_a_tombstone_was_collected,
@@ -905,4 +914,5 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           a_range_tombstone_deletes_the_keys_of_a_replica_that_missed_it,
           a_corrupt_record_counts_toward_no_quorum,
           a_malformed_repeated_or_foreign_description_is_refused,
+          one_wrong_clock_does_not_move_the_time_of_a_snapshot,
           a_handoff_needs_both_sets_in_the_latest_epoch)
