@@ -26,7 +26,7 @@ install(FILES grafana/ringfort.json DESTINATION share/ringfort/grafana)
 install(TARGETS check_history list_pages skew DESTINATION ${chaos})
 install(PROGRAMS ${CMAKE_SOURCE_DIR}/tests/chaos/run DESTINATION ${chaos})
 file(GLOB scripts CONFIGURE_DEPENDS ${CMAKE_SOURCE_DIR}/tests/chaos/*.py)
-list(FILTER scripts EXCLUDE REGEX "/(alarms|long_cut|smoke|users_test)\\.py$") # The tests of the scripts.
+list(FILTER scripts EXCLUDE REGEX "/(alarms|copies_test|long_cut|smoke|users_test)\\.py$") # The tests of the scripts.
 install(FILES ${scripts} ${CMAKE_SOURCE_DIR}/tests/e2e/lib/cluster.py DESTINATION ${chaos})
 file(CREATE_LINK ../${chaos}/run ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos SYMBOLIC)
 install(FILES ${CMAKE_CURRENT_BINARY_DIR}/ringfort-chaos DESTINATION bin)

@@ -18,10 +18,13 @@ if(TARGET ringfort)
   add_test(NAME chaos_users
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/users_test.py $<TARGET_FILE:ringfort>
             $<TARGET_FILE:check_history>)
+  add_test(NAME chaos_copies
+    COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/copies_test.py $<TARGET_FILE:ringfort>
+            $<TARGET_FILE:check_history>)
   add_test(NAME chaos_long_cut
     COMMAND ${E2E_PYTHON} -B ${CMAKE_CURRENT_SOURCE_DIR}/long_cut.py $<TARGET_FILE:ringfort>)
-  set_tests_properties(chaos_smoke chaos_users chaos_long_cut PROPERTIES TIMEOUT 300)
+  set_tests_properties(chaos_smoke chaos_users chaos_copies chaos_long_cut PROPERTIES TIMEOUT 300)
   long(80 chaos_smoke)
-  long(35 chaos_users)
+  long(35 chaos_users chaos_copies)
   waits(25 chaos_long_cut)
 endif()

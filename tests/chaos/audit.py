@@ -16,6 +16,7 @@ from base import Error, Failed, fields, shown
 from client import OK, UNREACHED, outcome_of
 from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from collection_load import names_of, unpadded
+from copy_checks import CopyAudit
 from finding import Finding
 from records import Members, history_text
 from transactions import check_holds, check_ids, check_totals, total_of
@@ -352,6 +353,8 @@ class Audit:
         check_linearizable(load.registers.histories, self.checker, self.history_path(), self.finding(
             "SET, GET and DEL are linearizable (check_history)"))
         self.check_status(self.finding("every node serves, sees all others, has all quorums (RF.STATUS)"))
+        if chaos.copies:
+            CopyAudit(chaos.copies, self.finding).run()
 
     def check_transactions(self, records, nodes):
         for node in nodes:
@@ -366,8 +369,9 @@ class Audit:
         audit_queue(records, nodes[-1], self.finding("the queue delivered each element at most once and lost none"))
         self.findings.append(records.set_finding)
         audit_sets(records, nodes, records.set_finding)
-        self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "list_pages"),
-                                 self.finding("no page of a deleted collection is left (list_pages)"))
+        if not self.chaos.copies:  # Their collections are still needed.
+            self.pages = audit_pages(records, nodes, os.path.join(os.path.dirname(self.checker), "list_pages"),
+                                     self.finding("no page of a deleted collection is left (list_pages)"))
 
     def check_regional(self, records, nodes):
         check_regional_phases(self.chaos, records.rows(), self.finding("regions with a majority served regional requests"))

@@ -18,5 +18,6 @@ else:
     sys.path.insert(0, os.path.join(HERE, "..", "e2e", "lib"))
 
 # pylint: disable=unused-import,wrong-import-position
+from cluster import Cluster as DemoCluster  # noqa: E402,F401
 from cluster import (Error, Failed, Node, Reader, check, count, encode, fields,  # noqa: E402,F401
-                     read_text, shown, tail, wait_until)
+                     read_text, served, shown, start_redis, stop, tail, wait_until)

@@ -6,10 +6,11 @@ Every fault goes through a method of Chaos, which records it with a timestamp fo
 import contextlib
 import os
 import random
+import signal
 import subprocess
 import time
 
-from base import Failed, check
+from base import Failed, check, served, tail, wait_until
 from client import OK
 
 WHOLE_S = 60   # Time limit for the cluster to become healthy and finish handoff after healing.
@@ -52,6 +53,7 @@ class Chaos:
     def __init__(self, cluster, load, seed, phase_s):
         self.cluster = cluster
         self.load = load
+        self.copies = None  # The backup and the followers (copies.py), if they run.
         self.nodes = cluster.nodes
         self.everyone = [node.index for node in cluster.members()]  # Current members.
         self.leaving = {}  # Node index -> its running `ringfort leave` process.
@@ -63,6 +65,7 @@ class Chaos:
         self.phases = []
         self.cuts = {}
         self.paused, self.frozen, self.dead, self.skewed = set(), set(), set(), set()
+        self.paused_tools = set()
         self.slowed = False
         self.healed_s = 0.0  # Longest time that the cluster took to become healthy.
 
@@ -151,6 +154,8 @@ class Chaos:
                 took = time.monotonic() - begin
                 self.healed_s = max(self.healed_s, took)
                 self.say(f"the cluster is healthy, {took:.1f} s after healing began")
+        if self.copies:
+            self.copies.collect_canaries(renews=True)
         with self.phase(description, serves=self.everyone, seconds=self.calm_s if seconds is None else seconds,
                         regional=self.everyone) as phase:
             phase.is_calm = True  # Its victims stay, because their clients may still hold broken connections.
@@ -259,21 +264,27 @@ class Chaos:
             self.say(f"{self.name(index)} has left")
         self.leaving = {}
 
-    def remove_region(self, name):
-        """Remove the dead nodes of a region, all at the same time, and then its replica count."""
-        gone = self.region(name)
+    def _run_commands(self, *commands):
+        for words, process in [(words, self._start_command(self.nodes[self.everyone[0]], *words)) for words in commands]:
+            output, _ = process.communicate(timeout=2 * WHOLE_S)
+            check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")
+            self.say(f"ringfort {' '.join(words)} has finished")
+
+    def remove(self, *gone):
+        """Remove dead nodes, all at the same time."""
+        self.hit()
         self.everyone = self.others(*gone)
-        self.load.regional.lost.add(name)
-        counts = ",".join(f"{other}={count}" for other, count in self.cluster.regions.items() if other != name)
-        by = self.nodes[self.everyone[0]]
-        for commands in ([("remove", "--force", self.name(index)) for index in gone], [("set-n", "--force", counts)]):
-            for words, process in [(words, self._start_command(by, *words)) for words in commands]:
-                output, _ = process.communicate(timeout=2 * WHOLE_S)
-                check(process.returncode == 0, f"ringfort {' '.join(words)} failed: {output}")
-                self.say(f"ringfort {' '.join(words)} has finished")
+        self._run_commands(*(("remove", "--force", self.name(index)) for index in gone))
         for index in gone:
             self.nodes[index].is_member, self.nodes[index].has_left = False, True
             self.dead.discard(index)
+
+    def remove_region(self, name):
+        """Remove the dead nodes of a region, and then its replica count."""
+        self.load.regional.lost.add(name)
+        self.remove(*self.region(name))
+        counts = ",".join(f"{other}={count}" for other, count in self.cluster.regions.items() if other != name)
+        self._run_commands(("set-n", "--force", counts))
 
     def skew(self, index, seconds):
         self.hit()
@@ -304,8 +315,45 @@ class Chaos:
         proxy.tell(reset=proxy.name(a, b))
         self.say(f"link {proxy.name(a, b)}: reset")
 
+    def flush(self, database):
+        """Send FLUSHDB to a random member, and return whether it was acknowledged."""
+        node = self.nodes[self.pick()[0]]
+        is_done = self.copies.flush(node, database)
+        self.say(f"FLUSHDB of database {database} through {node.name} {'is acknowledged' if is_done else 'has failed'}")
+        return is_done
+
+    def kill_tool(self, tool, number=signal.SIGKILL):
+        """End the backup or a follower, which is started again at once."""
+        self.copies.kill(tool, number)
+        self.say(f"{number.name} to {tool.name}")
+
+    def pause_tool(self, tool):
+        tool.pause()
+        self.paused_tools.add(tool)
+        self.say(f"SIGSTOP to {tool.name}")
+
+    def configure(self, name, value):
+        """Set an option on all members, which must be running. Return its previous value."""
+        with contextlib.closing(self.nodes[self.everyone[0]].link(WHOLE_S)) as link:
+            _, previous = served(link, "CONFIG", "GET", name)
+        for index in self.everyone:
+            with contextlib.closing(self.nodes[index].link(WHOLE_S)) as link:
+                served(link, "CONFIG", "SET", name, value)
+        self.say(f"{name} is set to {value}")
+        return previous.decode()
+
+    def wait_increments(self, count):
+        """Wait until the backup has stored `count` more increments that read no partition whole."""
+        goal = self.copies.increments_count() + count
+        wait_until(lambda: self.copies.increments_count() >= goal,
+                   lambda: f"the backup stores an increment:\n{tail(self.copies.backup.log)}", WHOLE_S)
+
     def heal(self):
         """Remove all active faults."""
+        for tool in sorted(self.paused_tools, key=lambda tool: tool.name):
+            tool.resume()
+            self.say(f"SIGCONT to {tool.name}")
+        self.paused_tools = set()
         if self.cuts:
             self.cuts = {}
             self.cluster.apply_cuts({})

@@ -314,7 +314,7 @@ class Cluster:
             self.proxy.close()
         if self.lab is not None:
             self.lab.close()
-        if is_failed and os.environ.get("RINGFORT_CHAOS_KEEP"):
+        if os.environ.get("RINGFORT_CHAOS_KEEP"):
             print(f"kept: {self.directory}", flush=True)
         else:
             if is_failed:

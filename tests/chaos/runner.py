@@ -1,12 +1,15 @@
 """Runs one script against one cluster under load, and audits the replies that the clients received.
 """
 
+import contextlib
 import os
 import secrets
 
 from audit import Audit
-from base import Failed
+from base import Failed, wait_until
 from chaos import WHOLE_S, Chaos
+from copies import Copies
+from copy_load import OPTIONS as COPY_OPTIONS
 from nodes import Cluster
 from report import report
 from workload import PACE_S, Load
@@ -39,6 +42,8 @@ def own_cluster(binary, count, needs, options, checker, spares=0, regions=None):
     library = os.path.join(os.path.dirname(checker), "skew.so")
     if "plaintext" in needs:
         options = {**options, "secret-file": "", "allow-open": "yes"}
+    if "copies" in needs:
+        options = {**COPY_OPTIONS, "partitions": 64, **options}  # More would leave time for few snapshots.
     return Cluster(binary, count, options, has_proxy="proxy" in needs,
                    skew_library=library if "clocks" in needs else None, spares=spares, regions=regions)
 
@@ -50,21 +55,26 @@ def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None,
     run = Run(script, seed, how)
     run.again = again
     timeout = 3.0
+    pace_s *= 5 if "copies" in script.needs else 1  # Leave CPU for the tools and their clients.
     run.load = Load(cluster.nodes, seed, cluster.password, timeout, prefix=f"chaos:{secrets.token_hex(4)}:",
                     transactions=transactions, collections=collections, pace_s=pace_s,
                     regional=bool(script.regions))
     run.chaos = chaos = Chaos(cluster, run.load, seed, phase_s)
     chaos.calm_s = calm_s or phase_s
-    run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None)
-    run.load.start()
+    run.audit = Audit(chaos, run.load, checker, is_timed=calm_s is None and "copies" not in script.needs)
     try:
-        try:
-            script.function(chaos)
-        finally:
-            chaos.heal()
-            run.load.stop()
-        cluster.wait_whole(WHOLE_S)
-        run.audit.run()
+        with Copies(cluster, run.load) if "copies" in script.needs else contextlib.nullcontext() as chaos.copies:
+            run.load.start()
+            try:
+                script.function(chaos)
+                if chaos.copies:
+                    records = chaos.copies.records
+                    wait_until(lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}")
+            finally:
+                chaos.heal()
+                run.load.stop()
+            cluster.wait_whole(WHOLE_S)
+            run.audit.run()
         cluster.check_logs()
     except (Failed, OSError) as problem:
         run.failure = str(problem)

@@ -5,9 +5,15 @@ The first line of a script's docstring is its description in --list. `needs` nam
 fault that the script injects: "cut" (packet filter rules), "proxy" (all peer connections pass
 through the proxy), "plaintext" (the nodes have no cluster secret, so the proxy can read frames),
 "clocks" (nodes run with skew.c), "kill", "pause", "freeze" and "members" (nodes join and leave).
+With "copies", a backup and two followers run during the script (copies.py).
 `regions` gives the nodes of each region. Such a cluster has as many replicas in each, a delay between
 them, and the further clients of regional.py.
 """
+
+import signal
+
+from base import check
+from copy_load import FLUSHED, QUORUM_FLUSHED
 
 SCRIPTS = {}
 
@@ -404,21 +410,83 @@ def members_and_everything(chaos):
     """Add and remove nodes during overlapping partitions, pauses and kills."""
     chaos.calm()
     for number in range(4):
-        spare = next((node.index for node in chaos.nodes if not node.should_run and not node.is_member
-                      and not node.has_left), None)
         with chaos.phase(f"members and everything, part {number + 1}", seconds=0):
-            if spare is not None and (number % 2 == 0 or chaos.count <= 3):
-                chaos.join(spare)
-            else:
-                chaos.leave(chaos.pick()[0])
-            left = chaos.phase_s
-            while left > 0:
-                chaos.random.choice([inject_cut, inject_cut, inject_pause, inject_kill, inject_heal])(chaos)
-                interval = chaos.random.uniform(0.1, 1.0)
-                chaos.stay(interval)
-                left -= interval
+            change_members(chaos, joins=number % 2 == 0)
+            inject_at_random(chaos, NODE_FAULTS)
         chaos.calm("no faults", seconds=1.0)
     chaos.calm()
+
+
+def change_members(chaos, joins):
+    spare = next((node.index for node in chaos.nodes if not node.should_run and not node.is_member
+                  and not node.has_left), None)
+    if spare is not None and (joins or chaos.count <= 3):
+        chaos.join(spare)
+    else:
+        chaos.leave(chaos.pick()[0])
+
+
+# --- backups and followers
+
+
+@script("copies", needs=("cut", "pause", "kill", "members", "copies"), spares=1)
+def copies(chaos):
+    """Back up and follow a cluster through a partition, flushes, kills, a join and a removal."""
+    chaos.calm()
+    isolated, killed, paused = chaos.pick(3)
+    with chaos.phase(f"{chaos.name(isolated)} is isolated, and misses two flushes", seconds=0):
+        chaos.split([isolated], chaos.others(isolated))
+        for database in (FLUSHED, QUORUM_FLUSHED):
+            check(any(chaos.flush(database) for _ in range(40)), "the majority acknowledges a flush")
+        chaos.wait_increments(2)
+    chaos.calm(seconds=0)
+    with chaos.phase(f"{chaos.name(paused)} is paused, and the tools are killed", seconds=0):
+        chaos.pause(paused)
+        chaos.stay(0.5)
+        for tool in chaos.copies.tools():
+            chaos.kill_tool(tool)
+    chaos.calm(seconds=0)
+    with chaos.phase("a node joins", seconds=0):
+        chaos.join(chaos.count)
+        chaos.wait_increments(1)
+    chaos.calm(seconds=0)
+    with chaos.phase(f"{chaos.name(killed)} is killed and removed", seconds=0):
+        chaos.kill(killed)
+        chaos.wait_increments(2)
+        chaos.remove(killed)
+    chaos.calm(seconds=0)
+
+
+@script("copies-and-everything", needs=("cut", "pause", "kill", "members", "copies"), spares=2)
+def copies_and_everything(chaos):
+    """Back up and follow a cluster during random faults of nodes and tools, flushes and membership changes."""
+    chaos.calm()
+    for number in range(6):
+        with chaos.phase(f"copies and everything, part {number + 1}", seconds=0):
+            if number in (1, 2, 4):
+                change_members(chaos, joins=number != 2)
+            if number == 3:
+                fall_behind(chaos)
+            inject_at_random(chaos, NODE_FAULTS + [inject_isolation, inject_flush, inject_tool_fault, inject_tool_fault])
+        chaos.calm("no faults", seconds=0)
+        chaos.wait_increments(1)
+    victim, = chaos.pick()
+    with chaos.phase(f"{chaos.name(victim)} is isolated, killed and removed", seconds=0):
+        chaos.split([victim], chaos.others(victim))
+        chaos.wait_increments(1)
+        chaos.kill(victim)
+        chaos.remove(victim)
+    chaos.calm()
+
+
+def fall_behind(chaos):
+    """Pause the tools until the nodes have given up their logs, so that partitions must be read whole."""
+    for tool in chaos.copies.tools():
+        chaos.pause_tool(tool)
+    age = chaos.configure("log-hold-max-age-s", 1)
+    chaos.stay(4)
+    chaos.configure("log-hold-max-age-s", age)
+    chaos.heal()
 
 
 # --- regions
@@ -468,20 +536,29 @@ def everything(chaos):
     chaos.calm()
     for number in range(3):
         with chaos.phase(f"everything, part {number + 1}", seconds=0):
-            left = chaos.phase_s
-            while left > 0:
-                chaos.random.choice(FAULTS)(chaos)
-                interval = chaos.random.uniform(0.1, 1.0)
-                chaos.stay(interval)
-                left -= interval
+            inject_at_random(chaos, FAULTS)
         chaos.calm("no faults", seconds=1.0)
     chaos.calm()
+
+
+def inject_at_random(chaos, faults):
+    left = chaos.phase_s
+    while left > 0:
+        chaos.random.choice(faults)(chaos)
+        interval = chaos.random.uniform(0.1, 1.0)
+        chaos.stay(interval)
+        left -= interval
 
 
 def inject_cut(chaos):
     a, b = chaos.pick(2)
     chaos.cut([(a, b)] if chaos.random.random() < 0.5 else [(a, b), (b, a)],
               chaos.random.choice(["drop", "reset"]))
+
+
+def inject_isolation(chaos):
+    index, = chaos.pick()
+    chaos.split([index], chaos.others(index))
 
 
 def inject_pause(chaos):
@@ -509,8 +586,21 @@ def inject_skew(chaos):
     chaos.skew(chaos.pick()[0], chaos.random.uniform(-100, 100))
 
 
+def inject_flush(chaos):
+    chaos.flush(chaos.random.choice([FLUSHED, QUORUM_FLUSHED]))
+
+
+def inject_tool_fault(chaos):
+    tool, dice = chaos.random.choice(chaos.copies.tools()), chaos.random.random()
+    if dice < 0.25:
+        chaos.pause_tool(tool)
+    else:  # An interrupted backup leaves a partial layer.
+        chaos.kill_tool(tool, signal.SIGINT if dice < 0.5 and tool is chaos.copies.backup else signal.SIGKILL)
+
+
 def inject_heal(chaos):
     chaos.heal()
 
 
+NODE_FAULTS = [inject_cut, inject_cut, inject_pause, inject_kill, inject_heal]
 FAULTS = [inject_cut, inject_cut, inject_pause, inject_kill, inject_slow, inject_skew, inject_heal]

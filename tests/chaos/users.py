@@ -141,7 +141,7 @@ class UsersCluster:
 
     def refuse(self, script):
         """Raise Refused if the script cannot run on this cluster."""
-        beyond = script.needs & {"clocks", "members", "plaintext"} | ({"regions"} if script.regions else set())
+        beyond = script.needs & {"clocks", "copies", "members", "plaintext"} | ({"regions"} if script.regions else set())
         if beyond:
             raise Refused(f"{script.name} must start its own cluster ({', '.join(sorted(beyond))}): "
                           "run it without --nodes")

@@ -221,6 +221,7 @@ class Load:
         self.timeout = timeout
         self.prefix = prefix
         self.stopping = threading.Event()
+        self.stopped = None  # Monotonic time in seconds at which the last client ended.
         self.problems = []
         self.registers = Registers(prefix, REGISTERS)
         self.causal = Causal(prefix)
@@ -246,6 +247,7 @@ class Load:
             client.join(4 * self.timeout + 10)
             if client.is_alive():
                 raise Failed(f"client {client.number} did not stop: a request is blocked without a timeout")
+        self.stopped = time.monotonic()
         for client in self.threads:
             if client.failure is not None:
                 raise client.failure
