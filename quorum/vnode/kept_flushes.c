@@ -30,7 +30,9 @@ enum {
     REPLY_ENTRIES_MAX = 4096,
     /* Writers may add this part of the entries' size until compaction has removed them. */
     MARGIN_DIVISOR = 16,
-    NAME_SIZE = 4, /* Of "kept", which a flush's number u64 or a partition u16 follows. */
+    COMPACTION_BUFFERS = 24, /* With less space than so many write buffers, nothing is compacted. */
+    WRITTEN_COPIES = 2,      /* A new entry is in the write-ahead log and in a table. */
+    NAME_SIZE = 4,           /* Of "kept", which a flush's number u64 or a partition u16 follows. */
     ALL_DATABASES = (1 << QUORUM_DATABASES) - 1,
 };
 
@@ -237,10 +239,13 @@ static void give_up_all(struct kept_flushes *kept)
 }
 
 /* Return the free space below which all flushes are given up. The entries can free no more than
- * their size, so small ones need only a small margin. */
+ * their size, so small ones need only a small margin. They free it only through a compaction, for
+ * which a low disk-reserve leaves no space. */
 static uint64_t least_free_bytes(const struct kept_flushes *kept)
 {
-    uint64_t reserve_bytes = kept->env->config->disk_reserve_bytes;
+    const struct options *config = kept->env->config;
+    uint64_t reserve_bytes =
+        MAX(config->disk_reserve_bytes, COMPACTION_BUFFERS * config->write_buffer_bytes);
 
     return reserve_bytes + MIN(2 * kept->stored_size, reserve_bytes) +
            kept->stored_size / MARGIN_DIVISOR;
@@ -251,9 +256,8 @@ static bool is_disk_short(const struct kept_flushes *kept)
     return kept->free_bytes < least_free_bytes(kept);
 }
 
-void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes)
+static void check_disk(struct kept_flushes *kept)
 {
-    kept->free_bytes = free_bytes;
     if (kept->count > 0 && kept->env->serving && is_disk_short(kept)) {
         env_log(kept->env, LOG_WARNING,
                 "the disk is nearly down to disk-reserve: this node gives up the flushed keys "
@@ -261,6 +265,12 @@ void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes)
         kept->env->stats.flush_undo_shortages++;
         give_up_all(kept);
     }
+}
+
+void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes)
+{
+    kept->free_bytes = free_bytes;
+    check_disk(kept);
 }
 
 /* Give up the smallest of `count` flushes of one partition, in all partitions. Of equal ones the
@@ -649,6 +659,8 @@ static void set_aside(struct kept_flushes *kept, struct kept_entry *entry, struc
     entry->may_have_entries = true;
     entry->flush.stored_size += full.size + record.size;
     kept->stored_size += full.size + record.size;
+    /* A sweep can copy more than the margin between two measurements of the disk. */
+    kept->free_bytes -= MIN(WRITTEN_COPIES * (uint64_t)(full.size + record.size), kept->free_bytes);
     buf_clear_shrink(&kept->scratch, REPLY_BYTES_MAX);
 }
 
@@ -697,6 +709,7 @@ static void on_key_change(struct kept_flushes *kept, struct bytes key, const str
             set_aside(kept, entry_at(link), key, stored);
         }
     }
+    check_disk(kept);
 }
 
 /* Add an entry to the first flush of each of `databases` that follows `timestamp`. */
@@ -711,6 +724,7 @@ static void set_aside_after(struct kept_flushes *kept, struct bytes key,
             databases &= flush->state == KEPT_IMPLIED ? databases : ~flushed;
         }
     }
+    check_disk(kept);
 }
 
 void kept_flushes_on_commit(struct kept_flushes *kept, struct bytes key,
