@@ -144,6 +144,15 @@ def the_flushes_of_a_cluster_client_are_undone_together(cluster):
     check_contents(cluster[0], expected)
 
 
+def a_flush_that_is_alone_in_its_multi_is_undone(cluster):
+    expected = contents(cluster[0])
+    write(cluster[0], [("SET", "wrapped", "v")], 2)
+    expected[2, b"wrapped"] = ("string", -1, b"v")
+    write(cluster[0], [("MULTI",), ("SELECT", 2), ("FLUSHDB",), ("EXEC",)])
+    check("FLUSHDB 2" in undo(cluster), "the flush is the latest one")
+    check_contents(cluster[0], expected)
+
+
 def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
     expected = contents(cluster[0])
     with cluster[0].connect(60) as connection:
@@ -200,6 +209,7 @@ def body():
             pages_in_a_partition_without_keys_return,
             a_node_that_was_down_revives_nothing,
             the_flushes_of_a_cluster_client_are_undone_together,
+            a_flush_that_is_alone_in_its_multi_is_undone,
             a_test_suite_keeps_little_and_spares_the_first_flush,
             a_flush_can_be_undone_after_a_join,
             compaction_and_a_short_disk_end_the_undo,
