@@ -445,7 +445,7 @@ bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t
         keys += counts->keys[i];
     }
     keys += database < QUORUM_DATABASES ? counts->keys[database] : 0;
-    return keys == 0 && sweep_schedule_is_swept(summary->schedule, partition);
+    return keys == 0;
 }
 
 void summary_on_swept(struct summary *summary, uint16_t partition)

@@ -114,7 +114,8 @@ void summary_on_range_tombstone(struct summary *summary, uint16_t partition, uin
  * form with the range tombstones applied. */
 void summary_unhide(struct summary *summary, struct bytes key, const struct object *stored,
                     const struct object *visible);
-/* Return true if the partition certainly has no key of the database. */
+/* Return true if the partition certainly has no key of the database. Flushed keys count until the
+ * sweep has deleted them. */
 bool summary_is_empty(const struct summary *summary, uint16_t partition, uint8_t database);
 /* Record that all flushed records of a partition are rewritten, so that its range tombstones can
  * be collected. */

@@ -190,6 +190,18 @@ TEST(saving_an_empty_object_deletes_the_record)
     fixture_release(&fixture);
 }
 
+TEST(a_partition_without_keys_is_empty_before_its_sweep)
+{
+    begin();
+    summary_on_range_tombstone(store->summary, fixture.partition, KEY_DATABASE_ALL);
+    ck_assert(summary_is_empty(store->summary, fixture.partition, KEY_DATABASE_ALL));
+
+    save(fixture.key, peer_write(3, "value"));
+    summary_on_range_tombstone(store->summary, fixture.partition, KEY_DATABASE_ALL);
+    ck_assert(!summary_is_empty(store->summary, fixture.partition, KEY_DATABASE_ALL));
+    fixture_release(&fixture);
+}
+
 TEST(a_range_tombstone_hides_the_keys_of_its_database_only)
 {
     struct version flush = peer_write(3, "");
@@ -268,6 +280,7 @@ UNIT_MAIN(concurrent_loads_share_one_disk_read_and_finish_in_order, the_absence_
           a_corrupt_record_is_an_error_and_not_an_absent_key,
           a_saved_object_may_be_revealed_only_after_the_sync,
           saving_an_empty_object_deletes_the_record,
+          a_partition_without_keys_is_empty_before_its_sweep,
           a_range_tombstone_hides_the_keys_of_its_database_only,
           a_restored_range_tombstone_leaves_no_residual_dots_in_a_reliable_checksum,
           discarding_a_quarantined_record_restores_the_cached_copy_or_deletes_it)
