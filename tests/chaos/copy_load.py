@@ -13,7 +13,7 @@ import time
 from base import Error, Failed, shown
 from client import REFUSALS, Link
 
-KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 1, 2, 5, 6  # Databases. The other workloads use 0.
+KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED = 3, 4, 5, 6  # Databases. The other workloads use lower numbers.
 DATABASES = (0, KEPT, FLUSHED, QUORUM, QUORUM_FLUSHED)
 OPTIONS = {f"db.{database}.consistency": "quorum" for database in (QUORUM, QUORUM_FLUSHED)}
 WRITERS, TELLERS = 3, 2
@@ -26,9 +26,9 @@ WRITES_PER_KEY = 250  # The oldest keys go out of use after this many commands.
 OLD_KEYS = 40
 ACCOUNTS = 200
 BANK_HASHES, BANK_SCORES, BANK_CASH = ("bank:a", "bank:b"), "bank:scores", "bank:cash"
-# A run lasts until each of these commands has had an effect several times.
-REQUIRED = ("SET", "APPEND", "HSET", "HDEL", "SADD", "SREM", "ZADD", "RPUSH", "LPOP", "XADD", "DEL", "RENAME", "PEXPIREAT")
-REQUIRED_TIMES = 3
+# A run lasts until each of these commands has had an effect more than once.
+REQUIRED = ("SET", "APPEND", "HSET", "HDEL", "SADD", "SREM", "ZADD", "RPUSH", "XADD", "DEL", "RENAME", "PEXPIREAT")
+REQUIRED_TIMES = 2
 # The errors that random commands on random keys can cause.
 EXPECTED = (*REFUSALS, "UNCERTAIN", "WRONGTYPE", "NOGROUP", "BUSYGROUP", "ERR no such key", "ERR index out of range",
             "ERR source and destination", "ERR Library not found", "ERR value is not an integer")

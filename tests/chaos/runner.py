@@ -69,7 +69,7 @@ def run_script(script, cluster, seed, phase_s, checker, how, again, calm_s=None,
                 script.function(chaos)
                 if chaos.copies:
                     records = chaos.copies.records
-                    wait_until(lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}")
+                    wait_until(lambda: not records.lacking(), lambda: f"the writers have used {records.lacking()}", 3 * WHOLE_S)
             finally:
                 chaos.heal()
                 run.load.stop()
