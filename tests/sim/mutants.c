@@ -103,6 +103,7 @@ static const enum profile PROFILES[TABLE_SIZE] = {
     [MUTANT_ties_by_arrival] = PROFILE_TIES,
     [MUTANT_blind_del] = PROFILE_DELETES,
     [MUTANT_no_tombstone] = PROFILE_DELETES,
+    [MUTANT_gc_before_covered] = PROFILE_LOGS,
     [MUTANT_residual_lost] = PROFILE_DELETES,
     [MUTANT_catch_up_acks_writes] = PROFILE_CORRUPTION,
     [MUTANT_catch_up_serves_reads] = PROFILE_CORRUPTION,
