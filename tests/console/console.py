@@ -147,7 +147,8 @@ def users_and_databases_show_the_whole_cluster(cluster, browser):
         client.pipeline(["ACL SETUSER <i>reports on nopass ~* +@all".split(), ("AUTH", "<i>reports", "x"), ("SELECT", 2),
                          *[("SET", f"report:{i}", "x" * 10_000, "EX", 3600) for i in range(100)]])
         wait_until(lambda: client.pipeline([("GET", "report:1")] * 20) and
-                   any(row[0] == "<i>reports" and "KB" in row[6] for row in rows(browser, "#users")), "the replies of n2 appear", 120)
+                   any(row[0] == "<i>reports" and re.search("[KM]B", row[6]) for row in rows(browser, "#users")),
+                   lambda: f"the replies of n2 appear: {rows(browser, '#users')}", 120)
         browser.wait_for("#databases", "Database 2\t100\t")
         client.call("CONFIG", "SET", "maxmemory", "1gb", "db.2.maxmemory", "500kb", "db.2.maxmemory-policy", "allkeys-lru")
     browser.wait_for("#databases-note", "of 1 GB used")
