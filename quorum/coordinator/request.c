@@ -495,7 +495,7 @@ bool request_is_small(const struct request *request)
     return request->op.kind == OP_DEL || request->op.kind == OP_CAUSAL_DEL ||
            request->op.kind == OP_DELETE_EXPIRED || request->op.kind == OP_EXPIRE ||
            request->op.removes || key_is_range_tombstone(request->op.key) ||
-           !request_writes(request);
+           key_is_cursor(request->op.key) || !request_writes(request);
 }
 
 uint32_t request_writable(const struct request *request)

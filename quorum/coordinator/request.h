@@ -152,7 +152,8 @@ static inline bool request_queries_all(const struct request *request)
 
 /* Return true if hints may count towards the request's write quorum (round/sloppy.h). */
 bool request_is_sloppy(const struct request *request);
-/* Return true if the request needs less free disk space: it deletes, or only repairs. */
+/* Return true if the request needs less free disk space: it deletes, moves the cursor of a
+ * consumer, or only repairs. */
 bool request_is_small(const struct request *request);
 
 /* -- Replicas. */

@@ -36,9 +36,10 @@ bool disk_space_refuses(const struct env *env, const struct message *message)
         if (written->kind == VERSION_CONVERGENT) {
             return !disk_space_here(env, false) && !disk_space_here(env, !convergent_adds(written));
         }
-        /* The coordinator of a transaction has checked its commands, and a TTL adds no data. */
-        bool small =
-            written->kind != VERSION_VALUE || key_is_page(message->key) || written->revision > 0;
+        /* The coordinator of a transaction has checked its commands, a TTL adds no data, and a
+         * cursor frees the log. */
+        bool small = written->kind != VERSION_VALUE || key_is_page(message->key) ||
+                     written->revision > 0 || key_is_cursor(message->key);
         return !disk_space_here(env, small);
     }
     return message->type == MESSAGE_REPAIR && !disk_space_here(env, true);
