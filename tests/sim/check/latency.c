@@ -5,6 +5,7 @@
 #include <string.h>
 
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "tests/sim/sim.h"
 
 /* The time for all work within a region. It is less than the shortest WAN round trip. */
@@ -99,7 +100,10 @@ void latency_check(struct sim *sim, const struct sim_client *client, const struc
         return; /* MULTI, or a queued command. */
     }
     if (command->kind == COMMAND_TIMED && regions_has_quorum(sim, region, command->sent_ns)) {
-        bool is_steady = regions_are_steady(sim, command->sent_ns);
+        const struct node *core = sim->nodes[client->node].core;
+        /* Actor GC changes every epoch, which restarts the requests in flight. */
+        bool is_steady = regions_are_steady(sim, command->sent_ns) &&
+                         (core == NULL || core->topology.latest.generation == 0);
         name = COMMANDS[command->marker].name;
         limit_ns +=
             COMMANDS[command->marker].round_trips * longest_round_trip_ns(sim, client->node);

@@ -53,8 +53,7 @@ static enum refusal classify(struct sim *sim, const struct command *command,
     }
     bool causal = command->kind == COMMAND_CAUSAL_SET || command->kind == COMMAND_CAUSAL_DEL;
     /* A node refuses a context from a wrong clock until its own hybrid clock has followed. */
-    bool clocks_differ =
-        sim->marks.counts[MARK_CLOCK_JUMP] > 0 && sim->swarm.clock_jump_max_ms > CONTEXT_AHEAD_MS;
+    bool clocks_differ = sim->wall_high_ms - sim->wall_low_ms > CONTEXT_AHEAD_MS;
     if (causal && (begins_with(reply, "ERR too many siblings") ||
                    (clocks_differ && begins_with(reply, "ERR the context is far ahead")))) {
         sim_mark(sim, MARK_REPLY_OTHER);
