@@ -13,7 +13,7 @@ import subprocess
 import time
 
 from base import Error, Failed, fields, shown
-from client import OK, UNREACHED, outcome_of
+from client import ERRORS, OK, UNREACHED, outcome_of
 from collection_checks import ListTransaction, check_list_history, check_no_pages, check_queue, check_sets
 from collection_load import names_of, unpadded
 from copy_checks import CopyAudit
@@ -303,7 +303,8 @@ def check_bystanders(chaos, rows, finding):
         for invoked, answered, node, is_write, outcome in judged:
             if outcome not in (OK, UNREACHED):
                 finding.object(f"'{phase.description}': a {'write' if is_write else 'read'} at {chaos.name(node)} was {outcome} "
-                               f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s")
+                               f"after {(answered - invoked) / 1e9:.2f} s, at {(answered - chaos.began) / 1e9:.2f} s "
+                               f"({ERRORS.get(invoked, 'no reply')})")
 
 
 class Audit:

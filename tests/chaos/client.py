@@ -16,6 +16,7 @@ from base import Error, Failed, Reader, encode
 
 OK, REFUSED, UNCERTAIN, UNREACHED = "ok", "refused", "uncertain", "unreached"
 OUTCOMES = (OK, REFUSED, UNCERTAIN, UNREACHED)
+ERRORS = {}  # The command and the reply of each request that got an error, by the time of its start.
 
 # Errors that guarantee that nothing was applied. Any other error but -UNCERTAIN fails the test.
 REFUSALS = ("TRYAGAIN", "BUSY", "LOADING", "EXECABORT", "UNBLOCKED")
@@ -117,6 +118,8 @@ class Session:
                 outcome = UNCERTAIN
         self.answered = time.monotonic_ns()
         self.rows.append((invoked, self.answered, node, is_write, outcome))
+        if isinstance(reply, Error):
+            ERRORS[invoked] = f"{' '.join(map(str, commands[0][:4]))[:80]}: {reply}"
         return outcome, reply, invoked
 
     def close(self):
