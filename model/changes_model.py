@@ -33,7 +33,7 @@ NONE = frozenset()
 # Write i has the dot i and outranks the earlier ones. newest: the write that the record shows, or 0.
 Replica = collections.namedtuple("Replica", "vector log newest")
 Cursor = collections.namedtuple("Cursor", "sequence phase dots")
-# copy: the SET that the consumer has, or 0. late: cursors that are on their way to being stored.
+# `copy` is the SET that the consumer has received, or 0. `late` holds the cursors whose writes are still in flight.
 State = collections.namedtuple("State", "script written replicas cursor copy late")
 SCRIPTS = (("set", "set"), ("set", "flush"), ("flush", "set"))
 LATE_MAX = 1

@@ -202,16 +202,6 @@ static bool on_begin(void *context, uint16_t partition, uint32_t replaced)
     return true;
 }
 
-static bool is_deleted(const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!version_deletes(&object->versions[i])) {
-            return false;
-        }
-    }
-    return true;
-}
-
 /* Return true if a restore needs the records of this key, and count the key. */
 static bool count_key(struct layer_run *run, struct bytes key, const struct object *object)
 {
@@ -240,7 +230,7 @@ static bool on_record(void *context, uint16_t partition, struct bytes key,
                       const struct object *object)
 {
     struct layer_run *run = context;
-    bool is_gone = is_deleted(object);
+    bool is_gone = object_is_deleted(object);
 
     if ((is_gone && run->is_whole[partition]) || !count_key(run, key, object)) {
         return true;

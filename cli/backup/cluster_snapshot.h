@@ -49,8 +49,8 @@ MUST_CHECK bool cluster_snapshot_read(struct cluster_snapshot *snapshot,
 /* Print why the reader has failed, if it has. `consequence` ends the message about a lost quorum.
  */
 void cluster_snapshot_print_failure(struct cluster_snapshot *snapshot, const char *consequence);
-/* Keep the members from releasing the snapshot. Whoever delays the reader, which does this itself,
- * calls it at least every 30 seconds. */
+/* Keep the members from releasing the snapshot. The reader does this itself. A visitor that blocks
+ * must call this function at least every 30 seconds. */
 void cluster_snapshot_keep_alive(struct cluster_snapshot *snapshot);
 /* Make the dot logs keep what the next snapshot of the backup `name` needs. Before each snapshot,
  * `cursors` is NULL: a partition without a hold then keeps everything from now on. Once a snapshot

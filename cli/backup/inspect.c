@@ -131,7 +131,7 @@ static bool check_layers(const struct layers *layers, struct progress *progress)
             layers->location, "%zu of the %zu snapshots that remain cannot be restored%s%s%s",
             lost_count, count, last_intact != NULL ? "; the latest intact one is from " : "",
             last_intact != NULL ? layer_format_time(last_intact->name.time_ms, time) : "",
-            is_lost[layers->count - 1] ? "; `ringfort backup --full` starts anew" : "");
+            is_lost[layers->count - 1] ? "; run `ringfort backup --full`" : "");
     }
     mem_free(is_lost);
     return is_intact;

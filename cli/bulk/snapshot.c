@@ -42,7 +42,7 @@ struct snapshot {
     /* For each refused command: its struct rdb_record, the key, and the body unless it is mapped.
      */
     struct buf refused;
-    struct buf absent; /* The same for the keys that loader_probe has not found. */
+    struct buf absent; /* The keys that loader_probe has not found, encoded like `refused`. */
     const struct snapshot_options *options;
     struct snapshot_counts *counts;
     struct sorter *sorter;

@@ -25,7 +25,7 @@ struct follower_options {
 
 enum follower_result {
     FOLLOWER_CAUGHT_UP,  /* The target has every write that preceded the interruption. */
-    FOLLOWER_INCOMPLETE, /* The same, except for what was reported in this run or an earlier one. */
+    FOLLOWER_INCOMPLETE, /* The target lacks only what this run or an earlier one has reported. */
     FOLLOWER_FAILED,     /* An error was printed. */
 };
 

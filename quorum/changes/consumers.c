@@ -161,7 +161,7 @@ static void store(struct task *task, struct bytes encoded)
 }
 
 /* Store a cursor that follows no other. Its sequence is above those that earlier ones have had. */
-static void store_anew(struct task *task, struct log_cursor cursor)
+static void store_reset(struct task *task, struct log_cursor cursor)
 {
     struct env *env = task->request->env;
 
@@ -173,9 +173,9 @@ static void store_anew(struct task *task, struct log_cursor cursor)
 static void fall_behind(struct task *task)
 {
     task->request->env->stats.changes_partitions_behind++;
-    store_anew(task, (struct log_cursor){.phase = CURSOR_STARTING,
-                                         .reason = RESET_BEHIND,
-                                         .databases = CURSOR_ALL_DATABASES});
+    store_reset(task, (struct log_cursor){.phase = CURSOR_STARTING,
+                                          .reason = RESET_BEHIND,
+                                          .databases = CURSOR_ALL_DATABASES});
 }
 
 /* Add a partition to the result of a READ. Everything in `changes` is copied. */
@@ -332,7 +332,7 @@ static void hold(struct task *task)
         task_end(task);
         return;
     }
-    store_anew(task, cursor);
+    store_reset(task, cursor);
     dotset_release(&cursor.dots);
 }
 
@@ -361,7 +361,7 @@ static void on_cursor(void *context, uint64_t token, const void *answer)
         task_end(task);
     } else if (action == CHANGES_CREATE) {
         uint16_t databases = request->query.skips_existing ? 0 : CURSOR_ALL_DATABASES;
-        store_anew(task, (struct log_cursor){.phase = CURSOR_STARTING, .databases = databases});
+        store_reset(task, (struct log_cursor){.phase = CURSOR_STARTING, .databases = databases});
     } else if (action == CHANGES_READ) {
         continue_reading(task);
     } else if (action == CHANGES_HOLD) {

@@ -22,16 +22,6 @@ static bool follows(const struct live_index *index, struct bytes key)
     return key_database(key) < QUORUM_DATABASES && (index->databases >> key_database(key) & 1) != 0;
 }
 
-bool live_index_lists(const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!version_deletes(&object->versions[i])) {
-            return true;
-        }
-    }
-    return false;
-}
-
 void live_index_add(struct live_index *index, struct bytes key)
 {
     if (follows(index, key)) {
@@ -49,10 +39,10 @@ static void on_change(void *context, struct bytes key, const struct object *befo
 {
     struct live_index *index = context;
 
-    if (!follows(index, key) || live_index_lists(before) == live_index_lists(after)) {
+    if (!follows(index, key) || object_is_deleted(before) == object_is_deleted(after)) {
         return;
     }
-    if (live_index_lists(after)) {
+    if (!object_is_deleted(after)) {
         live_index_add(index, key);
     } else {
         live_index_remove(index, key);

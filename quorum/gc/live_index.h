@@ -16,7 +16,6 @@
 #include "quorum/env/range_scan.h"
 #include "quorum/vnode/due_index.h"
 
-struct object;
 struct vnode_layer;
 
 /* The struct must not move after live_index_init. */
@@ -46,5 +45,3 @@ void live_index_remove(struct live_index *index, struct bytes key);
  * for the call. due_index_decode decodes the results. */
 void live_index_scan(struct live_index *index, uint8_t database, struct scan_waiter waiter,
                      struct scan_range range);
-/* Return true if the object has a version that is no tombstone, so that the index lists its key. */
-bool live_index_lists(const struct object *object);

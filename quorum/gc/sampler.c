@@ -80,7 +80,7 @@ static void offer_cached(struct sampler *sampler, struct bytes key)
     if (!store_peek(&sampler->layer->store, key, &object, &sequence)) {
         return;
     }
-    if (!sampler->uses_expiries && !live_index_lists(&object)) {
+    if (!sampler->uses_expiries && object_is_deleted(&object)) {
         live_index_remove(&sampler->live, key);
     }
     offer(sampler, key, &object);
@@ -132,7 +132,7 @@ static bool read_record(struct sampler *sampler, struct sample_cursor *cursor, u
         return false;
     }
     range_tombstone_apply(&sampler->layer->vnodes, entry->key, &object, true /* implied */);
-    if (!live_index_lists(&object)) {
+    if (object_is_deleted(&object)) {
         return true;
     }
     if (cursor->indexed != INDEXED_NONE) {

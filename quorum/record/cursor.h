@@ -79,6 +79,6 @@ MUST_CHECK bool log_cursor_decode(struct bytes encoded, struct log_cursor *out);
 /* Return the encoded cursor with the highest sequence among the versions of a record, borrowed from
  * them. The result is empty if there is none. */
 struct bytes log_cursor_newest(const struct version *versions, uint32_t count);
-/* Return the sequence of a cursor that begins anew or begins a reset, at the hybrid time `hlc`. It
- * is above that of any ordinary successor of `sequence`, which may still be on its way. */
+/* Return the sequence of a cursor that is created or reset at the hybrid time `hlc`. It is above
+ * that of any ordinary successor of `sequence`, whose write may still be in flight. */
 uint64_t log_cursor_skip(uint64_t sequence, uint64_t hlc);

@@ -196,6 +196,16 @@ uint64_t object_logical_size(struct bytes key, const struct object *object)
     return size;
 }
 
+bool object_is_deleted(const struct object *object)
+{
+    for (uint32_t i = 0; i < object->versions_count; i++) {
+        if (!version_deletes(&object->versions[i])) {
+            return false;
+        }
+    }
+    return true;
+}
+
 bool object_is_empty(const struct object *object)
 {
     return object->versions_count == 0 && object->residual_count == 0;

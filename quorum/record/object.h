@@ -127,6 +127,8 @@ bool object_covers(const struct object *object, const struct dotset *vector, str
 bool object_same(const struct object *a, const struct object *b);
 /* Return true if the object has no versions and no residual dots, and so needs no record. */
 bool object_is_empty(const struct object *object);
+/* Return true if the object has no version other than tombstones. */
+bool object_is_deleted(const struct object *object);
 
 /* Return the logical size of one value of the encoded key `key`, in bytes: that of the key, the
  * payload and its pages, and a fixed overhead. It does not depend on replicas or compression. */

@@ -264,16 +264,6 @@ static bool pass_prefixes(struct pass *pass, struct part *part, struct bytes bou
     return true;
 }
 
-static bool is_deleted(const struct object *object)
-{
-    for (uint32_t i = 0; i < object->versions_count; i++) {
-        if (!version_deletes(&object->versions[i])) {
-            return false;
-        }
-    }
-    return true;
-}
-
 static bool part_visit(struct pass *pass, struct part *part)
 {
     const struct snapshot_changes *changes = &part->changes;
@@ -285,7 +275,7 @@ static bool part_visit(struct pass *pass, struct part *part)
             continue;
         }
         snapshot_changes_note(&part->changes, key, &object, part->fetch.is_partial);
-        if (is_deleted(&object)) {
+        if (object_is_deleted(&object)) {
             continue;
         }
         if (!pass_prefixes(pass, part, key) ||

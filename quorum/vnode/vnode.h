@@ -36,7 +36,7 @@ struct range_tombstone {
     uint64_t timestamp;
     struct dot origin;  /* That of a forwarded flush, and otherwise zero. */
     uint64_t sequence;  /* The batch that stored it; 0: before the start. */
-    uint64_t label;     /* The same in all partitions of one command; 0 in release 1.0. */
+    uint64_t label;     /* One command has one label in all partitions; 0 in release 1.0. */
     uint8_t database;   /* Or KEY_DATABASE_ALL. */
     struct dotset gone; /* The deleted dots: those that a read quorum had applied. */
 };

@@ -43,7 +43,7 @@ struct sim_backups {
     struct prng prng;
     unsigned count;
     struct buf logs[SIM_PARTITIONS_MAX]; /* Each entry that any node has logged. */
-    struct map logged;                   /* The same, by a hash. */
+    struct map logged;                   /* Those entries, by their hash. */
     struct image image;
 
     /* The current snapshot. */
