@@ -5,7 +5,6 @@
 #include <stdio.h>
 #include <stdlib.h>
 #include <string.h>
-#include <sys/resource.h>
 #include <sys/wait.h>
 #include <time.h>
 #include <unistd.h>
@@ -34,7 +33,8 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
 
 enum mutant mutant_on = MUTANT_none;
 
-enum { BASELINE_RUNS = 20, MINUTES_DEFAULT = 20, FIRST_PERCENT = 40, PROGRESS_S = 10 };
+/* Most mutants need a few seeds, and the rarest ones a few hundred. */
+enum { BASELINE_RUNS = 20, RUNS_MAX_DEFAULT = 5000, PROGRESS_S = 10 };
 
 /* The tables end with the last mutant of convergent collections. Rows of other lists have no name.
  */
@@ -393,7 +393,7 @@ static enum check try_seed(const struct mutants *mutants, enum mutant mutant, en
 }
 
 /* Search for a seed that fails with the mutant and passes without it. */
-static void run_search(const struct mutants *mutants, enum mutant mutant, double seconds)
+static void run_search(const struct mutants *mutants, enum mutant mutant)
 {
     struct search *search = &mutants->searches[mutant];
     uint64_t seed = mutants->arguments->run.swarm.seed;
@@ -401,7 +401,7 @@ static void run_search(const struct mutants *mutants, enum mutant mutant, double
         search->check = CHECK_TRANSCRIPT;
         return;
     }
-    while (search->seeds < mutants->runs_max && (double)clock() < seconds * CLOCKS_PER_SEC) {
+    while (search->seeds < mutants->runs_max) {
         uint64_t at = seed + search->seeds++;
         enum check check = try_seed(mutants, mutant, PROFILES[mutant], at);
         if (check != CHECK_NONE &&
@@ -413,14 +413,14 @@ static void run_search(const struct mutants *mutants, enum mutant mutant, double
     }
 }
 
-static void start(struct mutants *mutants, enum mutant mutant, double seconds)
+static void start(struct mutants *mutants, enum mutant mutant)
 {
     (void)fflush(stdout);
     pid_t child = fork();
     ASSERT(child >= 0);
     if (child == 0) {
         trial_quiet(); /* Suppress the output of failed assertions. */
-        run_search(mutants, mutant, seconds);
+        run_search(mutants, mutant);
         _exit(0);
     }
     mutants->searches[mutant].child = child;
@@ -437,7 +437,6 @@ static void print_progress(struct mutants *mutants, unsigned waiting)
     }
 }
 
-/* Wait for any child and record whether its mutant was killed. */
 /* Return whether the last seed of a search passes without the mutant. */
 static bool passes_unchanged(const struct mutants *mutants, enum mutant mutant)
 {
@@ -454,6 +453,7 @@ static bool passes_unchanged(const struct mutants *mutants, enum mutant mutant)
     return waitpid(child, &status, 0) == child && status == 0;
 }
 
+/* Wait for any child and record whether its mutant was killed. */
 static void finish_one(struct mutants *mutants)
 {
     int status = 0;
@@ -473,46 +473,17 @@ static void finish_one(struct mutants *mutants)
     mutants->killed += mutant != MUTANT_none && search->check != CHECK_NONE;
 }
 
-static bool is_alive(const struct mutants *mutants, enum mutant mutant)
+static void search_all(struct mutants *mutants)
 {
-    return mutants->wanted[mutant] && mutants->searches[mutant].check == CHECK_NONE &&
-           mutants->searches[mutant].seeds < mutants->runs_max;
-}
-
-static unsigned count_alive(const struct mutants *mutants)
-{
-    unsigned alive = 0;
+    unsigned waiting = mutants->total;
     for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
-        alive += is_alive(mutants, mutant);
-    }
-    return alive;
-}
-
-/* Return the CPU seconds that all children have used, divided by the number of jobs. */
-static double seconds_used(const struct mutants *mutants)
-{
-    struct rusage usage;
-    int error = getrusage(RUSAGE_CHILDREN, &usage);
-    ASSERT(error == 0);
-    return (double)(usage.ru_utime.tv_sec + usage.ru_stime.tv_sec) / mutants->arguments->jobs;
-}
-
-/* Give each surviving mutant an equal share of `seconds`. */
-static void round_of(struct mutants *mutants, double seconds)
-{
-    unsigned waiting = count_alive(mutants), jobs = mutants->arguments->jobs;
-    if (waiting == 0) {
-        return;
-    }
-    double share = seconds * MIN(jobs, waiting) / waiting;
-    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
-        if (!is_alive(mutants, mutant)) {
+        if (!mutants->wanted[mutant]) {
             continue;
         }
-        if (mutants->active == jobs) {
+        if (mutants->active == mutants->arguments->jobs) {
             finish_one(mutants);
         }
-        start(mutants, mutant, 1 + share);
+        start(mutants, mutant);
         print_progress(mutants, --waiting);
     }
     while (mutants->active > 0) {
@@ -563,7 +534,9 @@ static bool choose(struct mutants *mutants, const char *names)
         }
         mutants->wanted[mutant] = true;
     }
-    mutants->total = count_alive(mutants);
+    for (enum mutant mutant = MUTANT_none + 1; mutant < TABLE_SIZE; mutant++) {
+        mutants->total += mutants->wanted[mutant];
+    }
     return true;
 }
 
@@ -582,7 +555,7 @@ static bool baseline_passes(struct mutants *mutants)
 {
     uint64_t runs_max = mutants->runs_max;
     mutants->runs_max = MIN(runs_max, (uint64_t)BASELINE_RUNS);
-    start(mutants, MUTANT_none, MINUTES_DEFAULT * 60);
+    start(mutants, MUTANT_none);
     finish_one(mutants);
     mutants->runs_max = runs_max;
     const struct search *search = &mutants->searches[MUTANT_none];
@@ -596,12 +569,11 @@ static bool baseline_passes(struct mutants *mutants)
 
 int mutants_run(char **argv, const struct sim_arguments *arguments)
 {
-    double minutes = arguments->minutes > 0 ? arguments->minutes : MINUTES_DEFAULT;
     struct mutants mutants = {
         .program = argv[0],
         .arguments = arguments,
         .searches = trial_shared(sizeof(struct search) * TABLE_SIZE),
-        .runs_max = arguments->runs_given ? arguments->runs : UINT64_MAX,
+        .runs_max = arguments->runs_given ? arguments->runs : RUNS_MAX_DEFAULT,
         .begun = time(NULL),
         .printed = time(NULL),
     };
@@ -615,8 +587,7 @@ int mutants_run(char **argv, const struct sim_arguments *arguments)
         (void)printf("a transcript in tests/transcripts fails without a mutant\n");
         return 1;
     }
-    round_of(&mutants, minutes * 60 * FIRST_PERCENT / 100);
-    round_of(&mutants, MAX(minutes * 60 - seconds_used(&mutants), 1.0));
+    search_all(&mutants);
     print_table(&mutants);
     return mutants.killed == mutants.total && mutants.total > 0 ? 0 : 1;
 }

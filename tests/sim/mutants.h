@@ -7,6 +7,6 @@
 struct sim_arguments;
 
 /* Run seeds against each selected mutant, in parallel processes, until a check fails, and print a
- * table. All mutants first share 40 % of the time, and the survivors share the rest. Return the
- * exit status: 0 if all were killed, 1 if one survived, 2 if a name is unknown. */
+ * table. The search is limited by seeds and not by time, so its result is the same on any machine.
+ * Return the exit status: 0 if all were killed, 1 if one survived, 2 if a name is unknown. */
 int mutants_run(char **argv, const struct sim_arguments *arguments);

@@ -46,7 +46,7 @@ static const char USAGE[] =
     "  --require MARK    run seeds until one reaches this coverage mark; fail if none of --runs\n"
     "                    does. Marks in production code need ringfort-sim-mutants\n"
     "  --mutants[=A,B]   enable known bugs one at a time; each must be detected within --runs\n"
-    "                    seeds, and all within --minutes of CPU time (default 20)\n";
+    "                    seeds (default 5000)\n";
 
 static bool parse_number(const char *text, uint64_t low, uint64_t high, uint64_t *out)
 {
@@ -236,12 +236,12 @@ bool sim_arguments_parse(int argc, char **argv, struct sim_arguments *out)
     for (int c; good && (c = getopt_long(argc, argv, "", OPTIONS, NULL)) != -1;) {
         good = parse_one(c, out);
     }
-    if (out->minutes > 0 && !out->seed_given && !out->mutants) {
+    if (out->minutes > 0 && !out->seed_given) {
         out->run.swarm.seed = fresh_seed();
     }
     good = good && optind == argc && shape_fits(&out->run.swarm.shape);
-    if (out->required_mark != NULL && (out->minutes > 0 || out->mutants)) {
-        (void)fprintf(stderr, "--require cannot be combined with --minutes or --mutants\n");
+    if ((out->required_mark != NULL) + (out->minutes > 0) + out->mutants > 1) {
+        (void)fprintf(stderr, "--require, --minutes and --mutants exclude each other\n");
         good = false;
     }
     if (!good) {
