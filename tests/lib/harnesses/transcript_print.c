@@ -63,6 +63,21 @@ void note_actor(struct world *world, const char *text)
 
 /* -- Lines. */
 
+/* Return the length of the program's version at `at` in a status, or 0 if it is not there. */
+static size_t version_at(const char *text, const char *at)
+{
+    static const char *const LABELS[] = {"version:", "\"version\":\""};
+
+    for (size_t i = 0; i < sizeof(LABELS) / sizeof(LABELS[0]); i++) {
+        size_t size = strlen(LABELS[i]);
+        if ((size_t)(at - text) >= size && memcmp(at - size, LABELS[i], size) == 0 &&
+            strncmp(at, RINGFORT_VERSION, strlen(RINGFORT_VERSION)) == 0) {
+            return strlen(RINGFORT_VERSION);
+        }
+    }
+    return 0;
+}
+
 void print_line(struct world *world, const char *format, ...)
 {
     char text[8192];
@@ -85,6 +100,9 @@ void print_line(struct world *world, const char *format, ...)
         if (actor_at(world, at, &actor)) {
             buf_printf(world->out, "%s", format_actor(world, actor));
             at += ACTOR_DIGITS;
+        } else if (version_at(text, at) > 0) {
+            buf_printf(world->out, "VERSION");
+            at += version_at(text, at);
         } else {
             buf_put_u8(world->out, (uint8_t)*at++);
         }
