@@ -9,6 +9,7 @@ import subprocess
 from cluster import Failed, check, stop, wait_until
 
 REPLY_S = 120
+MARGIN = 8  # Pixels around the picture of one element.
 
 
 class Browser:
@@ -90,8 +91,8 @@ class Browser:
             self.evaluate(f"document.querySelector('{form} [name={name}]').value = {json.dumps(value)}")
         self.click(f"{form} button")
 
-    def screenshot(self, path, width=1360, theme="light"):
-        """Save the whole page as a PNG file."""
+    def screenshot(self, path, width=1360, theme="light", selector=None, above=None):
+        """Save a PNG file of the whole page, of the element `selector`, or of the page above the element `above`."""
         def resize(height):
             self.call("Emulation.setDeviceMetricsOverride", width=width, height=height, deviceScaleFactor=1, mobile=False)
             self.evaluate("new Promise(done => requestAnimationFrame(() => requestAnimationFrame(done)))")
@@ -99,4 +100,10 @@ class Browser:
         resize(800)
         resize(self.evaluate("document.documentElement.scrollHeight"))
         check(self.evaluate("document.documentElement.scrollWidth") <= width, f"the page fits into {width} pixels")
-        path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot")["data"]))
+        part = {}
+        if selector or above:
+            x, y, wide, high = self.evaluate("(box => [box.x + scrollX, box.y + scrollY, box.width, box.height])("
+                                             f"document.querySelector({json.dumps(selector or above)}).getBoundingClientRect())")
+            box = (x - MARGIN, y - MARGIN, wide + 2 * MARGIN, high + 2 * MARGIN) if selector else (0, 0, width, y - 1)
+            part = {"clip": dict(zip(("x", "y", "width", "height"), map(round, box)), scale=1)}
+        path.write_bytes(base64.b64decode(self.call("Page.captureScreenshot", **part)["data"]))
