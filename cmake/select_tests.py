@@ -24,7 +24,7 @@ ROOT = pathlib.Path(__file__).resolve().parents[1]
 TRANSCRIPTS = ROOT / "tests/transcripts"
 # The short suite needs neither root nor the packages of [test-all]. The README's tour has a join, read repair and a partition.
 SHORT_SUITE = ("test_*", "transcripts", "sim_smoke", "tidy", "format", "docs_references", "docs_generated", "docs_coverage",
-               "docs_sizing", "docs_examples_readme", "e2e_kill9", "e2e_hints", "incomplete_type")
+               "bench_published", "docs_examples_readme", "e2e_kill9", "e2e_hints", "incomplete_type")
 
 
 def read_tests(directory):

@@ -6,7 +6,6 @@ add_test(NAME docs_references COMMAND ${python} ${here}/references.py ${CMAKE_BI
 add_test(NAME docs_references_negative COMMAND ${python} ${here}/references.py ${CMAKE_BINARY_DIR} --negative)
 add_test(NAME docs_coverage COMMAND ${python} ${here}/coverage.py)
 add_test(NAME docs_coverage_negative COMMAND ${python} ${here}/coverage.py --negative)
-add_test(NAME docs_sizing COMMAND ${python} ${here}/sizing.py)
 
 if(TARGET ringfort)
   add_test(NAME docs_generated COMMAND ${here}/generate.sh $<TARGET_FILE:ringfort> --check)

@@ -5,5 +5,6 @@
     results.py    the result file, and the medians of its rounds
     tables.py     Markdown tables and the verdicts on the targets
     plots.py      the plots, which svg.py draws
+    sizing.py     the worked example of the page on sizing
     publish.py    copies tables and plots into the documents
 """

@@ -7,7 +7,7 @@ import re
 
 from cluster import check
 
-from . import plots, results, tables
+from . import plots, results, sizing, tables
 
 PUBLISHED = results.ROOT / "docs/benchmarks.json"
 ROUNDS_MIN = 3
@@ -32,7 +32,10 @@ def generated_files(runs):
     files = {results.ROOT / "docs/images" / name: text for name, text in plots.all_plots(runs).items()}
     page, readme = results.ROOT / "docs/benchmarks.md", results.ROOT / "README.md"
     files[page] = fill(page, {name: (image(name, "images") + "\n\n" if name in plots.TITLES else "") +
-                              tables.for_manual(name, run) for name, run in runs.items()})
+                              tables.for_manual(name, run) for name, run in runs.items()} | {"origin": tables.origin(runs.values())})
+    if all(name in runs for name in sizing.SECTIONS):
+        page = results.ROOT / "docs/operating/sizing.md"
+        files[page] = fill(page, {"sizing": sizing.example(runs)})
     if "default" in runs:
         files[readme] = fill(readme, {"summary": tables.summary(runs)})
     return files

@@ -50,7 +50,11 @@ def conditions(given):
     memory_gb = os.sysconf("SC_PHYS_PAGES") * os.sysconf("SC_PAGE_SIZE") / 2**30
     commit = subprocess.run("git rev-parse --short HEAD", shell=True, cwd=ROOT, text=True, capture_output=True,
                             check=False).stdout.strip()
-    return {"date": datetime.date.today().isoformat(), "commit": commit or "unknown",
+    changes = subprocess.run("git status --porcelain -- . ':!docs' ':!*.md'", shell=True, cwd=ROOT, text=True, capture_output=True,
+                             check=False).stdout
+    if not given.ringfort.startswith(f"{ROOT}/build/"):
+        commit = ""  # The program may have been built from any.
+    return {"date": datetime.date.today().isoformat(), "commit": commit + "-dirty" * bool(changes) if commit else "unknown",
             "machine": f"{os.cpu_count()} cores of {model[1] if model else platform.machine()}, {memory_gb:.0f} GB",
             "rounds": given.rounds, "seconds": given.seconds}
 

@@ -4,7 +4,7 @@ A section is a function that returns batches. A batch is a list of cases that al
 round, so that noise from the machine affects all of them alike.
 
 A round of writes on Ringfort is measured by work: it lasts from one compaction to the next, and so
-contains the 16 or so flushes between them. With the default write buffer, that takes millions of
+contains the eight or so flushes between them. With the default write buffer, that takes millions of
 writes, so most sections scale the buffer down together with their data.
 """
 

@@ -62,11 +62,23 @@ def write_buffers(run):
     return ", ".join(f"{size / 2**20:g} MB" for size in sizes)
 
 
+def build(run):
+    return f"version {run.row(RINGFORT)['version']}, commit {run.conditions['commit']}"
+
+
+def origin(runs):
+    """State which build and machine the figures of some runs come from, with a warning if they differ."""
+    origins = list(dict.fromkeys(f"{build(run)}, on {run.conditions['machine']}" for run in runs))
+    if len(origins) == 1:
+        return f"The figures are those of {origins[0]}."
+    return f"**The figures come from different builds or machines:** {'; '.join(origins)}."
+
+
 def caption(run):
     """State the conditions of a run, and its failed requests if there were any."""
     failed = sum(figures["failed"] for row in run.rows for figures in row["rounds"])
-    return ("Medians of {rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, commit {commit}).".format(
-        **run.conditions) + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
+    return ("Medians of {rounds} rounds with `--seconds {seconds:g}` on {machine} ({date}, {build}).".format(
+        build=build(run), **run.conditions) + (f" `write-buffer-bytes` was {write_buffers(run)}." if write_buffers(run) else "")
             + (f" **{failed:,} requests failed.**" if failed else ""))
 
 
@@ -126,7 +138,7 @@ def summary(runs):
             f"{run.rows[0]['keys']:,} keys of 100 bytes. `-P` is the pipeline depth. "
             + ("`INCR` shows the wait for each reply. " if "sequential" in runs else "")
             + ("BullMQ shows the elapsed time divided by the number of jobs. " if "apps" in runs else "")
-            + f"{settings}[Benchmarks](docs/benchmarks.md) has more results.")
+            + f"{settings}{origin(runs[name] for _, name, _ in columns + more)} [Benchmarks](docs/benchmarks.md) has more results.")
 
 
 def default(run):

@@ -1,0 +1,69 @@
+"""Computes the worked example of docs/operating/sizing.md from the results."""
+
+import math
+
+from .sections import BEYOND, COLD, RINGFORT
+
+SECTIONS = ("cache", "values", "nodes")
+# The assumptions, which the page states.
+DATA_GB, GETS, SETS, REPLICAS, NODES_PER_MACHINE = 200, 10000, 2000, 3, 2
+LOAD_MAX, STORED_PER_BYTE, DISK_USE_MAX, CACHE_PER_BYTE, MEMORY_PER_CACHE = 0.75, 1.3, 0.7, 0.007, 8
+DISK_STEP_GB = 50
+
+
+def cost_rows(runs):
+    """Return (description, microseconds of a GET, those of a SET) for each part of the cost."""
+    def cost(section, command, x):
+        return round(runs[section].median(RINGFORT, f"{command} -P 1", x))
+
+    def added(section, low, high, commands=("GET", "SET")):
+        return [max(cost(section, command, high) - cost(section, command, low), 0) for command in commands]
+
+    read_us, = added("cache", BEYOND, COLD, ["GET"])
+    fewest, most = min(runs["nodes"].distinct("x")), max(runs["nodes"].distinct("x"))
+    return [("[Data beyond the cache](../benchmarks.md#data-larger-than-the-cache), on three nodes",
+             cost("cache", "GET", BEYOND), cost("cache", "SET", BEYOND)),
+            ("Added by disk reads: one for a `GET`, and three of the same cost for a `SET`", read_us, REPLICAS * read_us),
+            ("Added by [values of 1,000 bytes](../benchmarks.md#cost-against-the-value-size) instead of 100",
+             *added("values", 100, 1000)),
+            (f"Added by [{most} nodes](../benchmarks.md#cost-against-the-number-of-nodes) instead of {fewest}",
+             *added("nodes", fewest, most))]
+
+
+def example(runs):
+    rows = cost_rows(runs)
+    get_us, set_us = sum(row[1] for row in rows), sum(row[2] for row in rows)
+    cores = (GETS * get_us + SETS * set_us) / 1e6
+    nodes = math.ceil(cores / LOAD_MAX)
+    machines = max(math.ceil(nodes / NODES_PER_MACHINE), REPLICAS)
+    stored_gb = DATA_GB * STORED_PER_BYTE * REPLICAS
+    each_gb = stored_gb / machines
+    disk_gb, memory_gb = math.ceil(each_gb / DISK_USE_MAX), math.ceil(each_gb * CACHE_PER_BYTE * MEMORY_PER_CACHE)
+    table = "\n".join(f"| {text} | {first:,} | {second:,} |" for text, first, second in [*rows, ("Sum", get_us, set_us)])
+    return f"""\
+**1. CPU time.** The [benchmarks](../benchmarks.md) give the CPU time of a request, summed over all nodes. The example assumes that
+these separately measured costs add up.
+
+| Microseconds per request | `GET` | `SET` |
+| --- | ---: | ---: |
+{table}
+
+The load needs {GETS:,} × {get_us:,} µs + {SETS:,} × {set_us:,} µs per second, which is {cores:.1f} cores.
+
+**2. Machines.** Assume that a node does one core's worth of this work, because it has one event loop, and give it a second core for
+its background threads. [Latency](../benchmarks.md#latency-against-throughput) rises near the capacity, so plan for {LOAD_MAX:.0%} of it. The load then
+needs {cores:.1f} / {LOAD_MAX}, or {nodes} nodes. A machine with four cores runs [two nodes](instances.md), and three replicas need at least three machines.
+That makes {machines} machines, and one more for a failure.
+
+**3. Disk.** Assume that a replica takes {STORED_PER_BYTE} times the size of its data. The cluster
+then stores {DATA_GB} GB × {STORED_PER_BYTE} × {REPLICAS} = {stored_gb:.0f} GB, or {each_gb:.0f} GB on each machine after a failed one has been removed. Let the data fill
+{DISK_USE_MAX:.0%} of a disk, which leaves room for `disk-reserve`, logs and deleted data. Each disk needs {disk_gb} GB. It also serves its part of the
+{GETS:,} + {REPLICAS} × {SETS:,} lookups, or {(GETS + REPLICAS * SETS) / machines:,.0f} random reads per second.
+
+**4. Memory.** The data need not fit in memory, but [its indexes should](#memory-and-files-of-a-large-store). That takes a cache of {CACHE_PER_BYTE:.1%} of
+{each_gb:.0f} GB. The cache is an eighth of the memory, so a machine needs {memory_gb} GB.
+
+**5. Partitions.** The default of 1,024 [suffices for 100 nodes](#partitions), and this cluster has {(machines + 1) * NODES_PER_MACHINE}.
+
+The result is **{machines + 1} machines, each with 4 cores, {2 ** math.ceil(math.log2(memory_gb))} GB of memory, \
+a {math.ceil(disk_gb / DISK_STEP_GB) * DISK_STEP_GB} GB SSD and `instances = {NODES_PER_MACHINE}`**."""
