@@ -1,7 +1,8 @@
 """The steps of `./dev qualify`, in the order in which they run.
 
-A step is one shell command, which anybody can repeat from the root of the repository. A fixed step runs once. A timed
-step has a share of the time that the fixed steps leave, and runs in slices with new seeds.
+A step is one shell command, which anybody can repeat from the root of the repository. Every step runs once. The timed
+steps, which search with random seeds, then run again for as long as time remains. A fix restarts the qualification, so the
+steps that are most likely to find a bug come first.
 """
 
 import dataclasses
@@ -11,26 +12,27 @@ ROOT = pathlib.Path(__file__).resolve().parents[2]
 FUZZERS = len(list(ROOT.glob("tests/fuzz/fuzz_*.c")))
 DIFFER_MODES = 8
 # The unit tests of modules with threads, and the end-to-end tests that keep those threads busy.
-THREADED_TESTS = ("test_disk|test_log|test_loop|test_resolver|test_trace_file|test_wake|test_rocks|test_rocks_compaction|"
-                  "e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|e2e_backup|e2e_disk_full|"
-                  "e2e_restart|e2e_tls|e2e_unsynced")
+THREADED_UNITS = "test_disk test_log test_loop test_resolver test_trace_file test_wake test_rocks test_rocks_compaction"
+THREADED_TESTS = (THREADED_UNITS.replace(" ", "|") + "|e2e_kill9|e2e_large|e2e_compact|e2e_checkpoints|e2e_partition_transfer|"
+                  "e2e_backup|e2e_backup_increments|e2e_disk_full|e2e_restart|e2e_tls|e2e_unsynced")
 TOTALS = r"^\d+ passed, .*failed$"
+APPS_TOTALS = r"^\d+ passed, .*skipped$"
 
 
 @dataclasses.dataclass(frozen=True)
 class Step:
-    name: str  # CAMPAIGN or CAMPAIGN/PART.
+    name: str
     subject: str
     command: str  # A timed step has {minutes} or {seconds}, and may have {seed}.
-    minutes: float = 0  # Of a fixed step: the expected duration on two cores.
-    share: float = 0  # Of a timed step.
-    parts: int = 1  # {seconds} is the length of the slice divided by this.
+    minutes: float  # The length of a timed step, or the expected duration of another on two cores.
+    is_alone: bool = False  # The step waits until the machine is idle.
+    parts: int = 1  # {seconds} is the length of the run divided by this.
     counts: dict = dataclasses.field(default_factory=dict)  # For each unit of work, a pattern for the numbers to add up.
     summary: str = ""  # Or a pattern for the line that says how much has run.
     failure: str = r"^(FAILED|  FAILED)\b.*(\n  .*){0,3}"  # A pattern for the report of one failure.
 
     def is_timed(self):
-        return self.share > 0
+        return "{minutes}" in self.command or "{seconds}" in self.command
 
     def command_for(self, seconds, seed):
         return self.command.format(minutes=f"{seconds / 60:.2f}", seconds=max(round(seconds / self.parts), 1), seed=seed)
@@ -40,57 +42,58 @@ def counted(name):
     return rf"^COUNT {name} (\d+)$"
 
 
-def fixed(name, subject, command, minutes, **more):
-    return Step(name, subject, command, minutes=minutes, **more)
+def chaos(name, subject, words, minutes):
+    return Step(name, subject, f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(), minutes,
+                counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")})
 
 
-def suite(name, subject, command, minutes):
-    return fixed(name, subject, command, minutes, summary=TOTALS, failure=r"^  NOT PASSED: .*")
-
-
-def timed(name, subject, command, share, **more):
-    return Step(name, subject, command, share=share, **more)
+def long_cases(name, subject, script):
+    return Step(name, subject, f"./dev build && tests/e2e/data/{script} build/release/ringfort --long", 1)
 
 
 STEPS = [
-    fixed("build/release", "The release build, with its test programs",
-          "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 3),
-    suite("test/first", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 15),
-    suite("test/busy", "The same beside a busy process", "./dev test --all & while kill -0 $! 2>/dev/null; do :; done; wait $!", 15),
-    suite("test/third", "The same for the third time in a row", "./dev test --all", 10),
-    fixed("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 10,
-          summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
-    fixed("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
-    fixed("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 4, summary=TOTALS),
-    fixed("apps/calm", "Unmodified applications", "./dev apps", 3, summary=r"^\d+ passed, .*skipped$"),
-    fixed("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 3, summary=r"^\d+ passed, .*skipped$"),
-    fixed("clients", "The latest clients from npm, through a restart", "./dev clients", 1),
-    fixed("console", "The web console in Chromium", "./dev console", 2),
-    fixed("package", "The Debian package under systemd, and the container files", "./dev package --test", 5),
-    fixed("upgrade", "A rolling upgrade and downgrade under load", "./dev upgrade", 3,
-          counts={"operations": counted("upgrade_operations")}),
-    fixed("long/backup", "The long cases of backup and restore",
-          "./dev build && tests/e2e/data/backup.py build/release/ringfort --long", 1),
-    fixed("long/import", "The long cases of import",
-          "./dev build && tests/e2e/data/migrate.py build/release/ringfort --long", 1),
-    fixed("tsan", "The tests with threads, under ThreadSanitizer",
-          f"./dev build tsan all && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 8,
-          summary=r"\d+ tests failed out of \d+$", failure=r"^\s+\d+ - \w+ \(.*"),
-    fixed("soak", "More data than memory, through restarts and a join", "./dev soak --size 300mb --minutes 4", 8),
-    fixed("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 3),
-    timed("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
-          counts={"seeds": counted("model_seeds")}),
-    timed("sim", "The simulator", "./dev sim --minutes {minutes} --seed {seed}", 6, counts={"seeds": counted("sim_runs")},
-          failure=r"^SEED=.*\n  replay: .*"),
-    timed("chaos", "Real nodes under partitions, pauses and kills", "./dev chaos --minutes {minutes} --seed {seed}", 5,
-          counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")}),
-    timed("crash", "Power failures and failing system calls", "./dev crash --minutes {minutes}", 2,
-          counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")}),
-    timed("damage", "Disks that lose synced data", "./dev damage --seconds {seconds} --seed {seed}", 2,
-          counts={"damaged disks": counted("damage_rounds")}),
-    timed("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 3, parts=FUZZERS,
-          counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
-    timed("differ", "Random commands, compared with Redis and Valkey",
-          "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 2, parts=2 * DIFFER_MODES,
-          counts={"commands": counted("commands_compared_with_redis")}, failure=r"^--- (?!\S*log$).*(\n  .*)*"),
+    Step("build/release", "The release build, with its test programs",
+         "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 2),
+    Step("sim", "The simulator", "./dev sim --minutes {minutes} --seed {seed}", 7, counts={"seeds": counted("sim_runs")},
+         failure=r"^SEED=.*\n  replay: .*"),
+    chaos("chaos", "Real nodes under partitions, pauses and kills", "", 5),
+    chaos("backup/faults", "A backup and two followers during those faults", "--copies", 3),
+    chaos("backup/changes", "The same through flushes, membership changes and their own crashes", "copies copies-and-everything", 3),
+    Step("test", "The test suite, with AddressSanitizer and UndefinedBehaviorSanitizer", "./dev test --all", 20,
+         summary=TOTALS, failure=r"^  NOT PASSED: .*"),
+    Step("differ", "Random commands, compared with Redis and Valkey",
+         "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 3, parts=2 * DIFFER_MODES,
+         counts={"commands": counted("commands_compared_with_redis")}, failure=r"^--- (?!\S*log$).*(\n  .*)*"),
+    Step("damage", "Disks that lose synced data", "./dev damage --seconds {seconds} --seed {seed}", 2,
+         counts={"damaged disks": counted("damage_rounds")}),
+    Step("crash", "Power failures and failing system calls", "./dev crash --minutes {minutes}", 2,
+         counts={"power failures": counted("crash_power_cuts"), "failed calls": counted("crash_injections")}),
+    Step("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
+         counts={"seeds": counted("model_seeds")}),
+    Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 2),
+    Step("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 3, parts=FUZZERS,
+         counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
+    Step("soak", "More data than memory, through restarts and a join, on an idle machine", "./dev soak --size 300mb --minutes 4", 7,
+         is_alone=True, counts={"keys checked": r"^keys_checked: (\d+)$"}),
+    Step("upgrade/rolling", "A rolling upgrade and downgrade under load", "./dev upgrade", 2,
+         counts={"operations": counted("upgrade_operations")}),
+    Step("upgrade/from-1.0", "The upgrade from release 1.0 under load", "./dev upgrade --from v1.0.0", 3),
+    Step("apps/kill", "Job queues while nodes are killed", "./dev apps --kill", 4, summary=APPS_TOTALS),
+    Step("apps/calm", "Unmodified applications", "./dev apps", 3, summary=APPS_TOTALS),
+    long_cases("backup/long", "The long cases of backup and restore", "backup.py"),
+    long_cases("import/long", "The long cases of import", "migrate.py"),
+    Step("tsan", "The tests with threads, under ThreadSanitizer",
+         f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 6,
+         summary=r"\d+ tests failed out of \d+$", failure=r"^\s+\d+ - \w+ \(.*"),
+    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 5, summary=TOTALS),
+    Step("platform/debian-13", "The build, the short suite and the crash tests on Debian 13", "./dev platform debian-13", 10,
+         summary=TOTALS),
+    Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),
+    Step("package", "The Debian package under systemd, and the container files", "./dev package --test", 5),
+    Step("redis-suite/standalone", "Redis's own tests on three nodes", "./dev redis-suite", 15, summary=TOTALS),
+    Step("redis-suite/cluster", "The same in cluster mode", "./dev redis-suite --cluster-mode", 5, summary=TOTALS),
+    Step("clients", "The latest clients from npm, through a restart", "./dev clients", 1),
+    Step("console", "The web console in Chromium", "./dev console", 3),
+    Step("mutants", "The simulator and the transcripts find every known bug", "./dev sim --mutants", 7,
+         summary=r"^killed \d+ of \d+", failure=r"^\w+ .*SURVIVED.*"),
 ]

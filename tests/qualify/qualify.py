@@ -1,12 +1,12 @@
 #!/usr/bin/python3 -B
 """Runs every campaign on one commit, and writes docs/qualification.md.
 
-The same command resumes after an interruption, and a larger --minutes continues a finished run. After a fix has been
-committed, --only repeats the steps that it could affect, and the report lists them under that commit. The exit status
-is 0 if every step has run and every failure has an explanation.
+The same command resumes after an interruption, and a larger --minutes continues a finished run. After any change of the
+code, the qualification must begin again. The exit status is 0 if every step has run and every failure has an explanation.
 """
 
 import argparse
+import contextlib
 import datetime
 import os
 import pathlib
@@ -23,7 +23,12 @@ import report
 from record import Record
 
 PAGE = "docs/qualification.md"
-SLICE_MIN_S, SLICE_MAX_S = 60, 300  # An interruption loses at most one slice.
+# What the project's own measurements write is not code: these files, and these blocks of any page.
+MEASURED_FILES = rf"{PAGE}|docs/benchmarks.json|docs/images/(bench-\w+\.svg|.*\.png)"
+MEASURED_BLOCK = r"(?s)<!-- bench:\w+ -->.*?<!-- /bench -->"
+MARK = "RINGFORT_QUALIFICATION"  # The processes of a step inherit this variable.
+RUN_MIN_S = 60
+IDLE_WINDOW_S, IDLE_CORES = 5, 0.25
 PROGRESS_S = 30
 HANG_FACTOR, HANG_MARGIN_S = 4, 600  # A command that takes so much longer than expected has failed.
 STOP_S = 20
@@ -45,14 +50,28 @@ def machine():
             f"{system[1] if system else os.uname().sysname}, Linux {os.uname().release}")
 
 
+def busy_seconds():
+    """Return the CPU time that all processes of the machine have used."""
+    user, nice, system = map(int, pathlib.Path("/proc/stat").read_text().split()[1:4])
+    return (user + nice + system) / os.sysconf("SC_CLK_TCK")
+
+
+def wait_until_idle():
+    while True:
+        before = busy_seconds()
+        time.sleep(IDLE_WINDOW_S)  # This sleep is the measurement window.
+        cores = (busy_seconds() - before) / IDLE_WINDOW_S
+        if cores <= IDLE_CORES:
+            return
+        print(f"   This step waits for an idle machine, and other processes use {cores:.1f} cores.", flush=True)
+
+
 def stop(process):
-    """End a command and all that it has started."""
+    """End a command and its process group."""
     for number in (signal.SIGTERM, signal.SIGKILL):
-        try:
+        with contextlib.suppress(ProcessLookupError, subprocess.TimeoutExpired):
             os.killpg(process.pid, number)
             process.wait(STOP_S)
-        except (ProcessLookupError, subprocess.TimeoutExpired):
-            pass
 
 
 class Qualification:
@@ -60,66 +79,76 @@ class Qualification:
         self.root, self.steps = root, steps
         self.directory = root / "build/qualify"
         self.path = self.directory / "record.json"
-        self.record = Record.load(self.path) if self.path.exists() else None
+        self.record = None
 
     # -- The commit.
 
-    def check_tree(self):
-        changed = git(self.root, "status", "--porcelain", "--", ".", f":!{PAGE}")
-        if changed:
-            raise Refusal(f"the working tree differs from its commit; commit or remove these changes first:\n{changed}")
+    def is_code(self, commit, path):
+        """Return whether a file differs from its state in `commit` by more than measured results."""
+        if re.fullmatch(MEASURED_FILES, path):
+            return False
+        if not path.endswith(".md") or not (self.root / path).exists() or not git(self.root, "ls-tree", commit, path):
+            return True
+        before, now = git(self.root, "show", f"{commit}:{path}"), (self.root / path).read_text().strip()
+        return re.sub(MEASURED_BLOCK, "", before) != re.sub(MEASURED_BLOCK, "", now)
 
-    def adopt_commit(self, is_partial):
-        """Return the commit to which new runs belong. Commits that change only the report do not count."""
-        self.check_tree()
-        head = git(self.root, "log", "-1", "--format=%H %s").split(" ", 1)
-        if self.record is None:
-            self.directory.mkdir(parents=True, exist_ok=True)
-            self.record = Record([head], machine(), datetime.date.today().isoformat())
-        last = self.record.commits[-1][0]
-        if git(self.root, "diff", "--name-only", last, head[0], "--", ".", f":!{PAGE}"):
-            fixes = git(self.root, "log", "--reverse", "--ancestry-path", "--format=%H %s", f"{last}..{head[0]}").splitlines()
-            if not fixes or not is_partial:
-                raise Refusal(f"the record is of commit {last[:12]}, and the code has changed since. Use --restart" +
-                              (", or name the steps that the changes could affect with --only." if fixes else "."))
-            self.record.commits += [line.split(" ", 1) for line in fixes]
-        return self.record.commits[-1][0]
+    def check_tree(self, commit):
+        paths = (git(self.root, "diff", "--name-only", "--no-renames", commit).splitlines() +
+                 git(self.root, "ls-files", "--others", "--exclude-standard").splitlines())
+        changed = [path for path in paths if self.is_code(commit, path)]
+        if changed:
+            raise Refusal(f"the working tree differs from commit {commit[:12]} in {', '.join(changed[:10])}. " +
+                          ("Undo that, or commit it and use --restart." if self.record else "Commit or undo that first."))
+
+    def begin(self):
+        """Start a new record of the current commit."""
+        head = git(self.root, "rev-parse", "HEAD")
+        self.check_tree(head)
+        shutil.rmtree(self.directory, ignore_errors=True)
+        self.directory.mkdir(parents=True)
+        self.record = Record(head, machine(), datetime.date.today().isoformat())
+
+    def load(self):
+        try:
+            self.record = Record.load(self.path)
+        except (OSError, TypeError, ValueError) as problem:
+            raise Refusal(f"cannot read the record ({problem}); --restart begins a new one") from problem
 
     # -- The schedule.
 
-    def spent(self, steps, commit):
-        return sum(run.seconds for step in steps for run in self.record.runs_of(step, commit))
-
-    def next_run(self, steps, commit, budget_s):
-        """Return the next step and its expected seconds, or None if the work is done or the time is up."""
-        left_s = budget_s - self.spent(steps, commit)
-        fresh = [step for step in steps if not self.record.runs_of(step, commit)]
-        timed = [step for step in steps if step.is_timed()]
-        if left_s <= 0:
-            return None
-        for step in fresh:
-            if not step.is_timed():
+    def next_run(self, total_s):
+        """Return the next step and its expected seconds, or None if the work is done."""
+        for step in self.steps:
+            if not self.record.runs_of(step):
                 return step, 60 * step.minutes
-        if not timed or (not fresh and left_s < SLICE_MIN_S):
+        left_s = total_s - self.record.seconds()
+        # A step that fails at once would otherwise repeat until the time is up.
+        timed = [step for step in self.steps if step.is_timed() and not any(run.failures for run in self.record.runs_of(step))]
+        if left_s <= 0 or not timed:
             return None
-        step = min(timed, key=lambda step: (step not in fresh, self.spent([step], commit) / step.share))
-        due_s = (left_s + self.spent(timed, commit)) * step.share / sum(step.share for step in timed)
-        return step, min(max(due_s - self.spent([step], commit), SLICE_MIN_S), SLICE_MAX_S, left_s)
+        step = min(timed, key=lambda step: len(self.record.runs_of(step)))
+        return step, min(60 * step.minutes, max(left_s, RUN_MIN_S))
 
-    def remaining(self, steps, commit, budget_s):
-        left_s = max(budget_s - self.spent(steps, commit), 0)
-        if any(step.is_timed() for step in steps):
-            return left_s
-        return min(left_s, sum(60 * step.minutes for step in steps if not self.record.runs_of(step, commit)))
+    def remaining(self, total_s):
+        return max(total_s - self.record.seconds(), sum(60 * step.minutes for step in self.steps if not self.record.runs_of(step)))
 
     # -- Running.
+
+    def kill_leftovers(self):
+        """Kill the processes of earlier steps that have left their process group, or have outlived an interruption."""
+        mark = f"{MARK}={self.directory}".encode()
+        for path in pathlib.Path("/proc").glob("[0-9]*"):
+            with contextlib.suppress(OSError):
+                if mark in (path / "environ").read_bytes().split(b"\0"):
+                    os.kill(int(path.name), signal.SIGKILL)
 
     def execute(self, command, log, expected_s, left_s):
         """Run a command with its output in `log`. Return how it has failed, or an empty string."""
         began = time.monotonic()
         with log.open("w") as output:
             process = subprocess.Popen(command, shell=True, cwd=self.root, stdin=subprocess.DEVNULL, stdout=output,
-                                       stderr=subprocess.STDOUT, start_new_session=True)
+                                       stderr=subprocess.STDOUT, start_new_session=True,
+                                       env={**os.environ, MARK: str(self.directory)})
         try:
             while True:
                 try:
@@ -135,32 +164,32 @@ class Qualification:
                       flush=True)
         finally:
             stop(process)
+            self.kill_leftovers()
 
-    def run(self, steps, commit, budget_s):
-        while (planned := self.next_run(steps, commit, budget_s)) is not None:
+    def run(self, total_s):
+        self.check_tree(self.record.commit)
+        self.kill_leftovers()
+        while (planned := self.next_run(total_s)) is not None:
             step, seconds = planned
             command = step.command_for(seconds, random.randrange(1 << 30))
             log = self.directory / f"{len(self.record.runs) + 1:03}-{step.name.replace('/', '-')}.log"
-            left_s = self.remaining(steps, commit, budget_s)
+            left_s = self.remaining(total_s)
             print(f"{step.name}, for about {report.duration(seconds)} of the remaining {report.duration(left_s)}: {command}",
                   flush=True)
+            if step.is_alone:
+                wait_until_idle()
             began = time.monotonic()
             problem = self.execute(command, log, seconds, left_s)
             took = time.monotonic() - began
-            self.check_tree()
-            if git(self.root, "diff", "--name-only", commit, "HEAD", "--", ".", f":!{PAGE}"):
-                raise Refusal(f"the code has changed during the step {step.name}, whose result is discarded")
-            output = log.read_text(errors="replace").replace(f"{self.root}/", "")
-            # A timed step that fails at once is charged its whole slice, or it would repeat until the time is up.
-            run = self.record.add(step, commit, command, max(took, seconds) if problem and step.is_timed() else took,
-                                  problem, output)
+            self.check_tree(self.record.commit)
+            run = self.record.add(step, command, took, problem, log.read_text(errors="replace").replace(f"{self.root}/", ""))
             self.save()
             numbers = ", ".join(str(failure.number) for failure in run.failures)
             print(f"   {f'FAILED ({numbers}); see {log.relative_to(self.root)}' if numbers else 'passed'} "
                   f"after {report.duration(took)}. {report.amount([run])}", flush=True)
 
     def explain(self, number, text):
-        found = [failure for _, failure in (self.record.failures() if self.record else []) if str(failure.number) == number]
+        found = [failure for _, failure in self.record.failures() if str(failure.number) == number]
         if not found:
             raise Refusal(f"there is no failure {number}; {PAGE} lists the failures")
         found[0].explanation = text
@@ -170,21 +199,14 @@ class Qualification:
         (self.root / PAGE).write_text(report.page(self.record, self.steps))
 
 
-def selected(steps, names):
-    unknown = set(names) - {name for step in steps for name in (step.name, step.name.split("/")[0])}
-    if unknown:
-        raise Refusal(f"unknown steps: {', '.join(sorted(unknown))}; --list shows the steps")
-    return [step for step in steps if step.name in names or step.name.split("/")[0] in names]
-
-
 def arguments(words):
     parser = argparse.ArgumentParser(prog="./dev qualify", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
-    parser.add_argument("--minutes", type=float, default=180,
-                        help="the time for the chosen steps on this commit, including what they have used (default: %(default)s)")
-    parser.add_argument("--only", nargs="+", metavar="STEP", help="run only these steps or campaigns")
-    parser.add_argument("--restart", action="store_true", help="discard the record, and begin again on this commit")
-    parser.add_argument("--explain", nargs=2, metavar=("FAILURE", "TEXT"), help="add the cause of a failure to the report")
-    parser.add_argument("--list", action="store_true", help="show the steps")
+    parser.add_argument("--minutes", type=float, default=120,
+                        help="repeat the timed steps until all steps together have taken this long (default: %(default)s)")
+    action = parser.add_mutually_exclusive_group()
+    action.add_argument("--restart", action="store_true", help="discard the record, and begin again on the current commit")
+    action.add_argument("--explain", nargs=2, metavar=("FAILURE", "TEXT"), help="add the cause of a failure to the report")
+    action.add_argument("--list", action="store_true", help="show the steps and their commands")
     return parser.parse_args(words)
 
 
@@ -192,21 +214,20 @@ def main(words, root=campaigns.ROOT, steps=tuple(campaigns.STEPS)):
     given = arguments(words)
     if given.list:
         for step in steps:
-            length = f"{step.share / sum(step.share for step in steps):.0%} of the rest" if step.is_timed() else f"{step.minutes:g} min"
-            print(f"{step.name:24} {length:16} {step.subject}")
-        print(f"The steps of fixed length take about {sum(step.minutes for step in steps):g} minutes on two cores.")
+            print(f"{step.name:24} {step.minutes:2g} min  {step.command_for(60 * step.minutes, 'SEED')}")
+        print(f"The steps take about {sum(step.minutes for step in steps):g} minutes on two cores, "
+              f"of which {sum(step.minutes for step in steps if step.is_timed()):g} are for the timed ones.")
         return 0
     try:
-        chosen = selected(steps, given.only) if given.only else steps
         qualification = Qualification(root, steps)
-        if given.restart:
-            qualification.check_tree()
-            shutil.rmtree(qualification.directory, ignore_errors=True)
-            qualification.record = None
+        if given.restart or not (given.explain or qualification.path.exists()):
+            qualification.begin()
+        else:
+            qualification.load()
         if given.explain:
             qualification.explain(*given.explain)
         else:
-            qualification.run(chosen, qualification.adopt_commit(given.only is not None), 60 * given.minutes)
+            qualification.run(60 * given.minutes)
     except Refusal as refusal:
         print(f"qualify: {refusal}", file=sys.stderr)
         return 2

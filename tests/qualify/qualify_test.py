@@ -5,22 +5,23 @@ import pathlib
 import subprocess
 import tempfile
 import unittest
+from unittest import mock
 
 import qualify
-from campaigns import STEPS, fixed, timed
+from campaigns import STEPS, Step
 from record import Record
 
-GOOD = fixed("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 failed", 1, summary=r"^\d+ passed.*")
-FIXABLE = fixed("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
-SILENT = fixed("silent", "Fails without a report", "echo the last words; exit 3", 1)
-IDLE = fixed("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
-INTERRUPTED = fixed("interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1)
+GOOD = Step("good/one", "Passes", "echo ran >>build/good; echo 3 passed, 0 failed", 1, summary=r"^\d+ passed.*")
+FIXABLE = Step("fixable", "Needs a fix", "test -f fix || (echo FAILED: a; echo FAILED: b; exit 1)", 1)
+SILENT = Step("silent", "Fails without a report", "echo the last words; exit 3", 1)
+IDLE = Step("idle", "Does nothing", "true", 1, counts={"seeds": r"(\d+) seeds"})
+INTERRUPTED = Step("interrupted", "Is interrupted once", "test -f build/once || (touch build/once; kill -INT $PPID; sleep 60)", 1)
 
 
 class QualifyTest(unittest.TestCase):
     def setUp(self):
         self.root = pathlib.Path(self.enterContext(tempfile.TemporaryDirectory()))
-        (self.root / "docs").mkdir()
+        (self.root / "docs/images").mkdir(parents=True)
         subprocess.run(["git", "init", "-q", self.root], check=True)
         self.commit(".gitignore", "build\n")
 
@@ -51,32 +52,60 @@ class QualifyTest(unittest.TestCase):
         self.assertEqual([self.qualify(steps, "--explain", number, f"Cause {number}.") for number in "51234"], [2, 1, 1, 1, 0])
         self.assertIn("Cause 3.", self.page())
 
-    def test_results_belong_to_their_commit(self):
+    def test_a_change_of_the_code_needs_a_new_record(self):
         steps = [GOOD, FIXABLE]
-        self.qualify(steps)
-        self.commit(qualify.PAGE, self.page())
         self.assertEqual(self.qualify(steps), 1)
+        first = qualify.git(self.root, "rev-parse", "HEAD")[:12]
         (self.root / "fix").touch()
-        self.assertEqual(self.qualify(steps, "--only", "fixable"), 2)
+        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 2])
         self.commit("fix")
-        self.assertEqual(self.qualify(steps), 2)
-        self.qualify(steps, "--only", "fixable")
-        fix, _, first = (line[:8] for line in qualify.git(self.root, "rev-list", "HEAD").splitlines())
-        latest, failures = self.page().split("\n## ")
-        self.assertIn(f"**Commit:** {fix}", latest)
-        self.assertRegex(latest, rf"\| good/one \|.*\| {first} \|.*\| Passed \|")
-        self.assertRegex(latest, rf"\| fixable \|.*\| {fix} \|.*\| Passed \|")
-        self.assertIn(f"The step fixable, on commit {first}", failures)
-        self.assertEqual(self.qualify(steps, "--restart"), 0)
+        self.assertEqual([self.qualify(steps), self.qualify(steps, "--restart")], [2, 0])
+        self.assertEqual((self.root / "build/good").read_text(), "ran\nran\n")
+        self.assertIn(f"**Commit:** {qualify.git(self.root, 'rev-parse', 'HEAD')[:12]}", self.page())
+        for text in (first, "Failure"):
+            self.assertNotIn(text, self.page())
 
-    def test_timed_steps_share_what_the_fixed_steps_leave(self):
-        steps = [GOOD, timed("a", "", "", 1), timed("b", "", "", 3)]
-        qualification = qualify.Qualification(self.root, steps)
-        qualification.record = Record([], "", "")
-        while (planned := qualification.next_run(steps, "c", 2460)) is not None:
-            self.assertLessEqual(planned[1], qualify.SLICE_MAX_S)
-            qualification.record.add(planned[0], "c", "", planned[1], "", "")
-        self.assertEqual([qualification.spent([step], "c") for step in steps], [60, 600, 1800])
+    def test_a_step_during_which_the_code_changes_does_not_count(self):
+        self.assertEqual(self.qualify([GOOD, Step("edit", "", "echo x >>.gitignore", 1)]), 2)
+        self.assertIn("have not run: edit", self.page())
+
+    def test_measured_results_are_not_code(self):
+        readme = "{}\n<!-- bench:summary -->\n{}\n<!-- /bench -->\n"
+        self.commit("README.md", readme.format("Fast", 1))
+        self.assertEqual(self.qualify([GOOD]), 0)
+        self.commit("README.md", readme.format("Fast", 2))
+        for name in ("docs/benchmarks.json", "docs/images/bench-keys.svg", "docs/images/console.png"):
+            self.commit(name)
+        self.assertEqual(self.qualify([GOOD]), 0)
+        self.commit("README.md", readme.format("Faster", 2))
+        self.assertEqual(self.qualify([GOOD]), 2)
+
+    def schedule(self, steps, total_s, overrun):
+        """Return the names and minutes of all runs, if the fixed steps take `overrun` times their estimate."""
+        qualification, runs = qualify.Qualification(self.root, steps), []
+        qualification.record = Record("", "", "")
+        while (planned := qualification.next_run(total_s)) is not None:
+            step, seconds = planned
+            qualification.record.add(step, "", seconds * (1 if step.is_timed() else overrun), "Failed." * (step.name == "bad"), "")
+            runs.append(f"{step.name} {seconds / 60:g}")
+        return ", ".join(runs)
+
+    def test_every_step_runs_and_timed_steps_fill_the_time(self):
+        steps = [GOOD, Step("a", "", "{minutes}", 2), Step("bad", "", "{minutes}", 1), Step("b", "", "{seconds}", 3)]
+        self.assertEqual(self.schedule(steps, 780, 1), "good/one 1, a 2, bad 1, b 3, a 2, b 3, a 1")
+        self.assertEqual(self.schedule(steps, 780, 100), "good/one 1, a 2, bad 1, b 3")
+
+    def test_no_process_outlives_its_step(self):
+        leave = Step("leave", "", "mkfifo build/up; setsid flock build/lock sh -c 'echo >build/up; exec sleep 1000' & cat build/up", 1)
+        self.assertEqual(self.qualify([leave, Step("lock", "", "flock -w 100 build/lock true", 1)]), 0)
+
+    def test_a_step_that_runs_alone_waits_for_an_idle_machine(self):
+        with mock.patch("qualify.busy_seconds", side_effect=[0, 9, 9, 18, 18, 18]) as busy, mock.patch("qualify.IDLE_WINDOW_S", 0.01):
+            self.assertEqual(self.qualify([Step("alone", "", "true", 1, is_alone=True)]), 0)
+        self.assertEqual(busy.call_count, 6)
+
+    def test_the_timed_steps_have_half_an_hour(self):
+        self.assertGreaterEqual(sum(step.minutes for step in STEPS if step.is_timed()), 30)
 
     def test_the_real_steps_have_commands(self):
         help_text = subprocess.run([qualify.campaigns.ROOT / "dev", "help"], capture_output=True, text=True, check=True).stdout

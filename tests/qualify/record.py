@@ -21,7 +21,6 @@ class Run:
     """One execution of a step's command."""
 
     step: str
-    commit: str
     command: str
     seconds: float
     counts: dict
@@ -31,7 +30,7 @@ class Run:
 
 @dataclasses.dataclass
 class Record:
-    commits: list  # The commit that is qualified, and then each fix of it: [hash, subject].
+    commit: str
     machine: str
     date: str
     runs: list = dataclasses.field(default_factory=list)
@@ -47,13 +46,16 @@ class Record:
         draft.write_text(json.dumps(dataclasses.asdict(self), indent=1) + "\n")
         os.replace(draft, path)
 
-    def runs_of(self, step, commit=None):
-        return [run for run in self.runs if run.step == step.name and commit in (None, run.commit)]
+    def runs_of(self, step):
+        return [run for run in self.runs if run.step == step.name]
+
+    def seconds(self):
+        return sum(run.seconds for run in self.runs)
 
     def failures(self):
         return [(run, failure) for run in self.runs for failure in run.failures]
 
-    def add(self, step, commit, command, seconds, problem, output):
+    def add(self, step, command, seconds, problem, output):
         """Record a run with this output. `problem` says how the command has failed, or is empty. Return the run."""
         counts = {unit: sum(map(int, re.findall(pattern, output, re.MULTILINE))) for unit, pattern in step.counts.items()}
         summaries = [match[0] for match in re.finditer(step.summary, output, re.MULTILINE)] if step.summary else []
@@ -64,7 +66,7 @@ class Record:
             texts = ["The command has succeeded, but reports that it did nothing."]
         first = len(self.failures()) + 1
         failures = [Failure(first + i, shortened(text)) for i, text in enumerate(dict.fromkeys(texts))]
-        self.runs.append(Run(step.name, commit, command, round(seconds, 1), counts, "".join(summaries[-1:]), failures))
+        self.runs.append(Run(step.name, command, round(seconds, 1), counts, "".join(summaries[-1:]), failures))
         return self.runs[-1]
 
 

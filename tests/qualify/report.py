@@ -19,18 +19,11 @@ def result(runs):
     return f"**Failed:** {', '.join(numbers)}" if numbers else "Passed"
 
 
-def latest_runs(record, step):
-    """Return the runs of a step on the last commit on which it has run, or an empty list."""
-    return next((runs for commit, _ in reversed(record.commits) if (runs := record.runs_of(step, commit))), [])
-
-
-def table(rows):
-    """Return the lines of a table. Each row is a step and its runs on one commit, of which there may be none."""
-    lines = ["| Step | Subject | Commit | Time | Amount | Result |", "| --- | --- | --- | ---: | --- | --- |"]
-    for step, runs in rows:
-        cells = ["", "", "", "**Not run**"]
-        if runs:
-            cells = [runs[0].commit[:8], duration(sum(run.seconds for run in runs)), amount(runs), result(runs)]
+def table(record, steps):
+    lines = ["| Step | Subject | Time | Amount | Result |", "| --- | --- | ---: | --- | --- |"]
+    for step in steps:
+        runs = record.runs_of(step)
+        cells = [duration(sum(run.seconds for run in runs)), amount(runs), result(runs)] if runs else ["", "", "**Not run**"]
         lines.append(f"| {step.name} | {step.subject} | {' | '.join(cells)} |")
     return lines
 
@@ -54,18 +47,15 @@ def verdict(record, steps):
 
 
 def page(record, steps):
-    last, subject = record.commits[-1]
     lines = ["# Qualification", "",
-             "Before a release, all test campaigns run on it. This page shows their results, and `./dev qualify` has written it.",
-             "[Testing](internals/testing.md#qualifying-a-release) describes the procedure.", "",
-             f"* **Commit:** {last[:12]} ({subject})", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
-             f"* **Time:** {duration(sum(run.seconds for run in record.runs))}", "",
-             f"{verdict(record, steps)[0]} The table shows the last commit on which each step has run.", "",
-             *table((step, latest_runs(record, step)) for step in steps)]
+             "Before a release, all test campaigns run on one commit, one after another. `./dev qualify` has written this page",
+             "from their results. [Making a release](internals/releasing.md#qualification) describes the procedure.", "",
+             f"* **Commit:** {record.commit[:12]}", f"* **Machine:** {record.machine}", f"* **Date:** {record.date}",
+             f"* **Time:** {duration(record.seconds())}", "", verdict(record, steps)[0], "", *table(record, steps)]
     if record.failures():
-        lines += ["", "## Failures", "", "This list includes the failures of steps that have passed on a later commit."]
+        lines += ["", "## Failures"]
     for run, failure in record.failures():
-        lines += ["", f"### Failure {failure.number}", "", f"The step {run.step}, on commit {run.commit[:8]}:", "",
+        lines += ["", f"### Failure {failure.number}", "", f"In the step {run.step}:", "",
                   "```text", f"$ {run.command}", failure.text.replace("```", "'''"), "```", "",
                   failure.explanation or "**Not explained.**"]
     return "\n".join(lines) + "\n"
