@@ -87,10 +87,11 @@ static void request_snapshot(struct node *node, uint64_t client, struct callback
     node->snapshots.timer.context = node;
     release_unused(node, &node->snapshots.timer);
     unsigned index = find_state(&node->snapshots, SNAPSHOT_FREE);
+    unsigned usable = STORAGE_SNAPSHOTS_MAX - ((client & SNAPSHOTS_INDIRECT_CLIENT) != 0);
 
     if (node->env.state != NODE_SERVING || !view_cache_get(&node->view)->serving) {
         refuse(waiter, "LOADING this node is not serving requests");
-    } else if (index == STORAGE_SNAPSHOTS_MAX) {
+    } else if (index >= usable) {
         refuse(waiter, "BUSY too many backups and exports are reading from this node");
     } else {
         node->snapshots.slots[index] =

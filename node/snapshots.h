@@ -9,7 +9,8 @@
  * so a client that stalls or dies makes no request fail.
  *
  * A connection has at most one snapshot and one read in flight. The snapshot is released when the
- * connection closes, or has not used it for a minute.
+ * connection closes, or has not used it for a minute. The clients of SYNC read at any pace, so they
+ * do not get the last slot, and cannot keep a backup from running.
  *
  * A batch is filled in steps that yield to clients (quorum/env/throttle.h). It is sent unfinished
  * after a few seconds, so that the reader does not take a slow member for a dead one. */

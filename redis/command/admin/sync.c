@@ -22,11 +22,13 @@
 enum {
     STACK_SIZE = 512 * 1024,
     MARK_SIZE = 40,
+    ERROR_SIZE = 384,
     PART_SIZE = 256 * 1024, /* The output that is passed to the client at a time. */
     SLICE_NS = 2 * NS_PER_MS,
     RETRY_MS = 250,
     QUORUM_WAIT_MS = 10000,
     NEWLINE_MS = 1000,
+    STALL_MS = 60 * 1000,   /* The members keep an unused snapshot for this long. */
     MEMORY_SIZE = 48 << 20, /* About what the reader's batches can take. */
 };
 
@@ -39,11 +41,12 @@ struct transfer {
     struct fiber *fiber;
     bool can_continue; /* The fiber does not wait for a result, or one has arrived. */
     bool is_advancing, is_cancelled, is_done;
-    uint64_t resume_ns;  /* The fiber pauses until then. */
-    uint64_t newline_ns; /* When the client is next shown that the node is alive. */
-    bool has_begun;      /* The first line of the reply has been written. */
-    char error[384];     /* Why the transfer has failed; empty if it has not. */
+    uint64_t resume_ns;     /* The fiber pauses until then. */
+    uint64_t newline_ns;    /* When the client is next shown that the node is alive. */
+    bool has_begun;         /* The first line of the reply has been written. */
+    char error[ERROR_SIZE]; /* Why the transfer has failed; empty if it has not. */
     struct buf output;
+    struct timer stall; /* Set while the call waits for the client to read. */
 
     /* The state of one pass over the snapshot. */
     struct snapshot_reader *reader;
@@ -214,6 +217,7 @@ static void on_free(struct call *call)
 {
     struct transfer *transfer = call->state;
 
+    timer_cancel(call->clients->timers, &transfer->stall);
     transfer->is_cancelled = true;
     fiber_resume(transfer->fiber);
     ASSERT(transfer->is_done);
@@ -225,15 +229,31 @@ static void on_free(struct call *call)
 }
 
 /* A client can recognize a failure within the file only by the end of the connection. */
+static void cut_off(struct session *session, const char *error)
+{
+    char text[ERROR_SIZE + 128];
+
+    snprintf(text, sizeof(text), "SYNC of client %s failed: %s", session->address, error);
+    clients_log(session->clients, LOG_WARNING, text);
+    lifecycle_close(session);
+}
+
+static void on_stall(void *context, struct timer *timer)
+{
+    const struct call *call = context;
+
+    (void)timer;
+    if (call->session != NULL) {
+        cut_off(call->session, "it has read nothing for a minute");
+    }
+}
+
 static void finish(struct call *call, const char *error)
 {
     const struct transfer *transfer = call->state;
-    char text[sizeof(transfer->error) + 128];
 
     if (call->session != NULL && error[0] != '\0' && transfer->has_begun) {
-        snprintf(text, sizeof(text), "SYNC of client %s failed: %s", call->session->address, error);
-        clients_log(call->clients, LOG_WARNING, text);
-        lifecycle_close(call->session);
+        cut_off(call->session, error);
     } else if (error[0] != '\0') {
         struct reply reply = call_reply(call);
         reply_error(&reply, error);
@@ -285,6 +305,7 @@ static void advance(struct call *call)
     if (transfer->is_advancing) {
         return;
     }
+    timer_cancel(call->clients->timers, &transfer->stall);
     if (!must_end && !transfer->is_done) {
         transfer->is_advancing = true;
         run_slice(transfer, session);
@@ -296,7 +317,10 @@ static void advance(struct call *call)
     if (transfer->is_done || must_end) {
         finish(call, transfer->is_done ? transfer->error
                                        : "TRYAGAIN the node or the connection is being closed");
-    } else if (!call_await_turn(call, PART_SIZE, advance)) {
+    } else if (call_await_turn(call, PART_SIZE, advance)) {
+        timer_set(call->clients->timers, &transfer->stall,
+                  call->clients->now.ns + STALL_MS * NS_PER_MS);
+    } else {
         call_sleep(call, MAX(transfer->resume_ns, call->clients->now.ns + 1), advance);
     }
 }
@@ -338,6 +362,7 @@ enum run run_sync(struct invocation *in)
         member_snapshots_new(&(struct member_snapshots_options){in->call, on_result, suspend});
     transfer->fiber = fiber_new(STACK_SIZE, run_fiber, transfer);
     transfer->can_continue = true;
+    transfer->stall = (struct timer){.fire = on_stall, .context = in->call};
     transfer->newline_ns = in->clients->now.ns + NEWLINE_MS * NS_PER_MS;
     buf_init(&transfer->output, SIZE_MAX);
     buf_init(&transfer->item, SIZE_MAX);

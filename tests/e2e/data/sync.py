@@ -137,7 +137,7 @@ def a_client_that_leaves_frees_the_snapshots(cluster):
     with cluster[0].connect() as client:
         for i in range(BALLAST_COUNT):
             served(client, "SET", f"ballast:{i}", b"%d" % (i % 10) * BALLAST_SIZE)
-    for _ in range(6):  # A member holds at most four snapshots.
+    for _ in range(6):  # A member holds at most three snapshots for SYNC.
         stalled(cluster[0])[0].close()
 
 

@@ -1,4 +1,4 @@
-/* tests/unit/node/test_snapshots.c - the reads of a snapshot yield to clients. */
+/* tests/unit/node/test_snapshots.c - who gets a snapshot, and how its reads yield to clients. */
 #include "node/snapshots.h"
 
 #include "base/time_units.h"
@@ -14,10 +14,19 @@ enum { KEYS_COUNT = 6000, BATCH = 100, WAIT_MS = 100 };
 
 static uint64_t reader_id;
 static size_t received;
+static uint64_t first_stalled_id; /* This client and all later ones stop reading. 0: none. */
+static unsigned closed_count;
 
 static bool count_received(struct cluster *cluster, unsigned index, struct effect *effect)
 {
-    (void)cluster, (void)index;
+    if (effect->type == EFFECT_CLIENT_SEND && first_stalled_id != 0 &&
+        effect->client_send.id >= first_stalled_id && effect->client_send.bytes.size > 1000) {
+        cluster_post(
+            cluster, index, 0,
+            (struct event){.type = EVENT_CLIENT_BLOCKED,
+                           .client_blocked = {.id = effect->client_send.id, .unsent_bytes = 1000}});
+    }
+    closed_count += effect->type == EFFECT_CLIENT_CLOSE;
     if (effect->type == EFFECT_CLIENT_SEND && effect->client_send.id == reader_id) {
         received += effect->client_send.bytes.size;
     }
@@ -28,6 +37,7 @@ static void start(struct cluster *cluster)
 {
     struct buf lines;
 
+    first_stalled_id = closed_count = 0;
     cluster_init(cluster, 1);
     cluster_set_members(cluster, 1);
     cluster->options->partitions = 4;
@@ -112,5 +122,45 @@ TEST(a_node_can_end_while_a_scan_waits)
     cluster_release(&cluster);
 }
 
-UNIT_MAIN(a_scan_has_a_rate_only_beside_clients_and_an_increment_never,
+/* Send SYNC on `count` connections, which read only the start of the file. */
+static void stall_transfers(struct cluster *cluster, unsigned count)
+{
+    cluster_send(cluster, 0, reader_id, BYTES_LITERAL("RF.SNAPSHOT RELEASE\r\n"));
+    cluster_run(cluster, WAIT_MS * NS_PER_MS);
+    (void)cluster_call(cluster, 0, 0, "SETBIT large 8000000 1");
+    cluster_run(cluster, 20 * NS_PER_SECOND); /* Without clients, reads are not throttled. */
+    first_stalled_id = cluster->client_last + 1;
+    for (unsigned i = 0; i < count; i++) {
+        cluster_send(cluster, 0, cluster_connect(cluster, 0, LISTENER_STANDALONE),
+                     BYTES_LITERAL("REPLCONF capa eof\r\nSYNC\r\n"));
+    }
+    cluster_run(cluster, 5 * NS_PER_SECOND);
+}
+
+TEST(transfers_leave_a_snapshot_for_a_backup)
+{
+    struct cluster cluster;
+
+    start(&cluster);
+    stall_transfers(&cluster, STORAGE_SNAPSHOTS_MAX);
+    ck_assert_int_eq(cluster_call(&cluster, 0, 0, "RF.SNAPSHOT CREATE").type, RESP_BULK);
+    cluster_release(&cluster);
+}
+
+TEST(a_transfer_ends_when_its_client_has_read_nothing_for_a_minute)
+{
+    struct cluster cluster;
+
+    start(&cluster);
+    stall_transfers(&cluster, 1);
+    cluster_run(&cluster, 50 * NS_PER_SECOND);
+    ck_assert_uint_eq(closed_count, 0);
+    cluster_run(&cluster, 10 * NS_PER_SECOND);
+    ck_assert_uint_eq(closed_count, 1);
+    cluster_release(&cluster);
+}
+
+UNIT_MAIN(transfers_leave_a_snapshot_for_a_backup,
+          a_transfer_ends_when_its_client_has_read_nothing_for_a_minute,
+          a_scan_has_a_rate_only_beside_clients_and_an_increment_never,
           a_batch_stays_below_the_limit_of_a_connection, a_node_can_end_while_a_scan_waits)
