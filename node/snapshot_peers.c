@@ -40,7 +40,7 @@ void snapshot_peers_release(struct snapshot_peers *peers)
 /* -- Answering. */
 
 static void answer(struct node *node, const struct origin *origin,
-                   const struct snapshot_reply *reply)
+                   const struct encoded_reply *reply)
 {
     if (origin->connection == 0) {
         callback_run(&origin->waiter, &(struct snapshot_member_reply){node->members.self, *reply});
@@ -95,7 +95,7 @@ static void enqueue(struct node *node, struct origin origin, uint64_t client,
     uint8_t name[sizeof(client)];
 
     if (node->snapshot_peers.requests_count == REQUESTS_MAX) {
-        answer(node, &origin, &(struct snapshot_reply){.error = "BUSY too many requests wait"});
+        answer(node, &origin, &(struct encoded_reply){.error = "BUSY too many requests wait"});
         return;
     }
     struct request *request = mem_alloc(sizeof(*request) + arguments->key.size +
@@ -142,7 +142,7 @@ static void on_response(const struct peer_query_request *query,
         const struct control_snapshot_response *body = &response->snapshot_response;
         snprintf(error, sizeof(error), "%.*s", (int)body->error.size,
                  body->error.size > 0 ? (const char *)body->error.data : "");
-        result.reply = (struct snapshot_reply){body->error.size > 0 ? error : NULL, body->body};
+        result.reply = (struct encoded_reply){body->error.size > 0 ? error : NULL, body->body};
     }
     callback_run(&query->waiter, &result);
 }

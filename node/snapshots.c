@@ -28,12 +28,12 @@ static uint32_t number_of(const struct node *node, const struct snapshot_slot *s
 
 static void reply(struct callback waiter, struct bytes body)
 {
-    callback_run(&waiter, &(struct snapshot_reply){.body = body});
+    callback_run(&waiter, &(struct encoded_reply){.body = body});
 }
 
 static void refuse(struct callback waiter, const char *error)
 {
-    callback_run(&waiter, &(struct snapshot_reply){.error = error});
+    callback_run(&waiter, &(struct encoded_reply){.error = error});
 }
 
 /* -- Taking and releasing. */
@@ -297,7 +297,7 @@ void snapshots_release(struct snapshots *snapshots)
 }
 
 static void end_read(struct node *node, struct snapshot_slot *snapshot,
-                     const struct snapshot_reply *result)
+                     const struct encoded_reply *result)
 {
     struct callback waiter = snapshot->waiter;
 
@@ -329,14 +329,14 @@ static void add_to_batch(struct node *node, struct snapshot_slot *snapshot,
     }
     buf_init(&body, SIZE_MAX);
     snapshot_batch_encode(batch, &body);
-    end_read(node, snapshot, &(struct snapshot_reply){.body = buf_bytes(&body)});
+    end_read(node, snapshot, &(struct encoded_reply){.body = buf_bytes(&body)});
     buf_release(&body);
 }
 
 bool snapshots_on_scan(struct node *node, const struct event_disk_scan *scan,
                        const struct quorum_scanned *entries)
 {
-    struct snapshot_reply result = {0};
+    struct encoded_reply result = {0};
 
     if (scan->id < FIRST_ID) {
         return false;

@@ -58,7 +58,7 @@ struct snapshots {
 
 /* Free the memory of the reads in progress, whose waiters are not called. */
 void snapshots_release(struct snapshots *snapshots);
-/* Execute a request of the connection `client`. `waiter` receives a struct snapshot_reply. */
+/* Execute a request of the connection `client`. `waiter` receives a struct encoded_reply. */
 void snapshots_on_request(struct node *node, uint64_t client,
                           const struct snapshot_request *request, struct callback waiter);
 /* Return true if a snapshot waits for snapshots_create. */

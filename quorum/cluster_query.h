@@ -31,10 +31,10 @@ enum cluster_query_kind {
     CLUSTER_QUERY_COUNT,       /* `count`, of all keys -> struct count_result */
     CLUSTER_QUERY_CHANGES,     /* `changes`, of a consumer or backup -> struct changes_result */
     CLUSTER_QUERY_LOG,         /* `log`, of this node -> struct log_page */
-    CLUSTER_QUERY_FLUSHED,     /* `flushed`, to this node -> struct kept_reply */
+    CLUSTER_QUERY_FLUSHED,     /* `flushed`, to this node -> struct encoded_reply */
 
     /* The node answers these. */
-    CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct snapshot_reply */
+    CLUSTER_QUERY_SNAPSHOT,        /* `snapshot`, of one connection -> struct encoded_reply */
     CLUSTER_QUERY_SHARE_USERS,     /* `catalog`, for all nodes -> bool: a majority has stored it */
     CLUSTER_QUERY_SERVERS,         /* `server`, to other nodes -> struct member_responses */
     CLUSTER_QUERY_BARRIER,         /* `barrier`, to other nodes -> their struct client_counts */
@@ -66,7 +66,7 @@ struct cluster_query {
 
 struct snapshot_member_reply {
     uint16_t member;
-    struct snapshot_reply reply;
+    struct encoded_reply reply;
 };
 
 /* One body per member index, which is empty if the member has not responded. */

@@ -11,6 +11,7 @@
 #pragma once
 
 #include "base/bytes.h"
+#include "quorum/record/encoded_reply.h"
 
 struct quorum_scanned;
 
@@ -28,12 +29,6 @@ enum snapshot_action {
 struct snapshot_request {
     enum snapshot_action action;
     struct bytes key, end, options;
-};
-
-/* A member's answer to a request. */
-struct snapshot_reply {
-    const char *error; /* A Redis error with its prefix, or NULL. */
-    struct bytes body;
 };
 
 enum {

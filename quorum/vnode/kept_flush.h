@@ -19,6 +19,7 @@
  * A key can have several entries, which count together. Pure. */
 #pragma once
 
+#include "quorum/record/encoded_reply.h"
 #include "quorum/record/replicas.h"
 #include "quorum/vnode/vnode.h"
 
@@ -69,12 +70,6 @@ struct kept_request {
     uint32_t partition;
     uint64_t number;
     struct bytes from, to;
-};
-
-/* A node's answer to a request. */
-struct kept_reply {
-    const char *error; /* A Redis error with its prefix, or NULL. */
-    struct bytes body;
 };
 
 /* Append the description of a flush. */

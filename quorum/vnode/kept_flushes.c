@@ -823,12 +823,12 @@ void kept_flushes_on_change(struct kept_flushes *kept, struct bytes key,
 
 static void refuse(struct callback waiter, const char *error)
 {
-    callback_run(&waiter, &(struct kept_reply){.error = error});
+    callback_run(&waiter, &(struct encoded_reply){.error = error});
 }
 
 static void reply(struct callback waiter, struct buf *body)
 {
-    callback_run(&waiter, &(struct kept_reply){.body = buf_bytes(body)});
+    callback_run(&waiter, &(struct encoded_reply){.body = buf_bytes(body)});
     buf_release(body);
 }
 

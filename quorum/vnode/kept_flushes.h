@@ -97,7 +97,7 @@ bool kept_flushes_have_foreign_pages(const struct kept_flushes *kept, uint16_t p
 bool kept_flushes_are_read(const struct kept_flushes *kept);
 /* Record the free space of the disk, and give up all flushes if it is short. */
 void kept_flushes_on_disk(struct kept_flushes *kept, uint64_t free_bytes);
-/* Execute a request, which is borrowed. `waiter` receives a struct kept_reply, now or later. The
+/* Execute a request, which is borrowed. `waiter` receives a struct encoded_reply, now or later. The
  * errors are a flush that is not kept, and an unreadable store. */
 void kept_flushes_on_request(struct kept_flushes *kept, const struct kept_request *request,
                              struct callback waiter);

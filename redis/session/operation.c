@@ -612,6 +612,26 @@ void operation_query(struct call *call, struct cluster_query query,
     send_query(call, &query, token);
 }
 
+static void on_encoded_reply(struct call *call, const void *answer)
+{
+    const struct encoded_reply *result = answer;
+    struct reply reply = call_reply(call);
+
+    if (result->error != NULL) {
+        reply_error(&reply, result->error);
+    } else {
+        reply_bulk(&reply, result->body);
+    }
+    call_finish(call);
+}
+
+enum run operation_run_encoded(struct invocation *in, struct cluster_query query)
+{
+    operation_query(in->call, query, on_encoded_reply,
+                    &(struct encoded_reply){.error = "BUSY too many requests in flight"});
+    return RUN_STARTED;
+}
+
 void operation_await_barrier(struct call *call, struct barrier_request request,
                              void (*on_result)(struct call *, const void *))
 {

@@ -61,6 +61,9 @@ void coalesce_start(struct clients *clients);
  * by then if the client has disconnected. */
 void operation_query(struct call *call, struct cluster_query query,
                      void (*on_result)(struct call *, const void *result), const void *busy);
+/* Start a handler's only query, whose result is a struct encoded_reply, and return RUN_STARTED. The
+ * client receives the error or the body. */
+enum run operation_run_encoded(struct invocation *in, struct cluster_query query);
 /* Start a transaction with operation_query, unless it writes and its request has waited through a
  * long pause of the process. */
 void operation_transact(struct call *call, const struct txn_request *request,

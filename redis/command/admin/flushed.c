@@ -5,19 +5,6 @@
 #include "redis/session/operation.h"
 #include "ring/slot.h"
 
-static void on_reply(struct call *call, const void *answer)
-{
-    const struct kept_reply *result = answer;
-    struct reply reply = call_reply(call);
-
-    if (result->error != NULL) {
-        reply_error(&reply, result->error);
-    } else {
-        reply_bulk(&reply, result->body);
-    }
-    call_finish(call);
-}
-
 enum run run_rf_flushed(struct invocation *in)
 {
     int64_t partition = 0, number = 0;
@@ -31,7 +18,6 @@ enum run run_rf_flushed(struct invocation *in)
     const struct kept_request request = {(enum kept_action)in->command->variant,
                                          (uint32_t)partition, (uint64_t)number,
                                          invocation_arg(in, 4), invocation_arg(in, 5)};
-    operation_query(in->call, (struct cluster_query){CLUSTER_QUERY_FLUSHED, .flushed = &request},
-                    on_reply, &(struct kept_reply){.error = "BUSY too many requests in flight"});
-    return RUN_STARTED;
+    return operation_run_encoded(
+        in, (struct cluster_query){CLUSTER_QUERY_FLUSHED, .flushed = &request});
 }

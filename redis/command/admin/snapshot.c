@@ -43,19 +43,6 @@ enum run run_rf_snapshot_complete(struct invocation *in)
     return RUN_REPLIED;
 }
 
-static void on_reply(struct call *call, const void *answer)
-{
-    const struct snapshot_reply *result = answer;
-    struct reply reply = call_reply(call);
-
-    if (result->error != NULL) {
-        reply_error(&reply, result->error);
-    } else {
-        reply_bulk(&reply, result->body);
-    }
-    call_finish(call);
-}
-
 enum run run_rf_snapshot(struct invocation *in)
 {
     const struct snapshot_request request = {(enum snapshot_action)in->command->variant,
@@ -63,7 +50,5 @@ enum run run_rf_snapshot(struct invocation *in)
                                              invocation_arg(in, 4)};
 
     struct cluster_query query = {CLUSTER_QUERY_SNAPSHOT, .snapshot = {in->session->id, &request}};
-    operation_query(in->call, query, on_reply,
-                    &(struct snapshot_reply){.error = "BUSY too many requests in flight"});
-    return RUN_STARTED;
+    return operation_run_encoded(in, query);
 }

@@ -621,10 +621,10 @@ static inline void fake_run(struct fake *fake, const struct fake_pending *pendin
         callback_run(&pending->waiter, &(struct log_page){.is_last = true});
         break;
     case CLUSTER_QUERY_FLUSHED:
-        callback_run(&pending->waiter, &(struct kept_reply){0});
+        callback_run(&pending->waiter, &(struct encoded_reply){0});
         break;
     case CLUSTER_QUERY_SNAPSHOT:
-        callback_run(&pending->waiter, &(struct snapshot_reply){.body = pending->op.value});
+        callback_run(&pending->waiter, &(struct encoded_reply){.body = pending->op.value});
         break;
     case CLUSTER_QUERY_MEMBER_SNAPSHOT:
         ck_abort_msg("the members of the fake hold no snapshots");

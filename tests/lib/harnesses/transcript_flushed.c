@@ -14,7 +14,7 @@ struct undo {
 static void on_list(void *context, uint64_t token, const void *result)
 {
     (void)token;
-    buf_put_bytes(context, ((const struct kept_reply *)result)->body);
+    buf_put_bytes(context, ((const struct encoded_reply *)result)->body);
 }
 
 static void scan(struct storage *storage, const struct kept_request *request, struct buf *out)
