@@ -49,4 +49,4 @@ else()
   target_link_libraries(rocksdb_static INTERFACE
     ${ROCKS_rocksdb} ${ROCKS_snappy} ${ROCKS_lz4} ${ROCKS_zstd} ${ROCKS_bz2} ${ROCKS_z})
 endif()
-target_link_libraries(rocksdb_static INTERFACE ${CXX_LIBRARY})
+target_link_libraries(rocksdb_static INTERFACE ${CXX_LIBRARY} m)
