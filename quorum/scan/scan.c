@@ -79,7 +79,7 @@ struct scan_part {
     uint32_t refused;     /* The partition that was refused last. It gets a page of its own. */
     uint16_t refusers[QUORUM_REPLICAS_MAX]; /* The members that refused it. */
     unsigned refusers_count;
-    bool unreadable; /* One of them could not read it. */
+    enum outcome refusal; /* Not OUTCOME_DONE if one of them has a reason that will last. */
 };
 
 struct scan_request {
@@ -378,8 +378,8 @@ static void send_to_targets(struct key_scans *scans, struct scan_part *part)
 static void retry_or_fail(struct key_scans *scans, struct scan_part *part)
 {
     ASSERT(part->targets_count < part->needed);
-    if (part->refusers_count == 0 || part->unreadable) {
-        part->outcome = part->unreadable ? OUTCOME_UNREADABLE : OUTCOME_NO_QUORUM;
+    if (part->refusers_count == 0 || part->refusal != OUTCOME_DONE) {
+        part->outcome = part->refusal != OUTCOME_DONE ? part->refusal : OUTCOME_NO_QUORUM;
         part->is_complete = true;
         return;
     }
@@ -420,6 +420,10 @@ static void page_start(struct key_scans *scans, struct scan_part *part)
     }
     if (missing > 0) {
         retry_or_fail(scans, part);
+    } else if (key_scan_is_blocked(scans, part->request->query.database, part->position,
+                                   part->position_end)) {
+        part->outcome = OUTCOME_BLOCKED;
+        part->is_complete = true;
     } else {
         send_to_targets(scans, part);
     }
@@ -433,7 +437,7 @@ static void part_start(struct key_scans *scans, struct scan_request *request)
     part->request = request;
     part->position = request->planned;
     part->limit = request->query.position_end;
-    part->outcome = OUTCOME_DONE;
+    part->outcome = part->refusal = OUTCOME_DONE;
     part->refused = UINT32_MAX;
     part->slow_member = request->slow_member;
     arena_init(&part->arena, 4096);
@@ -781,12 +785,14 @@ static void page_refused(struct key_scans *scans, struct scan_part *part, uint16
     if (part->refused != refused) {
         part->refused = refused;
         part->refusers_count = 0;
-        part->unreadable = false;
+        part->refusal = OUTCOME_DONE;
     }
     if (part->refusers_count < ARRAY_COUNT(part->refusers)) {
         part->refusers[part->refusers_count++] = from;
     }
-    part->unreadable = part->unreadable || response->scan_page.reason == REFUSE_UNREADABLE;
+    part->refusal = response->scan_page.reason == REFUSE_UNREADABLE ? OUTCOME_UNREADABLE
+                    : response->scan_page.reason == REFUSE_BLOCKED  ? OUTCOME_BLOCKED
+                                                                    : part->refusal;
     page_restart(scans, part);
 }
 

@@ -558,12 +558,26 @@ static void on_unlocked(void *context, const struct lock_waiter *waiter)
 }
 
 /* Rule 19 of model/txn_model.py: a key that a transaction has created may be in no record yet. */
+static struct lock_filter awaited_locks(uint8_t database, uint64_t position, uint64_t position_end)
+{
+    return (struct lock_filter){.database = database,
+                                .position = position,
+                                .position_end = position_end,
+                                .modes = LOCK_WRITE};
+}
+
+bool key_scan_is_blocked(const struct key_scans *scans, uint8_t database, uint64_t position,
+                         uint64_t position_end)
+{
+    const struct lock_filter filter = awaited_locks(database, position, position_end);
+
+    return locks_are_blocked(scans->locks, &filter, &(uint16_t){0});
+}
+
 void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message)
 {
-    const struct lock_filter filter = {.database = message->scan.database,
-                                       .position = message->scan.position,
-                                       .position_end = message->scan.position_end,
-                                       .modes = LOCK_WRITE};
+    const struct lock_filter filter =
+        awaited_locks(message->scan.database, message->scan.position, message->scan.position_end);
     const struct lock_waiter waiter = {
         .on_released = on_unlocked, .context = scans, .member = from, .message = message};
 
@@ -675,7 +689,11 @@ static enum refuse_reason check_range(struct key_scans *scans, uint16_t from,
             return REFUSE_CATCHING_UP;
         }
     }
-    return 0;
+    *partition = (uint16_t)first;
+    return key_scan_is_blocked(scans, message->scan.database, message->scan.position,
+                               message->scan.position_end)
+               ? REFUSE_BLOCKED
+               : 0;
 }
 
 void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct message *message)

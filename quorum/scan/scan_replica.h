@@ -20,6 +20,9 @@ void key_scan_on_request(struct key_scans *scans, uint16_t from, const struct me
  * to the local request if `from` is QUORUM_MEMBER_NONE. The latter happens only after this function
  * has returned. The range must be valid. */
 void key_scan_read_page(struct key_scans *scans, uint16_t from, const struct message *message);
+/* Return true if a page of a valid range would wait here for a transaction that lacks a quorum. */
+bool key_scan_is_blocked(const struct key_scans *scans, uint8_t database, uint64_t position,
+                         uint64_t position_end);
 /* Return the partition with the highest epoch in a range that is not empty. Two nodes that agree on
  * this epoch have the same placement for the whole range. */
 uint16_t key_scan_newest_partition(const struct key_scans *scans, uint64_t position,
