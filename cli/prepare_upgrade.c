@@ -20,6 +20,7 @@ enum {
     PAUSE_MS = 30000, /* Each look at a member renews its pause for this long. */
     STOP_MS = 30000,  /* The longest wait for the members to close their ports. */
     WAIT_S_DEFAULT = 120,
+    REPORT_S = 5,             /* Between two lines that say what is awaited. */
     DECISIONS_DATABASE = 255, /* In the first slot of each partition. */
 };
 
@@ -352,13 +353,13 @@ static enum progress look_at_all(struct preparation *it, bool scans, char *reaso
  * that find no transaction. */
 static bool wait_until_quiet(struct preparation *it, uint64_t wait_s)
 {
-    uint64_t until_ms = process_now_ms() + wait_s * 1000;
+    uint64_t began_ms = process_now_ms();
     char reason[256] = "";
 
     printf("Pausing the writes of %zu members, and waiting for their transactions to end.\n",
            it->count);
     fflush(stdout);
-    while (!is_interrupted) {
+    for (uint64_t report_s = 0; !is_interrupted;) {
         enum progress progress = QUIET;
         for (unsigned pass = 0; pass < 3 && progress == QUIET; pass++) {
             progress = look_at_all(it, pass == 1 /* scans */, reason, sizeof(reason));
@@ -366,12 +367,18 @@ static bool wait_until_quiet(struct preparation *it, uint64_t wait_s)
         if (progress != BUSY) {
             return progress == QUIET && !is_interrupted;
         }
-        if (process_now_ms() >= until_ms) {
+        uint64_t waited_s = (process_now_ms() - began_ms) / 1000;
+        if (waited_s >= wait_s) {
             return flags_refuse(NAME,
                                 "after %llu s, %s. Stop the applications, and try again with a "
                                 "longer --wait. If hash fields or large collections keep expiring, "
                                 "see docs/operating/upgrade.md",
                                 (unsigned long long)wait_s, reason);
+        }
+        if (waited_s >= report_s) {
+            fprintf(stderr, "waiting, %llu of at most %llu s: %s\n", (unsigned long long)waited_s,
+                    (unsigned long long)wait_s, reason);
+            report_s = waited_s + REPORT_S;
         }
         process_sleep_ms(POLL_MS);
     }

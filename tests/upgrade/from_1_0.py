@@ -64,6 +64,7 @@ def stop_prepared(program, cluster):
     check_equal(status, 0, output)
     for node in cluster.members():
         node.wait_end()
+    return output
 
 
 def check_not_prepared(program, cluster, text, *words):
@@ -239,7 +240,8 @@ def test_refusals(new, old):
         start_all(cluster, old)
         check_equal(call_all(first, [("INCR", "counter")]), [2], "the counter after the return to 1.0")
 
-        stop_prepared(new, cluster)
+        output = stop_prepared(new, cluster)
+        check("waiting, " in output, f"the wait for that transaction is reported: {output}")
         start_all(cluster, new)
         check_equal(call_all(first, [("INCR", "counter")]), [3], "the counter after the upgrade")
         shutil.rmtree(spare.directory, ignore_errors=True)
