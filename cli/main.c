@@ -150,7 +150,8 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Restores the keys of the latest flush that has deleted any, or of the flush ID, in the "
      "cluster of the node at HOST (default 127.0.0.1) and PORT (default 6379). Keys that exist are "
      "left as they are, so the command can be repeated. It needs no backup: the nodes keep flushed "
-     "keys for flush-undo-s (one hour by default), while they have the disk space.\n"
+     "keys for flush-undo-s (one hour by default), while they have the disk space. A flush in a "
+     "script, after WATCH, or in a MULTI with other data commands is not kept.\n"
      "--list shows the flushes that are kept, with their ids. --discard makes the nodes delete "
      "them all now. --nodes HOST:PORT,HOST:PORT... replaces the addresses of the members.\n"
      "The exit status is 0 if the flush was undone, and 3 if some keys could not be restored."},

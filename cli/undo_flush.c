@@ -410,6 +410,11 @@ static int run(struct undo *undo, bool lists, const char *id)
 
     flush_reader_init(&undo->reader, undo->members_count,
                       (struct flush_io){undo, io_send, io_receive});
+    if (id == NULL) { /* The flush that the operator has in mind may not be among those kept. */
+        fprintf(stderr,
+                "Note: a flush in a script, after WATCH, or in a MULTI with other data commands "
+                "is not kept. Only a backup has the keys that it has deleted.\n");
+    }
     if (undo->reader.partitions_count == 0) {
         (void)flags_refuse("undo-flush", "no node could be read");
     } else if (lists) {

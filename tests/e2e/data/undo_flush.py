@@ -153,6 +153,13 @@ def a_flush_that_is_alone_in_its_multi_is_undone(cluster):
     check_contents(cluster[0], expected)
 
 
+def a_flush_in_a_script_is_reported_as_not_kept(cluster):
+    start_afresh(cluster)
+    write(cluster[0], [("SET", "scripted", "v"), ("EVAL", "return redis.call('FLUSHDB')", 0)])
+    status, output = exit_of([cluster.binary, "undo-flush", "-p", str(cluster[0].port)])
+    check(status == 1 and "a flush in a script" in output, output)
+
+
 def a_test_suite_keeps_little_and_spares_the_first_flush(cluster):
     expected = contents(cluster[0])
     with cluster[0].connect(60) as connection:
@@ -206,6 +213,7 @@ def body():
     with Cluster(arguments().ringfort, 4, {"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as cluster:
         run_claims([
             every_type_returns_after_a_crash_of_all_nodes,
+            a_flush_in_a_script_is_reported_as_not_kept,
             pages_in_a_partition_without_keys_return,
             a_node_that_was_down_revives_nothing,
             the_flushes_of_a_cluster_client_are_undone_together,
