@@ -62,6 +62,14 @@ def every_type_is_printed(source, _):
     check_equal(read_changes(source[2], "types"), [], "the changes that were acknowledged")
 
 
+def a_value_that_is_too_large_is_reported(source, _):
+    write(source[0], ("SETBIT", "vast", 65 << 23, 1))
+    line = by_key(read_changes(source[0], "types"))["vast"]
+    check_equal((line["event"], line["error"], "value" in line), ("set", "the value is too large", False), "the line")
+    write(source[0], ("DEL", "vast"))
+    check_equal(by_key(read_changes(source[0], "types"))["vast"]["event"], "del", "the next change")
+
+
 def nothing_is_acknowledged_that_was_not_written(source, _):
     write(source[0], ("SET", "precious", 1))
     with open("/dev/full", "wb") as full:
@@ -319,7 +327,8 @@ def body():
     binary = arguments().ringfort
     with Cluster(binary, options={"partitions": 16, f"db.{QUORUM_DATABASE}.consistency": "quorum"}) as source, \
             Cluster(binary, 1, options={"partitions": 64, "db.9.consistency": "quorum"}) as target:
-        run_claims([every_type_is_printed, nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
+        run_claims([every_type_is_printed, a_value_that_is_too_large_is_reported,
+                    nothing_is_acknowledged_that_was_not_written, a_cut_off_line_spoils_no_other,
                     a_flush_is_a_reset, a_consumer_outlives_its_node,
                     only_a_named_consumer_stays, a_cluster_with_other_options_gets_every_type,
                     a_hot_large_key_delays_no_other_and_survives_a_kill, a_flush_is_followed,
