@@ -474,6 +474,13 @@
     X(former_epoch_inherited, 14, "a new member does not inherit the store epoch of its index")    \
     X(former_records_loaded, 14, "a restart ignores the stored records of former members")
 
+/* The guards of the feature level. tests/unit/node/test_feature_level.c kills these mutants. */
+#define MUTANT_LEVEL_LIST(X)                                                                       \
+    X(feature_level_not_awaited, 0, "a level is adopted only after all members have stored it")    \
+    X(feature_level_peer_unchecked, 0, "a handshake refuses a program that lacks the level")       \
+    X(feature_level_peers_kept, 0, "a node that stores a level disconnects older programs")        \
+    X(feature_level_join_unchecked, 0, "a program that lacks the level cannot join")
+
 enum mutant {
     MUTANT_none,
 #define X(name, guarantee, guard) MUTANT_##name,
@@ -482,7 +489,7 @@ enum mutant {
         MUTANTS_END, /* The end of MUTANT_LIST. */
 #define X(name, guarantee, guard) MUTANT_##name,
     MUTANT_DISK_LIST(X) MUTANT_GOSSIP_LIST(X) MUTANT_TXN_LIST(X) MUTANT_NOTIFY_LIST(X)
-        MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X)
+        MUTANT_PAGE_GC_LIST(X) MUTANT_REUSE_LIST(X) MUTANT_CONVERGENT_LIST(X) MUTANT_LEVEL_LIST(X)
 #undef X
 };
 

@@ -252,6 +252,13 @@ static const struct subcommand SUBCOMMANDS[] = {
      "nothing. Without NAME, the position is deleted at the end. A new consumer first gets all "
      "keys, or with --now only later changes. --once exits when the consumer has caught up.\n"
      "--list shows all consumers and their lag, and --delete removes one."},
+    {"finalize-upgrade", finalize_upgrade_main, "finalize-upgrade [-h HOST] [-p PORT] [--plan]",
+     "Enable the new features after a rolling upgrade.",
+     "Makes the cluster adopt the highest feature level that its members support. This enables the "
+     "commands and data types of that level, and cannot be undone: older versions can no longer "
+     "run in the cluster. All members, including routers, must be up and support the level. "
+     "Otherwise the subcommand names those that hold it back, and changes nothing. --plan only "
+     "makes this check."},
     {"prepare-upgrade", prepare_upgrade_main,
      "prepare-upgrade [-h HOST] [-p PORT] [--nodes LIST] [--wait SECONDS]",
      "Stop a cluster of version 1.0 so that this version can open its data.",

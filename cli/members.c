@@ -14,6 +14,7 @@ enum { OPERANDS_MAX = 256, POLL_MS = 100, STALL_S = 10 };
 
 static const char PARTITIONS[] = "partitions left to hand off";
 static const char COPIES[] = "partition copies left to make";
+static const char MEMBERS[] = "members have yet to store the feature level";
 static const char BALANCED[] = "the cluster is balanced";
 
 struct subcommand {
@@ -126,7 +127,8 @@ static void print_progress(const struct request *request, struct progress *progr
         printf(", about %ld s\n", seconds);
     } else if (is_same) {
         printf("; no progress for %d s\n", STALL_S);
-        if (!print_status_lines(progress->redis, "blocked:", "stuck:")) {
+        const char *prefix = request->subcommand->left == MEMBERS ? "upgrade:" : "blocked:";
+        if (!print_status_lines(progress->redis, prefix, "stuck:")) {
             printf("`ringfort status` may show why\n");
         }
     } else {
@@ -284,6 +286,13 @@ int resume_main(int count, char **arguments)
 {
     static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed", false};
     return run(&RESUME, count, arguments);
+}
+
+int finalize_upgrade_main(int count, char **arguments)
+{
+    static const struct subcommand FINALIZE = {
+        "finalize-upgrade", "RF.FINALIZE", 0, 0, "", MEMBERS, "the upgrade is finalized", false};
+    return run(&FINALIZE, count, arguments);
 }
 
 int cancel_main(int count, char **arguments)

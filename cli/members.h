@@ -17,5 +17,7 @@ int set_n_main(int count, char **arguments);
 int pause_main(int count, char **arguments);
 /* Run `ringfort resume`, which resumes partition transfers. */
 int resume_main(int count, char **arguments);
+/* Run `ringfort finalize-upgrade`, which adopts the members' feature level. */
+int finalize_upgrade_main(int count, char **arguments);
 /* Run `ringfort cancel`, which reverts the change in progress. */
 int cancel_main(int count, char **arguments);

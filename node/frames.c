@@ -211,7 +211,7 @@ static size_t consume_frames(struct node *node, struct connection *connection, s
             return SIZE_MAX;
         }
         used += size;
-        if (!on_frame(node, connection, &frame)) {
+        if (!on_frame(node, connection, &frame) || node->env.state == NODE_STOPPED) {
             return SIZE_MAX;
         }
     }

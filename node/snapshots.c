@@ -123,7 +123,7 @@ void snapshots_create(struct node *node)
         (struct effect_disk_snapshot){.number = number_of(node, snapshot), .is_held = true};
     buf_init(&description, SIZE_MAX);
     quorum_describe_snapshot(env->quorum, env->now, view_cache_get(&node->view)->cluster_id,
-                             &description);
+                             node->levels.required, &description);
     reply(snapshot->waiter, buf_bytes(&description));
     buf_release(&description);
 }

@@ -56,6 +56,9 @@ static int check_configuration(struct node *node, const struct configuration *co
         removed_fail(&node->removed, (struct bytes){NULL, 0});
         return -1;
     }
+    if (!feature_levels_load(&node->levels, configuration->required_level)) {
+        return -1;
+    }
     if (!initial_members_are_members(&env->options, configuration)) {
         node_env_fatal(env,
                        "initial-members names a node that is not in the cluster of the data "
@@ -222,6 +225,8 @@ static void load_meta(struct node *node, struct bytes name, struct bytes value)
         load_configuration(node, value);
     } else if (is_named(name, "format")) {
         bootstrap_load_format(&node->bootstrap, value);
+    } else if (is_named(name, TOPOLOGY_FIRST_LEVEL_RECORD)) {
+        topology_load_first_level(&node->topology, value);
     } else if (is_named(name, "consistency")) {
         load_consistency(node, value);
     } else if (is_named(name, PAXOS_RECORD)) {
@@ -473,6 +478,7 @@ void startup_begin(struct node *node, const struct event_start *event)
     wiring_create_quorum(node, node->startup.hash_seed);
     wiring_create_clients(node, prng_next(&env->prng));
     node_env_move(env, NODE_LOADING_META);
+    feature_levels_start(&node->levels, event->feature_level);
     identity_start(&node->identity);
     durability_start(&node->durability, event);
     if (event->configuration.size > 0) {

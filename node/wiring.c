@@ -198,9 +198,11 @@ static void wire_identity_modules(struct node *node)
 /* The modules that keep and change the configuration. */
 static void wire_configuration_modules(struct node *node)
 {
+    node->levels = (struct feature_levels){USES_PEERS(node)};
     node->topology = (struct topology){
         USES_PEERS(node),
         USES(node, identity),
+        USES(node, levels),
         .events = {.context = node,
                    .replaced = on_configuration_replaced,
                    .member_replaced = on_member_replaced,
@@ -221,8 +223,9 @@ static void wire_configuration_modules(struct node *node)
         USES(node, progress), USES(node, capacity),   USES(node, disk_space),
         USES(node, liveness), USES(node, actor_gc),   USES(node, paxos),
     };
-    node->membership = (struct membership){USES_PEERS(node), USES(node, topology),
-                                           USES(node, heartbeat), USES(node, proposer)};
+    node->membership =
+        (struct membership){USES_PEERS(node), USES(node, topology), USES(node, heartbeat),
+                            USES(node, proposer), USES(node, progress)};
     node->dry_run = (struct dry_run){USES(node, env), USES(node, links), USES(node, topology),
                                      USES(node, progress), USES(node, capacity)};
     node->force_recover =
@@ -252,9 +255,9 @@ static void wire_member_modules(struct node *node)
         USES(node, last_backup),
     };
     node->bootstrap = (struct bootstrap){
-        USES_PEERS(node),   USES(node, identity),  USES(node, durability),
-        USES(node, actor),  USES(node, records),   USES(node, topology),
-        USES(node, rejoin), USES(node, heartbeat), USES(node, split),
+        USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
+        USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
+        USES(node, split),   USES(node, levels),
     };
     node->handshake = (struct handshake){
         USES_PEERS(node),      USES(node, identity),         USES(node, durability),
@@ -262,6 +265,7 @@ static void wire_member_modules(struct node *node)
         USES(node, topology),  USES(node, removed),          USES(node, rejoin),
         USES(node, liveness),  USES(node, heartbeat),        USES(node, clock_skew),
         USES(node, bootstrap), USES(node, user_replication), USES(node, split),
+        USES(node, levels),
     };
     node->view = (struct view_cache){
         USES_PEERS(node),        USES(node, clock_skew),    USES(node, bus),

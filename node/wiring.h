@@ -45,6 +45,7 @@ struct node {
     struct duplicates duplicates;
 
     /* node/cluster */
+    struct feature_levels levels;
     struct topology topology;
     struct user_replication user_replication;
     struct last_backup last_backup;

@@ -72,10 +72,10 @@ bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition)
 }
 
 void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
-                              struct buf *out)
+                              uint8_t feature_level, struct buf *out)
 {
     env_set_now(&quorum->env, now);
-    snapshot_description_encode(&quorum->txn.voter, cluster_id, out);
+    snapshot_description_encode(&quorum->txn.voter, cluster_id, feature_level, out);
 }
 
 uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,

@@ -40,7 +40,7 @@ bool quorum_rebuild(struct quorum *quorum, struct now now, uint16_t partition);
 /* Append the description of a snapshot of the store (snapshot/description.h). The open batch must
  * be empty. */
 void quorum_describe_snapshot(struct quorum *quorum, struct now now, const uint8_t cluster_id[16],
-                              struct buf *out);
+                              uint8_t feature_level, struct buf *out);
 /* Begin a step of background work in `stream`, and return the units that it should have, from 1 to
  * `units_max`. Return 0 and set `*retry_ns` if it has to wait (env/throttle.h). */
 uint32_t quorum_begin_background_step(struct quorum *quorum, struct now now,

@@ -618,6 +618,16 @@ static bool apply_request(struct configuration *next, const struct change_reques
     return true;
 }
 
+/* Adopt the required level once no member can run a program that lacks it. */
+static bool adopt_feature_level(struct configuration *next, const struct change_facts *facts)
+{
+    bool adopts = next->feature_level < next->required_level &&
+                  (facts->all_have_stored || MUTANT(feature_level_not_awaited));
+
+    next->feature_level = adopts ? next->required_level : next->feature_level;
+    return adopts;
+}
+
 /* Return whether all members but routers are active and live, and no data remains to be copied. */
 static bool is_stable(const struct configuration *next, const struct change_facts *facts)
 {
@@ -651,7 +661,10 @@ bool change_next(const struct configuration *now, const struct change_facts *fac
     ASSERT(now->number > 0);
     ASSERT(next != now);
     copy_as_next(&result, now, request);
-    bool changed = apply_request(&result, request);
+    bool changed = adopt_feature_level(&result, facts);
+    if (request->kind != CHANGE_FEATURE_LEVEL || request->feature_level <= facts->common_level) {
+        changed |= apply_request(&result, request);
+    }
     changed |= advance(&result, facts);
     changed |= update_members(&result, facts);
     changed = begin_moves(now, &result, facts, changed);

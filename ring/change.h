@@ -46,6 +46,9 @@ struct change_facts {
      * unlimited. */
     const uint32_t *partitions_fit;
     struct generation_facts generation;
+    /* These two cover all members that are not removed, including routers. */
+    uint8_t common_level; /* The feature level that all support; 0 unless all are live. */
+    bool all_have_stored; /* All have stored the current configuration. */
 };
 
 /* Compute the successor of `now`, applying `request` if it is valid. The caller releases *next.

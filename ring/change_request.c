@@ -1,5 +1,6 @@
 #include "ring/change_request.h"
 
+#include "base/mutant.h"
 #include "ring/host.h"
 #include "ring/redundancy.h"
 
@@ -75,6 +76,10 @@ static const char *host_join_error(const struct configuration *now,
 
 static const char *join_error(const struct configuration *now, const struct change_request *request)
 {
+    if (request->feature_level < now->required_level && !MUTANT(feature_level_join_unchecked)) {
+        return "the cluster has a feature level that the joining node does not support: install "
+               "the cluster's version of Ringfort on it";
+    }
     /* A member that lost its data may return, even to finish a handoff while it is leaving. */
     if (find_current(now, request->member.ring.name) >= 0) {
         return NULL;
@@ -260,6 +265,7 @@ static const char *own_error(const struct configuration *now, const struct chang
     case CHANGE_NONE:
     case CHANGE_PAUSE:
     case CHANGE_RESUME:
+    case CHANGE_FEATURE_LEVEL:
         break;
     }
     return NULL;
@@ -413,6 +419,8 @@ static bool apply_setting(struct configuration *next, const struct change_reques
         apply_weights(next, request->weights);
     } else if (request->kind == CHANGE_REPLICATION) {
         configuration_set_replication(next, request->replication);
+    } else if (request->kind == CHANGE_FEATURE_LEVEL) {
+        next->required_level = request->feature_level;
     } else if (request->kind == CHANGE_CANCEL) {
         apply_cancel(next);
     } else {
@@ -439,6 +447,7 @@ static bool apply(struct configuration *next, const struct change_request *reque
     case CHANGE_CANCEL:
     case CHANGE_WEIGHTS:
     case CHANGE_REPLICATION:
+    case CHANGE_FEATURE_LEVEL:
         break;
     }
     return apply_setting(next, request);
@@ -573,6 +582,8 @@ bool change_request_is_applied(const struct configuration *now,
         return has_weights(now, request->weights);
     case CHANGE_REPLICATION:
         return same_replication(now, request->replication);
+    case CHANGE_FEATURE_LEVEL:
+        return now->required_level >= request->feature_level;
     case CHANGE_JOIN:
         return has_joined(now, &request->member);
     case CHANGE_LEAVE:

@@ -16,9 +16,10 @@ enum change_kind {
     CHANGE_REMOVE, /* The member is dead and will not return. */
     CHANGE_PAUSE,  /* Stop moving data until CHANGE_RESUME. */
     CHANGE_RESUME,
-    CHANGE_CANCEL,      /* Restore the state from before the current change. */
-    CHANGE_WEIGHTS,     /* Change member weights. */
-    CHANGE_REPLICATION, /* Change N, R and W, or the counts per region. */
+    CHANGE_CANCEL,        /* Restore the state from before the current change. */
+    CHANGE_WEIGHTS,       /* Change member weights. */
+    CHANGE_REPLICATION,   /* Change N, R and W, or the counts per region. */
+    CHANGE_FEATURE_LEVEL, /* Adopt a higher feature level. */
 };
 
 struct change_request {
@@ -34,6 +35,8 @@ struct change_request {
     struct configured_member member;
     uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
     struct configured_replication replication;   /* REPLICATION. */
+    /* FEATURE_LEVEL: the level to adopt. JOIN: the highest one that the joiner supports. */
+    uint8_t feature_level;
 };
 
 /* Return a static message that explains why `request` is invalid, or NULL if it is valid. */

@@ -390,6 +390,11 @@ static void put_regions(struct buf *out, const struct region_counts *regions)
     buf_put_bytes(out, bytes_of(text));
 }
 
+static bool has_regions(const struct configuration *configuration)
+{
+    return configuration->regions.count + configuration->settled.regions.count > 0;
+}
+
 void configuration_encode(const struct configuration *configuration, struct buf *out)
 {
     buf_put_u8(out, FORMAT);
@@ -431,9 +436,13 @@ void configuration_encode(const struct configuration *configuration, struct buf 
         put_set(out, &partition->new);
         put_members(out, partition->leaving, partition->leaving_count);
     }
-    if (configuration->regions.count > 0 || configuration->settled.regions.count > 0) {
+    if (has_regions(configuration) || configuration->required_level > 0) {
         put_regions(out, &configuration->regions);
         put_regions(out, &configuration->settled.regions);
+    }
+    if (configuration->required_level > 0) {
+        buf_put_u8(out, configuration->required_level);
+        buf_put_u8(out, configuration->feature_level);
     }
 }
 
@@ -547,6 +556,25 @@ static bool get_regions(struct reader *in, unsigned n, struct region_counts *reg
                                          region_counts_total(regions) == n));
 }
 
+/* Read the fields that follow the partitions. They are left out as far as they are all empty. */
+static bool get_tail(struct reader *in, struct configuration *head)
+{
+    if (reader_done(in)) {
+        return true;
+    }
+    if (!get_regions(in, head->n, &head->regions) ||
+        !get_regions(in, head->settled.n, &head->settled.regions)) {
+        return false;
+    }
+    if (reader_done(in)) {
+        return has_regions(head);
+    }
+    head->required_level = reader_u8(in);
+    head->feature_level = reader_u8(in);
+    return reader_done(in) && head->required_level > 0 &&
+           head->required_level <= FEATURE_LEVEL_MAX && head->feature_level <= head->required_level;
+}
+
 static bool names_are_unique(const struct configuration *configuration)
 {
     for (unsigned i = 0; i < configuration->members_count; i++) {
@@ -620,12 +648,7 @@ enum err configuration_decode(struct bytes bytes, struct configuration *out)
     for (uint32_t p = 0; p < head.partitions_count && valid; p++) {
         valid = get_partition(&in, &head, &head.partitions[p]);
     }
-    if (valid && !reader_done(&in)) {
-        valid = get_regions(&in, head.n, &head.regions) &&
-                get_regions(&in, head.settled.n, &head.settled.regions) &&
-                head.regions.count + head.settled.regions.count > 0;
-    }
-    if (!valid || !reader_done(&in) || !names_are_unique(&head)) {
+    if (!valid || !get_tail(&in, &head) || !names_are_unique(&head)) {
         configuration_release(&head);
         return ERR_MALFORMED;
     }

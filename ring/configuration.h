@@ -18,6 +18,7 @@
  * The encoded form is both the Paxos value and a record in each member's store. Pure. */
 #pragma once
 
+#include "ring/feature_level.h"
 #include "ring/region.h"
 #include "ring/ring.h"
 
@@ -92,6 +93,8 @@ struct configuration {
     uint32_t grants; /* Count of applied requests other than joins, leaves and removals. */
     uint16_t generation, closed; /* Current and oldest open actor generation (ring/generation.h). */
     uint64_t closed_number;      /* The configuration that last advanced `closed`. */
+    /* The adopted level, and the level that every member must support (ring/feature_level.h). */
+    uint8_t feature_level, required_level;
     uint16_t members_count;
     uint32_t partitions_count;
     struct configured_member *members;

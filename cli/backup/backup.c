@@ -174,7 +174,8 @@ static enum result begin_layers(struct layer_run *run)
                                   .files_count = run->base != NULL ? run->base->files_count : 0,
                                   .users = buf_bytes(&run->users),
                                   .partitions = run->base != NULL ? manifest->partitions : NULL,
-                                  .partitions_count = sources->partitions_count};
+                                  .partitions_count = sources->partitions_count,
+                                  .feature_level = sources->feature_level};
     memcpy(manifest->cluster_id, sources->cluster_id, sizeof(sources->cluster_id));
     run->is_whole = arena_alloc_zero(&run->arena, sources->partitions_count);
     run->writer = layer_writer_new(

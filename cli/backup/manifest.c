@@ -3,11 +3,14 @@
 
 #include "base/hash.h"
 #include "cli/backup/frame.h"
+#include "ring/feature_level.h"
 #include "ring/slot.h"
 
 #define HEADER "ringfort-backup 2\n"
 
 enum { HEADER_SIZE = sizeof(HEADER) - 1, SEGMENT_SIZE_MIN = 12 };
+
+static const char NEWER[] = "was written by a newer version of Ringfort: use that version";
 
 static void encode(const struct layer_name *name, const struct manifest *manifest, struct buf *out)
 {
@@ -33,6 +36,7 @@ static void encode(const struct layer_name *name, const struct manifest *manifes
         buf_put_varint(out, segment->size);
         buf_put_be64(out, segment->checksum);
     }
+    buf_put_u8(out, manifest->feature_level);
 }
 
 bool manifest_put(struct location *location, const struct layer_name *name,
@@ -101,6 +105,7 @@ static bool decode(struct bytes body, const struct layer_name *name, struct aren
         manifest->partitions[p].cursor = frame_field(&in);
     }
     decode_segments(&in, arena, manifest);
+    manifest->feature_level = reader_u8(&in);
     return !in.failed;
 }
 
@@ -117,7 +122,7 @@ static const char *unpack(struct bytes contents, const struct layer_name *name, 
         return "is damaged: its checksum is wrong";
     }
     if (memcmp(contents.data, HEADER, HEADER_SIZE) != 0) {
-        return "was written by a newer version of Ringfort";
+        return NEWER;
     }
     struct bytes frames = {contents.data + HEADER_SIZE, size - HEADER_SIZE};
     buf_init(&body, SIZE_MAX);
@@ -125,7 +130,10 @@ static const char *unpack(struct bytes contents, const struct layer_name *name, 
                  decode(arena_copy_bytes(arena, buf_bytes(&body)), name, arena, manifest);
     buf_release(&body);
     frame_codec_release(&codec);
-    return is_ok ? NULL : "is malformed, or has been renamed";
+    if (!is_ok) {
+        return "is malformed, or has been renamed";
+    }
+    return manifest->feature_level > feature_level_supported() ? NEWER : NULL;
 }
 
 enum location_result manifest_get(struct location *location, const struct layer *layer,
@@ -140,7 +148,7 @@ enum location_result manifest_get(struct location *location, const struct layer 
     if (problem != NULL) {
         (void)location_report(location, "%s/%s %s", location_options(location)->name, layer->file,
                               problem);
-        result = LOCATION_DAMAGED;
+        result = problem == NEWER ? LOCATION_FAILED : LOCATION_DAMAGED;
     }
     buf_release(&contents);
     return result;

@@ -2,12 +2,12 @@
  *
  *     manifest    "ringfort-backup 2\n" | Zstandard frame of the body | XXH3-64 of all that
  *     body        id u64 | base u64 | cluster id 16 | hold u64 | time | previous | files | users
- *                 | count | partitions | count | segments
+ *                 | count | partitions | count | segments | feature level u8
  *     partition   replaced | cursor
  *     segment     stream | file | offset | size | XXH3-64 of those bytes
  *
  * Numbers without a width are varints, and byte strings have a varint length. A reader ignores what
- * follows the segments. */
+ * follows the feature level, and refuses a level that it does not support. */
 #pragma once
 
 #include "cli/backup/layers.h"
@@ -41,6 +41,7 @@ struct manifest {
     uint32_t partitions_count;
     struct manifest_segment *segments;
     size_t segments_count;
+    uint8_t feature_level; /* Of the cluster. */
 };
 
 /* Begin to store the manifest of the layer `name`, like location_put. */

@@ -108,6 +108,21 @@ static bool check_cluster(struct restore *restore)
     return is_usable;
 }
 
+/* Return true if the cluster accepts every data type that the backup can have. */
+static bool check_feature_level(struct restore *restore)
+{
+    unsigned needed = restore_point_feature_level(restore->point);
+    unsigned level = loader_feature_level(restore->loader);
+
+    if (needed > level) {
+        loader_stop(restore->loader,
+                    "the backup needs feature level %u, and the cluster has level %u; nothing was "
+                    "written. Upgrade all members, and run `ringfort finalize-upgrade`",
+                    needed, level);
+    }
+    return needed <= level;
+}
+
 /* -- Keys. */
 
 static bool wants(void *context, uint64_t database, struct bytes key)
@@ -266,7 +281,8 @@ bool restore_run(const struct restore_options *options, struct restore_point *po
                                                          .port = options->port,
                                                          .client = &options->client,
                                                          .existing = options->existing});
-    bool is_ready = restore.loader != NULL && (!is_whole || check_cluster(&restore));
+    bool is_ready = restore.loader != NULL && check_feature_level(&restore) &&
+                    (!is_whole || check_cluster(&restore));
     if (is_ready && !restore_point_check(point, loader_progress(restore.loader))) {
         loader_stop(restore.loader, "the snapshot cannot be read; nothing was written");
         is_ready = false;

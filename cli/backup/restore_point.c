@@ -106,6 +106,11 @@ const char *restore_point_identity(const struct restore_point *point)
     return point->identity;
 }
 
+uint8_t restore_point_feature_level(const struct restore_point *point)
+{
+    return point->chain != NULL ? chain_manifest(point->chain)->feature_level : 0;
+}
+
 struct bytes restore_point_users(const struct restore_point *point)
 {
     return point->users;

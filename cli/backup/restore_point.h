@@ -20,6 +20,8 @@ void restore_point_free(struct restore_point *point);
 int64_t restore_point_time_ms(const struct restore_point *point);
 /* Return a text that no other snapshot has. */
 const char *restore_point_identity(const struct restore_point *point);
+/* Return the feature level that the cluster had. */
+uint8_t restore_point_feature_level(const struct restore_point *point);
 /* Return the lines of RF.USERS. */
 struct bytes restore_point_users(const struct restore_point *point);
 /* Compare everything that the snapshot needs with its checksums. */

@@ -157,6 +157,11 @@ size_t loader_collection_size_max(const struct loader *loader)
     return loader->nodes.collection_size_max;
 }
 
+unsigned loader_feature_level(const struct loader *loader)
+{
+    return loader->nodes.feature_level;
+}
+
 bool loader_is_redis(const struct loader *loader)
 {
     return loader->nodes.is_redis;

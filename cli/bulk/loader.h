@@ -127,6 +127,8 @@ bool loader_is_quorum_database(const struct loader *loader, uint64_t database);
 size_t loader_collection_size_max(const struct loader *loader);
 /* Return whether the loader writes to a Redis server. */
 bool loader_is_redis(const struct loader *loader);
+/* Return the feature level of the cluster, or UINT_MAX if the user may not read it. */
+unsigned loader_feature_level(const struct loader *loader);
 /* Stop the loader, and return false, if it writes to a Redis server. */
 MUST_CHECK bool loader_require_ringfort(struct loader *loader);
 /* Return the id of the cluster or of the Redis process, which is empty if it is unknown. */

@@ -9,6 +9,7 @@
 #include "ring/slot.h"
 
 #include <hiredis/hiredis.h>
+#include <limits.h>
 #include <stdio.h>
 #include <stdlib.h>
 
@@ -131,7 +132,8 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
 {
     struct redis_client_options patient = *options;
 
-    *nodes = (struct nodes){.options = options, .count = 1, .entries[0].port = port};
+    *nodes = (struct nodes){
+        .options = options, .count = 1, .entries[0].port = port, .feature_level = UINT_MAX};
     snprintf(nodes->entries[0].host, NODES_HOST_SIZE, "%s", host);
     patient.timeout_ms = FIRST_TIMEOUT_MS;
     struct redis_client *client = redis_client_connect(host, port, &patient);
@@ -140,9 +142,12 @@ bool nodes_init(struct nodes *nodes, const char *host, int port,
         nodes_fail(nodes, 0, redis_client_error(client));
     } else if (reply->type == REDIS_REPLY_STRING) {
         const char *n = strstr(reply->str, "\"n\":");
+        const char *level = strstr(reply->str, "\"feature_level\":");
         add_members(nodes, reply->str);
         (void)copy_string(reply->str, "\"cluster_id\":\"", nodes->data_id, NODES_ID_SIZE);
         nodes->replicas_count = n == NULL ? 0 : (unsigned)strtoul(n + 4, NULL, 10);
+        nodes->feature_level =
+            level == NULL ? 0 : (unsigned)strtoul(strchr(level, ':') + 1, NULL, 10);
     } else if (reply->type != REDIS_REPLY_ERROR || strstr(reply->str, "unknown command") != NULL) {
         nodes->is_redis = true;
         read_run_id(client, nodes->data_id);

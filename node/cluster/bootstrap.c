@@ -40,6 +40,7 @@ static void send_cluster(struct bootstrap *bootstrap, struct connection *connect
         .members = listed,
         .members_count = members->count,
         .token_key = {identity->token_key, sizeof(identity->token_key)},
+        .feature_level = bootstrap->topology->latest.feature_level,
     };
 
     ASSERT(identity->phase >= PHASE_STORED);
@@ -56,6 +57,7 @@ static void send_cluster(struct bootstrap *bootstrap, struct connection *connect
 static bool is_own_cluster(const struct bootstrap *bootstrap, const struct control_bootstrap *info)
 {
     return info->token_key.size == sizeof(bootstrap->identity->token_key) &&
+           info->feature_level <= bootstrap->levels->supported &&
            info->members_count == bootstrap->members->count &&
            info->members[bootstrap->members->self].store_epoch <= DURABILITY_PEER_EPOCH_MAX &&
            bytes_equal(info->bootstrap_hash,
@@ -143,6 +145,7 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
         confirm_own_time(bootstrap);
     }
     store_phase(bootstrap, PHASE_STORED);
+    topology_set_first_level(bootstrap->topology, info.feature_level);
     if (id_changes) {
         link_close_all(bootstrap->links); /* The peers have authenticated the discarded id. */
     }
@@ -152,17 +155,21 @@ void bootstrap_on_frame(struct bootstrap *bootstrap, struct connection *connecti
 
 void bootstrap_load_format(struct bootstrap *bootstrap, struct bytes value)
 {
-    bootstrap->is_upgrading = value.size > 0 && value.data[0] == NODE_FORMAT_PREVIOUS;
+    uint8_t format = value.size > 0 ? value.data[0] : 0;
+
+    bootstrap->is_upgrading = format == NODE_FORMAT_PREVIOUS;
+    if (format > NODE_FORMAT_FIRST) {
+        (void)feature_levels_load(bootstrap->levels, (unsigned)format - NODE_FORMAT_FIRST);
+    }
 }
 
 void bootstrap_store_format(struct bootstrap *bootstrap)
 {
-    static const uint8_t format[1] = {NODE_FORMAT_VERSION};
     const struct actor *actor = bootstrap->actor;
     struct node_env *env = bootstrap->env;
 
     if (!bootstrap->is_upgrading) {
-        node_env_put_meta(env, BYTES_LITERAL("format"), format, sizeof(format));
+        feature_levels_store(bootstrap->levels);
         return;
     }
     /* Release 1.0 collected tombstones at any age. This makes them as old as rule 24 of
@@ -314,6 +321,7 @@ static void advance(struct bootstrap *bootstrap)
             identity_create_cluster(bootstrap->identity);
             confirm_own_time(bootstrap);
             store_phase(bootstrap, peers_count == 0 ? PHASE_SERVING : PHASE_STORED);
+            topology_set_first_level(bootstrap->topology, feature_levels_common(bootstrap->levels));
         }
         return;
     case PHASE_STORED:

@@ -1,7 +1,8 @@
 /* node/cluster/bootstrap.h - creates the cluster once, and decides when a node starts serving.
  *
  *     PHASE_EMPTY     The first member by name waits until all initial members are connected and
- *          |          empty. It then draws the cluster id and the token key.
+ *          |          empty. It then draws the cluster id and the token key, and takes the highest
+ *          |          feature level that all of them support.
  *     PHASE_STORED    A node that has stored the cluster sends WIRE_BOOTSTRAP to every empty
  *          |          member, with the cluster id, the encrypted key, and all node ids.
  *     PHASE_SERVING   The first member has seen all members store the cluster. The others follow.
@@ -28,7 +29,8 @@ struct bootstrap {
     struct durability *durability;
     struct actor *actor;
     const struct peer_records *records;
-    const struct topology *topology;
+    struct feature_levels *levels;
+    struct topology *topology;
     const struct rejoin *rejoin;
     struct heartbeat *heartbeat;
     struct split *split;

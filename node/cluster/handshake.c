@@ -105,6 +105,7 @@ static void send_hello(struct handshake *handshake, struct connection *connectio
         .durable = durability_reported_commit(handshake->durability),
         .clock = clock_skew_report(handshake->clock_skew),
         .options = buf_bytes(&handshake->options),
+        .feature_level = handshake->levels->supported,
     };
     for (enum node_address i = 0; i < ADDRESSES_COUNT; i++) {
         advertise[i] = bytes_of(node_env_address(env, i));
@@ -175,6 +176,7 @@ void handshake_on_refused(struct handshake *handshake, struct connection *connec
                      member_table_name(handshake->members, connection->member), reason);
     }
     link_close(handshake->links, connection);
+    (void)feature_levels_check(handshake->levels, control->refused.feature_level);
 }
 
 /* -- HELLO. */
@@ -417,7 +419,8 @@ static void on_accepted(struct handshake *handshake, struct connection *connecti
         }
         link_close(handshake->links, connection);
     } else if (!split_on_hello(handshake->split, connection, hello.configuration,
-                               link_decode_status(flags).was_running)) {
+                               link_decode_status(flags).was_running) &&
+               feature_levels_admit(handshake->levels, connection, hello.feature_level)) {
         connection_identify(connection, hello.run_id, hello.advertise[ADDRESS_PEER]);
         if (duplicate_admit(handshake->duplicates, connection,
                             is_reverse_dial(handshake, connection, connection->member))) {

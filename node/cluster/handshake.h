@@ -7,8 +7,9 @@
  *
  * With a secret, the shell has authenticated the connection before the first frame
  * (node/io/peer.h). The acceptor waits for ACCEPT, because a HELLO may have been queued while it
- * was paused. Each side then checks that the peer is still a member (removed.h), has no duplicate
- * (duplicate.h), and has not rolled back (peer_record.h), and establishes the connection. */
+ * was paused. Each side then checks that the peer is still a member (removed.h), supports the
+ * feature level (feature_levels.h), has no duplicate (duplicate.h), and has not rolled back
+ * (peer_record.h), and establishes the connection. */
 #pragma once
 
 #include "config/common_options.h"
@@ -41,6 +42,7 @@ struct handshake {
     const struct actor *actor;
     struct peer_records *records;
     struct duplicates *duplicates;
+    struct feature_levels *levels;
     struct topology *topology;
     struct removed *removed;
     struct split *split;
@@ -70,7 +72,8 @@ void handshake_on_frame(struct handshake *handshake, struct connection *connecti
 /* Refuse and close a connection whose HELLO has another version of the protocol. */
 void handshake_on_other_version(struct handshake *handshake, struct connection *connection,
                                 unsigned version);
-/* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. */
+/* Handle WIRE_REFUSED in any state: log the reason once, and close the connection. Stop the node
+ * if the reason is its feature level. */
 void handshake_on_refused(struct handshake *handshake, struct connection *connection,
                           const struct control *control);
 /* Forget the last handshake of a member whose index passes to a new member. */

@@ -17,6 +17,7 @@ void heartbeat_ping(struct heartbeat *heartbeat, struct connection *connection)
         .has_report = true,
         .commit = durability_reported_commit(heartbeat->durability),
         .backup_ms = last_backup_wall_ms(heartbeat->last_backup),
+        .feature_level = heartbeat->topology->levels->required,
     };
 
     ASSERT(connection->state >= CONNECTION_ESTABLISHED);
@@ -114,6 +115,7 @@ void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connectio
         on_report(heartbeat, connection->member, &control->ping);
     }
     send_pong(heartbeat, connection, control->request);
+    feature_levels_require(heartbeat->topology->levels, control->ping.feature_level);
 }
 
 void heartbeat_on_pong(struct heartbeat *heartbeat, struct connection *connection,

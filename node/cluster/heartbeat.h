@@ -2,7 +2,7 @@
  *
  *     PING   durable commit (peer_record.h), stored configuration and handoff reports (progress.h),
  *            disk usage (capacity.h), actor GC state (actor_gc.h),
- *            time of the latest backup (last_backup.h)
+ *            time of the latest backup (last_backup.h), required level (feature_levels.h)
  *     PONG   wall clock (clock_skew.h), monotonic clock, recent run ids (duplicate.h)
  *
  * The request number of a PING is its send time, which the PONG repeats. A connection carries a
@@ -44,7 +44,7 @@ void heartbeat_ping_all(struct heartbeat *heartbeat);
 void heartbeat_on_tick(struct heartbeat *heartbeat, struct connection *connection);
 /* Send a PING to every connected member if its content has changed. */
 void heartbeat_announce_changes(struct heartbeat *heartbeat);
-/* Pass the fields of a PING to their modules, and answer it. */
+/* Pass the fields of a PING to their modules, and answer it. The connection may be closed. */
 void heartbeat_on_ping(struct heartbeat *heartbeat, struct connection *connection,
                        const struct control *control);
 /* Pass the fields of a PONG to their modules. The connection may be held afterward. */

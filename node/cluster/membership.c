@@ -126,12 +126,28 @@ static bool configuration_is_current(struct membership *membership, enum change_
     return 2 * answered > count;
 }
 
+/* Return what remains to be done for an agreed request that concerns the whole cluster. */
+static uint32_t count_left(const struct membership *membership,
+                           const struct change_request *request)
+{
+    const struct configuration *latest = &membership->topology->latest;
+
+    if (request->kind == CHANGE_FEATURE_LEVEL) {
+        /* Afterwards every node that can be reached accepts the new commands. */
+        bool is_adopted = latest->feature_level >= request->feature_level;
+        unsigned count = progress_count_unstored(membership->progress, is_adopted /* only_live */);
+        return is_adopted ? count : MAX(count, 1U);
+    }
+    return request->kind == CHANGE_REPLICATION ? change_replication_copies_left(latest)
+                                               : MAX(latest->copies, change_moving(latest));
+}
+
 /* Report on a request that concerns the whole cluster. */
 static void report_on_cluster(struct membership *membership, const struct change_request *request,
                               struct change_result *out)
 {
     const struct configuration *latest = &membership->topology->latest;
-    bool moves_data = request->kind != CHANGE_PAUSE && request->kind != CHANGE_RESUME;
+    bool takes_time = request->kind != CHANGE_PAUSE && request->kind != CHANGE_RESUME;
 
     ASSERT(request->kind > CHANGE_REMOVE);
     if (!configuration_is_current(membership, request->kind)) {
@@ -139,9 +155,8 @@ static void report_on_cluster(struct membership *membership, const struct change
     }
     out->agreed = change_request_is_applied(latest, request);
     out->problem = out->agreed ? NULL : reverted_problem(request);
-    out->left = request->kind == CHANGE_REPLICATION ? change_replication_copies_left(latest)
-                                                    : MAX(latest->copies, change_moving(latest));
-    out->done = out->agreed && (!moves_data || out->left == 0);
+    out->left = count_left(membership, request);
+    out->done = out->agreed && (!takes_time || out->left == 0);
     if (out->done) {
         membership->polls[request->kind].until_ns = 0;
     }
@@ -185,7 +200,7 @@ void membership_change(struct membership *membership, const struct change_reques
     if (out->done && !topology_is_effective(membership->topology)) {
         out->agreed = out->done = false;
     }
-    out->paused = latest->paused;
+    out->paused = latest->paused && request->kind != CHANGE_FEATURE_LEVEL;
     if (!out->agreed && out->problem == NULL && !request->follows) {
         submit(membership, request, out);
     }

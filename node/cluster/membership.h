@@ -16,11 +16,12 @@ struct membership {
     struct topology *topology;
     struct heartbeat *heartbeat;
     struct proposer *proposer;
+    const struct progress_tracker *progress;
 
     /* The current series of polls for each kind of cluster-wide request. */
     struct {
         uint64_t since_ns, until_ns;
-    } polls[CHANGE_REPLICATION + 1];
+    } polls[CHANGE_FEATURE_LEVEL + 1];
 };
 
 /* Handle one poll and describe the status in `out`, which is valid until the step ends. The first

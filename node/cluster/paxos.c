@@ -34,6 +34,18 @@ void paxos_release(struct paxos *paxos)
     proposal_release(&paxos->proposal);
 }
 
+/* A vote for a feature level can still decide, at any later ballot. An older program would then
+ * have to stop, so it does not start. */
+static void check_vote(struct paxos *paxos)
+{
+    struct configuration accepted;
+
+    if (configuration_decode(buf_bytes(&paxos->acceptor.value), &accepted) == OK) {
+        (void)feature_levels_check(paxos->topology->levels, accepted.required_level);
+        configuration_release(&accepted);
+    }
+}
+
 void paxos_load(struct paxos *paxos, struct bytes record)
 {
     struct voter stored;
@@ -43,6 +55,7 @@ void paxos_load(struct paxos *paxos, struct bytes record)
     if (voter_decode(&stored, record) == OK && stored.number == next_number(paxos)) {
         voter_release(&paxos->acceptor);
         paxos->acceptor = stored;
+        check_vote(paxos);
     } else {
         voter_release(&stored);
     }

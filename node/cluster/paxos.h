@@ -46,7 +46,8 @@ struct paxos {
 void paxos_init(struct paxos *paxos);
 /* Free the module's memory. */
 void paxos_release(struct paxos *paxos);
-/* Restore the acceptor from its record. A malformed or obsolete record is ignored. */
+/* Restore the acceptor from its record. A malformed or obsolete record is ignored. A vote for a
+ * feature level that this node does not support is a fatal error. */
 void paxos_load(struct paxos *paxos, struct bytes record);
 /* Move to the next instance, because the latest configuration has been replaced. */
 void paxos_on_configuration(struct paxos *paxos);

@@ -74,12 +74,38 @@ static void check_effective(struct progress_tracker *progress)
 
 void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint64_t number)
 {
+    const struct configuration *latest = &progress->topology->latest;
+
     ASSERT(member_table_is_peer(progress->members, member));
+    if (number != progress->stored[member] && latest->feature_level < latest->required_level) {
+        node_env_mark(progress->env, DIRTY_PROPOSAL);
+    }
     progress->stored[member] = number;
-    if (number > progress->topology->latest.number) {
+    if (number > latest->number) {
         topology_request(progress->topology, member);
     }
     check_effective(progress);
+}
+
+bool progress_has_stored(const struct progress_tracker *progress, uint16_t member)
+{
+    const struct topology *topology = progress->topology;
+
+    return (member == progress->members->self ? topology->stored : progress->stored[member]) ==
+               topology->latest.number ||
+           topology->latest.number == 1;
+}
+
+unsigned progress_count_unstored(const struct progress_tracker *progress, bool only_live)
+{
+    unsigned count = 0;
+
+    for (uint16_t i = 0; i < progress->members->count; i++) {
+        count += progress->members->items[i].status < MEMBER_REMOVED &&
+                 (!only_live || link_is_up(progress->links, i)) &&
+                 !progress_has_stored(progress, i);
+    }
+    return count;
 }
 
 /* -- Handoff reports. */

@@ -36,6 +36,10 @@ void progress_on_configuration(struct progress_tracker *progress,
                                const struct configuration *previous);
 /* Record a member's stored configuration number, which may make the latest one effective. */
 void progress_on_stored(struct progress_tracker *progress, uint16_t member, uint64_t number);
+/* Return whether a member, which may be this node, has stored the latest configuration. */
+bool progress_has_stored(const struct progress_tracker *progress, uint16_t member);
+/* Return the number of members that have not, apart from removed ones. */
+unsigned progress_count_unstored(const struct progress_tracker *progress, bool only_live);
 /* Record a member's reports. Reports about other partition epochs are ignored. */
 void progress_on_reports(struct progress_tracker *progress, uint16_t member,
                          const struct control_report *reports, uint32_t count);

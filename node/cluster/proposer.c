@@ -10,7 +10,7 @@ enum { BATCH_MS = 1000, BATCH_DIVISOR = 4 };
 
 static bool same_request(const struct change_request *a, const struct change_request *b)
 {
-    return a->kind == b->kind && a->force == b->force &&
+    return a->kind == b->kind && a->force == b->force && a->feature_level == b->feature_level &&
            strcmp(a->member.ring.name, b->member.ring.name) == 0 &&
            memcmp(a->weights, b->weights, sizeof(a->weights)) == 0 &&
            memcmp(&a->replication, &b->replication, sizeof(a->replication)) == 0;
@@ -98,6 +98,8 @@ static bool propose_next(struct proposer *proposer, const struct change_request 
         .dead = dead,
         .full = full,
         .partitions_fit = limits,
+        .common_level = feature_levels_common(proposer->topology->levels),
+        .all_have_stored = progress_count_unstored(proposer->progress, false /* only_live */) == 0,
     };
     /* A cluster keeps configuration 1, which is never stored, until something needs recording. */
     bool is_pristine = latest->number == 1 && request->kind == CHANGE_NONE;

@@ -110,6 +110,23 @@ void topology_complete(struct topology *topology)
     }
 }
 
+void topology_set_first_level(struct topology *topology, uint8_t level)
+{
+    if (topology->latest.number == 1 && level > 0) {
+        topology->latest.feature_level = topology->latest.required_level = level;
+        node_env_put_meta(topology->env, BYTES_LITERAL(TOPOLOGY_FIRST_LEVEL_RECORD), &level, 1);
+        feature_levels_require(topology->levels, level);
+    }
+}
+
+void topology_load_first_level(struct topology *topology, struct bytes record)
+{
+    if (topology->latest.number == 1 && record.size == 1 &&
+        feature_levels_load(topology->levels, record.data[0])) {
+        topology->latest.feature_level = topology->latest.required_level = record.data[0];
+    }
+}
+
 /* -- Replica sets for the quorum layer. */
 
 static void convert_set(const struct configuration *latest, const struct configured_set *from,
@@ -356,6 +373,12 @@ static void log_changes(const struct topology *topology, const struct configurat
         node_env_log_change(topology->env, LOG_INFO,
                             "configuration %llu: no replicas are left to copy", number);
     }
+    if (next->feature_level != latest->feature_level ||
+        next->required_level != latest->required_level) {
+        node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: feature level %u is %s",
+                            number, next->required_level,
+                            next->feature_level == next->required_level ? "adopted" : "required");
+    }
     if (next->paused != latest->paused) {
         node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: handoff is %s", number,
                             next->paused ? "paused" : "resumed");
@@ -493,10 +516,11 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
 {
     struct configuration next;
 
-    ASSERT(topology->env->state >= NODE_BOOTSTRAPPING);
-    if (encoded.size > 0 && bytes_equal(encoded, buf_bytes(&topology->encoded))) {
+    if (topology->env->state == NODE_STOPPED ||
+        (encoded.size > 0 && bytes_equal(encoded, buf_bytes(&topology->encoded)))) {
         return true;
     }
+    ASSERT(topology->env->state >= NODE_BOOTSTRAPPING);
     if (configuration_decode(encoded, &next) != OK) {
         return false;
     }
@@ -504,7 +528,8 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
     bool is_late = next.number <= topology->latest.number;
     bool is_valid = is_of_this_cluster(topology, &next) &&
                     (is_late || next.members_count >= topology->members->count);
-    if (!is_valid || is_late || reject_if_forced(topology, &next, from)) {
+    if (!is_valid || is_late || reject_if_forced(topology, &next, from) ||
+        !feature_levels_check(topology->levels, next.required_level)) {
         configuration_release(&next);
         return is_valid;
     }
@@ -527,6 +552,7 @@ static bool learn(struct topology *topology, struct bytes encoded, struct connec
     } else if (has_reused) {
         topology_apply(topology); /* The replica sets in use may still mean the former member. */
     }
+    feature_levels_require(topology->levels, topology->latest.required_level);
     forward(topology);
     node_env_mark(topology->env, DIRTY_VIEW);
     return true;

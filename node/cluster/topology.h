@@ -15,9 +15,13 @@
  * few more members, and a node that sees a higher number in a PING requests that configuration. */
 #pragma once
 
+#include "node/cluster/feature_levels.h"
 #include "node/identity/identity.h"
 #include "node/peer/link.h"
 #include "ring/place.h"
+
+/* The name of the meta record that holds the feature level of configuration 1, unless that is 0. */
+#define TOPOLOGY_FIRST_LEVEL_RECORD "first-level"
 
 struct topology_events {
     void *context;
@@ -39,6 +43,7 @@ struct topology {
     struct member_table *members;
     struct links *links;
     struct identity *identity;
+    struct feature_levels *levels;
     struct topology_events events;
 
     struct configuration latest;
@@ -53,7 +58,7 @@ struct topology {
     uint64_t requested_ns; /* When this node last requested a newer configuration. */
 };
 
-/* Build configuration 1 from the member table. The caller has set the first five fields and zeroed
+/* Build configuration 1 from the member table. The caller has set the first six fields and zeroed
  * the rest. */
 void topology_init(struct topology *topology);
 /* Free the configuration and the placement table. */
@@ -66,6 +71,11 @@ void topology_restore(struct topology *topology, const struct configuration *con
  * consistency = quorum. Other options are overridden with a warning. The error is fatal if a
  * database that becomes linearizable has quorums that do not overlap. */
 void topology_adopt_consistency(struct topology *topology, uint16_t quorum_databases);
+/* Give configuration 1 the feature level at which the cluster was created, and store that. A later
+ * configuration has its own. */
+void topology_set_first_level(struct topology *topology, uint8_t level);
+/* Load TOPOLOGY_FIRST_LEVEL_RECORD. */
+void topology_load_first_level(struct topology *topology, struct bytes record);
 /* Note that the restored configuration came from `ringfort join` and is not on disk yet. */
 void topology_mark_unstored(struct topology *topology);
 /* Give a new quorum layer the members, and the replica sets of the partitions that have never
@@ -77,7 +87,8 @@ void topology_apply_racks(struct topology *topology);
 void topology_complete(struct topology *topology);
 
 /* Adopt, store and broadcast a chosen configuration, unless it is not newer than `latest` or is
- * rejected (see the events). Return false if it is malformed or belongs to another cluster. */
+ * rejected (see the events). Return false if it is malformed or belongs to another cluster. The
+ * error is fatal if it requires a feature level that this node does not support. */
 MUST_CHECK bool topology_learn(struct topology *topology, struct bytes encoded);
 /* Add `latest` to the open batch, unless it is configuration 1. */
 void topology_store(struct topology *topology);

@@ -132,6 +132,8 @@ static void fill_member(const struct view_cache *cache, uint16_t member, uint64_
     fill_reachability(cache, member, out);
     out->wall_ahead_ms = cache->clock_skew->clocks[member].ahead_ms;
     out->clock_skewed = cache->clock_skew->clocks[member].skewed;
+    out->feature_level = feature_levels_of(cache->topology->levels, member);
+    out->has_configuration = progress_has_stored(cache->progress, member);
     out->differing = cache->handshake->peers[member].differing;
     out->disk_space = disk_space_of(cache->disk_space, member);
     out->incoming = capacity_incoming(cache->capacity, member);

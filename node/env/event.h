@@ -18,7 +18,8 @@ struct refbuf;
 
 enum {
     MEMBER_NONE = 0xffff,
-    NODE_FORMAT_VERSION = 6,  /* Of the data directory. */
+    /* The format of a data directory is this number plus the feature level that it requires. */
+    NODE_FORMAT_FIRST = 6,
     NODE_FORMAT_PREVIOUS = 5, /* That of release 1.0; see node/io/previous_store.h. */
     /* Accepted peer connections that have not authenticated yet. Above this limit the core closes
      * the oldest one. The shell reserves file descriptors for all of them. */
@@ -86,6 +87,7 @@ struct event_start {
     /* Encoded configuration of the cluster that the node has just joined. If it is empty, the node
      * takes the configuration from its store or from the options. */
     struct bytes configuration;
+    uint8_t feature_level; /* The highest one that the node supports (ring/feature_level.h). */
 };
 
 struct event_client_open {

@@ -2,6 +2,7 @@
 
 #include "node/io/ballast.h"
 #include "node/io/previous_store.h"
+#include "ring/feature_level.h"
 #include "storage/directory.h"
 #include "storage/rocks.h"
 #include "storage/rocks_manifest.h"
@@ -182,16 +183,25 @@ enum err datadir_check_format(struct storage *storage, const char *data_dir, str
         storage_get(storage, STORAGE_META, BYTES_LITERAL("format"), STORAGE_TIER_ALL, &value);
     uint8_t format = err == OK && value.size > 0 ? value.data[0] : 0;
     buf_release(&value);
-    if (err != OK || format == NODE_FORMAT_VERSION) {
+    int level = format - NODE_FORMAT_FIRST;
+    if (err != OK || (level >= 0 && level <= feature_level_supported())) {
         return OK;
     }
     if (format == NODE_FORMAT_PREVIOUS) {
         return check_previous(storage, data_dir, error_text);
     }
-    buf_printf(error_text,
-               "the data directory %s has a format that this version (format %d) cannot read: use "
-               "the version that wrote it, or a new data-dir",
-               data_dir, NODE_FORMAT_VERSION);
+    if (level > 0) {
+        buf_printf(error_text,
+                   "the data directory %s requires feature level %d, and this version of Ringfort "
+                   "supports only level %u. Its data is unchanged: install the version that wrote "
+                   "it; see docs/operating/upgrade.md",
+                   data_dir, level, feature_level_supported());
+    } else {
+        buf_printf(error_text,
+                   "the data directory %s has a format that this version cannot read: use the "
+                   "version that wrote it, or a new data-dir",
+                   data_dir);
+    }
     return ERR_UNSUPPORTED;
 }
 

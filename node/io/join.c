@@ -62,15 +62,17 @@ static void sign_join(const struct options *options, const char *address,
     secret_sign_join(options, SECRET_OWN, &join, proof);
 }
 
-/* Send the `count` strings of RF.JOIN, with the common options and this node's version before the
- * one at `position`. */
+/* Send the `count` strings of RF.JOIN, with the common options and this node's version and feature
+ * level before the one at `position`. */
 static redisReply *send_with_options(struct redis_client *redis, const struct options *options,
                                      const char *const *command, int count, int position)
 {
-    enum { ADDED = 4 };
+    enum { ADDED = 6 };
     struct bytes arguments[JOIN_ARGUMENTS_MAX + ADDED];
     struct buf list;
+    char level[4];
 
+    (void)snprintf(level, sizeof(level), "%u", feature_level_supported());
     buf_init(&list, SIZE_MAX);
     common_options_describe(options, &list);
     for (int i = 0; i < count; i++) {
@@ -80,6 +82,8 @@ static redisReply *send_with_options(struct redis_client *redis, const struct op
     arguments[position + 1] = buf_bytes(&list);
     arguments[position + 2] = BYTES_LITERAL("VERSION");
     arguments[position + 3] = BYTES_LITERAL(RINGFORT_VERSION);
+    arguments[position + 4] = BYTES_LITERAL("LEVEL");
+    arguments[position + 5] = bytes_of(level);
     redis_client_append(redis, (size_t)count + ADDED, arguments);
     buf_release(&list);
     return redis_client_read_reply(redis);

@@ -19,6 +19,7 @@
 #include "node/io/trace_file.h"
 #include "node/io/udp.h"
 #include "node/node.h"
+#include "ring/feature_level.h"
 
 #include <errno.h>
 #include <signal.h>
@@ -317,6 +318,7 @@ static void start_node(struct server *server)
     struct event event = {.type = EVENT_START,
                           .start = {.seed = seed,
                                     .boot_id = boot_id,
+                                    .feature_level = feature_level_supported(),
                                     .configuration = buf_bytes(&server->joined),
                                     .last_commit = &server->datadir.last,
                                     .commit_marker = server->datadir.has_commit_marker

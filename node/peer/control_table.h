@@ -127,7 +127,9 @@ CONTROL(1, HELLO, hello, on_unsupported, node, it->cluster_id.size % 16 == 0,
     FIELD_NUMBER(22, uint64_t, durable)       /* As `commit` in PING. */
     FIELD_STRUCT(23, control_clock, clock)    /* Only the dialer uses it. */
     /* The configured options that must be equal on all members: `config/common_options.h`. */
-    FIELD_BYTES(24, options, .max = 4096))
+    FIELD_BYTES(24, options, .max = 4096)
+    /* The highest feature level that the sender supports. */
+    FIELD_NUMBER(25, uint8_t, feature_level, .max = FEATURE_LEVEL_MAX))
 
 /* The dialer accepts the receiver's HELLO. */
 CONTROL(2, ACCEPT, accept, on_unsupported, node, true,
@@ -136,7 +138,9 @@ CONTROL(2, ACCEPT, accept, on_unsupported, node, true,
 
 /* The sender closes the connection. */
 CONTROL(3, REFUSED, refused, handshake_on_refused, &node->handshake, true,
-    FIELD_BYTES(1, reason) /* As text. */)
+    FIELD_BYTES(1, reason) /* As text. */
+    /* A receiver that does not support this feature level must exit. */
+    FIELD_NUMBER(2, uint8_t, feature_level))
 
 /* A heartbeat. `request` is the sender's monotonic clock, which PONG repeats. */
 CONTROL(4, PING, ping, on_ping, node, true,
@@ -145,7 +149,9 @@ CONTROL(4, PING, ping, on_ping, node, true,
     FIELD_NUMBER(2, uint64_t, commit)
     FIELD_NUMBER(4, uint64_t, backup_ms)         /* The time of the latest backup, in Unix ms. */
     FIELD_POINTER(5, control_capacity, capacity) /* Absent if the sender cannot know. */
-    FIELD_POINTER(6, control_progress, progress) /* Absent in the first configuration. */)
+    FIELD_POINTER(6, control_progress, progress) /* Absent in the first configuration. */
+    /* The feature level that the sender requires. It counts even without `has_report`. */
+    FIELD_NUMBER(7, uint8_t, feature_level))
 
 /* The answer to PING. It covers at most 16 of the sender's connections. */
 CONTROL(5, PONG, pong, on_pong, node, true,
@@ -161,7 +167,8 @@ CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,
     FIELD_BYTES(1, cluster_id, .min = 16, .max = 16)
     FIELD_BYTES(2, bootstrap_hash)
     FIELD_LIST(3, control_member, members) /* In the order of their names. */
-    FIELD_BYTES(4, token_key)              /* Signs the context tokens. */)
+    FIELD_BYTES(4, token_key)              /* Signs the context tokens. */
+    FIELD_NUMBER(5, uint8_t, feature_level))
 
 /* The receiver is no longer a member, and must exit. */
 CONTROL(7, REMOVED, removed, removed_on_notice, &node->removed, true,

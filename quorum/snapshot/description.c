@@ -7,6 +7,7 @@
 #include "quorum/vnode/layer.h"
 #include "quorum/vnode/range_tombstone.h"
 #include "quorum/vnode/vnodes.h"
+#include "ring/feature_level.h"
 #include "ring/slot.h"
 
 enum {
@@ -117,13 +118,14 @@ static void encode_orphan(void *context, struct dot dot, struct bytes key)
 
 void snapshot_description_encode(const struct txn_voter *voter,
                                  const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
-                                 struct buf *out)
+                                 uint8_t feature_level, struct buf *out)
 {
     const struct vnode_layer *layer = voter->layer;
     const struct env *env = layer->env;
 
     ASSERT(!group_commit_is_open(&layer->commit));
     buf_put_u8(out, FORMAT);
+    buf_put_u8(out, feature_level);
     buf_put(out, cluster_id, SNAPSHOT_CLUSTER_ID_SIZE);
     buf_put_be16(out, env->options.self);
     buf_put_varint(out, env->members[env->options.self].admitted);
@@ -246,6 +248,8 @@ bool snapshot_description_decode(struct bytes bytes, struct snapshot_description
 
     *out = (struct snapshot_description){0};
     require(&in, reader_u8(&in) == FORMAT);
+    out->feature_level = reader_u8(&in);
+    require(&in, out->feature_level <= feature_level_supported());
     struct bytes cluster_id = reader_bytes(&in, SNAPSHOT_CLUSTER_ID_SIZE);
     out->member = reader_be16(&in);
     out->admitted = reader_varint(&in);

@@ -1,9 +1,9 @@
 /* quorum/snapshot/description.h - the state that a member keeps in memory, and that is needed to
  * interpret the records in its snapshot.
  *
- *     description   format u8 = 3 | cluster id 16 | member u16 | admitted varint | log epoch u32
- *                   | Unix ms u64 | count varint | partitions | count varint | entries
- *                   | count varint | orphans
+ *     description   format u8 = 3 | feature level u8 | cluster id 16 | member u16 | admitted varint
+ *                   | log epoch u32 | Unix ms u64 | count varint | partitions | count varint
+ *                   | entries | count varint | orphans
  *     partition     epoch varint | copied epoch varint | old set | new set | trust u8
  *                   | unless the trust is 0: vector | stored | count varint | range tombstones
  *     set           count u8 | r u8 | w u8 | members, u16 each
@@ -64,6 +64,7 @@ struct snapshot_orphan {
 };
 
 struct snapshot_description {
+    uint8_t feature_level; /* The one that the member requires; the records may need it. */
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
     uint16_t member;
     uint64_t admitted;  /* As in struct member. */
@@ -82,9 +83,9 @@ struct snapshot_description {
  * matches the store. */
 void snapshot_description_encode(const struct txn_voter *voter,
                                  const uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE],
-                                 struct buf *out);
+                                 uint8_t feature_level, struct buf *out);
 /* Decode a description, which the caller releases. Return false, with `*out` empty, if it is
- * malformed or has another format. */
+ * malformed, or has another format or a feature level that this program does not support. */
 MUST_CHECK bool snapshot_description_decode(struct bytes bytes, struct snapshot_description *out);
 /* Free a description, which may be empty, and leave it empty. */
 void snapshot_description_release(struct snapshot_description *description);

@@ -51,7 +51,8 @@ const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned sour
     ASSERT(source < sources->count);
     ASSERT(sources->descriptions[source].partitions_count == 0);
     if (!snapshot_description_decode(description, &added)) {
-        return "the node's snapshot has an unknown format";
+        return "the node's snapshot has an unknown format: use the version of Ringfort that the "
+               "node runs";
     }
     const char *conflict = find_conflict(sources, &added);
     if (conflict != NULL) {
@@ -60,6 +61,7 @@ const char *snapshot_sources_add(struct snapshot_sources *sources, unsigned sour
     }
     sources->descriptions[source] = added;
     sources->partitions_count = added.partitions_count;
+    sources->feature_level = MAX(sources->feature_level, added.feature_level);
     sources->wall_ms = MIN(sources->wall_ms, added.wall_ms);
     memcpy(sources->cluster_id, added.cluster_id, sizeof(added.cluster_id));
     return NULL;

@@ -26,6 +26,7 @@ struct snapshot_sources {
     unsigned count;
     uint32_t partitions_count;
     uint8_t cluster_id[SNAPSHOT_CLUSTER_ID_SIZE];
+    uint8_t feature_level; /* The highest of any source. */
     int64_t wall_ms; /* The earliest time of any source, so that a fast clock expires nothing. */
 };
 

@@ -244,9 +244,22 @@ static bool check_node(struct invocation *in)
     return in->must_hold;
 }
 
+static bool check_feature_level(struct invocation *in)
+{
+    uint8_t level = clients_view(in->clients)->agreed->feature_level;
+
+    if (in->command->feature_level > level && !in->must_hold) {
+        reply_error_printf(&in->reply, ERROR_FEATURE_LEVEL, "command", in->command->name,
+                           in->command->feature_level, level);
+        return false;
+    }
+    return true;
+}
+
 static bool check_command(struct invocation *in)
 {
-    return look_up(in) && check_session(in) && check_node(in);
+    return look_up(in) && check_session(in) && check_node(in) &&
+           (in->command->feature_level == 0 || check_feature_level(in));
 }
 
 /* Parse the options of RF.WITH, and continue with the command that follows them. */

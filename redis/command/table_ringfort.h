@@ -96,6 +96,10 @@
      NULL, "", "1.0.0", "module",
      "Returns how many fallback nodes acknowledged this connection's last write.",
      "", PATH_HANDLER, run_rf_fallbacks, 0},
+    {"rf.finalize", -1, {EXCLUSIVE}, "admin", "admin slow dangerous", 0, 0, 0, NULL, "", "2.0.0",
+     "module",
+     "Adopts the feature level of the members' version, which ends the possibility of a downgrade.",
+     "[how<=plan:PLAN|=follow:FOLLOW>]", PATH_HANDLER, run_rf_finalize, 0},
     {"rf.flushed", -2, {CONTAINER}, "", "slow", 0, 0, 0, NULL, "", "2.0.0", "module",
      "Reads the flushed keys that this node keeps, on behalf of ringfort undo-flush.",
      "", PATH_HANDLER, NULL, 0},
@@ -133,7 +137,7 @@
      "Adds a node to the cluster. Returns null until the change is agreed; retry then.",
      "node:string address:string rack:string weight:integer [REPLACE=other-node:string] "
      "[INSTANCES=count:integer] [PROOF=proof:string] [DIRECTORY=ids:string] "
-     "[OPTIONS=list:string] [VERSION=version:string] [=plan:PLAN]",
+     "[OPTIONS=list:string] [VERSION=version:string] [LEVEL=level:integer] [=plan:PLAN]",
      PATH_HANDLER, run_rf_join, 0},
     {"rf.largest", 1, {UNTUNABLE_READ, EXCLUSIVE}, "readonly noscript no_multi",
      "keyspace read slow dangerous", 0, 0, 0, NULL, "", "2.0.0", "module",

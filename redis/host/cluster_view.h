@@ -43,13 +43,15 @@ struct view_member {
     unsigned weight;
     enum member_status status; /* A MEMBER_GONE member keeps its index but is not displayed. */
     bool self, live, connected;
-    bool is_off_map;    /* The member is outside the region that this node's slot map covers. */
-    bool bootstrapping; /* The member is reachable but has no cluster id yet. */
-    bool exited;        /* The process has exited, as opposed to being partitioned away. */
-    bool duplicated;    /* Two processes use the member's node id, and both are refused. */
-    bool refuses;       /* The member refuses this node, because this node has a duplicate. */
-    bool rebuilding;    /* The member lost data and serves nothing until it has caught up. */
-    bool stopping;      /* The member is shutting down gracefully. */
+    bool is_off_map;        /* The member is outside the region that this node's slot map covers. */
+    bool bootstrapping;     /* The member is reachable but has no cluster id yet. */
+    bool exited;            /* The process has exited, as opposed to being partitioned away. */
+    bool duplicated;        /* Two processes use the member's node id, and both are refused. */
+    bool refuses;           /* The member refuses this node, because this node has a duplicate. */
+    bool rebuilding;        /* The member lost data and serves nothing until it has caught up. */
+    bool stopping;          /* The member is shutting down gracefully. */
+    bool has_configuration; /* The member has stored the latest configuration. */
+    uint8_t feature_level;  /* The highest one that it supports; 0 unless it is connected. */
     struct verdict verdict;
     enum disk_space disk_space; /* The level of free space on the member's disk. */
     uint32_t incoming;          /* Partitions that the member has yet to receive. */

@@ -121,6 +121,69 @@ static void put_blocked(struct clients *clients, struct buf *out)
                (ull)s.txn_blocked_locks);
 }
 
+uint8_t status_highest_feature_level(const struct cluster_view *view)
+{
+    uint8_t level = view->agreed->required_level;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        if (view->members[i].status < MEMBER_REMOVED) {
+            level = MAX(level, view->members[i].feature_level);
+        }
+    }
+    return level;
+}
+
+/* Append the members that `level` waits for, and return their number. */
+static unsigned put_lagging_members(const struct cluster_view *view, uint8_t level, struct buf *out)
+{
+    enum { NAMES_MAX = 16 };
+    bool is_required = view->agreed->required_level == level;
+    unsigned count = 0;
+
+    for (unsigned i = 0; i < view->members_count; i++) {
+        const struct view_member *member = &view->members[i];
+        bool lags = is_required ? !member->has_configuration
+                                : !member->live || member->feature_level < level;
+        if (member->status >= MEMBER_REMOVED || !lags || count++ >= NAMES_MAX) {
+            continue;
+        }
+        buf_printf(out, "%s%s", count == 1 ? " waits for " : ", ", member->name);
+        if (!member->live) {
+            buf_printf(out, " (down)");
+        } else if (member->feature_level < level) {
+            buf_printf(out, " (supports level %u)", member->feature_level);
+        }
+    }
+    if (count > NAMES_MAX) {
+        buf_printf(out, " and %u more", count - NAMES_MAX);
+    }
+    return count;
+}
+
+bool status_put_upgrade(const struct cluster_view *view, struct buf *out)
+{
+    uint8_t level = status_highest_feature_level(view);
+
+    buf_printf(out, "feature level %u", level);
+    if (level == view->agreed->feature_level) {
+        buf_printf(out, " is adopted, and no member that is up supports a higher one");
+        return false;
+    }
+    if (level == view->agreed->required_level) {
+        buf_printf(out, " is being adopted, and");
+        if (put_lagging_members(view, level, out) == 0) {
+            buf_printf(out, " waits for a vote");
+        }
+        return false;
+    }
+    bool is_held_back = put_lagging_members(view, level, out) > 0;
+    buf_printf(out, is_held_back
+                        ? ": all members must run a version that supports it, or be removed"
+                        : " is supported by all members: `ringfort finalize-upgrade` "
+                          "adopts it, and ends the possibility of a downgrade");
+    return is_held_back;
+}
+
 /* Append the readiness, one line per alert, and the work in progress. */
 static void put_health(struct clients *clients, const struct figures *figures, struct buf *out)
 {
@@ -147,6 +210,11 @@ static void put_health(struct clients *clients, const struct figures *figures, s
         buf_printf(out, "handoff:%u partitions are moving to new replicas; %u copies left",
                    view->moving, view->copies_left);
         put_eta(copies_eta_s(view, alerts), out);
+    }
+    if (status_highest_feature_level(view) > view->agreed->feature_level) {
+        buf_printf(out, "upgrade:");
+        (void)status_put_upgrade(view, out);
+        buf_put_u8(out, '\n');
     }
     put_catching_up(clients, out);
     if (view->partitions_behind > 0 && figures->replicas.writes_missing > 0) {
@@ -382,6 +450,7 @@ void status_put_text(struct clients *clients, struct buf *out)
     buf_printf(out, "configuration:%llu\nn:%u\nr:%u\nw:%u\nconsistency:%s\nsync:%s\n",
                (ull)view->configuration, view->n, view->r, view->w, mode_of(options),
                sync_of(options));
+    buf_printf(out, "feature_level:%u\n", view->agreed->feature_level);
     buf_printf(out, "members:%u, %u live\n", view->present_count, format_live_count(view));
     buf_printf(out, "partitions:%u on this node, %u with a quorum\n", view->partitions_count,
                view->partitions_reachable);
@@ -422,6 +491,8 @@ static void put_json_member(struct clients *clients, struct buf *out,
     json_put_bool(out, "self", member->self);
     json_put_bool(out, "live", member->live);
     json_put_bool(out, "connected", member->connected);
+    json_put_optional(out, "feature_level_supported",
+                      member->connected ? member->feature_level : UINT32_MAX, UINT32_MAX);
     json_put_u64(out, "since_ms", since_ms(clients, member));
     put_json_gossip(&member->verdict, out);
     json_put_text(out, "client", address_text(arena, member->client_host, member->client_port));
@@ -532,6 +603,7 @@ void status_put_json(struct clients *clients, struct buf *out)
     json_put_bool(out, "rebuilding", view->rebuilding);
     json_put_u64(out, "store_epoch", view->identity.store_epoch);
     json_put_u64(out, "configuration", view->configuration);
+    json_put_u64(out, "feature_level", view->agreed->feature_level);
     json_put_u64(out, "n", view->n);
     json_put_u64(out, "r", view->r);
     json_put_u64(out, "w", view->w);

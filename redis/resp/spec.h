@@ -152,7 +152,13 @@ struct command {
     bool (*is_plain)(const struct invocation *);
     /* The handler that replaces a transaction in a `quorum` database; NULL refuses the command. */
     enum run (*run_in_quorum_database)(struct invocation *);
+    uint8_t feature_level; /* The command is refused until the cluster has adopted this one. */
 };
+
+/* The format of that refusal. It takes a noun, a name, the level needed and the cluster's level. */
+#define ERROR_FEATURE_LEVEL                                                                        \
+    "ERR the %s '%s' needs feature level %u, and the cluster has level %u: upgrade all members, "  \
+    "and run `ringfort finalize-upgrade`"
 
 /* The keys of one request: first those at `singles`, then a range of evenly spaced arguments. */
 struct command_keys {

@@ -23,6 +23,19 @@ enum {
 
 /* ---- Checks: each returns false after writing an error reply ---- */
 
+bool data_check_feature_level(struct data_call *call, uint8_t needed, const char *noun,
+                              const char *name)
+{
+    const struct data_host *host = &call->context->host;
+    uint8_t level =
+        needed > 0 && host->feature_level != NULL ? host->feature_level(host->context) : 0;
+
+    if (needed > level) {
+        reply_error_printf(call->reply, ERROR_FEATURE_LEVEL, noun, name, needed, level);
+    }
+    return needed <= level;
+}
+
 static bool look_up(struct data_call *call)
 {
     call->command = command_find_called(call->context->host.index, call->argv, call->argc);
@@ -48,7 +61,9 @@ static bool look_up(struct data_call *call)
                            command->name);
         return false;
     }
-    return true;
+    /* The node of the client has checked the other commands. */
+    return !call->from_script ||
+           data_check_feature_level(call, command->feature_level, "command", command->name);
 }
 
 static bool check_permissions(struct data_call *call)

@@ -56,6 +56,8 @@ struct data_host {
     struct key_access (*access)(const void *context, struct bytes key, int64_t written_ms);
     /* Return true if the commands that add data must be refused. May be NULL. */
     bool (*is_out_of_memory)(const void *context, uint8_t database);
+    /* Return the feature level that the cluster has adopted. NULL stands for level 0. */
+    uint8_t (*feature_level)(const void *context);
     /* Run a command without `apply` (redis/command/nested.h). NULL if the host has no handlers. */
     void (*run_handler)(struct data_call *call);
     /* Start the handler for which run_handler has suspended the program. */
@@ -157,6 +159,10 @@ void data_execute(struct data_call *call);
  * false, with nothing appended to the reply, if the command needs a transaction after all: for a
  * page, for another key, or to report a failure. */
 MUST_CHECK bool data_execute_fetched(struct data_call *call);
+/* Return true if the cluster has adopted the feature level `needed`. Otherwise reply with
+ * ERROR_FEATURE_LEVEL. */
+MUST_CHECK bool data_check_feature_level(struct data_call *call, uint8_t needed, const char *noun,
+                                         const char *name);
 /* Return txn_view_has_space for the key `name` of the current database. This resets
  * context->scratch, as the start of a command does. */
 bool data_has_space(struct data_context *context, struct bytes name, enum disk_space fullest);

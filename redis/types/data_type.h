@@ -58,13 +58,14 @@ struct data_type {
     /* NULL if a `quorum` database has no such collections. Otherwise quorum/record/convergent.c
      * must have the rules that merge them. */
     const struct convergent_type *convergent;
+    uint8_t feature_level; /* No value is restored until the cluster has adopted this one. */
 };
 
 /* The initializers of these structs. Each argument is `.member = value`. Plain braces would leave a
  * forgotten member NULL. Here too few arguments are an error, and so is a repeated member
  * (-Woverride-init). Each macro must have one parameter for each member. */
 /* clang-format off */
-#define DATA_TYPE(a, b, c, d, e, f, g, h, i, j, k) {a, b, c, d, e, f, g, h, i, j, k}
+#define DATA_TYPE(a, b, c, d, e, f, g, h, i, j, k, l) {a, b, c, d, e, f, g, h, i, j, k, l}
 #define CONVERGENT_TYPE(a, b, c, d, e) {a, b, c, d, e}
 /* clang-format on */
 

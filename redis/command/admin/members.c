@@ -6,6 +6,7 @@
 #include "redis/command/admin/config.h"
 #include "redis/command/admin/users.h"
 #include "redis/info/audit.h"
+#include "redis/info/status.h"
 #include "redis/session/invocation.h"
 #include "ring/host.h"
 
@@ -201,6 +202,21 @@ static struct bytes parse_option(const struct invocation *in, unsigned *at, cons
     return in->argv[*at - 1];
 }
 
+/* Parse LEVEL like INSTANCES. */
+static bool parse_level(struct invocation *in, unsigned *at, struct change_request *request)
+{
+    struct bytes text = parse_option(in, at, "level");
+    int64_t level = 0;
+
+    if (text.data != NULL &&
+        (!bytes_to_i64(text, &level) || level < 0 || level > FEATURE_LEVEL_MAX)) {
+        reply_error_printf(&in->reply, "ERR LEVEL must be from 0 to %d", FEATURE_LEVEL_MAX);
+        return false;
+    }
+    request->feature_level = (uint8_t)level;
+    return true;
+}
+
 /* A join can be the remedy for a lost quorum or a full disk, so it must not wait for a write. */
 static bool can_store_settings(const struct cluster_view *view)
 {
@@ -222,6 +238,11 @@ static enum run admit(struct invocation *in, struct change_request *request, uns
 
     if (options.size > COMMON_OPTIONS_LIST_SIZE_MAX) {
         return invocation_syntax_error(in);
+    }
+    /* The request of a member that returns is never proposed, which would check this. */
+    if (request->feature_level < view->agreed->required_level &&
+        reply_if_error(in, request, change_request_error(view->agreed, request))) {
+        return RUN_REPLIED;
     }
     if (options.size > 0 && view->users != USERS_LOADING &&
         reply_if_error(in, request, config_check_joiner(in->clients, options, &settings))) {
@@ -275,6 +296,9 @@ enum run run_rf_join(struct invocation *in)
     struct bytes ids = parse_option(in, &args_count, "directory");
     struct bytes options = parse_option(in, &args_count, "options");
     struct bytes version = parse_option(in, &args_count, "version");
+    if (!parse_level(in, &args_count, &request)) {
+        return RUN_REPLIED;
+    }
     if (ids.data != NULL &&
         reply_if_error(in, &request, directory_problem(clients_view(in->clients), ids))) {
         return RUN_REPLIED;
@@ -353,6 +377,31 @@ enum run run_rf_pause(struct invocation *in)
 enum run run_rf_resume(struct invocation *in)
 {
     return submit_and_reply(in, &(struct change_request){.kind = CHANGE_RESUME}, 1);
+}
+
+enum run run_rf_finalize(struct invocation *in)
+{
+    const struct cluster_view *view = clients_view(in->clients);
+    struct change_request request = {.kind = CHANGE_FEATURE_LEVEL,
+                                     .feature_level = status_highest_feature_level(view)};
+    bool plan_only = in->argc == 2 && bytes_equal_nocase(in->argv[1], "plan");
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    bool is_held_back = status_put_upgrade(view, &text);
+    if (!view->serving) {
+        reply_error(&in->reply, "LOADING this node is not serving requests yet");
+    } else if (is_held_back && (in->argc == 1 || plan_only)) {
+        reply_error_printf(&in->reply, "ERR %.*s", (int)text.size, (const char *)text.data);
+    } else if (plan_only) {
+        audit_omit(in->call);
+        buf_put_u8(&text, '\n');
+        reply_verbatim(&in->reply, buf_bytes(&text));
+    } else {
+        (void)submit_and_reply(in, &request, 1);
+    }
+    buf_release(&text);
+    return RUN_REPLIED;
 }
 
 enum run run_rf_cancel(struct invocation *in)

@@ -18,7 +18,8 @@
 
 #include "redis/session/env.h"
 
-/* RF.JOIN name address rack weight [REPLACE name] [INSTANCES count] [PROOF proof] [OPTIONS list]:
+/* RF.JOIN name address rack weight [REPLACE name] [INSTANCES count] [PROOF proof] [OPTIONS list]
+ * [VERSION version] [LEVEL feature-level]:
  * add a node, and with INSTANCES the other members of its host. Reply with null until the change is
  * agreed, then with the encoded configuration. An invalid argument, or a proof that does not match
  * the cluster secret, is an error. If the common options in the list differ from the cluster's, the
@@ -35,6 +36,9 @@ enum run run_rf_remove(struct invocation *in);
 enum run run_rf_pause(struct invocation *in);
 /* RF.RESUME: resume partition transfers. */
 enum run run_rf_resume(struct invocation *in);
+/* RF.FINALIZE: adopt the highest feature level that a member supports. The error names the members
+ * that are down or lack it. The integer counts the members that have yet to store it. */
+enum run run_rf_finalize(struct invocation *in);
 /* RF.CANCEL [FORCE]: cancel the change in progress. Leaving nodes stay, and joining nodes are
  * removed. */
 enum run run_rf_cancel(struct invocation *in);

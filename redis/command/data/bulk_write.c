@@ -8,6 +8,7 @@
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/dump.h"
+#include "redis/types/generic/type_table.h"
 #include "ring/slot.h"
 
 #include <stdlib.h>
@@ -75,6 +76,8 @@ static bool convert(struct builder *builder, struct bulk_entry *entry)
     }
     arena_reset(&builder->scratch);
     return options_has_transactions(options, entry->database) &&
+           data_type_of(type)->feature_level <=
+               clients_view(builder->in->clients)->agreed->feature_level &&
            dump_build_head(&context, &builder->prng, type_byte, &entry->value);
 }
 

@@ -194,7 +194,8 @@ static bool write_value(struct data_call *call, struct restore *restore, struct 
     const struct data_type *type = data_type_of(restore->type);
 
     key.value = (struct txn_value){.type = (uint8_t)restore->type, .expiry_ms = restore->expiry_ms};
-    return check_result(call->reply, type->restore(call, &key, restore->type_byte, &restore->body));
+    return data_check_feature_level(call, type->feature_level, "data type", type->name) &&
+           check_result(call->reply, type->restore(call, &key, restore->type_byte, &restore->body));
 }
 
 /* A value that has already expired is only checked. It is written, so that it replaces the old

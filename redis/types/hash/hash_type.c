@@ -137,5 +137,6 @@ const struct data_type HASH_TYPE = DATA_TYPE(
     .encoding = encoding,
     .peek = peek_value,
     .wakes_waiters = false,
-    .convergent = &CONVERGENT);
+    .convergent = &CONVERGENT,
+    .feature_level = 0);
 /* clang-format on */

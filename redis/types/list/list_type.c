@@ -89,5 +89,6 @@ const struct data_type LIST_TYPE = DATA_TYPE(
     .encoding = encoding,
     .peek = peek_value,
     .wakes_waiters = true,
-    .convergent = NULL);
+    .convergent = NULL,
+    .feature_level = 0);
 /* clang-format on */

@@ -154,5 +154,6 @@ const struct data_type STRING_TYPE = DATA_TYPE(
     .encoding = encoding,
     .peek = peek_value,
     .wakes_waiters = false,
-    .convergent = NULL);
+    .convergent = NULL,
+    .feature_level = 0);
 /* clang-format on */

@@ -142,5 +142,6 @@ const struct data_type ZSET_TYPE = DATA_TYPE(
     .encoding = encoding,
     .peek = peek_value,
     .wakes_waiters = true,
-    .convergent = &CONVERGENT);
+    .convergent = &CONVERGENT,
+    .feature_level = 0);
 /* clang-format on */

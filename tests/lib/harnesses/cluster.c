@@ -539,7 +539,9 @@ void cluster_start(struct cluster *cluster, unsigned index)
         seed[i] = prng_next(&prng);
     }
     struct event start = {.type = EVENT_START,
-                          .start = {.seed = (const uint8_t *)seed, .last_commit = &last_commit}};
+                          .start = {.seed = (const uint8_t *)seed,
+                                    .last_commit = &last_commit,
+                                    .feature_level = host->feature_level}};
     if (directory->has_marker) {
         start.start.commit_marker = &directory->marker;
     } else {

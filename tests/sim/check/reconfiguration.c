@@ -189,8 +189,12 @@ bool reconfiguration_check(uint64_t seed, char *detail, size_t detail_size)
         const struct change_request change = draw_change(&steps);
         struct generation_facts renewal = {.long_vectors = prng_chance(&steps.prng, 2),
                                            .all_promised = prng_chance(&steps.prng, 2)};
-        const struct change_facts facts = {MEMBERS_MAX, live, epochs,      steps.reports,
-                                           NULL,        NULL, steps.takes, renewal};
+        const struct change_facts facts = {.members_count = MEMBERS_MAX,
+                                           .live = live,
+                                           .epochs = epochs,
+                                           .reports = steps.reports,
+                                           .partitions_fit = steps.takes,
+                                           .generation = renewal};
         struct configuration next;
         draw_capacity(&steps);
         for (uint32_t p = 0; p < PARTITIONS; p++) {

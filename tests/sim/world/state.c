@@ -120,5 +120,5 @@ void state_describe(const struct sim *sim, unsigned i, struct buf *out)
 {
     static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
 
-    snapshot_description_encode(&node_quorum(sim->nodes[i].core)->txn.voter, CLUSTER_ID, out);
+    snapshot_description_encode(&node_quorum(sim->nodes[i].core)->txn.voter, CLUSTER_ID, 0, out);
 }

@@ -18,8 +18,10 @@ static unsigned go_on(struct configuration *now, struct change_request request, 
     unsigned copies = 0;
 
     memset(members.live, true, sizeof(members.live));
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     for (unsigned step = 0, idle = 0; idle < 20 && step < steps_max; step++) {
         struct configuration next;
         struct buf bytes;
@@ -107,8 +109,10 @@ TEST(rebalancing_ends_with_any_racks_and_weights)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     const struct change_request none = {.kind = CHANGE_NONE};
     struct prng prng;
 
@@ -157,8 +161,10 @@ TEST(a_balanced_table_does_not_change)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     const struct change_request none = {.kind = CHANGE_NONE};
 
     memset(members.live, true, sizeof(members.live));
@@ -275,8 +281,11 @@ static void go_on_without_drain(struct configuration *now, struct change_request
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS];
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .dead = dead};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
@@ -317,8 +326,10 @@ TEST(a_joiner_that_leaves_receives_no_more_partitions)
 {
     struct members members = {0};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     const struct change_request leave = wish_of(CHANGE_LEAVE, 4);
     struct configuration now, next;
     struct prng prng;
@@ -346,8 +357,11 @@ static enum member_status replaced_with(uint8_t r, uint8_t w)
     struct members members = {0};
     const struct change_report reports[PARTITIONS] = {0};
     const bool dead[CONFIGURATION_MEMBERS_MAX] = {false, true};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, dead, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .dead = dead};
     struct change_request request = wish_of(CHANGE_JOIN, 6);
     struct configuration now, next;
 
@@ -379,8 +393,11 @@ static void go_on_without(struct configuration *now, struct change_request reque
     struct members members = {0};
     bool full[CONFIGURATION_MEMBERS_MAX] = {false};
     struct change_report reports[PARTITIONS];
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, full, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .full = full};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
@@ -490,8 +507,10 @@ TEST(an_unreachable_joiner_gets_no_partition_and_no_vote)
 {
     struct members members = {.live = {true, true, true, false}};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     const struct change_request request = wish_of(CHANGE_JOIN, 4), none = {.kind = CHANGE_NONE};
     struct configuration now, next, more;
     uint16_t voters[CONFIGURATION_VOTERS_MAX];
@@ -529,8 +548,10 @@ TEST(a_member_that_dies_while_joining_can_be_removed)
 {
     struct members members = {.live = {true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     const struct change_request join = wish_of(CHANGE_JOIN, 4), remove = wish_of(CHANGE_REMOVE, 4);
     struct configuration now, next, more;
     struct prng prng;
@@ -556,8 +577,10 @@ TEST(the_limit_on_concurrent_moves_is_respected)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
-    struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                 .live = members.live,
+                                 .epochs = members.epochs,
+                                 .reports = reports};
     const struct change_request join = wish_of(CHANGE_JOIN, 5), none = {.kind = CHANGE_NONE};
     struct configuration now, next;
     unsigned steps = 0;
@@ -720,8 +743,10 @@ static void change_quickly(struct configuration *now, struct change_request requ
 {
     static struct members members;
     struct change_report reports[PARTITIONS];
-    const struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports};
     struct configuration next;
 
     memset(members.live, true, sizeof(members.live));
@@ -752,8 +777,8 @@ TEST(a_joiner_is_not_activated_because_the_former_member_is_live)
 {
     struct members members = {.live = {true, true, true, true}, .epochs = {0, 7}};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {4,    members.live, members.epochs, reports,
-                                       NULL, NULL,         NULL,           {0}};
+    const struct change_facts facts = {
+        .members_count = 4, .live = members.live, .epochs = members.epochs, .reports = reports};
     const struct change_request join = wish_of(CHANGE_JOIN, 2);
     struct configuration now, next;
     struct prng prng;

@@ -11,14 +11,11 @@ static unsigned join_with_capacity(struct configuration *now, struct change_requ
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
-    const struct change_facts facts = {CONFIGURATION_MEMBERS_MAX,
-                                       members.live,
-                                       members.epochs,
-                                       reports,
-                                       NULL,
-                                       NULL,
-                                       partitions_fit,
-                                       {0}};
+    const struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                       .live = members.live,
+                                       .epochs = members.epochs,
+                                       .reports = reports,
+                                       .partitions_fit = partitions_fit};
     struct configuration next;
     unsigned has = 0;
 
@@ -82,8 +79,10 @@ TEST(handoffs_are_spread_over_all_members)
 {
     struct members members = {.live = {true, true, true, true, true}};
     struct change_report reports[PARTITIONS] = {0};
-    struct change_facts facts = {
-        CONFIGURATION_MEMBERS_MAX, members.live, members.epochs, reports, NULL, NULL, NULL, {0}};
+    struct change_facts facts = {.members_count = CONFIGURATION_MEMBERS_MAX,
+                                 .live = members.live,
+                                 .epochs = members.epochs,
+                                 .reports = reports};
     struct change_request request = wish_of(CHANGE_JOIN, 5);
     struct configuration now, next;
     struct prng prng;

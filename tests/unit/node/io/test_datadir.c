@@ -11,6 +11,7 @@
 
 #include "config/options.h"
 #include "node/node.h"
+#include "ring/feature_level.h"
 #include "storage/storage.h"
 #include "tests/lib/unit.h"
 
@@ -119,10 +120,12 @@ static void set_format(uint8_t format)
 
 TEST(a_store_of_another_format_does_not_open)
 {
-    for (uint8_t format = NODE_FORMAT_PREVIOUS - 1; format <= NODE_FORMAT_VERSION + 1; format++) {
+    unsigned last = NODE_FORMAT_FIRST + feature_level_supported();
+
+    for (uint8_t format = NODE_FORMAT_PREVIOUS - 1; format <= last + 1; format++) {
         begin("MANIFEST-000001\n");
         set_format(format);
-        if (format == NODE_FORMAT_VERSION) {
+        if (format >= NODE_FORMAT_FIRST && format <= last) {
             open_and_close();
         } else {
             ck_assert(!datadir_open(&datadir, &log_out, &options));

@@ -5,6 +5,7 @@
  * instead records this build, for tests/upgrade/releases.py. It overwrites no file. */
 #include "base/hash.h"
 #include "gossip/datagram.h"
+#include "node/env/event.h"
 #include "node/io/config_file.h"
 #include "node/peer/wire.h"
 #include "node/tls/psk.h"
@@ -356,6 +357,23 @@ static void put_configuration(struct buf *out)
     configuration_encode(&configuration, out);
 }
 
+/* A release decodes a configuration that requires a later level, to learn that it must stop. */
+static void put_feature_levels(struct buf *out)
+{
+    struct configured_member member = {.ring = {"n1", "", 1}};
+    struct configured_partition partition = {.epoch = 1, .new.count = 1};
+
+    configuration_encode(&(struct configuration){.number = 2,
+                                                 .feature_level = 3,
+                                                 .required_level = 4,
+                                                 .members_count = 1,
+                                                 .partitions_count = 1,
+                                                 .members = &member,
+                                                 .partitions = &partition},
+                         out);
+    buf_put_u8(out, NODE_FORMAT_FIRST);
+}
+
 static void put_ballot(struct buf *out)
 {
     struct voter voter = {1, .promised = {2, 3}, .accepted = {4, 5}, arena_buf(&arena, 16)};
@@ -458,6 +476,7 @@ static const struct {
     {"programs", put_programs},
     {"program-output", put_program_output},
     {"configuration", put_configuration},
+    {"feature-levels", put_feature_levels},
     {"ballot", put_ballot},
     {"first-placement", put_first_placement},
     {"shared-defaults", put_shared_defaults},

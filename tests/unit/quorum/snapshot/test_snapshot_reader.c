@@ -4,6 +4,7 @@
 
 #include "quorum/record/counter.h"
 #include "quorum/record/page.h"
+#include "ring/feature_level.h"
 #include "ring/slot.h"
 #include "tests/lib/harnesses/txn_cluster.h"
 #include "tests/lib/unit.h"
@@ -166,7 +167,8 @@ static struct bytes describe(struct txn_cluster *cluster, unsigned node)
     static const uint8_t CLUSTER_ID[SNAPSHOT_CLUSTER_ID_SIZE] = {1};
     struct buf description = arena_buf(&cluster->arena, 4096);
 
-    snapshot_description_encode(&cluster->nodes[node].quorum->txn.voter, CLUSTER_ID, &description);
+    snapshot_description_encode(&cluster->nodes[node].quorum->txn.voter, CLUSTER_ID, 0,
+                                &description);
     return buf_bytes(&description);
 }
 
@@ -684,7 +686,10 @@ TEST(a_malformed_repeated_or_foreign_description_is_refused)
     }
     ck_assert_ptr_null(snapshot_sources_add(&sources, 0, first));
     ck_assert_ptr_nonnull(snapshot_sources_add(&sources, 1, first));
-    ((uint8_t *)(uintptr_t)foreign.data)[1] ^= 1;
+    ((uint8_t *)(uintptr_t)foreign.data)[1] = FEATURE_LEVEL_MAX;
+    ck_assert_ptr_nonnull(snapshot_sources_add(&sources, 1, foreign));
+    ((uint8_t *)(uintptr_t)foreign.data)[1] = 0;
+    ((uint8_t *)(uintptr_t)foreign.data)[2] ^= 1;
     ck_assert_ptr_nonnull(snapshot_sources_add(&sources, 1, foreign));
     snapshot_sources_release(&sources);
     txn_cluster_free(cluster);

@@ -1,0 +1,6 @@
+#include "ring/feature_level.h"
+
+uint8_t feature_level_supported(void)
+{
+    return 0;
+}
