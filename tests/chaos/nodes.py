@@ -222,6 +222,7 @@ class Cluster:
         self.password = secrets.token_hex(8)
         self.directory = tempfile.mkdtemp(prefix="ringfort-chaos-")
         self.secret = os.path.join(self.directory, "secret")
+        self.clock_offset_s = 0  # Of all nodes at their first start.
         self.lab = self.proxy = None
         self.nodes = []
 
@@ -261,7 +262,7 @@ class Cluster:
                 file.write(secrets.token_hex(32))
             self.nodes = [LabNode(self, index) for index in range(self.count)]
             for node in self.members():
-                node.set_clock(0)
+                node.set_clock(self.clock_offset_s)
                 node.start()
             self.wait_whole(START_S)
         except BaseException:

@@ -1,8 +1,9 @@
 #!/usr/bin/python3 -B
 """Upgrades a cluster one node at a time and downgrades it again, under the load and the checks of the chaos tests.
 
-The newer program is this build with newer.patch, which adds fields to messages and records. If the older one is of
-release 1.0, which needs a stop of the whole cluster, from_1_0.py runs instead.
+The newer program is this build with newer.patch, which adds fields to messages and records. It also adds a data type,
+whose feature level a second cluster adopts (finalize.py). If the older program is of release 1.0, which needs a stop of
+the whole cluster, from_1_0.py runs instead.
 """
 
 import argparse
@@ -17,6 +18,7 @@ import sys
 ROOT = pathlib.Path(__file__).resolve().parents[2]
 sys.path.insert(0, str(ROOT / "tests/chaos"))
 
+import finalize  # noqa: E402
 import from_1_0  # noqa: E402
 from base import check, count, read_text, wait_until  # noqa: E402
 from cluster import check_equal, main, run  # noqa: E402
@@ -28,6 +30,8 @@ from workload import PACE_S  # noqa: E402
 
 NODES = 3
 QUICK_PACE_S = 0.1
+# These releases were changed after their formats had been recorded.
+FINAL_COMMITS = {"1.0": "2b38e3b5943f8bc6aeff6c0feb02358d8132216a"}
 KEPT_KEYS = [f"kept-{number}" for number in range(10)]
 
 
@@ -35,18 +39,24 @@ def arguments():
     parser = argparse.ArgumentParser(prog="./dev upgrade", description=__doc__)
     for program in ("ringfort", "newer", "checker", "store_dump"):
         parser.add_argument(program, type=os.path.realpath, help=argparse.SUPPRESS)
-    parser.add_argument("--from", dest="old", metavar="COMMIT|PROGRAM",
-                        help="the older version (default: the latest release in tests/upgrade/releases)")
+    parser.add_argument("--from", dest="old", metavar="RELEASE|COMMIT|PROGRAM",
+                        help="the older version, such as 1.0 (default: the latest release of each major version)")
     parser.add_argument("--seed", type=int, default=random.randrange(1 << 31), help="repeat an earlier run's choices")
     parser.add_argument("--quick", action="store_true",
                         help="use a light load, no crashes, and this build as the older version")
     return parser.parse_args()
 
 
+def commit_of(revision):
+    """Return the hash of a commit, or "" if this clone lacks it."""
+    commit = run(["git", "-C", ROOT, "rev-parse", "-q", "--verify", f"{revision}^{{commit}}"], check_status=False).strip()
+    return commit if commit.isalnum() else ""
+
+
 def built(revision):
     """Build a commit in build/upgrade, unless that was done before, and return the path of its program."""
-    commit = run(["git", "-C", ROOT, "rev-parse", "-q", "--verify", f"{revision}^{{commit}}"], check_status=False).strip()
-    check(commit.isalnum(), f"'{revision}' is neither a program nor a commit of this repository")
+    commit = commit_of(revision)
+    check(commit, f"'{revision}' is neither a program nor a commit of this repository")
     source = ROOT / "build/upgrade" / commit
     program = source / "build/release/ringfort"
     if not program.exists():
@@ -59,13 +69,43 @@ def built(revision):
     return str(program)
 
 
-def baseline(ringfort):
-    """Return the program of the commit that recorded the latest release. It is `ringfort` if the sources are the same."""
-    latest = [line for line in read_text(ROOT / "tests/upgrade/releases").splitlines() if re.match(r"[\d.]+ ", line)][-1]
-    commit = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", latest, "--", "tests/upgrade/releases"]).strip()
-    changes = run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model", ":!*.md"])
-    print(f"The baseline is {commit}{'' if changes else ', which has the sources of this build'}", flush=True)
-    return built(commit) if changes else ringfort
+def version_of(program):
+    return run([program, "--version"]).split()[1]
+
+
+def releases():
+    """Return the line of each release in tests/upgrade/releases, oldest first."""
+    return {match[1]: match[0] for match in re.finditer(r"^([\d.]+) .*", read_text(ROOT / "tests/upgrade/releases"), re.M)}
+
+
+def program_of(release, ringfort):
+    """Return the program of the commit that recorded a release. It is `ringfort` if the sources are the same."""
+    recorded = run(["git", "-C", ROOT, "log", "-1", "--format=%H", "-S", releases()[release], "--",
+                    "tests/upgrade/releases"]).strip()  # It is empty until the recording is committed.
+    commit = commit_of(FINAL_COMMITS.get(release, "")) or recorded
+    changes = commit and run(["git", "-C", ROOT, "diff", "--name-only", commit, "--", ":!tests", ":!docs", ":!model",
+                              ":!packaging", ":!*.md"])
+    print(f"Release {release} is {commit if changes else 'this build'}", flush=True)
+    program = built(commit) if changes else ringfort
+    check(version_of(program).startswith(f"{release}."),
+          f"this clone lacks the commit of release {release}: run `git fetch --unshallow`, or give --from PROGRAM")
+    return program
+
+
+def older_programs(given):
+    """Yield each program to upgrade from, with the arguments that select it."""
+    if given.old in releases():
+        yield program_of(given.old, given.ringfort), f"--from {given.old} "
+    elif given.old is not None:
+        yield os.path.realpath(given.old) if os.path.isfile(given.old) else built(given.old), f"--from {given.old} "
+    elif given.quick:
+        yield given.ringfort, "--quick "
+    else:
+        latest = {release.partition(".")[0]: release for release in releases()}
+        if version_of(given.ringfort).partition(".")[0] not in latest:
+            yield given.ringfort, ""
+        for release in reversed(latest.values()):
+            yield program_of(release, given.ringfort), f"--from {release} "
 
 
 def replace_program(chaos, index, program, action, stop, verify):
@@ -130,25 +170,31 @@ def check_stores(cluster, store_dump):
         count("upgrade_newer_records", holders["data"])
 
 
-def body():
-    given = arguments()
-    enter_user_namespace()
-    if given.old is not None:
-        old, again = os.path.realpath(given.old) if os.path.isfile(given.old) else built(given.old), f"--from {given.old} "
-    else:
-        old, again = (given.ringfort, "--quick ") if given.quick else (baseline(given.ringfort), "")
-    if run([old, "--version"]).split()[1].startswith("1."):
-        from_1_0.test_program(given.ringfort, old, given.checker, given.seed, f"./dev upgrade {again}--seed {given.seed}")
-        return
-    with Cluster(old, NODES, {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}) as cluster:
-        result = run_script(rolling_script(old, given.newer, not given.quick), cluster, given.seed,
-                            0.2 if given.quick else 3, given.checker, f"from {old} to {given.newer}",
-                            f"./dev upgrade {again}--seed {given.seed}", collections=not given.quick,
+def test_rolling(given, old, again):
+    def run_under_load(script, cluster):
+        result = run_script(script, cluster, given.seed, 0.2 if given.quick else 3, given.checker,
+                            f"from {old} to {given.newer}", again, collections=not given.quick,
                             pace_s=QUICK_PACE_S if given.quick else PACE_S)
         print("\n".join(result.lines()), flush=True)
         check(result.is_passed(), "see the report above")
-        check_stores(cluster, given.store_dump)
         count("upgrade_operations", len(result.load.rows()))
+
+    options = {"partitions": 16, "cache-bytes": "16mb"} if given.quick else {}
+    with Cluster(old, NODES, options) as cluster:
+        run_under_load(rolling_script(old, given.newer, not given.quick), cluster)
+        check_stores(cluster, given.store_dump)
+    finalize.test(old, given.newer, options, replace_program, run_under_load)
+
+
+def body():
+    given = arguments()
+    enter_user_namespace()
+    for old, selection in older_programs(given):
+        again = f"./dev upgrade {selection}--seed {given.seed}"
+        if version_of(old).startswith("1."):
+            from_1_0.test_program(given.ringfort, old, given.checker, given.seed, again)
+        else:
+            test_rolling(given, old, again)
 
 
 if __name__ == "__main__":

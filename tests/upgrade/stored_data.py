@@ -1,9 +1,11 @@
 #!/usr/bin/python3 -B
 """Starts a cluster on the data directories that each release has recorded, reads everything, and restores its backup.
 
-    stored_data.py RINGFORT [--record DIRECTORY]
+    stored_data.py RINGFORT SKEW_LIBRARY
+    stored_data.py RINGFORT --record DIRECTORY
 
 --record writes the files of this build to DIRECTORY, for releases.py. Each recording lists its own reads.
+Flushed keys and cursors expire, so the nodes get the clock of the recording, from SKEW_LIBRARY (tests/chaos/skew.c).
 """
 
 import contextlib
@@ -11,8 +13,11 @@ import json
 import os
 import pathlib
 import re
+import shutil
 import sys
 import tarfile
+import threading
+import time
 
 GOLDEN = pathlib.Path(__file__).resolve().parent / "golden"
 sys.path.insert(0, str(GOLDEN.parents[1] / "chaos"))
@@ -46,12 +51,19 @@ WRITES = [
     ("XGROUP", "CREATE", "stream", "group", 0), ("XREADGROUP", "GROUP", "group", "consumer", "COUNT", 2, "STREAMS", "stream", ">"),
     ("FUNCTION", "LOAD", LIBRARY), ("ACL", "SETUSER", "app", "on", ">secret", "~app:*", "+get", "(~queue +lpop)"),
     ("CONFIG", "SET", "slowlog-max-len", 500),
+    ("ACL", "SETUSER", "limited", "on", ">secret", "max-requests-per-second=1000", "max-connections=7"),
+    ("CONFIG", "SET", "db.3.maxmemory", "64kb", "db.3.maxmemory-policy", "allkeys-lru"), ("CONFIG", "SET", "db.1.r", 2),
+    ("SET", "replaced", "first"), ("SET", "removed", "first"),
     ("SELECT", 1), ("SET", "string", "value"), ("PEXPIREAT", "string", YEAR_2200_MS), ("INCRBY", "counter", 40),
     ("INCRBYFLOAT", "counter", 1.5), ("PEXPIREAT", "counter", YEAR_2200_MS), ("SADD", "set", "a", "b"), ("SREM", "set", "b"),
     ("HSET", "hash", "field", "value"), ("HINCRBY", "hash", "sum", 5), ("PEXPIREAT", "hash", YEAR_2200_MS),
     ("ZADD", "zset", 1.5, "a", 2, "b"), ("ZINCRBY", "zset", 2, "a"),
-    ("SELECT", 2), ("SET", "flushed", "value"), ("FLUSHDB",), ("SET", "kept", "value"),
+    ("SELECT", 2), ("SET", "flushed", "value"), ("RPUSH", "flushed-list", *ELEMENTS), ("FLUSHDB",), ("SET", "kept", "value"),
+    ("SELECT", 3), *(("SET", f"cached-{number}", "x" * 1000) for number in range(20)),
 ]
+# These follow the first snapshot of the backup, and the creation of a consumer of changes.
+WRITES_OF_INCREMENT = [("SET", "replaced", "second"), ("DEL", "removed"), ("HSET", "hash", ELEMENTS[200], "changed")]
+WRITERS = 6  # Of the transactions that are open at the crash.
 # These add a second writer, in the other region.
 WRITES_IN_US = [("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global"), ("SADD", "set", "c"),
                 ("INCRBYFLOAT", "counter", 1), ("HINCRBY", "hash", "sum", 2)]
@@ -68,6 +80,8 @@ READS = [
     ("XRANGE", "stream", "2", "4"), ("XRANGE", "stream", "150", "+"), ("XPENDING", "stream", "group"),
     ("XINFO", "GROUPS", "stream"), ("FCALL", "answer", 0), ("ACL", "DRYRUN", "app", "GET", "app:1"),
     ("ACL", "DRYRUN", "app", "LPOP", "queue"), ("AUTH", "app", "secret"), ("AUTH", "default", "password"), ("RF.CONFIG", "LIST"),
+    ("MGET", "replaced", "removed"), ("HGET", "hash", ELEMENTS[200]), ("ACL", "GETUSER", "limited"),
+    ("MEMORY", "USAGE", "string"), ("SELECT", 3), ("STRLEN", "cached-19"),
     ("SELECT", 1), ("RF.CONSISTENCY", "SET", "SCOPE", "global", "R", 3), ("GET", "string"), ("PEXPIRETIME", "string"),
     ("GET", "counter"), ("PEXPIRETIME", "counter"), ("SMISMEMBER", "set", "a", "b", "c"), ("HMGET", "hash", "field", "sum"),
     ("PEXPIRETIME", "hash"), ("ZRANGE", "zset", 0, -1, "WITHSCORES"), ("MGET", *HINTED), ("RF.CONSISTENCY", "SET", "default"),
@@ -78,8 +92,9 @@ READS = [
 class RegionalCluster(Cluster):
     """A new cluster, or the one that the directory `recording` holds."""
 
-    def __init__(self, binary, recording=None):
-        super().__init__(binary, sum(REGIONS.values()), OPTIONS, regions=REGIONS)
+    def __init__(self, binary, recording=None, skew_library=None, clock_s=None):
+        super().__init__(binary, sum(REGIONS.values()), OPTIONS, skew_library=skew_library, regions=REGIONS)
+        self.clock_offset_s = 0 if clock_s is None else clock_s - time.time()
         self.password = "password"
         if recording is not None:
             with tarfile.open(recording / "cluster.tar.xz") as archive:
@@ -113,14 +128,47 @@ def siblings(node, key):
     return sorted(fields(sibling)["value"].decode() for sibling in fields(call_all(node, [("RF.GET", key)])[0])["siblings"])
 
 
+def figure(node, name):
+    return int(re.search(rf"\b{name}:(\d+)".encode(), call_all(node, [("INFO", "everything")])[0])[1])
+
+
 def hints_pending(nodes):
-    return sum(int(re.search(rb"hints_pending:(\d+)", call_all(node, [("INFO", "hints")])[0])[1]) for node in nodes)
+    return sum(figure(node, "hints_pending") for node in nodes)
 
 
 def anonymous(entry):
     """Drop the owner of a file, and RocksDB's informational logs, which name this machine."""
     entry.uid, entry.gid, entry.uname, entry.gname = 0, 0, "", ""
     return None if "/LOG" in entry.name else entry
+
+
+def pair_of(writer):
+    return f"left-{writer}", f"right-{writer}"
+
+
+def kill_in_transactions(victim, others):
+    """Kill a node while transactions commit. Its partitions lose their quorum, so the others cannot release their locks.
+    Return how many transactions of each writer were acknowledged."""
+    counts, is_over = [0] * WRITERS, threading.Event()
+
+    def write(writer):
+        commands = [("MULTI",), *(("INCR", key) for key in pair_of(writer)), ("EXEC",)]
+        with contextlib.closing(others[writer % len(others)].link(60)) as link:
+            while not is_over.is_set() and isinstance(link.pipeline(commands)[-1], list):
+                counts[writer] += 1
+
+    threads = [threading.Thread(target=write, args=(writer,), daemon=True) for writer in range(WRITERS)]
+    for thread in threads:
+        thread.start()
+    wait_until(lambda: min(counts) >= 5, "every writer has committed")
+    victim.pause()
+    for node in others:
+        wait_until(lambda node=node: not all(member["live"] for member in node.status()["members"]), f"{victim.name} is down")
+    victim.kill()
+    is_over.set()
+    for thread in threads:
+        thread.join()
+    return counts
 
 
 def record(binary, directory):
@@ -137,17 +185,24 @@ def record(binary, directory):
             cluster.wait_ready()
         call_all(first, WRITES_OF_HINTS)
         cluster.subcommand("backup", "backup")
+        cluster.subcommand("changes", "--now", "--once", "consumer")
+        call_all(first, WRITES_OF_INCREMENT)
+        check("increment" in (output := cluster.subcommand("backup", "backup")), f"the backup is incremental: {output}")
         replies = call_all(first, READS)
-        fourth.kill()  # Its data stays in the write-ahead log, and it misses the next writes.
-        wait_until(lambda: not all(member["live"] for member in first.status()["members"]), "n4 is down")
+        # The data of n4 stays in the write-ahead log, and it misses the next writes.
+        acknowledged = kill_in_transactions(fourth, [first, second, third])
         call_all(first, WRITES_OF_HINTS)
         check(hints_pending([third]) > 0, "n3 has hints for n4")
-        for node in (first, second, third):
+        level = first.status()["feature_level"]
+        check(all(figure(node, "txn_locks") > 0 for node in (first, second)), "n1 and n2 have open transactions")
+        first.kill()
+        for node in (second, third):
             node.terminate()
         with tarfile.open(directory / "cluster.tar.xz", "w:xz") as archive:
             for name in ("backup", *(node.name for node in cluster.nodes)):
                 archive.add(os.path.join(cluster.directory, name), name, filter=anonymous)
-    tokens = {"context": fields(causal)["context"].decode(), "session": session.decode()}
+    tokens = {"context": fields(causal)["context"].decode(), "session": session.decode(),
+              "feature_level": level, "acknowledged": acknowledged, "time_s": int(time.time())}
     (directory / "tokens.json").write_text(f"{json.dumps(tokens, indent=1)}\n")
     (directory / "replies.jsonl").write_text("".join(f"{json.dumps([command, repr(reply)])}\n"
                                                      for command, reply in zip(READS, replies)))
@@ -169,9 +224,37 @@ def has_exact_size(node):
     return 0 <= siblings_size < 100
 
 
-def verify(binary, recording, directories=None):
+def check_since_2_0(cluster, tokens):
+    """Check what release 1.0 did not store."""
+    first = cluster.nodes[0]
+    check_equal([node.status()["feature_level"] for node in cluster.nodes], [tokens["feature_level"]] * 4, "the feature level")
+
+    for writer, acknowledged in enumerate(tokens["acknowledged"]):
+        left, right = map(int, call_all(first, [("MGET", *pair_of(writer))])[0])
+        check(left == right and left - acknowledged in (0, 1), f"{acknowledged} transactions have left {left} and {right}")
+    wait_until(lambda: not any(figure(node, "txn_locks") for node in cluster.nodes), "the open transactions have ended")
+
+    lines = cluster.subcommand("changes", "--once", "consumer").splitlines()
+    events = {(entry["event"], entry.get("key")) for entry in map(json.loads, filter(lambda line: line[:1] == "{", lines))}
+    check({("set", "replaced"), ("del", "removed"), ("set", "hash")} <= events and ("set", "zset") not in events,
+          f"the consumer continues at its cursors: {events}")
+    check("increment" in (output := cluster.subcommand("backup", "backup")), f"the backup continues at its cursors: {output}")
+
+    cluster.subcommand("undo-flush")
+    check_equal(call_all(first, [("SELECT", 2), ("GET", "flushed"), ("LLEN", "flushed-list")])[1:], [b"value", len(ELEMENTS)],
+                "the keys of the recorded flush")
+
+    call_all(first, [("SELECT", 3), *(("SET", f"newer-{number}", "x" * 1000) for number in range(200))])
+    wait_until(lambda: call_all(first, [("SELECT", 3), ("EXISTS", *(f"cached-{number}" for number in range(20)))])[1] < 10,
+               "the recorded limit evicts the recorded keys")
+
+
+def verify(binary, recording, directories=None, skew_library=None):
     """`directories` is another recording that has the same data."""
-    with RegionalCluster(binary, directories or recording) as cluster:
+    tokens = json.loads((recording / "tokens.json").read_text())
+    clock_s = tokens["time_s"] + 60 if skew_library else None
+    with RegionalCluster(binary, directories or recording, skew_library, clock_s) as cluster:
+        shutil.copytree(f"{cluster.directory}/backup", f"{cluster.directory}/recorded")
         first = cluster.nodes[0]
         cluster.wait_ready()
         check_equal([member["weight"] for member in first.status()["members"]], [1, 2, 1, 1], "the stored weights")
@@ -181,20 +264,21 @@ def verify(binary, recording, directories=None):
         wait_until(lambda: has_exact_size(first), "the sizes are counted")
         for index in range(len(cluster.nodes)):
             cluster.subcommand("repair", index=index)  # It computes the stored checksums again, and compares them with the peers.
+        if skew_library:
+            check_since_2_0(cluster, tokens)
 
-        tokens = json.loads((recording / "tokens.json").read_text())
         call_all(first, [("RF.SESSION", tokens["session"]), ("RF.SET", "causal", "b", "CONTEXT", tokens["context"])])
         check_equal(siblings(first, "causal"), ["b"], "the value after a write with the recorded context")
 
         check_equal(call_all(first, [("INCR", "counter"), ("SETNX", "deleted", 1), ("RPUSH", "list", "last")]),
                     [42, 1, len(ELEMENTS) + 1], "transactions on the recorded keys")
 
-        call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app")])
-        cluster.subcommand("backup", "--verify", "backup")
-        cluster.subcommand("restore", "--match", "sibling?", "backup")
+        call_all(first, [("FLUSHALL",), ("FUNCTION", "FLUSH"), ("ACL", "DELUSER", "app", "limited")])
+        cluster.subcommand("backup", "--verify", "recorded")
+        cluster.subcommand("restore", "--match", "sibling?", "recorded")
         check_equal((call_all(first, [("KEYS", "*")]), siblings(first, "siblings")), ([[b"siblings"]], ["a", "b"]), "a part")
         call_all(first, [("FLUSHALL",)])
-        cluster.subcommand("restore", "backup")
+        cluster.subcommand("restore", "recorded")
         check_replies(first, recording, "backup")
         for node in cluster.nodes:
             node.terminate()
@@ -209,7 +293,7 @@ def body():
         return
     verify(binary, GOLDEN / "1.0", GOLDEN / "1.0-stopped")  # The cluster of 1.0 itself has crashed; see from_1_0.py.
     for recording in sorted(GOLDEN.glob("[!1]*")):
-        verify(binary, recording)
+        verify(binary, recording, skew_library=os.path.abspath(sys.argv[2]))
 
 
 if __name__ == "__main__":
