@@ -256,6 +256,7 @@ def test_under_load(new, old, checker, seed, again):
         """Stop the cluster with prepare-upgrade while its clients write, and start the new program."""
         chaos.calm("all nodes run release 1.0")
         with chaos.phase("the cluster is upgraded", seconds=0):
+            chaos.hit()
             stop_prepared(new, chaos.cluster)
             start_all(chaos.cluster, new)
         chaos.calm("all nodes run this build")

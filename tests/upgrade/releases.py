@@ -25,7 +25,7 @@ RELEASES = HERE / "releases"
 ADVICE = "see docs/internals/format-changes.md"
 # A value for each kind of option that has no default, or whose values the reference does not list.
 EXAMPLES = {"text": "/etc/ringfort/file", "name": "name-1", "host:port": "host.example:6379", "event class letters": "KEA",
-            "list of host:port": "a:6379,[::1]:6379", "list of host:port=host:port": "a:8379=b:8379",
+            "size": "2gb", "list of host:port": "a:6379,[::1]:6379", "list of host:port=host:port": "a:8379=b:8379",
             "list of name@host:port": "n1@a:8379 rack=eu/r1 weight=2,n2@b:8379", "list of region=count": "eu=3,us=3,tie=1"}
 
 
