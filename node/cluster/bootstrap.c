@@ -243,14 +243,15 @@ static bool peers_have_answered(const struct bootstrap *bootstrap, bool *all)
 }
 
 /* Such a peer has reached all members, so this version has accepted every store. A member that has
- * begun with an empty directory proves that only once it has caught up. */
+ * begun with an empty directory proves that only once it has caught up. The handshake tells only
+ * the phase, so the status counts from the first PONG on. */
 static bool has_upgraded_peer(const struct bootstrap *bootstrap)
 {
     for (uint16_t i = 0; i < bootstrap->members->count; i++) {
         const struct link_peer *peer = &bootstrap->links->peers[i];
-        if (peer->connection != NULL && peer->status.phase == PHASE_SERVING &&
-            !peer->status.is_upgrading && !peer->status.rebuilding &&
-            member_table_stores(bootstrap->members, i)) {
+        if (peer->connection != NULL && peer->acked_ns != 0 &&
+            peer->status.phase == PHASE_SERVING && !peer->status.is_upgrading &&
+            !peer->status.rebuilding && member_table_stores(bootstrap->members, i)) {
             return true;
         }
     }

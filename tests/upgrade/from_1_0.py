@@ -125,7 +125,9 @@ def test_recordings(new):
             check_refused(last, new, problem, "ringfort prepare-upgrade")
         last.directory = stopped
 
-        logs = [start_until(node, new, WAITS) for node in others]
+        # The second node connects when the first has long stopped waiting for answers.
+        logs = [start_until(node, new, f"{last.name} cannot be reached") for node in others]
+        check(not any(UPGRADED in log() for log in logs), "no directory is upgraded when a second member connects")
         others[0].kill()
         logs[0] = start_until(others[0], new, WAITS)
         wait_until(lambda: all(f"{last.name} cannot be reached" in log() for log in logs), "both nodes miss the third")
