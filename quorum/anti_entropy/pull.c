@@ -668,7 +668,6 @@ static void skip_unreadable(struct anti_entropy *anti_entropy, uint16_t from,
     ASSERT(response->pull_response.keys_count > 0);
     rest.pull_response.keys++;
     rest.pull_response.keys_count--;
-    rest.pull_response.log_truncated = false;
     pull_on_response(anti_entropy, from, &rest);
 }
 
@@ -699,8 +698,7 @@ static void on_merged(struct anti_entropy *anti_entropy, uint16_t from,
         throttle_end(&anti_entropy->stream, pull->merged_bytes / 1024);
     }
     pull->merged_bytes = 0;
-    if (response->pull_response.log_truncated && response->pull_response.complete &&
-        has_new_dots(partition, response)) {
+    if (response->pull_response.log_truncated && has_new_dots(partition, response)) {
         pull->truncated_by |= 1U << replica;
         begin_transfer_if_needed(anti_entropy, response->partition);
     }

@@ -404,7 +404,7 @@ MESSAGE(24, PULL_RESPONSE, pull_response, NO_KEY, EPOCH_SAME,
     FIELD_LIST(3, message_key, keys)
     FIELD_NUMBER(4, bool, may_lack)       /* The sender may have silently lost siblings. */
     FIELD_NUMBER(5, bool, complete)       /* No further key is lacking. */
-    FIELD_NUMBER(6, bool, log_truncated)  /* The log does not reach back far enough. */)
+    FIELD_NUMBER(6, bool, log_truncated)  /* The log lacks a write, so no key is sent. */)
 
 /* Asks a replica to coordinate an operation on the key. It is never forwarded again. */
 MESSAGE(25, FORWARD, forward, KEY, EPOCH_FENCED,

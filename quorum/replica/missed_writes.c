@@ -3,6 +3,7 @@
 #include "quorum/replica/missed_writes.h"
 
 #include "base/hash.h"
+#include "base/mutant.h"
 #include "quorum/env/deferred.h"
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
@@ -117,6 +118,28 @@ static bool choose_recent(struct store *store, const struct vnode *partition,
         }
     }
     return true;
+}
+
+/* Return true if the tail of the log has every write that replica number `replica` lacks. Entries
+ * leave the log when they are reported, which can be after the request with `theirs` was sent. */
+static bool tail_has_all(const struct vnode *partition, int replica, const struct dotset *theirs)
+{
+    struct dotlog_entry entry;
+    struct dotset applied;
+    size_t at = 0;
+
+    dotset_init(&applied);
+    dotset_copy(&applied, theirs);
+    if (partition->report_valid[replica]) {
+        dotset_join(&applied, &partition->reports[replica]);
+    }
+    uint64_t missing = dotset_missing_count(&partition->vector, &applied);
+    bool may_have_all = missing <= partition->log.count;
+    while (may_have_all && missing > 0 && dotlog_next(&partition->log, &at, &entry)) {
+        missing -= !dotset_has(&applied, entry.dot);
+    }
+    dotset_release(&applied);
+    return missing == 0;
 }
 
 static void on_load(void *context, const struct load_waiter *waiter, struct bytes key, enum err err)
@@ -239,8 +262,15 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
     set->keys = ARENA_ARRAY(&env->step, struct message_key, RESPONSE_KEYS_MAX);
     set->dots = ARENA_ARRAY(&env->step, struct missed_dot, RESPONSE_DOTS_MAX);
     enum archive_result archived = choose_archived(store, from, pull, set);
-    bool chose_all = archived == ARCHIVE_END && choose_recent(store, partition, theirs, set);
-    if (archived == ARCHIVE_WAITING || (set->count == 0 && set->unreadable > 0)) {
+    /* A logged write may have replaced one that is no longer logged. With only the later dot, the
+     * receiver would accept the earlier write from a stale replica, and keep it as a sibling. */
+    response->log_truncated =
+        archived == ARCHIVE_END &&
+        !tail_has_all(partition, replica_index(env, pull->partition, from), theirs);
+    bool sends_none = response->log_truncated && !MUTANT(truncated_log_sent);
+    bool chose_all =
+        sends_none || (archived == ARCHIVE_END && choose_recent(store, partition, theirs, set));
+    if (archived == ARCHIVE_WAITING || (!sends_none && set->count == 0 && set->unreadable > 0)) {
         return; /* An empty response would make the peer repeat the request at once. */
     }
     response->keys = set->keys;
@@ -249,9 +279,6 @@ void missed_writes_on_request(struct store *store, uint16_t from, const struct m
         return;
     }
     response->complete = chose_all && response->keys_count == set->count;
-    /* A truncated log is still useful: the receiver adds only the listed dots. */
-    response->log_truncated = chose_all && (uint64_t)set->dots_count + set->unreadable <
-                                               dotset_missing_count(&partition->vector, theirs);
     list_dots(env, set, response);
     env->stats.anti_entropy_responses_sent++;
     env->stats.anti_entropy_keys_sent += response->keys_count;

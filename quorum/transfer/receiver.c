@@ -434,6 +434,7 @@ static void sender_done(struct receiver *receiver)
     uint16_t sender = receiver->sender;
 
     ASSERT(receiver->merge.chunk == NULL);
+    log_archive_note_unlogged(receiver->vnodes, receiver->partition, &receiver->position.vector);
     vnode_join_vector(partition, &receiver->position.vector);
     vnode_checkpoint(receiver->vnodes, receiver->partition);
     receiver->sender = QUORUM_MEMBER_NONE;

@@ -78,7 +78,7 @@ struct partition_archive {
     struct run runs[RUNS_MAX + 1]; /* Oldest first. */
     unsigned runs_count;
     uint64_t bytes;
-    struct dotset lost; /* The ranges of the runs that were given up before all had them. */
+    struct dotset lost; /* The ranges of the dots that a replica may lack, and no run has. */
     bool is_changed;    /* The meta record is out of date. */
     uint64_t saved;     /* The batch that last wrote the meta record. */
     struct archive_reader *readers[VNODE_REPLICAS_MAX]; /* By replica index; may be NULL. */
@@ -423,24 +423,49 @@ uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index)
     return count;
 }
 
-void log_archive_add(struct vnodes *vnodes, uint16_t index)
+/* Return the archive of a partition, after creating it if there is none. */
+static struct partition_archive *archive_of(struct vnodes *vnodes, uint16_t index)
 {
-    struct vnode *vnode = &vnodes->partitions[index];
     struct partition_archive **archive = &vnodes->archive.partitions[index];
-    size_t size = vnode->log.entries.size;
 
-    if (size == 0 || (*archive != NULL && !may_save(vnodes, *archive))) {
-        return;
-    }
     if (*archive == NULL) {
         /* Cursors keep the numbers of blocks, so those of an earlier archive must not return. */
         *archive = mem_alloc_zero(1, sizeof(**archive));
         (*archive)->deleted = (*archive)->first = vnodes->commit->sequence * BATCH_BLOCKS_MAX;
     }
-    struct run run = {.end = next_block(*archive)};
+    return *archive;
+}
+
+void log_archive_note_unlogged(struct vnodes *vnodes, uint16_t index, const struct dotset *dots)
+{
+    bool is_changed = false;
+
+    for (uint32_t i = 0; i < dots->count; i++) {
+        const struct dotset one = {.intervals = &dots->intervals[i], .count = 1};
+        if (one.intervals->actor != 0 && !dotset_covers(&vnodes->partitions[index].vector, &one)) {
+            ranges_extend(&archive_of(vnodes, index)->lost, *one.intervals);
+            is_changed = true;
+        }
+    }
+    if (is_changed) {
+        save(vnodes, index);
+    }
+}
+
+void log_archive_add(struct vnodes *vnodes, uint16_t index)
+{
+    struct vnode *vnode = &vnodes->partitions[index];
+    struct partition_archive *archive = vnodes->archive.partitions[index];
+    size_t size = vnode->log.entries.size;
+
+    if (size == 0 || (archive != NULL && !may_save(vnodes, archive))) {
+        return;
+    }
+    archive = archive_of(vnodes, index);
+    struct run run = {.end = next_block(archive)};
     blocks_write(vnodes, index, size, &run);
     vnodes->env->stats.log_archive_written += run.entries;
-    run_append(vnodes, *archive, run);
+    run_append(vnodes, archive, run);
     save(vnodes, index);
     (void)vnode_truncate_log(vnode, &vnodes->segments, 0);
 }
@@ -559,6 +584,12 @@ static struct archive_reader *reader_by_id(const struct vnodes *vnodes, uint64_t
     return reader;
 }
 
+static bool block_is_intact(const struct quorum_scanned *block)
+{
+    return block->value.size >= CHECKSUM_SIZE &&
+           be64_at(block->value.data) == block_checksum(block->key, block->value);
+}
+
 /* Append the entries of the intact blocks that a scan up to block `end` has returned. Return the
  * block at which it has stopped. */
 static uint64_t take_blocks(struct env *env, enum err err, const struct quorum_scanned *blocks,
@@ -571,8 +602,7 @@ static uint64_t take_blocks(struct env *env, enum err err, const struct quorum_s
     }
     for (size_t i = 0; i < count; i++) {
         const struct quorum_scanned *block = &blocks[i];
-        if (block->value.size < CHECKSUM_SIZE ||
-            be64_at(block->value.data) != block_checksum(block->key, block->value)) {
+        if (!block_is_intact(block)) {
             env_log(env, LOG_WARNING, "a block of the dot log has a wrong checksum and is skipped");
             continue;
         }
@@ -624,6 +654,18 @@ static bool seek(const struct vnode *vnode, const struct partition_archive *arch
     return false;
 }
 
+/* Count the run of a damaged block as lost, so that no replica is sent the writes after it. */
+static void note_damage(struct partition_archive *archive, uint64_t block)
+{
+    for (unsigned i = 0; i < archive->runs_count; i++) {
+        if (block < archive->runs[i].end) {
+            ranges_join(&archive->lost, &archive->runs[i].ranges);
+            archive->is_changed = true;
+            return;
+        }
+    }
+}
+
 static void on_scan(void *context, uint64_t id, enum err err, const struct quorum_scanned *blocks,
                     size_t count, bool more)
 {
@@ -634,6 +676,13 @@ static void on_scan(void *context, uint64_t id, enum err err, const struct quoru
     reader->is_reading = false;
     if (err != OK && ++reader->failures < READ_TRIES_MAX) {
         return; /* The replica asks again. */
+    }
+    bool is_intact = err == OK;
+    for (size_t i = 0; i < count && is_intact; i++) {
+        is_intact = block_is_intact(&blocks[i]);
+    }
+    if (!is_intact) {
+        note_damage(vnodes->archive.partitions[id / VNODE_REPLICAS_MAX], reader->block);
     }
     reader->end = take_blocks(env, err, blocks, count, more, reader->end, &reader->entries);
     reader->failures = 0;
@@ -689,7 +738,7 @@ enum archive_result log_archive_read(struct vnodes *vnodes, uint16_t from,
     int replica = replica_index(vnodes->env, pull->partition, from);
 
     ASSERT(replica >= 0);
-    /* A replica that lacks a lost run needs a transfer, which also brings the later writes. */
+    /* A replica that lacks a lost entry needs a transfer, which also brings the later writes. */
     if (archive == NULL || lacks_some(vnode, &pull->pull.vector->vector, &archive->lost)) {
         return ARCHIVE_END;
     }

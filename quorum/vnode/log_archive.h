@@ -23,6 +23,7 @@
 #include "base/list.h"
 
 struct dotlog_entry;
+struct dotset;
 struct log_query;
 struct message;
 struct partition_archive;
@@ -62,6 +63,9 @@ uint64_t log_archive_count(const struct vnodes *vnodes, uint16_t index);
  * must checkpoint the dot set in the same batch. Nothing happens while the previous change of the
  * partition's archive is not durable. */
 void log_archive_add(struct vnodes *vnodes, uint16_t index);
+/* Record, in the open batch, that the vnode is about to add `dots` without log entries. A replica
+ * that lacks one of the new dots is sent no entry of the archive. */
+void log_archive_note_unlogged(struct vnodes *vnodes, uint16_t index, const struct dotset *dots);
 /* Give up the runs of a partition that no replica or cursor can use, and delete up to `blocks_max`
  * blocks of such runs in the open batch. Return the number of deleted blocks. */
 uint32_t log_archive_collect(struct vnodes *vnodes, uint16_t index, uint32_t blocks_max);

@@ -339,6 +339,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_siblings_not_listed] = true,
     [MUTANT_handoff_drops_abandoned] = true,
     [MUTANT_siblings_not_queried] = true,
+    [MUTANT_truncated_log_sent] = true,
     [MUTANT_empty_record_drops_siblings] = true,
     [MUTANT_silent_loss_as_delete] = true,
     [MUTANT_suspect_replica_trusted] = true,

@@ -153,6 +153,7 @@ KILLED_BY = {
     "lost_exchange_not_retried": "lost_anti_entropy_requests_are_repeated",
     "siblings_not_listed": "a_sibling_beside_a_silently_lost_one",
     "siblings_not_queried": "a_sibling_written_where_one_was_silently_lost",
+    "truncated_log_sent": "a_truncated_log_restores_no_sibling",
     "empty_record_drops_siblings": "an_empty_response_removes_no_sibling",
     "silent_loss_not_repaired": "a_read_reports_a_silently_lost_record",
     "silent_loss_as_delete": "a_read_beside_a_silently_lost_record",

@@ -5,6 +5,7 @@
 #include "quorum/env/throttle.h"
 #include "quorum/quorum.h"
 #include "quorum/stats.h"
+#include "quorum/vnode/log_archive.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/resp_client.h"
 
@@ -219,6 +220,57 @@ TEST(at_the_limit_only_the_largest_log_is_given_up)
     cluster_release(&cluster);
 }
 
+/* A later write may have replaced one of those that the log lacks. */
+TEST(a_log_that_lacks_transferred_writes_supplies_none)
+{
+    enum { LIMIT = 32 * 1024 };
+    struct cluster cluster;
+
+    start(&cluster, 5, 1, LIMIT);
+    stop(&cluster, 3);
+    stop(&cluster, 4);
+    write_keys(&cluster, "early", 2000, 2000, 1);
+    (void)catch_up(&cluster, 3);
+    ck_assert_uint_eq(stats_of(&cluster, 3).transfers_started, 1);
+    write_keys(&cluster, "late", 600, 600, 1);
+    (void)catch_up(&cluster, 4);
+    ck_assert_uint_gt(stats_of(&cluster, 3).anti_entropy_responses_sent, 0);
+    ck_assert_uint_eq(stats_of(&cluster, 3).anti_entropy_keys_sent, 0);
+    cluster_release(&cluster);
+}
+
+static void find_first_block(void *context, struct bytes key, struct bytes value)
+{
+    struct buf *first = context;
+
+    (void)value;
+    if (first->size == 0 && key.data[0] == LOG_ARCHIVE_PREFIX) {
+        buf_put_bytes(first, key);
+    }
+}
+
+TEST(a_log_supplies_no_write_after_a_damaged_block)
+{
+    struct cluster cluster;
+
+    start(&cluster, 3, 1, OPTIONS_AUTO);
+    stop(&cluster, ABSENT);
+    write_keys(&cluster, "k", 1000, 1000, 1);
+    for (unsigned i = 0; i < ABSENT; i++) {
+        struct storage *storage = cluster.hosts[i].directory.storage;
+        struct buf key;
+        buf_init(&key, SIZE_MAX);
+        memory_for_each(storage, STORAGE_LOG, find_first_block, &key);
+        ck_assert(memory_corrupt(storage, STORAGE_LOG, buf_bytes(&key), MEMORY_CORRUPT_BIT, 0));
+        buf_release(&key);
+    }
+    (void)catch_up(&cluster, ABSENT);
+    ck_assert_uint_eq(stats_of(&cluster, ABSENT).transfers_started, 1);
+    ck_assert_uint_eq(stats_of(&cluster, 0).anti_entropy_keys_sent, 0);
+    ck_assert_uint_eq(stats_of(&cluster, 1).anti_entropy_keys_sent, 0);
+    cluster_release(&cluster);
+}
+
 TEST(a_nearly_full_disk_gives_up_the_archive)
 {
     static const struct shell_stats LOW = {.disk_free_bytes = RESERVE_BYTES / 2};
@@ -265,4 +317,6 @@ UNIT_MAIN(a_long_catch_up_yields_to_clients, a_catch_up_reads_the_same_at_any_da
           the_value_of_an_overwritten_key_is_sent_once_per_response,
           versions_ahead_of_the_log_leave_no_gaps,
           a_short_absence_does_not_read_the_log_of_a_long_one,
+          a_log_that_lacks_transferred_writes_supplies_none,
+          a_log_supplies_no_write_after_a_damaged_block,
           at_the_limit_only_the_largest_log_is_given_up, a_nearly_full_disk_gives_up_the_archive)
