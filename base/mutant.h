@@ -313,6 +313,9 @@
     X(digest_repeated, 6, "a read of a cached record has the replicas compare records")            \
     X(siblings_not_listed, 6, "a causal write lists the siblings that it leaves in place")         \
     X(siblings_not_queried, 6, "a causal write on an empty key checks for lost siblings")          \
+    X(missed_write_suspected, 18, "a replica that has missed a write casts no suspicion")          \
+    X(listed_version_forgotten, 18, "a version that a query lists explains a denial")              \
+    X(sibling_query_gives_up, 18, "a causal write waits for a second replica")                     \
     X(empty_record_drops_siblings, 6, "a sender's empty record removes no siblings")               \
     X(suspect_replica_trusted, 6, "a replica that may have lost records cannot drop siblings")     \
     X(ttl_hides_lost_counter, 6, "a TTL explains only the missing counters that it has ended")     \

@@ -23,6 +23,11 @@ read returned. Messages are late or lost. There are 767 states with one further 
 Checked: an acknowledged sibling that no write has replaced is kept by the intact replicas and returned by every
 read.
 
+A suspected replica counts in no quorum, so a false suspicion costs availability. The implementation also suspects a record
+that is not empty, if it lacks a listed sibling and the coordinator knew all of its versions. A second search has no loss,
+three further writes and any order of delivery. It checks that this never happens, provided that a coordinator whose record
+names a write that it has not applied casts no such suspicion (missed_write_suspected).
+
 Usage: sibling_model.py [MUTANT], or --mutants to check that every mutant is caught.
 """
 import collections
@@ -32,7 +37,7 @@ import sys
 import states
 
 MUTANTS = ("no_beside", "never_asks", "silence_is_enough", "state_not_looked_at", "repair_not_looked_at", "believed_meanwhile",
-        "nothing_explains")
+        "nothing_explains", "missed_write_suspected")
 REPLICAS = range(3)
 WRITES = int(os.environ.get("WRITES", 1))  # in addition to the first
 
@@ -250,8 +255,28 @@ def tidy(state):
     return state
 
 
+def false_suspicion(mutant):
+    """Return a state without loss in which a write makes a replica suspect its record, or None."""
+    seen, todo = set(), [START]
+    while todo:
+        state = todo.pop()
+        following = [apply(state, w, o, None)._replace(todo=state.todo - {(w, o)}) for w, o in state.todo]
+        for o, own in enumerate(state.replicas):
+            has_unapplied = (own.held | own.gone) & ~own.clock and mutant != "missed_write_suspected"
+            if not has_unapplied and any(own.held & q.clock & ~q.held and not q.held & ~own.clock for q in state.replicas):
+                return "the next write of replica %d casts a false suspicion: %s" % (o, state)
+            if len(state.writes) < 3:                        # the client has read at any replica
+                following += [write(state, o, replaced, False, None) for replaced in {0, *(q.held for q in state.replicas)}]
+        todo += set(following) - seen
+        seen.update(following)
+    return None
+
+
 def run(mutant=None):
     """Search breadth first. Return the number of states, and the path to the first violation or None."""
+    failure = false_suspicion(mutant)
+    if failure:
+        return 0, failure
     before, todo = {START: None}, collections.deque([START])
     while todo:
         state = todo.popleft()

@@ -507,7 +507,7 @@ static void causal_amend(struct coordinator *coordinator, struct request *reques
     struct dot *siblings = ARENA_ARRAY(&request->arena, struct dot, updated->versions_count);
     bool no_ttl = true;
 
-    (void)coordinator, (void)found;
+    (void)found;
     ASSERT((write->versions[0].flags & VERSION_CAUSAL) != 0);
     for (uint32_t i = 0; i < updated->versions_count && !MUTANT(siblings_not_listed); i++) {
         const struct version *version = &updated->versions[i];
@@ -518,6 +518,8 @@ static void causal_amend(struct coordinator *coordinator, struct request *reques
     }
     write->beside = siblings;
     write->beside_lasting = write->beside_count > 0 && no_ttl;
+    write->has_unapplied =
+        object_has_unapplied(updated, &coordinator->vnodes->partitions[request->partition].vector);
 }
 
 /* -- RF.EXPLAIN: reports what each replica holds of a key. */

@@ -111,7 +111,8 @@ void notfound_on_responses(struct coordinator *coordinator, const struct request
         const struct response *response = &request->round.responses[i];
         confirmed = confirmed || (response->answered && !response->may_lack);
         lost_record_check(coordinator->health, request->partition, object, response->versions,
-                          response->versions_count, response->vector);
+                          response->versions_count,
+                          response->has_unapplied ? NULL : response->vector);
     }
     if (!confirmed && object->versions_count == 0) {
         health_suspect_loss(coordinator->health, request->partition, false);
@@ -174,6 +175,16 @@ bool query_meets_locks(struct coordinator *coordinator, struct request *request)
 
 /* -- The query. */
 
+/* Return the replicas that the query of a causal write must hear from. Without a second one, this
+ * node has to distrust its disk, so a write that needs a second replica anyway waits for it. */
+static struct tally causal_need(const struct request *request)
+{
+    bool needs_second = request->round.w.needed[0] > 1 && !request_is_sloppy(request) &&
+                        !MUTANT(sibling_query_gives_up);
+
+    return tally_of_count(request->round.r, needs_second ? 2 : 1);
+}
+
 void query_start(struct coordinator *coordinator, struct request *request,
                  const struct local_record *local)
 {
@@ -181,7 +192,7 @@ void query_start(struct coordinator *coordinator, struct request *request,
     struct round *round = &request->round;
     const struct object *object = local->object;
     struct round_query query = {
-        .need = request_is_causal(request) ? tally_of_count(round->r, 1) : round->r,
+        .need = request_is_causal(request) ? causal_need(request) : round->r,
         .locks = locks_of(request),
         .all = request_queries_all(request),
         .want_payloads = request_wants_payloads(request),

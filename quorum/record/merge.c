@@ -193,6 +193,18 @@ struct evidence {
     const struct copy *copies;
 };
 
+/* Add those of `versions` to `held` that the replica of `response` holds. */
+static void add_held(struct object *held, const struct response *response,
+                     const struct version *versions, uint32_t count)
+{
+    for (uint32_t i = 0; i < count; i++) {
+        bool reported = false;
+        if (response_status(response, versions[i].dot, &reported) == DOT_HELD) {
+            candidate_add(held, &versions[i]);
+        }
+    }
+}
+
 static struct evidence evidence_of(const struct merge_own *own, const struct response *responses,
                                    unsigned count, const struct object *all, struct arena *arena)
 {
@@ -203,13 +215,10 @@ static struct evidence evidence_of(const struct merge_own *own, const struct res
             continue;
         }
         struct object *held = &copies[i].held;
-        held->versions = ARENA_ARRAY(arena, struct version, all->versions_count);
-        for (uint32_t j = 0; j < all->versions_count; j++) {
-            bool reported = false;
-            if (response_status(&responses[i], all->versions[j].dot, &reported) == DOT_HELD) {
-                held->versions[held->versions_count++] = all->versions[j];
-            }
-        }
+        held->versions_capacity = all->versions_count + own->listed_count;
+        held->versions = ARENA_ARRAY(arena, struct version, held->versions_capacity);
+        add_held(held, &responses[i], all->versions, all->versions_count);
+        add_held(held, &responses[i], own->listed, own->listed_count);
         copies[i].vector = responses[i].vector;
         copies[i].may_lack = responses[i].may_lack;
     }

@@ -28,6 +28,7 @@ struct response {
     bool empty;                  /* The replica has no key that the range tombstone would delete. */
     bool left_out;               /* Not counted toward R, but its denial can confirm another one. */
     bool may_lack;               /* The replica may have silently lost versions. */
+    bool has_unapplied;          /* See object_has_unapplied. */
 };
 
 /* The result of a merge. In the bit masks, bit i stands for response i. */
@@ -60,6 +61,10 @@ struct merge_own {
     const struct object *object;
     const struct dotset *vector;  /* `applied`, plus the dots that range tombstones delete. */
     const struct dotset *applied; /* The vnode's dot set. */
+    /* Versions that the requests have listed, without payloads. The coordinator may have replaced
+     * them since, and a response that holds one gives only its dot. */
+    const struct version *listed;
+    uint32_t listed_count;
     int64_t wall_ms;
     bool may_lack;   /* The coordinator may have silently lost versions. */
     bool arbitrates; /* A response with a dot set denies the dots in it that it does not mention. */

@@ -340,7 +340,8 @@ MESSAGE(17, READ_RESPONSE, read_response, NO_KEY, EPOCH_ANY,
     /* The replica has no key that the range tombstone would delete. */
     FIELD_NUMBER(5, bool, nothing_to_flush)
     FIELD_NUMBER(6, bool, may_lack)        /* The replica may have silently lost versions. */
-    FIELD_NUMBER(7, bool, contested) /* A lock on the key has not read its plain version. */)
+    FIELD_NUMBER(7, bool, contested) /* A lock on the key has not read its plain version. */
+    FIELD_NUMBER(8, bool, has_unapplied) /* The record names a write that `vector` lacks. */)
 
 /* A replicated write of the key. */
 MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
@@ -352,7 +353,8 @@ MESSAGE(18, WRITE, write, KEY, EPOCH_FENCED,
     FIELD_LIST(2, dot, replaced)          /* The versions that the write replaces. */
     FIELD_LIST(3, dot, joined)            /* Earlier writes that a hint has absorbed. */
     FIELD_LIST(4, dot, beside)            /* The siblings that remain beside a causal write. */
-    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */)
+    FIELD_NUMBER(5, bool, beside_lasting) /* No sibling in `beside` has a TTL. */
+    FIELD_NUMBER(6, bool, has_unapplied)  /* A missed write may have replaced one of them. */)
 
 /* Read repair of the key. The dots of the versions do not enter the dot set. */
 MESSAGE(19, REPAIR, repair, KEY, EPOCH_FENCED,

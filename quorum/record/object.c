@@ -206,6 +206,19 @@ bool object_is_deleted(const struct object *object)
     return true;
 }
 
+bool object_has_unapplied(const struct object *object, const struct dotset *vector)
+{
+    bool has_unapplied = false;
+
+    for (uint32_t i = 0; i < object->versions_count && !has_unapplied; i++) {
+        has_unapplied = !dotset_has(vector, object->versions[i].dot);
+    }
+    for (uint32_t i = 0; i < object->residual_count && !has_unapplied; i++) {
+        has_unapplied = !dotset_has(vector, object->residual[i]);
+    }
+    return has_unapplied && !MUTANT(missed_write_suspected);
+}
+
 bool object_is_empty(const struct object *object)
 {
     return object->versions_count == 0 && object->residual_count == 0;

@@ -122,6 +122,10 @@ const struct version *object_top(const struct object *object);
 bool object_residual_has(const struct object *object, struct dot dot);
 /* Return true if `dot` is in `vector`, the vnode's dot set, or is a residual dot. */
 bool object_covers(const struct object *object, const struct dotset *vector, struct dot dot);
+/* Return true if the object names a write that is not in `vector`, the vnode's dot set. The vnode
+ * does not know what that write has replaced, and may still hold such a sibling. Otherwise no
+ * applied write has replaced a held sibling, even through other writes. */
+bool object_has_unapplied(const struct object *object, const struct dotset *vector);
 /* Return true if both objects have the same version dots and residual dots, and their convergent
  * collections are trimmed alike. */
 bool object_same(const struct object *a, const struct object *b);

@@ -28,22 +28,25 @@ static bool dots_have(const struct dot *dots, uint32_t count, struct dot dot)
     return found;
 }
 
-/* Return true if `from` knew all versions of `object` when it sent `write`. None of them can then
- * have replaced a sibling that it still held. */
+/* Return true if `from` knew all versions of `object`, and all writes that led to them, when it
+ * sent `write`. None of them can then have replaced a sibling that it still held. */
 static bool knew_all(const struct health *health, uint16_t from, const struct message *write,
                      const struct object *object)
 {
     const struct vnode *partition = &health->vnodes->partitions[write->partition];
     const struct message_write *body = &write->write;
     int replica = replica_index(health->env, write->partition, from);
-    bool knew = body->beside_lasting && !dotset_has(&partition->vector, body->versions[0].dot);
+    bool knew = body->beside_lasting && !body->has_unapplied &&
+                !dotset_has(&partition->vector, body->versions[0].dot);
+    /* A write that is sent again can arrive after a later report. */
+    bool has_earlier_report = replica >= 0 && partition->report_valid[replica] &&
+                              !dotset_has(&partition->reports[replica], body->versions[0].dot);
 
     for (uint32_t i = 0; i < object->versions_count && knew; i++) {
         struct dot dot = object->versions[i].dot;
         knew = dots_have(body->beside, body->beside_count, dot) ||
                dots_have(body->replaced, body->replaced_count, dot) ||
-               (replica >= 0 && partition->report_valid[replica] &&
-                dotset_has(&partition->reports[replica], dot));
+               (has_earlier_report && dotset_has(&partition->reports[replica], dot));
     }
     return knew;
 }

@@ -13,7 +13,8 @@ struct object;
 struct version;
 
 /* Suspect a loss if another replica holds a sibling whose dot we have applied, and `object`, our
- * record, has nothing that could have replaced it. `holder` is that replica's dot set, or NULL. */
+ * record, has nothing that could have replaced it. `holder` is that replica's dot set, or NULL if
+ * the set is unknown or object_has_unapplied holds for that replica's record. */
 void lost_record_check(struct health *health, uint16_t partition, const struct object *object,
                        const struct version *versions, uint32_t count, const struct dotset *holder);
 /* Record that the partition has certainly lost a record, unless it is already unverified. */

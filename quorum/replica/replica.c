@@ -136,6 +136,7 @@ static void on_read(struct replica *replica, uint16_t from, const struct message
         /* The coordinator needs the dot set to resolve orphans or to detect a lost record
          * (record/merge.c). */
         response.read_response.vector = &known;
+        response.read_response.has_unapplied = object_has_unapplied(object, &known.vector);
     }
     env->stats.replica_reads++;
     env->stats.replica_reads_matching +=

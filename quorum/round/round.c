@@ -634,6 +634,29 @@ static void begin(struct round *round, enum round_kind kind, struct tally need)
     trace_round(round);
 }
 
+/* Keep the ranks of the values and tombstones of `local`, whose dots a read request will list. At
+ * another replica, one of them may have replaced a sibling through a write that this node has
+ * missed. */
+static void keep_listed(struct round *round, const struct object *local)
+{
+    struct version *listed = ARENA_ARRAY(round->options.arena, struct version,
+                                         round->listed_count + local->versions_count);
+    uint32_t count = 0;
+
+    for (; count < round->listed_count; count++) {
+        listed[count] = round->listed[count];
+    }
+    for (uint32_t i = 0; i < local->versions_count && !MUTANT(listed_version_forgotten); i++) {
+        if (local->versions[i].kind <= VERSION_VALUE) {
+            listed[count] = local->versions[i];
+            listed[count].payload = (struct bytes){NULL, 0};
+            listed[count++].payload_absent = true;
+        }
+    }
+    round->listed = listed;
+    round->listed_count = count;
+}
+
 /* The read requests carry the dots of `local`. */
 static void prepare_reads(struct round *round, const struct object *local)
 {
@@ -645,7 +668,10 @@ static void prepare_reads(struct round *round, const struct object *local)
     }
     round->dots = dots;
     round->dots_count = local->versions_count;
-    round->known_count = 0;
+    round->known_count = round->listed_count = 0;
+    if (local->versions_count > 1) {
+        keep_listed(round, local);
+    }
     round->digest = 0;
     round->is_contested = false;
     round->responses_count = round->replicas_count;
@@ -839,6 +865,7 @@ static void on_read_response(struct round *round, unsigned replica,
         copy->intervals =
             arena_copy(arena, dots->intervals, dots->count * sizeof(dots->intervals[0]));
         slot->vector = copy;
+        slot->has_unapplied = body->has_unapplied;
         slot->empty = body->nothing_to_flush;
     }
     if (round->timed_ns != 0) {
@@ -986,6 +1013,8 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
         .object = local,
         .vector = vnode_covered_dots(&layer->vnodes, round->options.key, &scratch),
         .applied = &layer->vnodes.partitions[partition].vector,
+        .listed = round->listed,
+        .listed_count = round->listed_count,
         .wall_ms = wall_ms,
         .may_lack = health_may_lack(&layer->health, partition, local),
         .arbitrates = round->arbitrates,
@@ -999,6 +1028,9 @@ bool round_merge(struct round *round, const struct object *local, int64_t wall_m
     merge_read_responses(&own, round->responses, round->responses_count, &rounds->env->step,
                          merged);
     dotset_release(&scratch);
+    if (merged->requery != 0) {
+        keep_listed(round, local);
+    }
     merged->own_loss_detected = merged->own_loss_detected && !needs_arbitration(round, merged);
     if (merged->own_loss_detected) {
         lost_record_confirm(&layer->health, partition);

@@ -148,6 +148,8 @@ struct round {
     unsigned responses_count;    /* 0 before the first query. */
     const struct version *known; /* Every version that a response to this query has carried. */
     uint32_t known_count;
+    const struct version *listed; /* See struct merge_own. */
+    uint32_t listed_count;
     bool is_contested; /* A response has not vouched for its plain version (vnode/locks.h). */
     uint16_t blocking_partition; /* Of the last REFUSE_BLOCKED. */
 
