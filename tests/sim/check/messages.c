@@ -40,7 +40,7 @@ static bool is_subscriber(unsigned index)
 /* The database holds no other keys. */
 static unsigned database_of(const struct sim *sim)
 {
-    return sim->swarm.database == 14 ? 13 : 14;
+    return sim->swarm.database == 12 ? 11 : 12;
 }
 
 static void send_line(struct sim *sim, struct connection *connection, const char *line)

@@ -773,8 +773,40 @@ static void profile_caches(struct swarm *swarm, struct prng *prng, bool any_shap
     swarm->client_net = (struct delay){20 * NS_PER_US, 100 * NS_PER_US, 1, 1000};
 }
 
-/* The keys are contended and linearizable, and the other nodes are healthy. Contended keys are
- * served by the first replica, which is therefore the victim more often. */
+/* Choose one group of commands, so that its keys are contended. */
+static void bystanders_keys(struct swarm *swarm, struct prng *prng)
+{
+    only_keys(swarm, KEY_PLAIN, 1 + (unsigned)prng_below(prng, 2));
+    switch (prng_below(prng, 8)) {
+    case 0:
+        swarm->flush_percent = (unsigned)PICK(prng, 0, 2);
+        swarm->has_scans = prng_chance(prng, 2);
+        break;
+    case 1:
+        swarm->keys[KEY_EXPIRY] = 1;
+        swarm->ttl_percent = 15;
+        break;
+    case 2:
+    case 3:
+        swarm->keys[KEY_LIST] = swarm->keys[KEY_ACCOUNT] = 3;
+        swarm->keys[KEY_SEQUENCE] = 1;
+        swarm->multi_percent = 10;
+        break;
+    case 4:
+        swarm->collection_percent = 50;
+        break;
+    case 5:
+        swarm->keys[KEY_QUORUM] = swarm->keys[KEY_COUNTER] = 1;
+        swarm->convergent_clients = 4;
+        break;
+    default:
+        only_keys(swarm, KEY_CAUSAL, 1 + (unsigned)prng_below(prng, 2));
+        break;
+    }
+}
+
+/* The keys are contended, and the other nodes are healthy. Contended keys are served by the first
+ * replica, which is therefore the victim more often. */
 static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -782,16 +814,14 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
     }
     swarm->has_victim = true;
     swarm->victim = prng_chance(prng, 2) ? 0 : (unsigned)prng_below(prng, swarm->shape.nodes);
-    only_keys(swarm, KEY_PLAIN, 1 + (unsigned)prng_below(prng, 2));
-    if (prng_chance(prng, 2)) {
-        swarm->keys[KEY_LIST] = swarm->keys[KEY_ACCOUNT] = 3;
-        swarm->keys[KEY_SEQUENCE] = 1;
-        swarm->multi_percent = 10;
-    }
+    bystanders_keys(swarm, prng);
     swarm->one_slot = prng_chance(prng, 2);
     swarm->raised_percent = swarm->cluster_mode_percent = 0;
     only_faults(swarm, 1U << FAULT_KILL | 1U << FAULT_POWER | 1U << FAULT_STOP | 1U << FAULT_PAUSE |
                            1U << FAULT_PARTITION | 1U << FAULT_LINK);
+    if (prng_chance(prng, 3)) { /* The victim keeps writing, and one replica misses that. */
+        only_faults(swarm, 1U << FAULT_LINK);
+    }
     wide_limits(swarm);
     busy(swarm, 600);
     swarm->load_ns = 7000 * NS_PER_MS;

@@ -471,7 +471,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     if (swarm->has_consumer) { /* The reads of one page must fit in the queue of a connection. */
         swarm->peer_queue_max_bytes = MAX(swarm->peer_queue_max_bytes, 64U << 10);
     }
-    swarm->has_scans = profile == PROFILE_SCANS || swarm->has_consumer;
+    swarm->has_scans |= profile == PROFILE_SCANS || swarm->has_consumer;
     limit_silent_loss(swarm);
     draw_leaving(swarm);
     draw_clone(swarm, profile);

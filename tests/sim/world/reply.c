@@ -62,10 +62,23 @@ static enum refusal classify(struct sim *sim, const struct command *command,
     return REFUSAL_INVALID;
 }
 
+/* Return true if the command is a write that may have been forwarded, and cannot be sent again. */
+static bool may_be_forwarded_once(const struct sim *sim, const struct command *command)
+{
+    bool is_repeatable = command->kind != COMMAND_CAUSAL_SET &&
+                         command->kind != COMMAND_CAUSAL_DEL && command->kind != COMMAND_CONVERGENT;
+
+    if (is_repeatable && command->kind < COMMAND_QUEUED && command->keys_count > 0) {
+        enum key_class class = sim->workload.keys[command->keys[0]].class;
+        is_repeatable = class != KEY_QUORUM && class != KEY_COUNTER;
+    }
+    return !is_repeatable && sim->swarm.shape.nodes > sim->swarm.shape.n;
+}
+
 /* Fail on any error that the client did not cause, if the run has no faults or only another node
  * fails. */
 static void check_clean(struct sim *sim, const struct sim_client *client,
-                        const struct resp_value *reply)
+                        const struct command *command, const struct resp_value *reply)
 {
     /* A membership change moves slots, so -MOVED is expected. */
     bool expected = resp_is_error(reply, "CROSSSLOT") || resp_is_error(reply, "ERR") ||
@@ -85,7 +98,8 @@ static void check_clean(struct sim *sim, const struct sim_client *client,
     if (!sim->swarm.faults_any) {
         sim_fail(sim, CHECK_CLEAN, "client %u: in a run without faults, n%u replied -%.*s",
                  client->index, client->node + 1, size, (const char *)reply->text.data);
-    } else if (sim->swarm.has_victim && client->node != sim->swarm.victim) {
+    } else if (sim->swarm.has_victim && client->node != sim->swarm.victim &&
+               !(resp_is_error(reply, "UNCERTAIN") && may_be_forwarded_once(sim, command))) {
         sim_fail(sim, CHECK_BYSTANDER, "client %u: only n%u fails, but n%u replied -%.*s",
                  client->index, sim->swarm.victim + 1, client->node + 1, size,
                  (const char *)reply->text.data);
@@ -118,7 +132,8 @@ static void on_error(struct sim *sim, struct sim_client *client, const struct co
         return;
     }
     if (command->kind != COMMAND_BULK_WRITE || refusal != REFUSAL_UNKNOWN) {
-        check_clean(sim, client, reply); /* A concurrent write may outrank a bulk write. */
+        /* A concurrent write may outrank a bulk write. */
+        check_clean(sim, client, command, reply);
     }
     bool refused = refusal == REFUSAL_CERTAIN;
     sim->workload.refused += refused;
