@@ -371,7 +371,7 @@ static bool apply_join(struct configuration *next, const struct change_request *
     if (moved) { /* An existing member has returned with a new address. */
         memcpy(member->address, request->member.address, sizeof(member->address));
     }
-    return moved;
+    return moved || next->number == 2; /* See has_joined. */
 }
 
 static bool apply_leave(struct configuration *next, const char *name, enum member_status wanted)
@@ -544,11 +544,20 @@ static bool has_weights(const struct configuration *now, const uint16_t *weights
     return true;
 }
 
+static bool has_rack(const struct configuration *now, const struct ring_member *host)
+{
+    int index = find_current(now, host->name);
+
+    return index >= 0 && strcmp(now->members[index].ring.rack, host->rack) == 0;
+}
+
+/* A joining node needs a configuration that it can store, so even an initial member that returns
+ * waits for the second one. */
 static bool has_joined(const struct configuration *now, const struct configured_member *joiner)
 {
     int index = configuration_find(now, joiner->ring.name);
 
-    return index >= 0 && now->members[index].status <= MEMBER_LEAVING &&
+    return now->number > 1 && index >= 0 && now->members[index].status <= MEMBER_LEAVING &&
            strcmp(now->members[index].address, joiner->address) == 0;
 }
 
