@@ -248,6 +248,18 @@ static const char *replication_error(const struct configuration *now,
                             "first, or lower its count";
 }
 
+static const char *rack_error(const struct configuration *now, const struct ring_member *host)
+{
+    int index = find_current(now, host->name);
+
+    if (index < 0 || !host_is_first(host->name)) {
+        return "no host has this name";
+    }
+    return region_is_same(now->members[index].ring.rack, host->rack)
+               ? NULL
+               : "a member cannot change its region: let it leave and join again";
+}
+
 static const char *own_error(const struct configuration *now, const struct change_request *request)
 {
     switch (request->kind) {
@@ -262,6 +274,8 @@ static const char *own_error(const struct configuration *now, const struct chang
         return cancel_error(now);
     case CHANGE_REPLICATION:
         return replication_error(now, &request->replication.regions);
+    case CHANGE_RACK:
+        return rack_error(now, &request->member.ring);
     case CHANGE_NONE:
     case CHANGE_PAUSE:
     case CHANGE_RESUME:
@@ -396,6 +410,15 @@ static void apply_weights(struct configuration *next, const uint16_t *weights)
     }
 }
 
+static void apply_rack(struct configuration *next, const struct ring_member *host)
+{
+    for (unsigned i = 0; i < next->members_count; i++) {
+        if (host_name_covers(host->name, next->members[i].ring.name)) {
+            memcpy(next->members[i].ring.rack, host->rack, sizeof(host->rack));
+        }
+    }
+}
+
 /* Restore the baseline settings. change_next rolls back the partitions that are moving. */
 static void apply_cancel(struct configuration *next)
 {
@@ -421,6 +444,8 @@ static bool apply_setting(struct configuration *next, const struct change_reques
         configuration_set_replication(next, request->replication);
     } else if (request->kind == CHANGE_FEATURE_LEVEL) {
         next->required_level = request->feature_level;
+    } else if (request->kind == CHANGE_RACK) {
+        apply_rack(next, &request->member.ring);
     } else if (request->kind == CHANGE_CANCEL) {
         apply_cancel(next);
     } else {
@@ -448,6 +473,7 @@ static bool apply(struct configuration *next, const struct change_request *reque
     case CHANGE_WEIGHTS:
     case CHANGE_REPLICATION:
     case CHANGE_FEATURE_LEVEL:
+    case CHANGE_RACK:
         break;
     }
     return apply_setting(next, request);
@@ -593,6 +619,8 @@ bool change_request_is_applied(const struct configuration *now,
         return same_replication(now, request->replication);
     case CHANGE_FEATURE_LEVEL:
         return now->required_level >= request->feature_level;
+    case CHANGE_RACK:
+        return has_rack(now, &request->member.ring);
     case CHANGE_JOIN:
         return has_joined(now, &request->member);
     case CHANGE_LEAVE:

@@ -20,6 +20,7 @@ enum change_kind {
     CHANGE_WEIGHTS,       /* Change member weights. */
     CHANGE_REPLICATION,   /* Change N, R and W, or the counts per region. */
     CHANGE_FEATURE_LEVEL, /* Adopt a higher feature level. */
+    CHANGE_RACK,          /* Move a host to another rack of its region. */
 };
 
 struct change_request {
@@ -31,7 +32,8 @@ struct change_request {
     /* JOIN: the number of members on the joiner's host, which join with it; 0 stands for 1. */
     uint8_t instances;
     /* JOIN: every field except admitted, epoch and status. LEAVE, REMOVE: only the name, which
-     * stands for all members of a host if it is the host's (ring/host.h). */
+     * stands for all members of a host if it is the host's (ring/host.h). RACK: the host's name and
+     * its rack. */
     struct configured_member member;
     uint16_t weights[CONFIGURATION_MEMBERS_MAX]; /* WEIGHTS: per member; 0 keeps the weight. */
     struct configured_replication replication;   /* REPLICATION. */

@@ -1,7 +1,7 @@
 /* ring/region.h - the region of a member, and the number of replicas that each region holds.
  *
  * A member's region is the part of its rack before the first slash. A rack without a slash is in
- * the region "default". A member keeps its rack, and so its region, for life. Pure. */
+ * the region "default". A member keeps its region for life. Pure. */
 #pragma once
 
 #include "base/bytes.h"

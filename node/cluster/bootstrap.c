@@ -277,10 +277,10 @@ static void start_serving(struct bootstrap *bootstrap)
                         bootstrap->durability->rebuilding ? "catching up" : "serving", position,
                         count, cluster_id[0], cluster_id[1], cluster_id[2], cluster_id[3]);
     const char *rack = bootstrap->members->items[bootstrap->members->self].ring.rack;
-    if (env->options.rack[0] != '\0' && strcmp(env->options.rack, rack) != 0) {
+    if (env->options.rack[0] != '\0' && !region_is_same(env->options.rack, rack)) {
         node_env_log(env, LOG_WARNING,
                      "the option rack = %s has no effect, because this node became a member with "
-                     "the rack '%s': to change its rack or region, let it leave and join again",
+                     "the rack '%s': to change its region, let it leave and join again",
                      env->options.rack, rack);
     }
 }

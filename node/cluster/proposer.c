@@ -51,6 +51,23 @@ static void expire_request(struct proposer *proposer)
     }
 }
 
+/* Ask for the rack in this node's options, if the configuration has another one of that region. */
+static void request_own_rack(struct proposer *proposer)
+{
+    const struct options *options = &proposer->env->options;
+    const struct member_entry *self = &proposer->members->items[proposer->members->self];
+
+    if (options->rack[0] == '\0' || strcmp(options->rack, self->ring.rack) == 0 ||
+        self->status > MEMBER_ACTIVE || proposer->durability->rebuilding) {
+        return;
+    }
+    struct change_request request = {.kind = CHANGE_RACK, .member.ring = self->ring};
+    memcpy(request.member.ring.rack, options->rack, sizeof(options->rack));
+    if (change_request_error(&proposer->topology->latest, &request) == NULL) {
+        (void)proposer_submit(proposer, &request);
+    }
+}
+
 static bool is_first_live_member(const struct proposer *proposer)
 {
     const struct configured_member *members = proposer->topology->latest.members;
@@ -149,6 +166,7 @@ void proposer_on_tick(struct proposer *proposer)
     struct node_env *env = proposer->env;
 
     expire_request(proposer);
+    request_own_rack(proposer);
     bool has_request = proposer->request.kind != CHANGE_NONE;
     bool is_ready = env->state == NODE_SERVING && !proposer->durability->rebuilding &&
                     topology_is_effective(topology) &&

@@ -346,6 +346,11 @@ static void log_member_change(const struct topology *topology, const struct conf
                             (unsigned long long)next->number, now->ring.name, STATUSES[now->status],
                             now->address, now->ring.weight);
     }
+    if (was != NULL && was->admitted == now->admitted &&
+        strcmp(was->ring.rack, now->ring.rack) != 0) {
+        node_env_log_change(topology->env, LOG_AUDIT, "configuration %llu: %s is in rack %s",
+                            (unsigned long long)next->number, now->ring.name, now->ring.rack);
+    }
 }
 
 /* Log how `next` differs from the latest configuration, apart from the progress of handoff. */

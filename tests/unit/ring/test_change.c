@@ -871,6 +871,31 @@ TEST(no_host_has_two_replicas_of_a_key_in_any_step_of_a_change)
     configuration_release(&now);
 }
 
+TEST(racks_that_are_set_during_other_changes_end_with_a_replica_in_each)
+{
+    struct configuration now;
+    struct prng prng;
+
+    prng_init(&prng, 9);
+    first(&now, 5, 3);
+    (void)go_on(&now, wish_of(CHANGE_JOIN, 6), &prng, 3);
+    for (unsigned node = 1; node <= 6; node++) {
+        struct change_request request = wish_of(CHANGE_RACK, node);
+        snprintf(request.member.ring.rack, sizeof(request.member.ring.rack), "far/r%u", node % 3);
+        ck_assert_ptr_nonnull(change_request_error(&now, &request));
+        snprintf(request.member.ring.rack, sizeof(request.member.ring.rack), "r%u", node % 3);
+        ck_assert(!change_request_is_applied(&now, &request));
+        (void)go_on(&now, request, &prng, 2);
+        ck_assert(change_request_is_applied(&now, &request));
+    }
+    (void)settle(&now, (struct change_request){.kind = CHANGE_NONE}, &prng);
+    for (uint32_t p = 0; p < PARTITIONS; p++) {
+        check_racks_differ(&now, &now.partitions[p].new);
+    }
+    check_loads(&now, 6, 3);
+    configuration_release(&now);
+}
+
 TEST(a_full_cluster_admits_a_node_only_after_a_member_has_left)
 {
     const struct change_request join = wish_of(CHANGE_JOIN, 5000);
@@ -886,6 +911,7 @@ TEST(a_full_cluster_admits_a_node_only_after_a_member_has_left)
 }
 
 UNIT_MAIN(
+    racks_that_are_set_during_other_changes_end_with_a_replica_in_each,
     a_joiner_is_not_activated_because_the_former_member_is_live,
     no_host_has_two_replicas_of_a_key_in_any_step_of_a_change,
     the_member_table_stays_small_through_300_joins, a_name_is_reused_once_its_member_holds_nothing,
