@@ -4,6 +4,7 @@
 #include "cli/demo_link.h"
 #include "cli/supervisor.h"
 #include "config/parse.h"
+#include "node/io/config_file.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
 #include "node/io/server.h"
@@ -490,6 +491,7 @@ int demo_main(int count, char **arguments)
     if (count > 0 && (strcmp(arguments[0], "cut") == 0 || strcmp(arguments[0], "heal") == 0)) {
         return demo_link_main(count, arguments);
     }
+    config_file_unset_variables(); /* They would override the file of every node. */
     struct demo *demo = mem_alloc_zero(1, sizeof(*demo));
     demo->config.options = mem_alloc(sizeof(*demo->config.options));
     options_init(demo->config.options);

@@ -39,7 +39,9 @@ struct subcommand {
 static const struct subcommand SUBCOMMANDS[] = {
     {"server", server_main, "server [-c FILE] [--KEY VALUE ...]", "Run one node.",
      "Runs one node until it receives SIGTERM or SIGINT. FILE contains lines of the form `key = "
-     "value`. Every option can also be given as --key value, which overrides the file. "
+     "value`. Every option can also be given as an environment variable, such as "
+     "RINGFORT_NODE_NAME for node-name, which overrides the file, or as --key value, which "
+     "overrides both. "
      "With the option instances, it runs several members on this host and supervises them."},
     {"demo", demo_main,
      "demo [cut [REGION] | heal] [--nodes 3] [--regions 1] [--dir DIR] [--port 7001] [--KEY VALUE "
@@ -332,6 +334,7 @@ static void print_help(void)
            "  --cluster NAME                            Refuse a node of another cluster.\n"
            "  --user NAME            RINGFORT_USER      The ACL user.\n"
            "  --password-file FILE   RINGFORT_PASSWORD  The password; also REDISCLI_AUTH.\n"
+           "                                            RINGFORT_PASSWORD_FILE names the file.\n"
            "  --tls                  RINGFORT_TLS       Connect with TLS.\n"
            "  --cacert FILE          RINGFORT_CACERT    The authorities to trust.\n"
            "  --cert FILE            RINGFORT_CERT      The client certificate.\n"

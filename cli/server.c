@@ -21,9 +21,21 @@ static enum err apply_instances(struct options *options, const char *instance, s
                                                          : ERR_INVALID;
 }
 
-/* Fill `options` from the defaults, the files given with -c and the other arguments. The first
- * arguments are the values of the options that `operands` names, a list that ends with NULL. Return
- * false after printing an error. */
+static void warn_of_misspelled_variables(void)
+{
+    struct buf text;
+
+    buf_init(&text, SIZE_MAX);
+    config_file_put_misspelled_variables(&text);
+    if (text.size > 0) {
+        fprintf(stderr, "%.*s", (int)text.size, (const char *)text.data);
+    }
+    buf_release(&text);
+}
+
+/* Fill `options` from the defaults, the files given with -c, the environment and the arguments. The
+ * first arguments are the values of the options that `operands` names, a list that ends with NULL.
+ * Return false after printing an error. */
 static bool load_options(const struct target *target, struct options *options, const char *instance,
                          const char *const *operands, int count, char **arguments)
 {
@@ -45,6 +57,9 @@ static bool load_options(const struct target *target, struct options *options, c
              apply_instances(options, instance, &error) == OK) ||
             flags_refuse(target->subcommand, "%.*s", (int)error.size, (const char *)error.data);
     buf_release(&error);
+    if (instance == NULL) {
+        warn_of_misspelled_variables();
+    }
     if (is_ok) {
         ballast_fit_reserve(options);
     }

@@ -55,7 +55,7 @@ bool target_read_password(const char *subcommand, const char *flag, const char *
 bool target_parse(struct target *target, const struct syntax *syntax, int *count, char **arguments)
 {
     struct redis_client_options *options = &target->options;
-    const char *password_file = NULL;
+    const char *password_file = variable("RINGFORT_PASSWORD_FILE");
     uint64_t port = TARGET_DEFAULT_PORT;
     const struct flag flags[] = {
         {"-h", .text = &target->host},

@@ -8,6 +8,7 @@
 #include <errno.h>
 #include <ini.h>
 #include <stdio.h>
+#include <stdlib.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <unistd.h>
@@ -373,10 +374,84 @@ static enum err apply_arguments(struct options *options, int count, char **argum
     return OK;
 }
 
+static const char VARIABLE_PREFIX[] = "RINGFORT_";
+enum { VARIABLE_SIZE = sizeof(VARIABLE_PREFIX) + NAME_MAX_SIZE };
+
+/* Write the name of the variable of the option `key`, and return `out`. */
+static const char *variable_of(const char *key, char out[VARIABLE_SIZE])
+{
+    snprintf(out, VARIABLE_SIZE, "%s%s", VARIABLE_PREFIX, key);
+    for (char *at = out; *at != '\0'; at++) {
+        *at = isalnum((unsigned char)*at) != 0 ? (char)toupper((unsigned char)*at) : '_';
+    }
+    return out;
+}
+
+static enum err apply_variables(struct options *options, struct buf *error)
+{
+    char name[VARIABLE_SIZE];
+    enum err err = OK;
+    struct buf problem;
+
+    buf_init(&problem, 1024);
+    for (unsigned i = 0; err == OK && options_key(i) != NULL; i++) {
+        const char *value = getenv(variable_of(options_key(i), name));
+        if (value != NULL && value[0] != '\0' &&
+            options_set(options, options_key(i), value, &problem) != OK) {
+            buf_printf(error, "the environment variable %s: ", name);
+            buf_put_bytes(error, buf_bytes(&problem));
+            err = ERR_INVALID;
+        }
+    }
+    buf_release(&problem);
+    return err;
+}
+
+static const char *key_at(const void *context, unsigned index)
+{
+    (void)context;
+    return options_key(index);
+}
+
+void config_file_put_misspelled_variables(struct buf *out)
+{
+    const size_t prefix_size = sizeof(VARIABLE_PREFIX) - 1;
+
+    for (char **entry = environ; *entry != NULL; entry++) {
+        char key[NAME_MAX_SIZE] = "", name[VARIABLE_SIZE], meant[VARIABLE_SIZE];
+        size_t size = strcspn(*entry, "=");
+        if (strncmp(*entry, VARIABLE_PREFIX, prefix_size) != 0 ||
+            size - prefix_size >= sizeof(key)) {
+            continue;
+        }
+        for (size_t i = prefix_size; i < size; i++) {
+            char c = (*entry)[i];
+            key[i - prefix_size] = c == '_' ? '-' : (char)tolower((unsigned char)c);
+        }
+        snprintf(name, sizeof(name), "%.*s", (int)size, *entry);
+        const char *nearest = parse_suggest(key, key_at, NULL);
+        if (nearest != NULL && strcmp(variable_of(nearest, meant), name) != 0) {
+            buf_printf(out, "warning: the environment variable %s is no option; did you mean %s?\n",
+                       name, meant);
+        }
+    }
+}
+
+void config_file_unset_variables(void)
+{
+    char name[VARIABLE_SIZE];
+
+    for (unsigned i = 0; options_key(i) != NULL; i++) {
+        unsetenv(variable_of(options_key(i), name));
+    }
+}
+
 enum err config_file_read_arguments(struct options *options, int count, char **arguments,
                                     struct buf *error)
 {
     enum err err = apply_arguments(options, count, arguments, true /* files */, error);
+
+    err = err != OK ? err : apply_variables(options, error);
     return err != OK ? err : apply_arguments(options, count, arguments, false /* files */, error);
 }
 

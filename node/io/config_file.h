@@ -1,8 +1,13 @@
-/* node/io/config_file.h - reads the options of a node from files, the command line and the host.
+/* node/io/config_file.h - reads a node's options from files, the environment and the command line.
  *
  * A file has lines of the form `key = value`, without sections. A line that starts with `#` or `;`
  * is a comment, and " ;" starts a comment after a value. An indented line continues the previous
- * value. A later key overrides an earlier one, and the command line overrides all files.
+ * value. A later key overrides an earlier one. The environment overrides all files, and the
+ * command line overrides both.
+ *
+ * The variable of an option is RINGFORT_ and its name in capitals, with _ for - and the dot. An
+ * empty variable counts as unset. Other variables with that prefix are no error, because the
+ * subcommands have some, and Kubernetes defines more for a Service named ringfort.
  *
  * On failure, the functions append a message to `error`, which needs space for 1024 bytes. No
  * message contains a password. */
@@ -14,10 +19,14 @@
  * "PATH:LINE: message" for the first bad line, in which case the earlier lines have been
  * applied. */
 MUST_CHECK enum err config_file_read(struct options *options, const char *path, struct buf *error);
-/* Apply every `-c FILE`, and then every `--key value` and `--key=value`. Return OK, ERR_INVALID or
- * ERR_IO. */
+/* Apply every `-c FILE`, then the environment, and then every `--key value` and `--key=value`.
+ * Return OK, ERR_INVALID or ERR_IO. */
 MUST_CHECK enum err config_file_read_arguments(struct options *options, int count, char **arguments,
                                                struct buf *error);
+/* Append a line to `out` for each variable that is probably a misspelling of an option's. */
+void config_file_put_misspelled_variables(struct buf *out);
+/* Remove the variables of all options from the environment. */
+void config_file_unset_variables(void);
 /* Default node-name to the host name, read the files with passwords, secrets and users, and run
  * options_check(). Return OK, ERR_INVALID or ERR_IO. */
 MUST_CHECK enum err config_file_finish(struct options *options, struct buf *error);

@@ -380,7 +380,58 @@ TEST(an_error_in_the_users_file_shows_no_password)
     }
 }
 
-UNIT_MAIN(a_password_file_is_read_whole_through_a_link_or_refused,
+TEST(the_environment_overrides_the_file_but_not_the_command_line)
+{
+    static const char TEXT[] = "node-name = file\nrack = file\ndata-dir = file\n";
+
+    given();
+    write_file(TEXT, strlen(TEXT));
+    setenv("RINGFORT_NODE_NAME", "variable", 1);
+    setenv("RINGFORT_DATA_DIR", "variable", 1);
+    setenv("RINGFORT_RACK", "", 1);
+    setenv("RINGFORT_DB_15_SLOPPY_QUORUM", "no", 1);
+    ck_assert_str_eq(ARGUMENTS("--data-dir", "argument", "-c", path), "");
+    ck_assert_str_eq(get("node-name"), "variable");
+    ck_assert_str_eq(get("data-dir"), "argument");
+    ck_assert_str_eq(get("rack"), "file");
+    ck_assert_str_eq(get("db.15.sloppy-quorum"), "no");
+    setenv("RINGFORT_R", "many", 1);
+    ck_assert_str_eq(
+        ARGUMENTS("--r", "2"),
+        "the environment variable RINGFORT_R: r must be a number from 1 to 9, not 'many'");
+    config_file_unset_variables();
+    ck_assert_str_eq(ARGUMENTS("--r", "2"), "");
+    released();
+}
+
+TEST(the_variables_of_kubernetes_and_of_the_subcommands_are_no_options)
+{
+    static const char *const NAMES[] = {"RINGFORT_PORT",          "RINGFORT_SERVICE_HOST",
+                                        "RINGFORT_SERVICE_PORT",  "RINGFORT_PORT_6379_TCP",
+                                        "RINGFORT_USER",          "RINGFORT_PASSWORD",
+                                        "RINGFORT_PASSWORD_FILE", "RINGFORT_TLS",
+                                        "RINGFORT_CACERT",        "RINGFORT_CERT",
+                                        "RINGFORT_KEY",           "RINGFORT_SNI",
+                                        "RINGFORT_INSECURE",      "RINGFORT_"};
+
+    given();
+    for (size_t i = 0; i < ARRAY_COUNT(NAMES); i++) {
+        setenv(NAMES[i], "tcp://10.96.0.5:6379", 1);
+    }
+    ck_assert_str_eq(ARGUMENTS("--r", "2"), "");
+    setenv("RINGFORT_DB_1_R", "1", 1);
+    setenv("RINGFORT_LOGLEVEL", "debug", 1);
+    buf_clear(&error);
+    config_file_put_misspelled_variables(&error);
+    ck_assert_str_eq(error_text(), "warning: the environment variable RINGFORT_LOGLEVEL is no "
+                                   "option; did you mean RINGFORT_LOG_LEVEL?\n");
+    config_file_unset_variables();
+    released();
+}
+
+UNIT_MAIN(the_environment_overrides_the_file_but_not_the_command_line,
+          the_variables_of_kubernetes_and_of_the_subcommands_are_no_options,
+          a_password_file_is_read_whole_through_a_link_or_refused,
           an_error_in_the_users_file_shows_no_password, a_later_line_overrides_an_earlier_one,
           an_indented_line_continues_the_value, a_long_line_is_read_whole, an_error_names_the_line,
           a_nul_byte_is_refused, a_line_that_is_too_long_or_cannot_be_split_is_refused,
