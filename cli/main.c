@@ -186,15 +186,19 @@ static const struct subcommand SUBCOMMANDS[] = {
      "Run a node that replaces a member.",
      "Runs one node, like `ringfort join HOST:PORT --node-name NEW --replace OLD`. The new node "
      "receives the partitions of OLD, which then leaves the cluster. OLD may be dead."},
-    {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] NODE",
+    {"leave", leave_main, "leave [-h HOST] [-p PORT] [--plan] [--force] [--except LIST] NODE[,...]",
      "Make a node hand off its partitions and leave the cluster.",
      "Sends the request to any member, at HOST (default 127.0.0.1) and PORT (default 6379), and "
      "waits until NODE has left. The change continues if this subcommand is interrupted. NODE then "
      "stops, and its data directory can be deleted. A new, empty node may use its name. The name "
      "of a host with several instances stands for all of them.\n"
+     "Several nodes, separated by commas, leave together. --except LIST skips the nodes in LIST, "
+     "and those that are not members, so a tool can pass the old and the new list of its nodes, "
+     "and can repeat the command.\n"
      "Without --force, the request is refused if fewer than n members would remain. --plan only "
      "shows what would be copied."},
-    {"remove", remove_main, "remove [-h HOST] [-p PORT] [--plan] [--force] NODE",
+    {"remove", remove_main,
+     "remove [-h HOST] [-p PORT] [--plan] [--force] [--except LIST] NODE[,...]",
      "Remove a node that is permanently dead.",
      "Works like `ringfort leave`, for a node that is down and will never run again. The remaining "
      "replicas restore the missing copies. Data that only NODE stored is lost."},

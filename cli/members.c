@@ -1,8 +1,10 @@
 #include "cli/members.h"
 
+#include "cli/common/member_list.h"
 #include "cli/common/target.h"
 #include "node/io/process.h"
 #include "node/io/redis_client.h"
+#include "ring/host.h"
 
 #include <hiredis/hiredis.h>
 #include <stdio.h>
@@ -24,12 +26,14 @@ struct subcommand {
     const char *left;    /* The unit of the progress count. */
     const char *done;    /* The message on success. */
     bool takes_force;
+    bool takes_nodes; /* The operand is a list of names, each of which is one request. */
 };
 
 struct request {
     const struct subcommand *subcommand;
     struct target target;
     bool plan_only, follows, force;
+    const char *except;                     /* The argument of --except, or NULL. */
     const char *args[2 * OPERANDS_MAX + 4]; /* The RF.* command and its arguments. */
     int count;
 };
@@ -40,11 +44,13 @@ struct request {
 static bool parse(struct request *request, int count, char **arguments)
 {
     const struct subcommand *subcommand = request->subcommand;
-    const struct flag flags[] = {
-        {"--force", .is_set = &request->force}, {"--plan", .is_set = &request->plan_only}, {0}};
-    const struct syntax syntax = {subcommand->name, subcommand->takes_force ? flags : flags + 1,
-                                  subcommand->operands_min, subcommand->operands_max,
-                                  .missing = subcommand->missing};
+    const struct flag flags[] = {{"--except", .text = &request->except},
+                                 {"--force", .is_set = &request->force},
+                                 {"--plan", .is_set = &request->plan_only},
+                                 {0}};
+    const struct syntax syntax = {
+        subcommand->name, flags + !subcommand->takes_nodes + !subcommand->takes_force,
+        subcommand->operands_min, subcommand->operands_max, .missing = subcommand->missing};
 
     if (!target_parse(&request->target, &syntax, &count, arguments)) {
         return false;
@@ -196,46 +202,171 @@ static int on_reply(const struct request *request, const redisReply *reply,
         }
         return 0;
     }
+    if (request->except != NULL && reply->str != NULL &&
+        strstr(reply->str, "no member has this name") != NULL) {
+        printf("%s is not a member\n", request->args[1]);
+        return 0;
+    }
     fprintf(stderr, "ringfort %s: %s:%d answered: %s\n", request->subcommand->name,
             request->target.host, request->target.port,
             reply->str == NULL ? "an unexpected reply" : reply->str);
     return 1;
 }
 
-static int run(const struct subcommand *subcommand, int count, char **arguments)
+/* Poll until the change is complete, or with `until_agreed` only until the members have agreed on
+ * it. Return the exit status, or -1 if the change is in progress. */
+static int poll_change(struct request *request, struct redis_client *redis, bool until_agreed)
 {
-    struct request request = {.subcommand = subcommand};
-    struct progress progress = {.left = -1};
-    int status = -1;
+    struct progress progress = {.redis = redis, .left = -1};
 
-    if (!parse(&request, count, arguments)) {
-        return 2;
-    }
-    struct redis_client *redis = target_connect(&request.target);
-    progress.redis = redis;
-    while (redis != NULL && status < 0) {
-        redisReply *reply = redis_client_command_argv(redis, request.count, request.args);
+    for (;;) {
+        redisReply *reply = redis_client_command_argv(redis, request->count, request->args);
         if (reply == NULL) {
-            fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", subcommand->name,
-                    request.target.host, request.target.port, redis_client_error(redis),
-                    progress.left >= 0 ? "; the change continues in the cluster" : "");
-            break;
+            fprintf(stderr, "ringfort %s: %s:%d gave no answer: %s%s\n", request->subcommand->name,
+                    request->target.host, request->target.port, redis_client_error(redis),
+                    request->follows ? "; the change continues in the cluster" : "");
+            return 1;
         }
-        status = on_reply(&request, reply, &progress);
+        int status = on_reply(request, reply, &progress);
         bool agreed = status < 0 && !redis_client_is_retryable(reply);
         freeReplyObject(reply);
         /* From now on only observe the change. Repeating the request could undo a concurrent
          * change, such as a cancel. */
-        if (agreed && !request.follows) {
-            request.args[request.count++] = "FOLLOW";
-            request.follows = true;
+        if (agreed && !request->follows) {
+            request->args[request->count++] = "FOLLOW";
+            request->follows = true;
         }
-        if (status < 0) {
-            process_sleep_ms(POLL_MS);
+        if (status >= 0 || (agreed && until_agreed)) {
+            return status;
+        }
+        process_sleep_ms(POLL_MS);
+    }
+}
+
+/* --- Several nodes ---------------------------------------------------------------------------- */
+
+struct names {
+    const char **items;
+    size_t count;
+};
+
+/* Split a list at its commas, and omit the names in `omitted`. */
+static struct names split_names(const char *list, struct names omitted, struct arena *arena)
+{
+    struct names names = {ARENA_ARRAY(arena, const char *, strlen(list) / 2 + 1), 0};
+    char *save = NULL;
+
+    for (char *name = strtok_r(arena_printf(arena, "%s", list), ",", &save); name != NULL;
+         name = strtok_r(NULL, ",", &save)) {
+        size_t i = 0;
+        while (i < omitted.count && strcmp(omitted.items[i], name) != 0) {
+            i++;
+        }
+        if (i == omitted.count) {
+            names.items[names.count++] = name;
         }
     }
+    return names;
+}
+
+/* The cluster judges each request by itself, so it would accept the first ones of a list that is
+ * too long. Return the exit status after printing an error, or 0 if at least n hosts remain. */
+static int check_remaining(const struct request *request, struct redis_client *redis,
+                           struct names names)
+{
+    struct member_list members;
+    unsigned long leaving = 0, remaining = 0;
+
+    if (!member_list_fetch(&members, &request->target, true /* is_cluster */)) {
+        return 1;
+    }
+    for (size_t m = 0; m < members.count; m++) {
+        bool leaves = false;
+        for (size_t i = 0; i < names.count; i++) {
+            leaves = leaves || strcmp(names.items[i], members.names[m]) == 0;
+        }
+        *(leaves ? &leaving : &remaining) += host_is_first(members.names[m]);
+    }
+    member_list_release(&members);
+    redisReply *reply = redis_client_command(redis, "RF.STATUS");
+    const char *line = reply == NULL || reply->str == NULL ? NULL : strstr(reply->str, "\nn:");
+    unsigned long n = line == NULL ? 0 : strtoul(line + strlen("\nn:"), NULL, 10);
+    freeReplyObject(reply);
+    if (leaving == 0 || remaining >= n) {
+        return 0;
+    }
+    flags_refuse(request->subcommand->name,
+                 "%lu hosts would remain for n = %lu copies of each key, so nothing was changed: "
+                 "lower n with `ringfort set-n`, or repeat with --force",
+                 remaining, n);
+    return 2;
+}
+
+/* Submit all requests before waiting for any, so that no data moves to a node that leaves too. */
+static int poll_nodes(const struct request *request, struct redis_client *redis, struct names names)
+{
+    struct request *each = mem_alloc_zero(names.count, sizeof(*each));
+    int status = 0;
+
+    for (size_t i = 0; i < names.count && status <= 0; i++) {
+        each[i] = *request;
+        each[i].args[1] = names.items[i];
+        status = poll_change(&each[i], redis, names.count > 1 /* until_agreed */);
+        each[i].follows = status < 0;
+    }
+    for (size_t i = 0; i < names.count && status <= 0; i++) {
+        status = each[i].follows ? poll_change(&each[i], redis, false /* until_agreed */) : 0;
+    }
+    mem_free(each);
+    return status;
+}
+
+static int run_on_nodes(const struct request *request, struct arena *arena)
+{
+    const struct names none = {NULL, 0};
+    const struct names names = split_names(
+        request->args[1],
+        request->except == NULL ? none : split_names(request->except, none, arena), arena);
+    bool is_list = names.count > 1 || request->except != NULL;
+
+    if (names.count == 0 && request->except != NULL) {
+        printf("no node has to leave\n");
+        return 0;
+    }
+    if (names.count == 0 || (names.count > 1 && request->plan_only)) {
+        flags_refuse(request->subcommand->name, "%s",
+                     names.count == 0 ? request->subcommand->missing : "--plan takes one NODE");
+        return 2;
+    }
+    struct redis_client *redis = target_connect(&request->target);
+    int status = redis == NULL ? 1
+                 : is_list && !request->force && !request->plan_only
+                     ? check_remaining(request, redis, names)
+                     : 0;
+    status = status == 0 ? poll_nodes(request, redis, names) : status;
     redis_client_free(redis);
-    return status < 0 ? 1 : status;
+    return status;
+}
+
+static int run(const struct subcommand *subcommand, int count, char **arguments)
+{
+    struct request request = {.subcommand = subcommand};
+    int status;
+
+    if (!parse(&request, count, arguments)) {
+        return 2;
+    }
+    if (subcommand->takes_nodes) {
+        struct arena arena;
+        arena_init(&arena, 1024);
+        status = run_on_nodes(&request, &arena);
+        arena_release(&arena);
+        return status;
+    }
+    struct redis_client *redis = target_connect(&request.target);
+    status = redis == NULL ? 1 : poll_change(&request, redis, false /* until_agreed */);
+    redis_client_free(redis);
+    return status;
 }
 
 /* --- The subcommands -------------------------------------------------------------------------- */
@@ -245,21 +376,21 @@ static const char MISSING_NODE[] = "NODE is missing (`ringfort status` lists the
 int leave_main(int count, char **arguments)
 {
     static const struct subcommand LEAVE = {
-        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true};
+        "leave", "RF.LEAVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true, true};
     return run(&LEAVE, count, arguments);
 }
 
 int remove_main(int count, char **arguments)
 {
     static const struct subcommand REMOVE = {
-        "remove", "RF.REMOVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true};
+        "remove", "RF.REMOVE", 1, 1, MISSING_NODE, PARTITIONS, "has left the cluster", true, true};
     return run(&REMOVE, count, arguments);
 }
 
 int rebalance_main(int count, char **arguments)
 {
-    static const struct subcommand REBALANCE = {"rebalance", "RF.REBALANCE", 0,        OPERANDS_MAX,
-                                                "",          COPIES,         BALANCED, false};
+    static const struct subcommand REBALANCE = {
+        "rebalance", "RF.REBALANCE", 0, OPERANDS_MAX, "", COPIES, BALANCED, false, false};
     return run(&REBALANCE, count, arguments);
 }
 
@@ -272,32 +403,36 @@ int set_n_main(int count, char **arguments)
                                             "the replication factor is missing",
                                             COPIES,
                                             "the replication factor has been changed",
-                                            true};
+                                            true,
+                                            false};
     return run(&SET_N, count, arguments);
 }
 
 int pause_main(int count, char **arguments)
 {
-    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0, 0, "", "", "paused", false};
+    static const struct subcommand PAUSE = {"pause", "RF.PAUSE", 0,     0,    "",
+                                            "",      "paused",   false, false};
     return run(&PAUSE, count, arguments);
 }
 
 int resume_main(int count, char **arguments)
 {
-    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0, 0, "", "", "resumed", false};
+    static const struct subcommand RESUME = {"resume", "RF.RESUME", 0,     0,    "",
+                                             "",       "resumed",   false, false};
     return run(&RESUME, count, arguments);
 }
 
 int finalize_upgrade_main(int count, char **arguments)
 {
     static const struct subcommand FINALIZE = {
-        "finalize-upgrade", "RF.FINALIZE", 0, 0, "", MEMBERS, "the upgrade is finalized", false};
+        "finalize-upgrade",         "RF.FINALIZE", 0,    0, "", MEMBERS,
+        "the upgrade is finalized", false,         false};
     return run(&FINALIZE, count, arguments);
 }
 
 int cancel_main(int count, char **arguments)
 {
     static const struct subcommand CANCEL = {
-        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more", true};
+        "cancel", "RF.CANCEL", 0, 0, "", COPIES, "no change is in progress any more", true, false};
     return run(&CANCEL, count, arguments);
 }
