@@ -4,6 +4,7 @@
 #include "cli/bench.h"
 #include "cli/changes.h"
 #include "cli/compact.h"
+#include "cli/create_secret.h"
 #include "cli/demo.h"
 #include "cli/import.h"
 #include "cli/members.h"
@@ -265,6 +266,10 @@ static const struct subcommand SUBCOMMANDS[] = {
      "run in the cluster. All members, including routers, must be up and support the level. "
      "Otherwise the subcommand names those that hold it back, and changes nothing. --plan only "
      "makes this check."},
+    {"create-secret", create_secret_main, "create-secret FILE ...",
+     "Create files with a random cluster secret or password.",
+     "Writes 48 random hexadecimal digits to each FILE that does not exist or is empty. Only its "
+     "owner can read a new file. It suits the options secret-file and requirepass-file."},
     {"prepare-upgrade", prepare_upgrade_main,
      "prepare-upgrade [-h HOST] [-p PORT] [--nodes LIST] [--wait SECONDS]",
      "Stop a cluster of version 1.0 so that this version can open its data.",
