@@ -17,6 +17,7 @@
 #include "config/options.h"
 #include "config/parse.h"
 #include "node/io/config_file.h"
+#include "node/io/process.h"
 #include "redis/command/admin/help.h"
 #include "redis/command/table.h"
 #include "redis/info/info.h"
@@ -484,6 +485,7 @@ static int run_subcommand(const struct subcommand *subcommand, int count, char *
 int main(int count, char **arguments)
 {
     keep_standard_files();
+    process_end_on_signals();
     if (count < 2) {
         print_help();
         return 2;

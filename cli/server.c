@@ -94,9 +94,6 @@ static int run_node(const struct target *target, struct options *options)
     do {
         status = server_run(options, &target->options);
     } while (status == SERVER_RESTART);
-    if (status == SERVER_LEFT) {
-        service_mark_left(options);
-    }
     return status;
 }
 

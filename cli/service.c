@@ -3,6 +3,7 @@
 #include "cli/supervisor.h"
 #include "config/instances.h"
 #include "config/parse.h"
+#include "node/io/departure.h"
 #include "node/io/log.h"
 #include "node/io/memory_budget.h"
 #include "node/io/process.h"
@@ -13,7 +14,6 @@
 #include "storage/directory.h"
 
 #include <errno.h>
-#include <fcntl.h>
 #include <signal.h>
 #include <stdio.h>
 #include <string.h>
@@ -33,9 +33,6 @@ enum {
     REPORTS_MAX = 256, /* Reports that are read before the signals are checked again. */
     RUNNING = -1,      /* In place of an exit status: the service continues. */
 };
-
-/* The mark is inside the store, so it disappears with the obsolete data. */
-static const char LEFT_MARK[] = "store/left";
 
 struct member {
     char name[64];
@@ -62,28 +59,21 @@ struct service {
 
 /* --- Directories ------------------------------------------------------------------------------ */
 
-static bool has_file(const struct options *options, unsigned index, const char *name)
+static bool has_store(const struct options *options, unsigned index)
 {
     char directory[INSTANCES_PATH_SIZE], path[INSTANCES_PATH_SIZE + 32];
 
     instances_directory(options, index, directory);
-    snprintf(path, sizeof(path), "%s/%s", directory, name);
+    snprintf(path, sizeof(path), "%s/store", directory);
     return access(path, F_OK) == 0;
 }
 
-void service_mark_left(const struct options *options)
+static enum departure departure_of_member(const struct options *options, unsigned index)
 {
-    char path[OPTIONS_TEXT_MAX + 32];
+    char directory[INSTANCES_PATH_SIZE];
 
-    /* Without the mark, the next start of the member fails and says that its data is obsolete. */
-    snprintf(path, sizeof(path), "%s/%s", options->data_dir, LEFT_MARK);
-    int fd = open(path, O_WRONLY | O_CREAT | O_CLOEXEC, 0600);
-    if (fd >= 0 && directory_sync_parent(path) != 0) {
-        (void)unlink(path);
-    }
-    if (fd >= 0) {
-        close(fd);
-    }
+    instances_directory(options, index, directory);
+    return departure_of(directory, options->rejoin_id);
 }
 
 enum err service_count_instances(struct options *options, struct buf *error)
@@ -91,8 +81,8 @@ enum err service_count_instances(struct options *options, struct buf *error)
     unsigned needed = HOST_MEMBERS_MAX;
     char name[64], directory[INSTANCES_PATH_SIZE];
 
-    while (needed > 1 &&
-           (!has_file(options, needed - 1, "store") || has_file(options, needed - 1, LEFT_MARK))) {
+    while (needed > 1 && (!has_store(options, needed - 1) ||
+                          departure_of_member(options, needed - 1) != DEPARTURE_NONE)) {
         needed--;
     }
     if (options->instances == 0) {
@@ -200,7 +190,7 @@ static int list_members(struct service *service)
         struct member *member = &service->members[i];
         host_member_name(options->node_name, i, member->name);
         instances_directory(options, i, directory);
-        member->has_left = has_file(options, i, LEFT_MARK);
+        member->has_left = departure_of_member(options, i) == DEPARTURE_FINAL;
         if (member->has_left) {
             log_line(
                 &service->log, i == 0 ? LOG_ERROR : LOG_WARNING,
@@ -208,7 +198,7 @@ static int list_members(struct service *service)
                 member->name, directory, i == 0 ? " once the whole host has left" : "");
         }
         /* The first member can finish its handoff before the others, but no new one joins then. */
-        member->has_left |= service->members[0].has_left && !has_file(options, i, "store");
+        member->has_left |= service->members[0].has_left && !has_store(options, i);
         status = member->has_left ? status : RUNNING;
     }
     return status;
@@ -252,7 +242,9 @@ static int on_exit_of(struct service *service, unsigned index, uint64_t now_ms)
     int status = WIFEXITED(child->status) ? WEXITSTATUS(child->status) : -1;
 
     member->is_ready = false;
-    if (status == SERVER_LEFT) {
+    if (status == SERVER_LEFT &&
+        (service->options->rejoin_id[0] == '\0' ||
+         departure_of_member(service->options, index) == DEPARTURE_FINAL)) {
         member->has_left = true;
         return RUNNING;
     }

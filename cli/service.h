@@ -6,6 +6,7 @@
  *
  *     How a member ends              What the service does
  *     it has left, or was removed    continues without it, and exits with 0 after the last one
+ *     the same, but it may rejoin    starts it again (node/io/departure.h)
  *     SHUTDOWN                       stops the others and exits with 0
  *     bad options at the start       stops the others and exits with 2
  *     anything else                  starts it again after a delay that doubles up to 30 s; exits
@@ -26,6 +27,3 @@ int service_run(const struct options *options, const char *subcommand, int count
  * value of --instance, names. Return OK, or ERR_INVALID with a message in `error`. */
 MUST_CHECK enum err service_become_member(struct options *options, const char *instance,
                                           struct buf *error);
-/* In a member's process: record that the member has left the cluster, so that the service neither
- * starts it again nor misses its data. */
-void service_mark_left(const struct options *options);

@@ -866,17 +866,29 @@ static enum err check_listen(const struct options *options, const struct listen_
     return OK;
 }
 
+bool options_is_initial_member(const struct options *options)
+{
+    for (unsigned i = 0; i < options->members_count; i++) {
+        if (strcmp(options->members[i].name, options->node_name) == 0) {
+            return host_is_first(options->node_name);
+        }
+    }
+    return false;
+}
+
 static enum err check_members(const struct options *options, struct buf *error)
 {
-    if (options->join[0] != '\0' && host_is_first(options->node_name) &&
-        (options->members_count > 0 || options->peer_listen[0] == '\0')) {
-        buf_printf(error, options->members_count > 0
-                              ? "join and initial-members cannot be used together: a joining node "
-                                "gets the member list from the cluster"
-                              : "peer-listen must not be off with join");
+    bool joins = options->join[0] != '\0';
+
+    if (joins && options->peer_listen[0] == '\0') {
+        buf_printf(error, "peer-listen must not be off with join");
         return ERR_INVALID;
     }
-    if (options->join[0] != '\0' && strcmp(options->join, options->client_listen) == 0) {
+    if (!joins && options->rejoin_id[0] != '\0') {
+        buf_printf(error, "rejoin-id needs join, with the client addresses of some members");
+        return ERR_INVALID;
+    }
+    if (joins && strcmp(options->join, options->client_listen) == 0) {
         buf_printf(
             error,
             "join must name another node, not this one's own client-listen %s; the first node "
@@ -884,17 +896,15 @@ static enum err check_members(const struct options *options, struct buf *error)
             options->client_listen);
         return ERR_INVALID;
     }
-    if (options->members_count == 0) {
+    if (options->members_count == 0 || joins) {
         return OK;
     }
-    for (unsigned i = 0; i < options->members_count; i++) {
-        if (strcmp(options->members[i].name, options->node_name) == 0) {
-            if (options->peer_listen[0] == '\0' && options->members_count > 1) {
-                buf_printf(error, "peer-listen must not be off when initial-members names others");
-                return ERR_INVALID;
-            }
-            return OK;
+    if (options_is_initial_member(options)) {
+        if (options->peer_listen[0] == '\0' && options->members_count > 1) {
+            buf_printf(error, "peer-listen must not be off when initial-members names others");
+            return ERR_INVALID;
         }
+        return OK;
     }
     buf_printf(error, "node-name ");
     parse_put_quoted(error, options->node_name);

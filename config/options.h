@@ -180,6 +180,8 @@ const char *options_default(unsigned index);
 /* Append the values that option number `index` accepts, such as "1 to 9". The option must exist. */
 void options_put_allowed(unsigned index, struct buf *out);
 
+/* Return whether this node is one of those that create the cluster of initial-members. */
+bool options_is_initial_member(const struct options *options);
 /* Return whether the default user needs a password. */
 bool options_has_password(const struct options *options);
 /* Return whether writes to database `index` use a sloppy quorum. That requires consistency quorum,

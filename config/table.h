@@ -57,7 +57,11 @@ OPTION("initial-members", struct options_member[OPTIONS_MEMBERS_MAX], members, F
     "Members of a new cluster, separated by commas, each as name@host:port with optional "
     "rack=dc1/r1 and weight=1. The list must be the same on all of them.", OPTION_MAIN)
 OPTION("join", char[OPTIONS_TEXT_MAX], join, FORM(ADDRESSES), "", SET_AT_RESTART,
-    "Client addresses of members of a running cluster that this node joins.")
+    "Client addresses of members of a running cluster that this node joins. A node that is also in "
+    "initial-members creates the cluster instead, if none of these addresses leads to one.")
+OPTION("rejoin-id", char[64], rejoin_id, FORM(RACK), "", SET_AT_RESTART,
+    "With join: a node that has left the cluster discards its data and joins again, once this "
+    "value differs from the one that it had as a member. In Kubernetes, use the UID of the pod.")
 OPTION("replace", char[64], replace, FORM(RACK), "", SET_AT_RESTART,
     "With join: name of the member that this node replaces.")
 OPTION("cluster-name", char[64], cluster_name, FORM(NAME), "ringfort", SET_AT_RESTART,
@@ -70,7 +74,7 @@ OPTION("instances", uint32_t, instances, RANGE(OR_AUTO, 1, HOST_MEMBERS_MAX), "1
     "cores, and at most one for every 32 partitions.")
 OPTION("rack", char[64], rack, FORM(RACK), "", SET_AT_RESTART,
     "Location of this node, such as dc1/r1. Replicas are spread across racks. The part before the "
-    "first slash is the node's region.", OPTION_MAIN)
+    "first slash is the node's region, which cannot change.", OPTION_MAIN)
 OPTION("weight", uint32_t, weight, RANGE(NUMBER, 0, 1000), "1", SET_AT_RESTART,
     "Relative share of the data that this node stores. 0 makes it a router, which stores nothing.")
 OPTION("partitions", uint32_t, partitions, RANGE(POWER, 1, 16384), "1024", SET_NEVER,

@@ -350,6 +350,11 @@ bool node_has_left(const struct node *node)
     return removed_has_left(&node->removed);
 }
 
+bool node_has_handed_off(const struct node *node)
+{
+    return node_has_left(node) && removed_has_handed_off(&node->removed);
+}
+
 uint64_t *node_shrinkage(struct node *node)
 {
     _Static_assert((int)QUORUM_RANGES_COUNT == STORAGE_RANGES_COUNT, "the same key ranges");

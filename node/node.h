@@ -46,6 +46,8 @@ bool node_is_ready(struct node *node, struct buf *status);
 bool node_accepts_traffic(struct node *node);
 /* Return whether the node has left the cluster during this run. */
 bool node_has_left(const struct node *node);
+/* Return whether it has also seen that other members hold all its partitions. */
+bool node_has_handed_off(const struct node *node);
 /* Return, for each of STORAGE_RANGES_COUNT key ranges, the bytes by which its records have shrunk
  * since their peak. The array is valid until the next step. The caller lowers the entries of the
  * ranges that it compacts; the node's behaviour does not depend on them. */

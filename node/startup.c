@@ -11,7 +11,8 @@
 /* -- The configuration. */
 
 /* Once the membership has changed, `initial-members` only supplies addresses. The option may then
- * also name later members, so that one line serves all nodes when every address changes. */
+ * also name later members, so that one line serves all nodes when every address changes. Together
+ * with `join`, it may name nodes that have left or have yet to join. */
 static bool initial_members_are_members(const struct options *options,
                                         const struct configuration *configuration)
 {
@@ -59,7 +60,8 @@ static int check_configuration(struct node *node, const struct configuration *co
     if (!feature_levels_load(&node->levels, configuration->required_level)) {
         return -1;
     }
-    if (!initial_members_are_members(&env->options, configuration)) {
+    if (env->options.join[0] == '\0' &&
+        !initial_members_are_members(&env->options, configuration)) {
         node_env_fatal(env,
                        "initial-members names a node that is not in the cluster of the data "
                        "directory %s: list the members that `ringfort status` shows, or use a new "

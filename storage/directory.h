@@ -12,3 +12,6 @@ MUST_CHECK int directory_sync_parent(const char *path);
  * component, including existing ones, which a crashed process may have left unsynced. Return 0 or
  * an errno value; ENOTDIR means that a component is not a directory. */
 MUST_CHECK int directory_make(const char *path);
+/* Delete `path` with all that it contains. Return 0, also if it does not exist, or an errno value.
+ */
+MUST_CHECK int directory_remove(const char *path);

@@ -43,8 +43,7 @@ void removed_fail(struct removed *removed, struct bytes client_address)
         address_parse(address, host, &port) ? address : "HOST:PORT");
 }
 
-/* A leaving node that was cut off and then removed still counts as a replica here. */
-static bool has_handed_off(const struct removed *removed)
+bool removed_has_handed_off(const struct removed *removed)
 {
     for (uint32_t p = 0; p < removed->topology->latest.partitions_count; p++) {
         if (configured_set_has(topology_complete_replicas(removed->topology, p),
@@ -60,7 +59,7 @@ void removed_on_left(struct removed *removed)
     ASSERT(removed->members->items[removed->members->self].status >= MEMBER_LEAVING);
     if (removed->stop_at_ns == 0) {
         node_env_log(removed->env, LOG_INFO, "this node has left the cluster and will stop; %s",
-                     has_handed_off(removed)
+                     removed_has_handed_off(removed)
                          ? "it holds no partitions, and "
                            "its data directory can be deleted"
                          : "it has not seen the end of its handoff, so keep its data directory "

@@ -40,3 +40,6 @@ void removed_on_left(struct removed *removed);
 bool removed_should_stop(const struct removed *removed);
 /* Return whether this node has learned that it has left the cluster. */
 bool removed_has_left(const struct removed *removed);
+/* Return whether this node is a replica of no partition in its latest configuration. A leaving node
+ * that was cut off and then removed still is one. */
+bool removed_has_handed_off(const struct removed *removed);

@@ -11,24 +11,15 @@
 #include <dirent.h>
 #include <errno.h>
 #include <fcntl.h>
-#include <ftw.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/stat.h>
 #include <time.h>
 #include <unistd.h>
 
-enum { PATH_SIZE = OPTIONS_TEXT_MAX + 64, FILES_OPEN = 16, MEGABYTE = 1024 * 1024 };
+enum { PATH_SIZE = OPTIONS_TEXT_MAX + 64, MEGABYTE = 1024 * 1024 };
 
 static const char CORRUPT_PREFIX[] = "store.damaged-";
-
-static int remove_one(const char *path, const struct stat *status, int type, struct FTW *at)
-{
-    (void)status;
-    (void)type;
-    (void)at;
-    return remove(path);
-}
 
 /* Return the size of a store's table files and logs, whose names start with a digit. Stop early
  * once the sum reaches `enough`. */
@@ -95,7 +86,7 @@ static int remove_corrupt_stores(struct log *log, const char *directory, const c
             snprintf(path, sizeof(path), "%s/%s", directory, entry->d_name) < (int)sizeof(path);
         if (is_old && store_bytes(path, UINT64_MAX) <= 2 * holds) {
             log_line(log, LOG_WARNING, "deleting %s: only the last corrupt store is kept", path);
-            error = nftw(path, remove_one, FILES_OPEN, FTW_DEPTH | FTW_PHYS) != 0 ? errno : 0;
+            error = directory_remove(path);
         }
     }
     if (dir != NULL) {

@@ -271,6 +271,36 @@ bool join_cluster(struct log *log, const struct options *options,
     return admitted;
 }
 
+/* `status` is a reply to RF.STATUS JSON. */
+static bool must_join(const char *status, const char *name)
+{
+    char member[96];
+
+    snprintf(member, sizeof(member), "\"name\":\"%s\"", name);
+    return strstr(status, "\"serving\":true") != NULL &&
+           (strstr(status, "\"configuration\":1,") == NULL || strstr(status, member) == NULL);
+}
+
+bool join_finds_cluster(const struct options *options, const struct redis_client_options *client)
+{
+    struct contacts contacts = {.client = redis_client_options_of_node(client, options)};
+    char host[128], error[256];
+    uint16_t port = 0;
+    bool found = false;
+
+    contacts_init(&contacts, options);
+    for (unsigned i = 0; i < contacts.count && !found; i++) {
+        bool is_address = address_parse(contacts.addresses[i], host, &port);
+        ASSERT(is_address);
+        struct redis_client *redis = connect_to(host, port, &contacts, error, sizeof(error));
+        redisReply *reply = redis == NULL ? NULL : redis_client_command(redis, "RF.STATUS JSON");
+        found = reply != NULL && reply->str != NULL && must_join(reply->str, options->node_name);
+        freeReplyObject(reply);
+        redis_client_free(redis);
+    }
+    return found;
+}
+
 bool join_plan(const struct options *options, const struct redis_client_options *client,
                struct buf *text)
 {

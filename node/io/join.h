@@ -12,6 +12,10 @@
 struct commit_marker;
 struct redis_client_options;
 
+/* Return whether a node serves at one of the addresses in options->join. A cluster that still
+ * has its first configuration, with this node in it, does not count: it restores an initial member
+ * without the majority that a join needs (node/cluster/bootstrap.h). */
+bool join_finds_cluster(const struct options *options, const struct redis_client_options *client);
 /* Retry until the cluster admits this node, and append its encoded configuration to
  * `configuration`. `marker` is the data directory's commit marker, or NULL. Return false after
  * logging an error if the cluster refuses, as it does for the directory of a former member. */

@@ -4,6 +4,7 @@
 #include "node/io/http.h"
 
 #include <sched.h>
+#include <signal.h>
 #include <stdio.h>
 #include <string.h>
 #include <sys/resource.h>
@@ -155,4 +156,17 @@ void process_sleep_ms(long ms)
     const struct timespec time = {.tv_sec = ms / 1000, .tv_nsec = ms % 1000 * (long)NS_PER_MS};
 
     (void)nanosleep(&time, NULL);
+}
+
+static void exit_on_signal(int number)
+{
+    _exit(128 + number);
+}
+
+void process_end_on_signals(void)
+{
+    if (getpid() == 1) {
+        signal(SIGTERM, exit_on_signal);
+        signal(SIGINT, exit_on_signal);
+    }
 }

@@ -15,6 +15,9 @@ void process_stats(struct shell_stats *stats);
 unsigned process_fit_files(struct log *log, struct options *options, unsigned *http_max);
 /* Return the number of cores that this process may use, within the CPU limit of its container. */
 unsigned process_count_cores(void);
+/* Let SIGTERM and SIGINT end this process also if it is the first one of a container. The kernel
+ * does not apply the default action of a signal to such a process. */
+void process_end_on_signals(void);
 /* Return the monotonic time in milliseconds. */
 uint64_t process_now_ms(void);
 /* Block for `ms` milliseconds, or until a signal arrives. Not for use in the event loop. */

@@ -4,6 +4,7 @@
 #include "node/io/ballast.h"
 #include "node/io/client.h"
 #include "node/io/datadir.h"
+#include "node/io/departure.h"
 #include "node/io/disk.h"
 #include "node/io/http.h"
 #include "node/io/join.h"
@@ -34,6 +35,7 @@ enum {
     SPACE_CHECK_DIVISOR = 16, /* Or after this fraction of disk-reserve, if that is less. */
     SECOND_SIGNAL_MS = 1000,  /* A second signal after this delay forces an exit. */
     SHARE_MS = 100, /* The interval at which a member decides whether to use the shared port. */
+    FOUNDING_MS = 30000, /* The wait for the other initial members, before `join` is tried again. */
 };
 
 struct server {
@@ -59,13 +61,15 @@ struct server {
     uv_timer_t second, stop_timeout, keep_alive, share;
     uint64_t deadline_ns;
     bool is_stepping;
-    bool has_stepped;         /* A step has run since the last EVENT_BATCH_END. */
-    uint64_t unchecked_bytes; /* Bytes written since the last check of the free disk space. */
-    uint64_t signal_ns;       /* Time of the first stop signal, or 0. */
-    bool is_stopping;         /* EVENT_STOP was sent. */
-    bool is_stopped;          /* EFFECT_STOPPED was received; no more steps run. */
-    bool restarts;            /* The node starts again after it has stopped. */
-    char rejoin_address[128]; /* The member to join through after the restart, or "". */
+    bool has_stepped;           /* A step has run since the last EVENT_BATCH_END. */
+    uint64_t unchecked_bytes;   /* Bytes written since the last check of the free disk space. */
+    uint64_t signal_ns;         /* Time of the first stop signal, or 0. */
+    bool is_stopping;           /* EVENT_STOP was sent. */
+    bool is_stopped;            /* EFFECT_STOPPED was received; no more steps run. */
+    bool restarts;              /* The node starts again after it has stopped. */
+    bool has_noted_member;      /* departure_note_member has run. */
+    uint64_t founding_until_ms; /* The end of FOUNDING_MS, or 0. */
+    char rejoin_address[128];   /* The member to join through after the restart, or "". */
 };
 
 /* --- Steps and effects ------------------------------------------------------------------------ */
@@ -135,6 +139,23 @@ static bool is_instance(const struct server *server)
     return server->options->host.client_listen[0] != '\0';
 }
 
+static bool has_meta(struct server *server, struct bytes name)
+{
+    struct buf value;
+
+    buf_init(&value, SIZE_MAX);
+    enum err err =
+        storage_get(server->datadir.storage, STORAGE_META, name, STORAGE_TIER_ALL, &value);
+    buf_release(&value);
+    return err == OK;
+}
+
+/* Return whether the store is that of a member of some cluster (node/identity/identity.h). */
+static bool has_identity(struct server *server)
+{
+    return has_meta(server, BYTES_LITERAL("cluster"));
+}
+
 static void execute(struct server *server, const struct effect *effect)
 {
     switch (effect->type) {
@@ -198,6 +219,10 @@ static void execute(struct server *server, const struct effect *effect)
     case EFFECT_FATAL:
         log_tick(&server->log, true /* all */);
         log_last(&server->log, "%s", effect->fatal.text);
+        if (node_has_left(server->node) && server->options->rejoin_id[0] != '\0' &&
+            has_identity(server)) {
+            departure_mark(server->options, false /* has_handed_off */);
+        }
         _exit(is_instance(server) && node_has_left(server->node) ? SERVER_LEFT : 1);
     }
 }
@@ -267,21 +292,37 @@ static void start_stop_timeout(struct server *server)
 /* Return whether the store contains a cluster configuration. */
 static bool knows_cluster(struct server *server)
 {
-    struct buf value;
-    buf_init(&value, SIZE_MAX);
-    enum err err = storage_get(server->datadir.storage, STORAGE_META,
-                               BYTES_LITERAL(NODE_CONFIGURATION_RECORD), STORAGE_TIER_ALL, &value);
-    buf_release(&value);
-    return err == OK;
+    return has_meta(server, BYTES_LITERAL(NODE_CONFIGURATION_RECORD));
 }
 
-/* If the node has a `join` option and no configuration yet, block until the cluster admits it. */
+/* Return whether this node, which has the option `join`, belongs to the cluster of initial-members
+ * or should create it. That needs all initial members to be empty (node/cluster/bootstrap.h), so a
+ * node that misses a running cluster here does not create a second one by itself. */
+static bool is_founder(struct server *server)
+{
+    if (!options_is_initial_member(server->options)) {
+        return false;
+    }
+    if (has_identity(server)) {
+        return true;
+    }
+    if (join_finds_cluster(server->options, server->client)) {
+        return false;
+    }
+    log_line(&server->log, LOG_INFO,
+             "no cluster to join at %s: waiting for the other initial members",
+             server->options->join);
+    server->founding_until_ms = process_now_ms() + FOUNDING_MS;
+    return true;
+}
+
+/* If the node has a `join` option and no cluster yet, block until the cluster admits it. */
 static void join_if_needed(struct server *server)
 {
     const struct datadir *datadir = &server->datadir;
 
     buf_clear(&server->joined);
-    if (server->options->join[0] == '\0' || knows_cluster(server)) {
+    if (server->options->join[0] == '\0' || knows_cluster(server) || is_founder(server)) {
         return;
     }
     systemd_report_starting(SERVER_JOIN_STEP);
@@ -475,6 +516,27 @@ static void on_keep_alive(uv_timer_t *handle)
     systemd_keep_alive();
 }
 
+static void watch_membership(struct server *server)
+{
+    if (server->is_stopping || server->is_stopped) {
+        return;
+    }
+    if (!server->has_noted_member && node_accepts_traffic(server->node)) {
+        server->has_noted_member = true;
+        departure_note_member(server->options);
+    }
+    if (server->founding_until_ms != 0 && process_now_ms() >= server->founding_until_ms) {
+        server->founding_until_ms = 0;
+        if (!has_identity(server)) {
+            log_line(&server->log, LOG_WARNING,
+                     "the initial members have not created a cluster: starting again, to look for "
+                     "a running one");
+            server->restarts = true;
+            stop_gracefully(server);
+        }
+    }
+}
+
 static void on_second(uv_timer_t *handle)
 {
     struct server *server = handle->data;
@@ -504,6 +566,7 @@ static void on_second(uv_timer_t *handle)
     server->unchecked_bytes = 0;
     step_all(server, &event);
     report_readiness(server);
+    watch_membership(server);
 }
 
 /* --- Shutdown --------------------------------------------------------------------------------- */
@@ -589,6 +652,7 @@ static void server_start(struct server *server)
     uv_loop_t *uv = &server->loop.uv;
     log_start(server);
     trace_file_init(&server->traces, uv, &server->log, server->options);
+    departure_note_start(server->options);
     join_if_needed(server); /* A signal during the join simply ends the process. */
     for (size_t i = 0; i < ARRAY_COUNT(numbers); i++) {
         uv_signal_init(uv, &server->signals[i]);
@@ -647,6 +711,7 @@ static bool open_ports(struct server *server, bool has_peers)
 int server_run(struct options *options, const struct redis_client_options *client)
 {
     umask(077);
+    process_end_on_signals();
     signal(SIGPIPE, SIG_IGN);
     /* SIGHUP never stops the node, as in Redis. It arrives when a terminal closes, and when a
      * process group with a stopped member is orphaned. */
@@ -682,7 +747,8 @@ int server_run(struct options *options, const struct redis_client_options *clien
      * needs no peer port, unless its stored configuration shows that it is part of a cluster. */
     bool has_peers = options->members_count > 0 || options->join[0] != '\0';
     int status = 1;
-    if (open_ports(server, has_peers) && datadir_open(&server->datadir, &server->log, options) &&
+    if (open_ports(server, has_peers) && departure_discard_if_due(&server->log, options) &&
+        datadir_open(&server->datadir, &server->log, options) &&
         (has_peers || !knows_cluster(server) || peers_listen(server) == OK)) {
         disk_init(&server->disk, loop, &server->log, options, server->datadir.storage,
                   &server->datadir.file, server->datadir.shm);
@@ -691,6 +757,9 @@ int server_run(struct options *options, const struct redis_client_options *clien
         systemd_keeper_stop(&server->keeper);
         loop_run(loop);
         systemd_keeper_start(&server->keeper);
+        if (node_has_left(server->node) && has_identity(server)) {
+            departure_mark(options, node_has_handed_off(server->node));
+        }
         status = stop_status(server);
         server_finish(server);
         status = !server->restarts                   ? status

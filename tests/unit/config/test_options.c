@@ -239,6 +239,7 @@ TEST(every_key_has_its_default)
         {"peer-address-map", ""},
         {"initial-members", ""},
         {"join", ""},
+        {"rejoin-id", ""},
         {"replace", ""},
         {"cluster-name", "ringfort"},
         {"node-name", ""},
@@ -581,6 +582,8 @@ static const struct rule {
      "node-name 'n3' is not among initial-members: n1 n2"},
     {{{"initial-members", "n1@h:1,n2@h:2"}, {"node-name", "n1"}, {"peer-listen", "off"}},
      "peer-listen must not be off when initial-members names others"},
+    {{{"initial-members", "n1@h:1,n2@h:2"}, {"node-name", "n3"}, {"join", "h:3"}}, ""},
+    {{{"rejoin-id", "a"}}, "rejoin-id needs join, with the client addresses of some members"},
     {{{"initial-members", "n1@h:1"}, {"node-name", "n1"}, {"peer-listen", "off"}}, ""},
     {{{"join", "127.0.0.1:1"}, {"client-listen", "127.0.0.1:1"}},
      "join must name another node, not this one's own client-listen 127.0.0.1:1; the first node of "
