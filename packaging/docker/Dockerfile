@@ -1,4 +1,4 @@
-# Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t ringfort:2.0.0-dev .
+# Build from the root of the source tree:  docker build -f packaging/docker/Dockerfile -t ringfort .
 FROM debian:12-slim AS build
 COPY . /src
 RUN /src/dev package

@@ -130,13 +130,17 @@ class Lab:
         switch.run("ip", "address", "add", f"{NETWORK}.{SWITCH_HOST}/24", "dev", "bridge")
         switch.run("ip", "link", "set", "bridge", "up")
         for index, space in enumerate(self.spaces):
-            switch.run("ip", "link", "add", f"port{index + 1}", "type", "veth", "peer", "name", "eth0",
-                       "netns", space.path())
-            switch.run("ip", "link", "set", f"port{index + 1}", "master", "bridge", "up")
-            space.run("ip", "link", "set", "lo", "up")
-            space.run("ip", "address", "add", f"{self.address(index)}/24", "dev", "eth0")
-            space.run("ip", "link", "set", "eth0", "up")
+            self.connect(index, space)
             space.run("nft", "-f", "-", text="table inet chaos {}\n")
+
+    def connect(self, index, space):
+        """Connect a namespace to the switch, with the address of `index`."""
+        self.switch.run("ip", "link", "add", f"port{index + 1}", "type", "veth", "peer", "name", "eth0",
+                        "netns", space.path())
+        self.switch.run("ip", "link", "set", f"port{index + 1}", "master", "bridge", "up")
+        space.run("ip", "link", "set", "lo", "up")
+        space.run("ip", "address", "add", f"{self.address(index)}/24", "dev", "eth0")
+        space.run("ip", "link", "set", "eth0", "up")
 
     def apply(self, cuts):
         """Replace all cuts with `cuts`: {(from index, to index): "drop" or "reset"}."""

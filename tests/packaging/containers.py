@@ -1,8 +1,8 @@
-"""Runs the Dockerfile, the Compose file and the StatefulSet without a container runtime.
+"""Runs the Dockerfile and the Compose file without a container runtime.
 
 The last stage of the Dockerfile runs in a bare Debian root. Each container is then the file's own command in a read-only
 copy of that root, with the file's user, host names and volumes, and without capabilities. This tests everything that these
-files ask of Ringfort, but not how Docker and Kubernetes interpret them.
+files ask of Ringfort, but not how Docker interprets them. kubelet.py runs the pods of the chart in the same way.
 """
 
 import contextlib
@@ -10,22 +10,23 @@ import json
 import os
 import pathlib
 import re
-import shutil
+import shlex
 import signal
 import subprocess
 import tempfile
-import urllib.request
 
 import yaml
 
 from machines import ROOT, Machine
-from cluster import check, check_equal, read_text, run
+from cluster import check_equal, read_text, run
 from lab import Lab
 
 DOCKERFILE = (ROOT / "packaging/docker/Dockerfile").read_text().replace("\\\n", "").rpartition("\nFROM ")[2]
 USER, GROUP = map(int, re.search(r"^USER (\d+):(\d+)", DOCKERFILE, re.MULTILINE).groups())
 PASSWORD_FILE = "/etc/ringfort/secrets/password"
-UNPRIVILEGED = ["setpriv", f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups", "--bounding-set=-all", "--no-new-privs"]
+# A change of the user clears the signal by which a container ends with its parent.
+UNPRIVILEGED = ["setpriv", f"--reuid={USER}", f"--regid={GROUP}", "--clear-groups", "--bounding-set=-all", "--no-new-privs",
+                "--pdeathsig=keep"]
 
 
 def instruction(name):
@@ -38,6 +39,21 @@ def build_image(root, package):
     return root
 
 
+class Container(Machine):
+    """A command in the read-only `root`. `volumes` is a list of (directory, mount point, "ro" or "rw"), and `files` maps paths in
+    the root to their text."""
+
+    def __init__(self, root, space, log, hostname, command, environment, volumes, files):
+        self.prefix = [*UNPRIVILEGED, "env", *(f"{name}={value}" for name, value in environment.items())]
+        mounts = [f"hostname {hostname}", *(f"rm -f {path}; printf %s {shlex.quote(text)} >{path}" for path, text in files.items()),
+                  *(f"mkdir -p .{target}; mount --bind -o {mode} {source} .{target}" for source, target, mode in volumes),
+                  "mount -o remount,bind,ro ."]
+        super().__init__(space, root.script([*self.prefix, *command], mounts), log)
+
+    def command(self, *words):
+        return super().command(*self.prefix, *words)
+
+
 class Host:
     """Runs containers of one image, in which `names[i]` resolves to the address of network namespace i."""
 
@@ -46,7 +62,7 @@ class Host:
         self.lab = Lab(len(names))
         self.containers = []
         directory.mkdir()
-        (directory / "hosts").write_text("".join(f"{self.lab.address(i)} {name}\n" for i, name in enumerate(names)))
+        self.hosts = "".join(f"{self.lab.address(i)} {name}\n" for i, name in enumerate(names))
 
     def volume(self, name, user, mode):
         path = self.directory / name
@@ -55,14 +71,10 @@ class Host:
         path.chmod(mode)
         return path
 
-    def start(self, index, hostname, command, volumes):
-        """`volumes` is a list of (directory, mount point, "ro" or "rw")."""
+    def start(self, index, hostname, command, volumes, environment=None):
         directory = pathlib.Path(tempfile.mkdtemp(dir=self.directory))
-        mounts = [f"hostname {hostname}", f"mount --bind {self.directory}/hosts etc/hosts",
-                  *(f"mount --bind -o {mode} {source} .{target}" for source, target, mode in volumes),
-                  "mount -o remount,bind,ro ."]
-        script = self.image.child(directory).script([*UNPRIVILEGED, *command], mounts)
-        self.containers.append(Machine(self.lab.spaces[index], script, directory / "log"))
+        self.containers.append(Container(self.image.child(directory), self.lab.spaces[index], directory / "log", hostname, command,
+                                         environment or {}, volumes, {"etc/hosts": self.hosts}))
         return self.containers[-1]
 
     def close(self):
@@ -72,11 +84,11 @@ class Host:
 
 
 def succeeds(container, *command):
-    return subprocess.run(container.command(*UNPRIVILEGED, *command), capture_output=True, check=False).returncode == 0
+    return subprocess.run(container.command(*command), capture_output=True, check=False).returncode == 0
 
 
 def execute(container, script):
-    return run(container.command(*UNPRIVILEGED, "sh", "-ec", f"export REDISCLI_AUTH=$(cat {PASSWORD_FILE}); {script}"), 300)
+    return run(container.command("sh", "-ec", f"export REDISCLI_AUTH=$(cat {PASSWORD_FILE}); {script}"), 300)
 
 
 def stop(container):
@@ -93,14 +105,15 @@ def image_serves_with_its_default_command(image, directory):
 
 
 def compose_file_forms_a_cluster_that_survives_a_restart(image, directory):
-    services = yaml.safe_load((ROOT / "packaging/docker/compose.yaml").read_text().replace("$$", "$"))["services"]
+    services = yaml.safe_load((ROOT / "packaging/docker/compose.yaml").read_text())["services"]
     names = [name for name in services if name != "secrets"]
 
     def start(index, name):
         service = services[name]
         volumes = [(host.volume(source, USER, 0o700), target, mode)
                    for source, target, mode, *_ in (f"{volume}:rw".split(":") for volume in service["volumes"])]
-        return host.start(index, service.get("hostname", name), service["entrypoint"] + service["command"], volumes)
+        return host.start(index, service.get("hostname", name), json.loads(instruction("ENTRYPOINT")) + service["command"], volumes,
+                          service.get("environment"))
 
     with contextlib.closing(Host(image, directory / "compose", names)) as host:
         for command, reply in (("set greeting hello", "OK\n"), ("get greeting", "hello\n")):
@@ -113,68 +126,4 @@ def compose_file_forms_a_cluster_that_survives_a_restart(image, directory):
                 stop(node)
 
 
-class StatefulSet:
-    """Starts the pods of the manifest in the namespace `default`, as the kubelet would."""
-
-    def __init__(self, image, directory, pods_max):
-        documents = yaml.safe_load_all((ROOT / "packaging/kubernetes/ringfort.yaml").read_text())
-        manifest = next(document for document in documents if document["kind"] == "StatefulSet")
-        self.spec, pod = manifest["spec"], manifest["spec"]["template"]["spec"]
-        check_equal([pod["securityContext"][key] for key in ("runAsUser", "fsGroup")], [USER, GROUP], "the pod's user")
-        self.container = pod["containers"][0]
-        self.names = [f"{manifest['metadata']['name']}-{index}" for index in range(pods_max)]
-        self.host = Host(image, directory, [f"{name}.{self.spec['serviceName']}.default.svc" for name in self.names])
-        self.secrets = self.host.volume("secrets", 0, 0o2755)
-        for name in ("secret", "password"):
-            (self.secrets / name).write_text(os.urandom(16).hex())
-            (self.secrets / name).chmod(pod["volumes"][0]["secret"]["defaultMode"])
-
-    def start(self, index):
-        name = self.names[index]
-        fields = {"metadata.name": name, "metadata.namespace": "default"}
-        variables = [f"{each['name']}={fields[each['valueFrom']['fieldRef']['fieldPath']]}" for each in self.container["env"]]
-        sources = {"secrets": self.secrets, "data": self.host.volume(name, 0, 0o2775)}
-        return self.host.start(index, name, ["env", *variables, *self.container["command"], *self.container["args"]],
-                               [(sources[mount["name"]], mount["mountPath"], "ro" if mount.get("readOnly") else "rw")
-                                for mount in self.container["volumeMounts"]])
-
-    def probe(self, index, kind):
-        request = self.container[kind]["httpGet"]
-        port = next(port["containerPort"] for port in self.container["ports"] if port["name"] == request["port"])
-        try:
-            opener = urllib.request.build_opener(urllib.request.ProxyHandler({}))
-            opener.open(f"http://{self.host.lab.address(index)}:{port}{request['path']}", timeout=5).close()
-        except OSError:
-            return False
-        return True
-
-    def wait_ready(self, index, pod):
-        for kind in ("startupProbe", "livenessProbe", "readinessProbe"):
-            pod.wait(lambda: self.probe(index, kind), f"the {kind} of {self.names[index]} succeeds")
-        return pod
-
-
-def stateful_set_forms_a_cluster_and_scales_up_and_down(image, directory):
-    pods = StatefulSet(image, directory / "kubernetes", 4)
-    with contextlib.closing(pods.host):
-        running = [pods.start(index) for index in range(pods.spec["replicas"])]
-        for index, pod in enumerate(running):
-            pods.wait_ready(index, pod)
-        check_equal(execute(running[0], "redis-cli set greeting hello"), "OK\n", "SET")
-        hook = pods.container["lifecycle"]["preStop"]["exec"]["command"]
-        check(succeeds(running[1], *hook), "the preStop hook succeeds in a healthy cluster")
-        stop(running[1])
-        running[0].wait(lambda: not succeeds(running[0], *hook[:-1], "0"), "the hook waits while a pod is down")
-        check(pods.probe(0, "readinessProbe"), "the other pods stay in the Service")
-        pods.wait_ready(1, pods.start(1))
-        for _ in range(2):  # The second pod reuses the name of the first.
-            added = pods.wait_ready(3, pods.start(3))
-            check("members:4, 4 live" in execute(added, "ringfort rebalance; ringfort status --wait"), "the pod has joined")
-            check_equal(execute(added, "redis-cli get greeting"), "hello\n", "GET")
-            execute(running[0], f"ringfort leave {pods.names[3]}")
-            check_equal(added.process.wait(60), 0, "the exit status of the pod that has left")
-            shutil.rmtree(pods.host.directory / pods.names[3])
-
-
-CLAIMS = [image_serves_with_its_default_command, compose_file_forms_a_cluster_that_survives_a_restart,
-          stateful_set_forms_a_cluster_and_scales_up_and_down]
+CLAIMS = [image_serves_with_its_default_command, compose_file_forms_a_cluster_that_survives_a_restart]

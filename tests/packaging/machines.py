@@ -25,7 +25,9 @@ class Machine:
         with open(log, "ab") as file:
             self.process = subprocess.Popen([*space.prefix(), *ISOLATED, boot], stdin=subprocess.DEVNULL, stdout=file,
                                             stderr=file)
-        self.pid = int(self.wait(lambda: read_text(f"/proc/{self.process.pid}/task/{self.process.pid}/children"), "it starts"))
+        children = f"/proc/{self.process.pid}/task/{self.process.pid}/children"
+        wait_until(lambda: self.process.poll() is not None or read_text(children), "a machine starts", 180)
+        self.pid = int(read_text(children) or 0) or None  # None if the machine has already stopped.
 
     def wait(self, condition, what):
         """Like wait_until, but fail at once if the machine has stopped."""

@@ -84,7 +84,7 @@ STEPS = [
     Step("tsan", "The tests with threads, under ThreadSanitizer",
          f"./dev build tsan ringfort store_dump store_corrupt {THREADED_UNITS} && ctest --preset tsan -j 2 -R '^({THREADED_TESTS})$'", 6,
          summary=r"\d+ tests failed out of \d+$", failure=r"^\s+\d+ - \w+ \(.*"),
-    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 5, summary=TOTALS),
+    Step("chart", "The Helm chart, with Kubernetes's API server and controllers", "./dev chart", 7, summary=TOTALS),
     Step("platform/debian-13", "The build, the short suite and the crash tests on Debian 13", "./dev platform debian-13", 10,
          summary=TOTALS),
     Step("platform/rocksdb-11", "The same with RocksDB 11", "./dev platform rocksdb-11", 7, summary=TOTALS),

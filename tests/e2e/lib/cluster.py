@@ -145,11 +145,11 @@ class Reader:
 class Connection(Reader):
     """RESP2 over one socket, with TLS if `tls` is an ssl.SSLContext."""
 
-    def __init__(self, port, timeout=10, tls=None):
-        self.socket = socket.create_connection(("127.0.0.1", port), timeout)
+    def __init__(self, port, timeout=10, tls=None, host="127.0.0.1"):
+        self.socket = socket.create_connection((host, port), timeout)
         self.socket.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
         if tls is not None:
-            self.socket = tls.wrap_socket(self.socket, server_hostname="127.0.0.1")
+            self.socket = tls.wrap_socket(self.socket, server_hostname=host)
         self.file = self.socket.makefile("rb", 256 * 1024)
 
     def __enter__(self):

@@ -1,0 +1,110 @@
+{{/* The name of the StatefulSet and of the Service for applications. */}}
+{{- define "ringfort.name" -}}
+{{ contains "ringfort" .Release.Name | ternary .Release.Name (printf "%s-ringfort" .Release.Name) }}
+{{- end }}
+
+{{/* The domain in which each pod has its host name. */}}
+{{- define "ringfort.domain" -}}
+{{ include "ringfort.name" . }}-nodes.{{ .Release.Namespace }}.svc.{{ .Values.clusterDomain }}
+{{- end }}
+
+{{/* The host name for applications, which is also the name that the certificate must have. */}}
+{{- define "ringfort.host" -}}
+{{ include "ringfort.name" . }}.{{ .Release.Namespace }}.svc
+{{- end }}
+
+{{- define "ringfort.secret" -}}
+{{ .Values.existingSecret | default (include "ringfort.name" .) }}
+{{- end }}
+
+{{/* The names of all members, separated by commas. */}}
+{{- define "ringfort.members" -}}
+{{- $names := list }}
+{{- range $pod := until (int .Values.replicas) }}
+  {{- range $member := until (int $.Values.instances) }}
+    {{- $names = append $names (printf "%s-%d%s" (include "ringfort.name" $) $pod (eq $member 0 | ternary "" (printf "+%d" $member))) }}
+  {{- end }}
+{{- end }}
+{{- join "," $names }}
+{{- end }}
+
+{{/* Not empty if the HTTP port has TLS. It has none if clients need certificates, because the kubelet has none. */}}
+{{- define "ringfort.https" -}}
+{{ if and .Values.tls.secretName (not .Values.tls.authClients) }}yes{{ end }}
+{{- end }}
+
+{{- define "ringfort.releaseLabels" -}}
+app.kubernetes.io/name: ringfort
+app.kubernetes.io/instance: {{ .Release.Name | quote }}
+{{- end }}
+
+{{- define "ringfort.labels" -}}
+{{ include "ringfort.releaseLabels" . }}
+app.kubernetes.io/managed-by: {{ .Release.Service }}
+{{- end }}
+
+{{/* The labels that select the nodes, and not the pods of jobs. */}}
+{{- define "ringfort.nodeLabels" -}}
+{{ include "ringfort.releaseLabels" . }}
+app.kubernetes.io/component: node
+{{- end }}
+
+{{/* The fields that all pods have. */}}
+{{- define "ringfort.pod" -}}
+automountServiceAccountToken: false
+enableServiceLinks: false
+securityContext: {{ toJson .Values.podSecurityContext }}
+{{- with .Values.image.pullSecrets }}
+imagePullSecrets:
+  {{- range . }}
+  - name: {{ . }}
+  {{- end }}
+{{- end }}
+{{- with .Values.nodeSelector }}
+nodeSelector: {{ toJson . }}
+{{- end }}
+{{- with .Values.tolerations }}
+tolerations: {{ toJson . }}
+{{- end }}
+{{- end }}
+
+{{/* The fields that all containers have. */}}
+{{- define "ringfort.container" -}}
+image: "{{ .Values.image.repository }}:{{ .Values.image.tag }}"
+imagePullPolicy: {{ .Values.image.pullPolicy }}
+terminationMessagePolicy: FallbackToLogsOnError
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
+{{- end }}
+
+{{/* The variables with which a job logs in. */}}
+{{- define "ringfort.clientEnv" -}}
+- name: RINGFORT_PASSWORD
+  valueFrom:
+    secretKeyRef: {name: {{ include "ringfort.secret" . }}, key: password, optional: true}
+{{ include "ringfort.tlsEnv" . }}
+{{- end }}
+
+{{/* The variables with which a subcommand or a joining node uses TLS, the mount that they need, and its volume. */}}
+{{- define "ringfort.tlsEnv" -}}
+{{- if .Values.tls.secretName -}}
+- {name: RINGFORT_SNI, value: {{ include "ringfort.host" . }}}
+{{- with .Values.tls.caKey }}
+- {name: RINGFORT_CACERT, value: /etc/ringfort/tls/{{ . }}}
+{{- end }}
+{{- if .Values.tls.authClients }}
+- {name: RINGFORT_CERT, value: /etc/ringfort/tls/tls.crt}
+- {name: RINGFORT_KEY, value: /etc/ringfort/tls/tls.key}
+{{- end }}
+{{- end }}
+{{- end }}
+
+{{- define "ringfort.tlsMount" -}}
+{{ if .Values.tls.secretName }}- {name: tls, mountPath: /etc/ringfort/tls, readOnly: true}{{ end }}
+{{- end }}
+
+{{- define "ringfort.tlsVolume" -}}
+{{ with .Values.tls.secretName }}- {name: tls, secret: {secretName: {{ . }}, defaultMode: 0440}}{{ end }}
+{{- end }}

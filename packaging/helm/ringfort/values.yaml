@@ -1,0 +1,104 @@
+# The settings of a Ringfort cluster. The guide is docs/operating/kubernetes.md.
+
+# The number of pods. Change it only with `helm upgrade`, which lets the last pods leave the cluster before it deletes them.
+replicas: 3
+# The number of members in each pod. Use one for every two cores.
+instances: 1
+
+image:
+  # Build the image from packaging/docker/Dockerfile, and push it to your registry.
+  repository: ringfort
+  tag: latest
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+# Any options of docs/reference/configuration.md, such as {partitions: 256, log-format: json}.
+config: {}
+
+# A Secret with the keys `password` (for clients) and `secret` (between the nodes). By default, the chart generates one.
+existingSecret: ""
+
+# A node sizes its caches and buffers by the memory limit.
+resources:
+  requests: {cpu: 1, memory: 2Gi}
+  limits: {memory: 2Gi}
+
+# The volume of each pod. Kubernetes does not let an upgrade change these.
+storage:
+  size: 20Gi
+  className: ""  # The default is the cluster's default class.
+
+zones:
+  # Spread the pods evenly over the zones, and the replicas of each key too.
+  enabled: false
+  # The label in which a pod finds its zone. Kubernetes 1.35 and later need no setting.
+  podLabel: ""
+
+# Whether two pods must be on different machines: required, preferred or none.
+antiAffinity: required
+nodeSelector: {}
+tolerations: []
+topologySpreadConstraints: []
+priorityClassName: ""
+podLabels: {}
+podAnnotations: {}
+# Further volumes of the nodes, as for the options users-file and accept-secret-file.
+extraVolumes: []
+extraVolumeMounts: []
+
+tls:
+  # A Secret with tls.crt and tls.key, which turns on TLS for clients. The certificate must be valid for NAME.NAMESPACE.svc.
+  secretName: ""
+  # The key in that Secret with the authority's certificate. If it is empty, the system's authorities are trusted.
+  caKey: ca.crt
+  # Whether clients must present a certificate from that authority too.
+  authClients: false
+
+service:
+  type: ClusterIP
+  annotations: {}
+clusterDomain: cluster.local
+
+# How long a pod that is told to stop waits until every partition can spare it.
+restartWaitSeconds: 300
+
+scaleDown:
+  # Allow fewer pods than the replication factor n.
+  force: false
+
+backup:
+  # s3://BUCKET/PATH, rclone:REMOTE:PATH, or a directory below /backup. A location turns the backup on.
+  location: ""
+  # An existing PersistentVolumeClaim to mount at /backup.
+  claimName: ""
+  # Each run adds a snapshot, which is usually an increment. An empty schedule suspends the job.
+  schedule: "0 * * * *"
+  verifySchedule: "30 3 * * 0"
+  retain: 7d
+  # A Secret with environment variables for the object store, such as AWS_ACCESS_KEY_ID.
+  envSecretName: ""
+  # A Secret with the output of age-keygen in the key `key`, which turns on encryption.
+  keySecretName: ""
+  # An existing service account, for a role that has access to the object store.
+  serviceAccountName: ""
+  # Further arguments of the restore job, such as [--at, "2026-01-31T12:00:00Z"].
+  restoreArgs: []
+  resources:
+    requests: {cpu: 500m, memory: 512Mi}
+
+# Objects for the Prometheus Operator.
+monitoring:
+  podMonitor: false
+  # The rules cover all clusters that a Prometheus scrapes, so enable them in only one release.
+  rules: false
+  # The labels by which your Prometheus selects these objects.
+  labels: {}
+  interval: 15s
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 10001
+  runAsGroup: 10001
+  fsGroup: 10001
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
