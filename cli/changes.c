@@ -159,7 +159,7 @@ static bool consume(struct changes *changes)
            is_done;
 }
 
-static bool delete (struct changes *changes)
+static bool delete(struct changes *changes)
 {
     bool has_existed;
 

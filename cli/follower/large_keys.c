@@ -122,7 +122,7 @@ size_t large_keys_count(const struct large_keys *large)
 
 /* ---- A round ---- */
 
-static void delete (struct loader *loader, unsigned database, struct bytes name)
+static void delete(struct loader *loader, unsigned database, struct bytes name)
 {
     const struct bytes argv[] = {BYTES_LITERAL("UNLINK"), name};
 

@@ -24,8 +24,8 @@ static const char *hex_of(struct clients *clients, const uint8_t *id, size_t siz
     struct buf text = arena_buf(&clients->arena, 2 * size + 1);
 
     for (size_t i = 0; i < size; i++) {
-        buf_put_u8(&text, (uint8_t) "0123456789abcdef"[id[i] >> 4]);
-        buf_put_u8(&text, (uint8_t) "0123456789abcdef"[id[i] & 15]);
+        buf_put_u8(&text, (uint8_t)"0123456789abcdef"[id[i] >> 4]);
+        buf_put_u8(&text, (uint8_t)"0123456789abcdef"[id[i] & 15]);
     }
     buf_put_u8(&text, 0);
     return (const char *)text.data;

@@ -2,7 +2,7 @@
 #include "redis/rdb/crc64.h"
 
 /* A CRC is linear, so the table entry of a byte is the XOR of the entries of its bits. */
-#define BIT(i, bit, entry) (((uint64_t)(i) >> (bit)&1) * UINT64_C(entry))
+#define BIT(i, bit, entry) (((uint64_t)(i) >> (bit) & 1) * UINT64_C(entry))
 #define ENTRY(i)                                                                                   \
     (BIT(i, 0, 0x7ad870c830358979) ^ BIT(i, 1, 0xf5b0e190606b12f2) ^                               \
      BIT(i, 2, 0xc038e5739841b68f) ^ BIT(i, 3, 0xab28ecb46814fe75) ^                               \

@@ -147,10 +147,7 @@ static void corpus_release(struct corpus *corpus)
 
 /* ---- Mutating ---- */
 
-#define WORD(text)                                                                                 \
-    {                                                                                              \
-        (const uint8_t *)(text), sizeof(text) - 1                                                  \
-    }
+#define WORD(text) {(const uint8_t *)(text), sizeof(text) - 1}
 
 /* Of all grammars: RESP, msgpack, varints, configuration. */
 static const struct bytes WORDS[] = {

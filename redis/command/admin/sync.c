@@ -166,7 +166,7 @@ static void write_with_mark(struct transfer *transfer)
 
     io->random(io->context, mark, sizeof(mark));
     for (size_t i = 0; i < sizeof(mark); i++) {
-        mark[i] = (uint8_t) "0123456789abcdef"[mark[i] & 15];
+        mark[i] = (uint8_t)"0123456789abcdef"[mark[i] & 15];
     }
     transfer->has_begun = true;
     buf_printf(&transfer->output, "$EOF:%.*s\r\n", MARK_SIZE, (const char *)mark);

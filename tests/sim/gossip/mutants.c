@@ -42,10 +42,7 @@ static const struct {
     enum mutant mutant;
     const char *name, *test;
 } MUTANTS[] = {
-#define MUTANT_AGAINST(name, test)                                                                 \
-    {                                                                                              \
-        MUTANT_##name, #name, #test                                                                \
-    }
+#define MUTANT_AGAINST(name, test) {MUTANT_##name, #name, #test}
     MUTANT_AGAINST(gossip_single_report, one_accuser_never_kills_among_three_members),
     MUTANT_AGAINST(gossip_no_indirect, a_cut_between_two_members_is_bridged_by_others),
     MUTANT_AGAINST(gossip_no_refutation, a_paused_node_accuses_no_member_and_refutes_at_once),

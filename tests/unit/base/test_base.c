@@ -105,7 +105,7 @@ TEST(every_error_has_a_text_of_its_own)
 TEST(no_mutant_is_enabled_in_a_normal_build)
 {
 #define X(name, guarantee, guard) ck_assert(!MUTANT(name));
-    MUTANT_LIST(X)
+    MUTANT_LIST(X);
 #undef X
 }
 

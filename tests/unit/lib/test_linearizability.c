@@ -52,29 +52,20 @@ void lin_explain_mutated(const struct lin_op *ops, size_t count, struct buf *out
 #undef lin_explain
 
 /* SET, GET, DEL, GETSET; unknown SET and DEL; SET that expires. */
-#define S(v, from, to)                                                                             \
-    {                                                                                              \
-        .kind = LIN_SET, .value = (v), .invoke = (from), .ret = (to)                               \
-    }
-#define G(v, from, to)                                                                             \
-    {                                                                                              \
-        .kind = LIN_GET, .result = (v), .invoke = (from), .ret = (to)                              \
-    }
-#define D(n, from, to)                                                                             \
-    {                                                                                              \
-        .kind = LIN_DEL, .result = (n), .invoke = (from), .ret = (to)                              \
-    }
+#define S(v, from, to) {.kind = LIN_SET, .value = (v), .invoke = (from), .ret = (to)}
+#define G(v, from, to) {.kind = LIN_GET, .result = (v), .invoke = (from), .ret = (to)}
+#define D(n, from, to) {.kind = LIN_DEL, .result = (n), .invoke = (from), .ret = (to)}
 #define GS(v, old, from, to)                                                                       \
-    {                                                                                              \
-        .kind = LIN_GETSET, .value = (v), .result = (old), .invoke = (from), .ret = (to)           \
-    }
+    {.kind = LIN_GETSET, .value = (v), .result = (old), .invoke = (from), .ret = (to)}
 #define US(v, from) S(v, from, LIN_NEVER)
 #define UD(from) D(0, from, LIN_NEVER)
 #define SE(v, from, to, early, late)                                                               \
-    {                                                                                              \
-        .kind = LIN_SET, .value = (v), .invoke = (from), .ret = (to),                              \
-        .expire_not_before = (early), .expire_not_after = (late)                                   \
-    }
+    {.kind = LIN_SET,                                                                              \
+     .value = (v),                                                                                 \
+     .invoke = (from),                                                                             \
+     .ret = (to),                                                                                  \
+     .expire_not_before = (early),                                                                 \
+     .expire_not_after = (late)}
 
 enum { OPS_MAX = 7, EXPIRIES_MAX = 4, ITEMS_MAX = OPS_MAX + EXPIRIES_MAX };
 

@@ -409,7 +409,7 @@ static void go_on_without(struct configuration *now, struct change_request reque
             reports[p] = (struct change_report){
                 .joined = 0xff, .drained = configured_set_has(replicas, dead) ? 0 : 0xffff};
             for (unsigned i = 0; i < replicas->count; i++) {
-                reports[p].joined &= (uint8_t) ~((replicas->members[i] == dead) << i);
+                reports[p].joined &= (uint8_t)~((replicas->members[i] == dead) << i);
             }
         }
         if (!change_next(now, &facts, &request, &next)) {

@@ -43,8 +43,7 @@ static void for_each_tally(void (*check)(struct tally tally))
             uint32_t new = (1U << count) - 1, all = new | old;
             for (unsigned a = 1; a <= count && (all & (all + 1)) == 0; a++) {
                 for (unsigned b = old != 0; b <= size_of(old); b++) {
-                    check(
-                        (struct tally){{(uint16_t) new, (uint16_t)old}, {(uint8_t)a, (uint8_t)b}});
+                    check((struct tally){{(uint16_t)new, (uint16_t)old}, {(uint8_t)a, (uint8_t)b}});
                 }
             }
         }

@@ -965,10 +965,7 @@ static const struct scenario {
     void (*play)(void);
     const char *name;
 } SCENARIOS[] = {
-#define ROW(mutant, play)                                                                          \
-    {                                                                                              \
-        MUTANT_##mutant, play, #play " / " #mutant                                                 \
-    }
+#define ROW(mutant, play) {MUTANT_##mutant, play, #play " / " #mutant}
     ROW(txn_no_locks, two_updates_meet),
     ROW(txn_reads_not_locked, a_transaction_overtakes_a_read),
     ROW(txn_any_reads_share, two_readers_straddle_a_set),

@@ -34,7 +34,7 @@ static const char *edit_of(const char *line, enum value_type type, struct bytes 
         ck_assert(edit.changes_count == 0 && !edit.replaces);
     }
     for (uint32_t i = 0; i < edit.changes_count; i++) {
-        buf_put_u8(&world->text, (uint8_t) "=-+"[edit.changes[i].kind]);
+        buf_put_u8(&world->text, (uint8_t)"=-+"[edit.changes[i].kind]);
         buf_put_bytes(&world->text, edit.changes[i].element.name);
         buf_put_bytes(&world->text, edit.changes[i].element.value);
     }
