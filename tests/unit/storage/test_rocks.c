@@ -18,6 +18,7 @@
 #include "base/prefix_filter.h"
 #include "base/prng.h"
 #include "storage/memory.h"
+#include "storage/rocks_failure.h"
 #include "tests/lib/harnesses/storage_contract.h"
 #include "tests/lib/unit.h"
 
@@ -883,6 +884,20 @@ START_TEST(sync_and_scan_run_beside_commits)
 }
 END_TEST
 
+/* A RocksDB without assertions answers so after a flush has failed to sync the WAL. The node
+ * restarts on a full disk only if the message admits that it lacks the cause. */
+START_TEST(failure_of_an_earlier_write_has_an_unknown_cause)
+{
+    struct rocks_failures failures = {0};
+    char *status = NULL; /* The callee frees it with the C library. */
+
+    ck_assert_int_gt(asprintf(&status, "IO error: Writer has previous error."), 0);
+    ck_assert_int_eq(rocks_failure_on_write(&failures, "sync", status), ERR_IO);
+    ck_assert(rocks_failure_is_fatal(&failures));
+    ck_assert_ptr_nonnull(strstr(rocks_failure_message(&failures), ROCKS_CAUSE_UNKNOWN));
+}
+END_TEST
+
 int main(void)
 {
     Suite *suite = suite_create("rocks");
@@ -914,6 +929,7 @@ int main(void)
     tcase_add_test(rest, corrupt_store_is_refused_and_left_unchanged);
     tcase_add_test(rest, second_opening_is_refused_with_the_pid_of_the_first);
     tcase_add_test(rest, no_write_succeeds_after_a_failed_one);
+    tcase_add_test(rest, failure_of_an_earlier_write_has_an_unknown_cause);
     tcase_add_test(rest, kill_loses_no_synced_batch_and_tears_none);
     tcase_add_test(rest, sync_and_scan_run_beside_commits);
     SRunner *runner = srunner_create(suite);
