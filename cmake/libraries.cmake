@@ -1,4 +1,5 @@
 # Find the third-party libraries. packages.txt lists their Debian packages and their purpose.
+# A shared library replaces a static one that the distribution does not ship.
 find_package(PkgConfig REQUIRED)
 find_package(OpenSSL REQUIRED)
 find_package(Threads REQUIRED)
@@ -12,11 +13,11 @@ pkg_check_modules(CHECK REQUIRED IMPORTED_TARGET check)
 pkg_check_modules(JANSSON IMPORTED_TARGET jansson) # Optional: only one test needs it.
 find_path(MSGPACK_INCLUDE msgpack.h REQUIRED)
 find_library(MSGPACK_LIBRARY NAMES msgpackc msgpack-c REQUIRED)
-find_library(ZSTD_LIBRARY NAMES libzstd.a REQUIRED)
+find_library(ZSTD_LIBRARY NAMES libzstd.a zstd REQUIRED)
 
 # The shipped program uses jemalloc (node/io/memory_budget.c). Sanitizers bring their own allocator.
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize")
-  find_library(JEMALLOC NAMES libjemalloc_pic.a REQUIRED)
+  find_library(JEMALLOC NAMES libjemalloc_pic.a jemalloc REQUIRED)
   set(ALLOCATOR "$<LINK_LIBRARY:WHOLE_ARCHIVE,${JEMALLOC}>")
 endif()
 
@@ -32,7 +33,7 @@ if(CMAKE_C_FLAGS MATCHES "-fsanitize=thread")
   target_link_libraries(rocksdb_static INTERFACE ${ROCKS_shared})
 else()
   foreach(name rocksdb snappy lz4 zstd bz2 z)
-    find_library(ROCKS_${name} NAMES lib${name}.a REQUIRED)
+    find_library(ROCKS_${name} NAMES lib${name}.a ${name} REQUIRED)
   endforeach()
   if(ROCKSDB_PREFIX)
     set(ROCKS_rocksdb ${ROCKSDB_PREFIX}/lib/librocksdb.a)
@@ -41,6 +42,9 @@ else()
     if(NOT EXISTS ${ROCKS_rocksdb} OR NOT CXX_LIBRARY)
       message(FATAL_ERROR "${ROCKSDB_PREFIX} lacks librocksdb.a or libstdc++.a")
     endif()
+    # Its assembler marks `push SYMBOL@GOTPCREL` as relaxable. GNU ld 2.40 takes that instruction for an
+    # indirect call, and rewrites it into a call of the data, on which a compaction crashes.
+    target_link_options(rocksdb_static INTERFACE LINKER:--no-relax)
     # Only RocksDB's headers come from there, and not those of the other libraries.
     file(MAKE_DIRECTORY ${CMAKE_BINARY_DIR}/conda)
     file(CREATE_LINK ${ROCKSDB_PREFIX}/include/rocksdb ${CMAKE_BINARY_DIR}/conda/rocksdb SYMBOLIC)

@@ -174,7 +174,7 @@ class Machine:
 
     def start(self, is_watched=True):
         self.spawn(is_watched)
-        check(self.wait_serving(), f"the node does not start:\n{tail(self.log)}")
+        check(self.wait_serving(), f"the node does not start (status {self.process.returncode}):\n{tail(self.log)}")
 
     def kill(self):
         """Kill the node between two disk operations."""
@@ -268,7 +268,7 @@ class Rig:
         except Broken as broken:
             raise Broken(f"{what}: {broken}") from None
         if not is_there:
-            raise Broken(f"{what}: the node does not start:\n{tail(machine.log)}")
+            raise Broken(f"{what}: the node does not start (status {machine.process.returncode}):\n{tail(machine.log)}")
         read_all(machine, truth, position, what)
         machine.stop()
         machine.check_calm(what)
