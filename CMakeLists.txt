@@ -11,14 +11,23 @@ if(CCACHE)
   set(CMAKE_C_COMPILER_LAUNCHER ${CCACHE})
 endif()
 
+# Warnings are errors only with the compilers of Debian 12 and 13, which the tests use. A new warning of
+# another compiler must not stop a user's build.
+if(CMAKE_C_COMPILER_ID STREQUAL "GNU" AND CMAKE_C_COMPILER_VERSION MATCHES "^(12|14)[.]2[.]")
+  set(WERROR -Werror)
+endif()
 add_compile_options(-Wall -Wextra -Wpedantic -Wconversion -Wshadow -Wstrict-prototypes
-                    -Wmissing-prototypes -Wvla -Werror -fno-omit-frame-pointer
+                    -Wmissing-prototypes -Wvla ${WERROR} -fno-omit-frame-pointer
                     -fmacro-prefix-map=${CMAKE_SOURCE_DIR}/=)
 if(CMAKE_C_COMPILER_ID STREQUAL "GNU")
   add_compile_options(-Wimplicit-fallthrough=5 -Wno-format-truncation)
 else()
-  # Clang builds only the fuzzers, so its additional warnings are not errors.
-  add_compile_options(-Wimplicit-fallthrough -Wno-error)
+  add_compile_options(-Wimplicit-fallthrough)
+endif()
+# gold links the many test programs faster. It is optional, because Debian 13 no longer installs it.
+find_program(GOLD ld.gold)
+if(GOLD AND CMAKE_C_FLAGS MATCHES "-fsanitize=address")
+  add_link_options(-fuse-ld=gold)
 endif()
 add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}-dev" _GNU_SOURCE)
 include_directories(${CMAKE_SOURCE_DIR})

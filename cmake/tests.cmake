@@ -223,6 +223,7 @@ endforeach()
 # `./dev test NAME` builds the targets that the test's command and its REQUIRED_FILES name.
 add_test(NAME select_tests COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/select_tests_test.py ${CMAKE_BINARY_DIR})
 
+add_test(NAME packages COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/cmake/packages_test.py)
 add_test(NAME qualify COMMAND ${MODEL_PYTHON} -B ${CMAKE_SOURCE_DIR}/tests/qualify/qualify_test.py)
 
 # Checks of the source tree and the documents, each with a negative test.

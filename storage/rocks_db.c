@@ -20,7 +20,7 @@ enum {
     RECOVERY_POINT_IN_TIME = 2, /* rocksdb::WALRecoveryMode. */
     CHECKSUM_XXH3 = 4,          /* rocksdb::ChecksumType. */
     INFO_LOG_WARN = 2,          /* rocksdb::InfoLogLevel. */
-    TABLE_FORMAT = 5,
+    TABLE_FORMAT = 5,           /* The latest that RocksDB 7.8 reads, so that stores can move. */
     BLOOM_BITS_PER_KEY = 12, /* A lookup tests a dozen files, and each errs for one key in 250. */
     METADATA_BLOCK_SIZE = 16 * 1024,
     LAST_LEVEL = 6,

@@ -1,5 +1,6 @@
 """Debian root file systems as stacks of overlay layers, and the commands that run inside them. Needs root."""
 
+import platform
 import shlex
 import shutil
 import subprocess
@@ -49,12 +50,14 @@ class Root:
         return result.stdout
 
 
-def bare_debian(directory):
-    """Create a Debian 12 root with only APT and the essential packages, unless it exists. Return its path."""
+def bare_debian(directory, release=None):
+    """Create a Debian root with only APT and the essential packages, unless it exists. Return its path. The default release is
+    this machine's, whose libraries a package built here needs."""
     if not directory.exists():
+        release = release or platform.freedesktop_os_release()["VERSION_CODENAME"]
         partial = directory.with_suffix(".partial")
         shutil.rmtree(partial, ignore_errors=True)
-        subprocess.run(["mmdebstrap", "--quiet", "--variant=apt", "bookworm", partial], check=True)
+        subprocess.run(["mmdebstrap", "--quiet", "--variant=apt", release, partial], check=True)
         partial.rename(directory)
     for name in ("etc/hosts", "etc/resolv.conf"):
         shutil.copyfile(f"/{name}", directory / name)

@@ -1,0 +1,176 @@
+#!/usr/bin/python3 -B
+"""Runs a newcomer's commands and the crash campaign on another platform: `./dev platform NAME`.
+
+debian-13 is a bare root, into which every run installs the packages again. It needs root and a Debian mirror.
+rocksdb-11 is this machine with conda-forge's RocksDB. It needs micromamba. Both need the ports of `./dev run`.
+
+The commands run in a copy of the source tree, build/platform/NAME. Its builds are kept, so the next run compiles only
+what has changed, and resumes the crash campaign.
+"""
+
+import argparse
+import contextlib
+import functools
+import os
+import pathlib
+import random
+import re
+import shutil
+import subprocess
+import tempfile
+import time
+
+from machines import ISOLATED, ROOT
+from cluster import END_WITH_PARENT, Cluster, Failed, check, check_equal, main, read_text, run
+from roots import Root, bare_debian
+
+KEPT = ROOT / "build/platform"
+FIRST_CLUSTER = """
+    : >build/demo.log
+    {run} >build/demo.log &
+    trap 'kill $! 2>/dev/null || true; cat build/demo.log' EXIT
+    until grep -q 'Ctrl-C stops all nodes' build/demo.log; do kill -0 $!; sleep 0.2; done
+    test "$(redis-cli -p 7001 set greeting hello)" = OK
+    test "$(redis-cli -p 7002 get greeting)" = hello
+    kill $!
+    wait $!"""
+KEYS = 20000
+WRITES = 15000  # Between two moves. They fill several memtables, and leave a part in the write-ahead log.
+
+
+class Debian13:
+    flag = ""
+    rocksdb_major = "9"
+
+    def __init__(self, tree, scratch):
+        check(os.geteuid() == 0, "debian-13 needs root, to mount file systems")
+        self.tree = tree
+        self.root = Root(scratch, [bare_debian(KEPT / "trixie", "trixie")])
+
+    def shell(self, text):
+        """Return the command that runs a shell script in the source tree."""
+        (KEPT / "ccache").mkdir(exist_ok=True)
+        mounts = ["mkdir -p ringfort root/.cache/ccache", f"mount --bind {self.tree} ringfort",
+                  f"mount --bind {KEPT}/ccache root/.cache/ccache"]
+        return [*ISOLATED, self.root.script(["sh", "-ec", f"export HOME=/root; cd /ringfort\n{text}"], mounts)]
+
+    def program(self):
+        """Return the command that runs this platform's program among this machine's files, with the root's libraries."""
+        layers = ":".join(f"{layer}/usr" for layer in (self.root.upper, *self.root.lower))
+        return ["unshare", "--mount", "sh", "-ec", f'mount -t overlay -o lowerdir={layers} overlay /usr; exec "$0" "$@"',
+                f"{self.tree}/build/release/ringfort"]
+
+
+class RocksDB11:
+    flag = " --rocksdb11"
+    rocksdb_major = "11"
+
+    def __init__(self, tree, _):
+        self.tree = tree
+
+    def shell(self, text):
+        return [*END_WITH_PARENT, "env", "--chdir", self.tree, "sh", "-ec", text]
+
+    def program(self):
+        return [f"{self.tree}/build/release/ringfort"]
+
+
+PLATFORMS = {"debian-13": Debian13, "rocksdb-11": RocksDB11}
+
+
+def copy_sources(tree):
+    """Replace everything in `tree` except build/ by the files that Git does not ignore. They keep their times."""
+    (tree / "build").mkdir(parents=True, exist_ok=True)
+    run(["find", tree, "-mindepth", "1", "-maxdepth", "1", "!", "-name", "build", "-exec", "rm", "-r", "{}", "+"])
+    for name in run(["git", "-C", ROOT, "ls-files", "--cached", "--others", "--exclude-standard"]).splitlines():
+        (tree / name).parent.mkdir(parents=True, exist_ok=True)
+        with contextlib.suppress(FileNotFoundError):  # The file has been deleted since the last commit.
+            shutil.copy2(ROOT / name, tree / name, follow_symlinks=False)
+
+
+def execute(platform, text):
+    status = subprocess.run(platform.shell(text), stdin=subprocess.DEVNULL, check=False).returncode
+    check(status == 0, f"exit status {status}")
+
+
+def rocksdb_version(node):
+    """Return the version of RocksDB that has last opened the node's store."""
+    newest = max(pathlib.Path(node.directory, "store").glob("OPTIONS-*"))
+    return re.search(r"rocksdb_version=(\S+)", read_text(newest))[1]
+
+
+def write_some(node, expected):
+    commands = []
+    for number in random.sample(range(KEYS), WRITES):
+        expected[number] = random.randbytes(50) * random.randrange(1, 9) if number % 7 != random.randrange(7) else None
+        commands.append(("SET", f"key:{number}", expected[number]) if expected[number] else ("DEL", f"key:{number}"))
+    with node.connect(60) as connection:
+        for first in range(0, WRITES, 1000):
+            check(set(connection.pipeline(commands[first:first + 1000])) <= {"OK", 0, 1}, "the writes succeed")
+
+
+def store_moves_both_ways(platform, ours):
+    """Each build reads the other's table files, MANIFEST and write-ahead log, after a kill and after a clean stop. There is one
+    node, so that no replica can make up for a loss."""
+    expected = [None] * KEYS
+    with Cluster(ours, nodes=1, options={"write-buffer-bytes": "1mb", "request-timeout-ms": 30000}) as cluster:
+        node = cluster[0]
+        for stop, program in [(stop, program) for stop in (node.kill, node.terminate) for program in (platform.program(), [ours])]:
+            write_some(node, expected)
+            if stop == node.terminate:
+                run([ours, "compact", "-p", str(node.port)], 300)  # The last level has another kind of filter.
+            before = rocksdb_version(node)
+            stop()
+            node.launch([*program, "server", "-c", node.configuration])
+            node.wait_serving()
+            print(f"   {stop.__name__} under RocksDB {before}, start under {rocksdb_version(node)}", flush=True)
+            check(program == [ours] or rocksdb_version(node).split(".")[0] == platform.rocksdb_major, "the version of RocksDB")
+            with node.connect(60) as connection:
+                for first in range(0, KEYS, 1000):
+                    check_equal(connection.pipeline([("GET", f"key:{number}") for number in range(first, first + 1000)]),
+                                expected[first:first + 1000], f"the values from key:{first} on")
+
+
+def steps_of(platform, given):
+    """Return {name: (title, function)}, in the order in which they run."""
+    def step(subcommand, arguments="", script="{run}"):
+        command = f"./dev {subcommand}{platform.flag} {arguments}".strip()
+        return command, functools.partial(execute, platform, script.format(run=command))
+
+    return {"run": step("run", script=FIRST_CLUSTER), "test": step("test"), "crash": step("crash"),
+            "campaign": step("crash", f"--minutes {given.minutes:g}"),
+            "move": ("a store moves between the builds", functools.partial(store_moves_both_ways, platform, given.ringfort))}
+
+
+def body():
+    parser = argparse.ArgumentParser(prog="./dev platform", description=__doc__, formatter_class=argparse.RawDescriptionHelpFormatter)
+    parser.add_argument("ringfort", type=os.path.abspath, help=argparse.SUPPRESS)
+    parser.add_argument("name", choices=PLATFORMS)
+    parser.add_argument("--minutes", type=float, default=2, help="the length of the crash campaign (default 2)")
+    parser.add_argument("--only", nargs="+", choices=("test", "crash", "campaign", "move"), help="the steps after ./dev run")
+    given = parser.parse_args()
+    os.umask(0o022)
+    copy_sources(KEPT / given.name)
+    passed = failed = 0
+    with tempfile.TemporaryDirectory(prefix="root-", dir=KEPT) as scratch:
+        platform = PLATFORMS[given.name](KEPT / given.name, pathlib.Path(scratch))
+        for name, (title, function) in steps_of(platform, given).items():
+            if given.only and name not in ("run", *given.only):
+                continue
+            print(f"== {given.name}: {title}", flush=True)
+            begin = time.monotonic()
+            try:
+                function()
+                passed += 1
+                print(f"ok {given.name}: {title} ({time.monotonic() - begin:.0f} s)", flush=True)
+            except (Failed, OSError, subprocess.SubprocessError) as problem:
+                failed += 1
+                print(f"FAILED {given.name}: {title}: {problem}", flush=True)
+                if name == "run":
+                    break  # The other steps need the program.
+    print(f"{passed} passed, {failed} failed")
+    raise SystemExit(failed > 0)
+
+
+if __name__ == "__main__":
+    main(body)
