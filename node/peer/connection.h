@@ -9,7 +9,9 @@
 
 #include "node/peer/wire.h"
 
-enum { CONNECTION_HANDSHAKE_FRAME_MAX = 2048 }; /* The largest frame of a handshake, in bytes. */
+/* The largest frame of a handshake, in bytes. A HELLO has up to 4 KB of options, and the rest
+ * leaves room for the fields of later releases. */
+enum { CONNECTION_HANDSHAKE_FRAME_MAX = 16 * 1024 };
 
 enum connection_state {
     CONNECTION_OPENED,

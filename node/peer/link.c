@@ -27,7 +27,7 @@ enum {
 
 /* The encoding of struct peer_status in the flags of a frame. */
 enum {
-    FLAGS_PHASE = 0xff,
+    FLAGS_PHASE = 0x3, /* The bits 0xfc are ignored, and left to later releases. */
     FLAG_REBUILDING = 0x100,
     FLAG_STOPPING = 0x200,
     FLAG_UNSYNCED = 0x400,

@@ -167,6 +167,43 @@ TEST(a_new_cluster_has_the_level_that_all_its_founders_support)
     end(&world);
 }
 
+TEST(the_handshake_has_room_for_all_common_options)
+{
+    static const char *const SETTINGS[][2] = {{"r", "2"},
+                                              {"w", "2"},
+                                              {"scope", "global"},
+                                              {"sloppy-quorum", "no"},
+                                              {"maxmemory", "1500000001"},
+                                              {"maxmemory-policy", "volatile-random"}};
+    struct cluster cluster;
+    struct buf error;
+    char key[32];
+
+    buf_init(&error, SIZE_MAX);
+    cluster_init(&cluster, 3);
+    cluster_set_members(&cluster, 3);
+    cluster.options->partitions = 4;
+    for (unsigned database = 0; database < 16; database++) {
+        for (size_t i = 0; i < ARRAY_COUNT(SETTINGS); i++) {
+            snprintf(key, sizeof(key), "db.%u.%s", database, SETTINGS[i][0]);
+            ck_assert_int_eq(options_set(cluster.options, key, SETTINGS[i][1], &error), OK);
+        }
+    }
+    for (unsigned i = 0; i < 3; i++) {
+        cluster_start(&cluster, i);
+    }
+    cluster_run(&cluster, 5 * NS_PER_SECOND);
+    ck_assert(cluster_serves(&cluster, 0));
+    cluster_release(&cluster);
+    buf_release(&error);
+}
+
+TEST(the_flags_of_a_later_release_do_not_change_the_phase)
+{
+    ck_assert_int_eq(link_decode_status(0xfc | PHASE_EMPTY).phase, PHASE_EMPTY);
+    ck_assert_int_eq(link_decode_status(0xfc | PHASE_STORED).phase, PHASE_STORED);
+}
+
 TEST(a_router_that_is_old_or_down_holds_the_level_back)
 {
     struct world world;
@@ -393,6 +430,8 @@ TEST(the_random_runs_kill_every_mutant)
 }
 
 UNIT_MAIN(a_new_cluster_has_the_level_that_all_its_founders_support,
+          the_handshake_has_room_for_all_common_options,
+          the_flags_of_a_later_release_do_not_change_the_phase,
           a_router_that_is_old_or_down_holds_the_level_back,
           an_old_program_does_not_start_after_a_vote_for_the_level,
           the_removal_of_a_lost_member_lets_the_adoption_end,
