@@ -197,6 +197,12 @@ static int on_reply(const struct request *request, const redisReply *reply,
             return 0;
         }
         printf("%s%s%s\n", about, about[0] == '\0' ? "" : " ", request->subcommand->done);
+        if (request->subcommand->left == MEMBERS) { /* Perhaps no node has been restarted. */
+            printf("the cluster has feature level ");
+            if (!print_status_lines(progress->redis, "feature_level:", "feature_level:")) {
+                printf("unknown\n");
+            }
+        }
         if (request->subcommand->left == COPIES || request->force) {
             (void)print_status_lines(progress->redis, "replicas:", "copies:");
         }

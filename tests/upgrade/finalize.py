@@ -94,7 +94,7 @@ def adoption_script(old, new, samples, replace_program):
             first.binary = new
         chaos.calm("the adoption ends by itself")
         wait_until(lambda: second.status()["feature_level"] == samples.level, "the level is adopted")
-        expect(new, third, ("finalize-upgrade",), 0, "finalized")
+        expect(new, third, ("finalize-upgrade",), 0, "finalized", f"has feature level {samples.level}")
     return Script("finalize", upgrade_and_finalize, 3, ("kill", "pause"), None, 0)
 
 
