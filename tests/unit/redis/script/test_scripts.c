@@ -610,6 +610,14 @@ TEST(the_log_of_scripts_is_limited_in_lines_and_bytes)
 /* Lua hashes every second byte of these strings, and none of the digits. */
 #define SIMILAR_FORMAT "%u/%u/%u/%u/%u/0123456789012345678901234567890123456789"
 
+/* Since GCC 13, AddressSanitizer moves local variables to a pool of frames. It searches the whole
+ * pool at each call of a deep recursion, which would dominate the times below. */
+const char *__asan_default_options(void);
+const char *__asan_default_options(void)
+{
+    return "detect_stack_use_after_return=0";
+}
+
 enum { SIMILAR_COUNT = 20000, SIMILAR_SIZE = 50 };
 
 /* Run `source` with SIMILAR_COUNT strings in ARGV, or one JSON array of them. If `is_similar` is
