@@ -184,6 +184,7 @@
     X(log_delete_early, 1, "log truncation waits until every replica has the entries")             \
     X(archive_deleted_early, 1, "the log archive is kept for a replica that has not reported")     \
     X(truncated_log_sent, 4, "a log that lacks one missed write supplies none")                    \
+    X(replaced_not_logged, 4, "a log entry names the missed writes that it has replaced")          \
     X(reports_ignored, 1, "a new report from a replica triggers log truncation")                   \
     X(checkpoint_missing, 1, "log truncation first checkpoints the version vector")                \
     X(recovered_vector_too_high, 1, "a recovered version vector has only stored dots")             \

@@ -345,13 +345,24 @@ static bool omits_unknown_value(const struct vnode *partition, const struct mess
     return false;
 }
 
-/* Add the dot of a write whose effect has been merged. */
-static void add_dot(struct anti_entropy *anti_entropy, uint16_t index, struct dot dot,
-                    struct bytes key)
+/* Add the dot of a write whose effect has been merged into `object`. The dots that it has replaced
+ * may come in a later response, or from a stale replica, so they are residual until then. */
+static void add_dot(struct anti_entropy *anti_entropy, uint16_t index,
+                    const struct message_logged *write, struct object *object)
 {
-    ASSERT(partition_of_key(anti_entropy->env, key) == index);
-    if (vnode_add_dot(anti_entropy->vnodes, index, dot, key)) {
-        vnode_recheck_tombstones(&anti_entropy->vnodes->partitions[index]);
+    struct vnode *partition = &anti_entropy->vnodes->partitions[index];
+
+    ASSERT(partition_of_key(anti_entropy->env, write->key) == index);
+    if (!vnode_add_dot(anti_entropy->vnodes, index, write->dot, write->key, write->replaced,
+                       write->replaced_count)) {
+        return;
+    }
+    vnode_recheck_tombstones(partition);
+    for (uint32_t i = 0; i < write->replaced_count; i++) {
+        /* The merge has already decided about the versions that the record held. */
+        if (object_find(object, write->replaced[i]) == NULL) {
+            object_drop(object, write->replaced[i], &anti_entropy->env->step);
+        }
     }
 }
 
@@ -468,7 +479,7 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         if (lacks || (!last_source && is_unexplained(key, before, logged->dot))) {
             merged_all = false;
         } else {
-            add_dot(anti_entropy, response->partition, logged->dot, key->key);
+            add_dot(anti_entropy, response->partition, logged, &object);
         }
     }
     /* A version may be ahead of the log entries in an incomplete response, and so may the siblings
@@ -479,7 +490,8 @@ static bool merge_key(struct anti_entropy *anti_entropy, const struct message *r
         bool implied = (key->versions[i].flags & VERSION_IMPLIED) != 0;
         if (!lacks && !implied &&
             dotset_has(&response->pull_response.vector->vector, key->versions[i].dot)) {
-            add_dot(anti_entropy, response->partition, key->versions[i].dot, key->key);
+            const struct message_logged write = {.dot = key->versions[i].dot, .key = key->key};
+            add_dot(anti_entropy, response->partition, &write, &object);
         }
     }
     object_prune_residual(&object, &partition->vector);

@@ -245,7 +245,8 @@ void put_apply(struct coordinator *coordinator, struct request *request,
         operation->amend(coordinator, request, found, &updated);
     }
     store_save(coordinator->store, request->op.key, &updated, found->local.object);
-    vnode_log(coordinator->vnodes, request->partition, write.version.dot, request->op.key);
+    vnode_log(coordinator->vnodes, request->partition, write.version.dot, request->op.key,
+              write.replaced, write.replaced_count);
 }
 
 /* -- FLUSHDB and FLUSHALL: writes the range tombstone of one partition.
@@ -589,7 +590,7 @@ static bool resolve_dot(struct coordinator *coordinator, const struct request *r
                         struct dot dot)
 {
     if (!is_orphan(coordinator, request, dot) ||
-        !vnode_add_dot(coordinator->vnodes, request->partition, dot, request->op.key)) {
+        !vnode_add_dot(coordinator->vnodes, request->partition, dot, request->op.key, NULL, 0)) {
         return false;
     }
     coordinator->env->stats.orphan_writes_resolved++;

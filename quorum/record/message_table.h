@@ -65,7 +65,8 @@ STRUCT(message_vector, true,
 /* One dot log entry. */
 STRUCT(message_logged, true,
     FIELD_STRUCT(1, dot, dot, .min = 1)
-    FIELD_BYTES(2, key, .min = 1, .is_valid = is_key))
+    FIELD_BYTES(2, key, .min = 1, .is_valid = is_key)
+    FIELD_LIST(3, dot, replaced) /* The writes that it has replaced and overtaken. */)
 
 /* A key with its versions and residual dots. */
 STRUCT(message_key, true,

@@ -287,7 +287,7 @@ static bool apply_key(struct bulk_write *write, uint32_t index, const struct ver
     bool is_alone = object.versions_count == 1 && dot_equal(object.versions->dot, version->dot) &&
                     !locks_have(&layer->locks, key, LOCKS_ALL);
     if (is_new) {
-        vnode_log(&layer->vnodes, write->partition, version->dot, key);
+        vnode_log(&layer->vnodes, write->partition, version->dot, key, replaced, replaced_count);
         (is_cached ? store_save : store_save_uncached)(&layer->store, key, &object, &before);
         layer->env->stats.bulk_keys_written++;
     }

@@ -26,6 +26,7 @@ _Static_assert((KEY_TABLE & (KEY_TABLE - 1)) == 0, "the table is indexed with a 
 struct missed_dot {
     struct dot dot;
     uint32_t key_index;
+    struct bytes replaced; /* See struct dotlog_entry. */
 };
 
 /* The oldest log entries that the receiver lacks, and their keys with a hash index. Because no
@@ -37,7 +38,7 @@ struct key_set {
     uint16_t table[KEY_TABLE]; /* Index + 1; 0: free. */
     struct missed_dot *dots;
     uint32_t dots_count;
-    size_t dots_bytes;   /* The size of the key of each of `dots`. */
+    size_t dots_bytes;   /* The size of the key and the replaced dots of each of `dots`. */
     uint32_t unreadable; /* The entries that were left out because of their records. */
 };
 
@@ -73,8 +74,9 @@ static bool choose_entry(struct store *store, struct key_set *set, const struct 
         set->keys[set->count++] = (struct message_key){.key = entry->key};
         set->table[place] = (uint16_t)set->count;
     }
-    set->dots[set->dots_count++] = (struct missed_dot){entry->dot, set->table[place] - 1U};
-    set->dots_bytes += entry->key.size;
+    set->dots[set->dots_count++] =
+        (struct missed_dot){entry->dot, set->table[place] - 1U, entry->replaced};
+    set->dots_bytes += entry->key.size + entry->replaced.size;
     return true;
 }
 
@@ -211,8 +213,26 @@ static bool key_holds(const struct message_key *key, struct dot dot)
     return false;
 }
 
+static struct message_logged logged_of(struct env *env, const struct missed_dot *missed,
+                                       struct bytes key)
+{
+    enum { ITEM_SIZE_MIN = 8 + 1 + 1 };
+    struct message_logged logged = {.dot = missed->dot, .key = key};
+
+    if (missed->replaced.size > 0) {
+        size_t count_max = missed->replaced.size / ITEM_SIZE_MIN;
+        struct dot *dots = ARENA_ARRAY(&env->step, struct dot, count_max);
+        for (struct reader in = reader_of(missed->replaced); reader_left(&in) > 0;) {
+            (void)dotlog_read_item(&in, &dots[logged.replaced_count++]);
+        }
+        logged.replaced = dots;
+    }
+    return logged;
+}
+
 /* List the chosen dots of the response's keys. From a complete response the receiver takes the dots
- * of all versions, so these need no entry, unless it is to show that a later write is missing. */
+ * of all versions, so these need no entry, unless it names replaced dots or is to show that a later
+ * write is missing. */
 static void list_dots(struct env *env, const struct key_set *set,
                       struct message_pull_response *response)
 {
@@ -221,7 +241,8 @@ static void list_dots(struct env *env, const struct key_set *set,
 
     for (uint32_t i = 0; i < set->dots_count; i++) { /* By key: the end of its last absent write. */
         const struct missed_dot *missed = &set->dots[i];
-        if (!response->complete || !key_holds(&set->keys[missed->key_index], missed->dot)) {
+        if (!response->complete || missed->replaced.size > 0 ||
+            !key_holds(&set->keys[missed->key_index], missed->dot)) {
             gone_end[missed->key_index] = i + 1;
         }
     }
@@ -229,7 +250,7 @@ static void list_dots(struct env *env, const struct key_set *set,
         const struct missed_dot *missed = &set->dots[i];
         const struct message_key *key = &set->keys[missed->key_index];
         if (missed->key_index < response->keys_count && i < gone_end[missed->key_index]) {
-            logged[response->logged_count++] = (struct message_logged){missed->dot, key->key};
+            logged[response->logged_count++] = logged_of(env, missed, key->key);
         }
     }
     response->logged = logged;

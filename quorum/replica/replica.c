@@ -180,9 +180,11 @@ static bool apply_joined(struct replica *replica, const struct message *write,
     vnode_join_key(partition, object, &theirs, version, 1, write->write.replaced,
                    write->write.replaced_count, &replica->env->step);
     dotset_release(&theirs);
-    for (uint32_t i = 0; i <= write->write.joined_count; i++) {
-        struct dot dot = i < write->write.joined_count ? write->write.joined[i] : version->dot;
-        fresh = vnode_add_dot(replica->vnodes, write->partition, dot, write->key) || fresh;
+    /* Each joined write has replaced the next one, so the log gets them in reverse order. */
+    for (uint32_t i = write->write.joined_count + 1; i > 0; i--) {
+        struct dot dot = i > 1 ? write->write.joined[i - 2] : version->dot;
+        fresh |= vnode_add_dot(replica->vnodes, write->partition, dot, write->key,
+                               write->write.replaced, write->write.replaced_count);
     }
     object_prune_residual(object, &partition->vector);
     return fresh;
@@ -202,7 +204,8 @@ static bool apply_write(struct replica *replica, const struct message *write,
                      &replica->env->step)) {
         return false;
     }
-    vnode_log(replica->vnodes, write->partition, version->dot, write->key);
+    vnode_log(replica->vnodes, write->partition, version->dot, write->key, write->write.replaced,
+              write->write.replaced_count);
     return true;
 }
 

@@ -188,7 +188,7 @@ static void store_version(struct txn_voter *voter, const struct attempt_item *it
     if (!vnode_transfer_covers(&layer->vnodes, partition, it->key, it->version.dot) &&
         vnode_apply(&layer->vnodes.partitions[partition], &object, &it->version, replaced, count,
                     step)) {
-        vnode_log(&layer->vnodes, partition, it->version.dot, it->key);
+        vnode_log(&layer->vnodes, partition, it->version.dot, it->key, replaced, count);
         store_save_committed(&layer->store, it->key, &object, before);
     }
 }

@@ -3,7 +3,10 @@
 
 #include <string.h>
 
-enum { ENTRY_HEAD = 8 + 8 + 8 + 4 }; /* Actor, counter, segment and key length. */
+enum {
+    ENTRY_HEAD = 8 + 8 + 8 + 4, /* Actor, counter, segment and key length. */
+    HAS_REPLACED = 1 << 30,     /* In the key length: a size u32 and `replaced` follow the key. */
+};
 
 void dotlog_init(struct dotlog *log)
 {
@@ -109,17 +112,39 @@ uint64_t segments_take_dead(struct segments *segments, uint64_t before, size_t *
     return 0;
 }
 
-void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot, uint64_t segment,
-                   struct bytes key)
+void dotlog_append(struct dotlog *log, struct segments *segments, const struct dotlog_entry *entry)
 {
-    ASSERT(dot.counter > 0);
-    buf_put_be64(&log->entries, dot.actor);
-    buf_put_be64(&log->entries, dot.counter);
-    buf_put_be64(&log->entries, segment);
-    buf_put_be32(&log->entries, (uint32_t)key.size);
-    buf_put_bytes(&log->entries, key);
+    uint32_t flag = entry->replaced.size > 0 ? HAS_REPLACED : 0;
+
+    ASSERT(entry->dot.counter > 0);
+    buf_put_be64(&log->entries, entry->dot.actor);
+    buf_put_be64(&log->entries, entry->dot.counter);
+    buf_put_be64(&log->entries, entry->segment);
+    buf_put_be32(&log->entries, (uint32_t)entry->key.size | flag);
+    buf_put_bytes(&log->entries, entry->key);
+    if (flag != 0) {
+        buf_put_be32(&log->entries, (uint32_t)entry->replaced.size);
+        buf_put_bytes(&log->entries, entry->replaced);
+    }
     log->count++;
-    segments_add(segments, segment);
+    segments_add(segments, entry->segment);
+}
+
+void dotlog_put_item(struct buf *out, struct dot dot, struct bytes key)
+{
+    buf_put_be64(out, dot.actor);
+    buf_put_varint(out, dot.counter);
+    buf_put_varint(out, key.size);
+    buf_put_bytes(out, key);
+}
+
+struct bytes dotlog_read_item(struct reader *in, struct dot *dot)
+{
+    dot->actor = reader_be64(in);
+    dot->counter = reader_varint(in);
+    struct bytes key = reader_bytes(in, (size_t)reader_varint(in));
+    in->failed = in->failed || dot->counter == 0 || dot->counter > DOT_COUNTER_MAX;
+    return key;
 }
 
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry)
@@ -131,8 +156,15 @@ bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entr
     entry->dot.actor = be64_at(data);
     entry->dot.counter = be64_at(data + 8);
     entry->segment = be64_at(data + 16);
-    entry->key = (struct bytes){data + ENTRY_HEAD, be32_at(data + 24)};
+    uint32_t length = be32_at(data + 24);
+    entry->key = (struct bytes){data + ENTRY_HEAD, length & ~(uint32_t)HAS_REPLACED};
+    entry->replaced = (struct bytes){NULL, 0};
     *at += ENTRY_HEAD + entry->key.size;
+    if ((length & HAS_REPLACED) != 0) {
+        data = log->entries.data + *at;
+        entry->replaced = (struct bytes){data + 4, be32_at(data)};
+        *at += 4 + entry->replaced.size;
+    }
     ASSERT(*at <= log->entries.size);
     return true;
 }

@@ -8,6 +8,10 @@
  *     key:   sequence u64
  *     value: (partition u16 | actor u64 | counter varint | key length varint | key)...
  *
+ * A write can arrive before one that it has replaced. A replica that takes only the first entry
+ * must still refuse the other write, so the entry names it. On disk, each such dot is an item with
+ * an empty key, directly before the entry.
+ *
  * A segment is deleted once none of its entries is needed, after the dot sets of their partitions
  * have been checkpointed. */
 #pragma once
@@ -19,6 +23,9 @@ struct dotlog_entry {
     struct dot dot;
     uint64_t segment; /* The sequence of the batch that wrote the entry. */
     struct bytes key; /* Borrowed from the log; valid until it changes. */
+    /* The dots that the write has replaced, and that the vnode had not applied. Each is encoded by
+     * dotlog_put_item with an empty key. Borrowed like `key`. */
+    struct bytes replaced;
 };
 
 struct dotlog {
@@ -49,9 +56,13 @@ struct segments {
 void dotlog_init(struct dotlog *log);
 /* Free the log without updating the segment counts. */
 void dotlog_release(struct dotlog *log);
-/* Append an entry with a copy of `key`, and count it in `segment`. */
-void dotlog_append(struct dotlog *log, struct segments *segments, struct dot dot, uint64_t segment,
-                   struct bytes key);
+/* Append a copy of `entry`, and count it in its segment. */
+void dotlog_append(struct dotlog *log, struct segments *segments, const struct dotlog_entry *entry);
+/* Encode one item: actor u64 | counter varint | key length varint | key. */
+void dotlog_put_item(struct buf *out, struct dot dot, struct bytes key);
+/* Decode one item, and return its key, which points into the input. A truncated item or a counter
+ * out of range sets `in->failed`. */
+struct bytes dotlog_read_item(struct reader *in, struct dot *dot);
 /* Read the entry at offset `*at`, which starts at 0, and advance. Return false at the end. */
 bool dotlog_next(const struct dotlog *log, size_t *at, struct dotlog_entry *entry);
 /* Drop the entries that all `vectors` contain. Bit i of `changed` means that vectors[i] may have

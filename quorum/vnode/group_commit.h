@@ -90,7 +90,7 @@ bool group_commit_is_deferred(const struct group_commit *commit, uint64_t sequen
 /* Write `value` under `key` into the open batch; NULL deletes the key. Both are borrowed. */
 void group_commit_put(struct group_commit *commit, int family, struct bytes key,
                       const struct bytes *value);
-/* Append a dot log entry to the segment of the open batch. dotlog.h describes the format. */
+/* Append a dot log item to the segment of the open batch. dotlog.h describes the format. */
 void group_commit_log(struct group_commit *commit, uint16_t partition, struct dot dot,
                       struct bytes key);
 /* Discard the dot log entries of the open batch. */

@@ -366,14 +366,6 @@ static uint64_t block_checksum(struct bytes key, struct bytes value)
     return hash_seeded(block_entries(value), hash_xxh3(key));
 }
 
-static void entry_put(struct buf *out, const struct dotlog_entry *entry)
-{
-    buf_put_be64(out, entry->dot.actor);
-    buf_put_varint(out, entry->dot.counter);
-    buf_put_varint(out, entry->key.size);
-    buf_put_bytes(out, entry->key);
-}
-
 /* Write `block` as the next one of `run`, and empty it. */
 static void block_write(struct vnodes *vnodes, uint16_t index, struct run *run, struct buf *block)
 {
@@ -399,7 +391,8 @@ static void blocks_write(struct vnodes *vnodes, uint16_t index, size_t size, str
         if (block.size == 0) {
             buf_put_be64(&block, 0);
         }
-        entry_put(&block, &entry);
+        buf_put_bytes(&block, entry.replaced);
+        dotlog_put_item(&block, dot, entry.key);
         run->entries++;
         if (dot.actor != 0) { /* Only a damaged segment names the reserved actor. */
             ranges_extend(&run->ranges,
@@ -781,10 +774,12 @@ bool log_archive_next(struct reader *in, struct dotlog_entry *entry)
     if (reader_left(in) == 0) {
         return false;
     }
-    *entry = (struct dotlog_entry){.dot.actor = reader_be64(in)};
-    entry->dot.counter = reader_varint(in);
-    entry->key = reader_bytes(in, (size_t)reader_varint(in));
-    return !in->failed && entry->dot.counter > 0 && key_has_slot(entry->key);
+    *entry = (struct dotlog_entry){.replaced.data = in->at};
+    while (entry->key.size == 0 && !in->failed) {
+        entry->replaced.size = (size_t)(in->at - entry->replaced.data);
+        entry->key = dotlog_read_item(in, &entry->dot);
+    }
+    return !in->failed && key_has_slot(entry->key);
 }
 
 /* -- Listing for a cursor, which unlike a replica keeps its own position. */
@@ -809,7 +804,7 @@ static void on_listed(void *context, uint64_t id, enum err err, const struct quo
     uint64_t end = take_blocks(listing->vnodes->env, err, blocks, count, more, listing->end, &all);
     for (struct reader in = reader_of(buf_bytes(&all)); log_archive_next(&in, &entry);) {
         if (is_wanted(vnode, &listing->dots, entry.dot)) {
-            entry_put(&wanted, &entry);
+            dotlog_put_item(&wanted, entry.dot, entry.key);
         }
     }
     callback_run(&listing->waiter, &(struct log_page){buf_bytes(&wanted), .position = end});
@@ -838,7 +833,7 @@ static void list_tail(const struct vnode *vnode, const struct dotset *dots, uint
     while (count < PAGE_ENTRIES_MAX && wanted.size < PAGE_BYTES &&
            dotlog_next(&vnode->log, &at, &entry)) {
         if (is_wanted(vnode, dots, entry.dot) && key_has_slot(entry.key)) {
-            entry_put(&wanted, &entry);
+            dotlog_put_item(&wanted, entry.dot, entry.key);
             count++;
         }
     }

@@ -7,14 +7,16 @@
  *     key:   LOG_ARCHIVE_PREFIX u8 | partition u16 | block u64
  *     value: checksum u64 | (actor u64 | counter varint | key length varint | key)...
  *
+ * As in a segment, the items with an empty key are dots that the next entry has replaced.
+ *
  * Consecutive blocks form a run, of which the node keeps the size and each actor's range of
  * counters. A search skips the runs whose ranges a replica has, and runs are deleted as a whole. A
  * partition has few runs, whose sizes grow geometrically with their age, as in an exponential
  * histogram (Datar et al., SODA 2002). The memory is therefore constant, and a search reads a small
  * multiple of the entries since the first missed write. One meta record holds a partition's runs.
  *
- * Safety does not depend on the archive. An entry only says which key a dot belongs to, which never
- * changes, and a replica that needs a lost entry falls back to a partition transfer. */
+ * Safety does not depend on the archive. What an entry says about its dot never changes, and a
+ * replica that needs a lost entry falls back to a partition transfer. */
 #pragma once
 
 #include "base/bytes.h"

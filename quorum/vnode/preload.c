@@ -135,7 +135,8 @@ static size_t estimate_size(const struct message_key *keys, uint32_t count,
     }
     for (uint32_t i = 0;
          message->type == MESSAGE_PULL_RESPONSE && i < message->pull_response.logged_count; i++) {
-        size += sizeof(struct message_logged) + message->pull_response.logged[i].key.size;
+        const struct message_logged *logged = &message->pull_response.logged[i];
+        size += sizeof(*logged) + logged->key.size + logged->replaced_count * sizeof(struct dot);
     }
     return size;
 }

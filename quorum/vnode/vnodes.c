@@ -58,6 +58,17 @@ enum err vnode_recover_checkpoint(struct vnodes *vnodes, uint16_t partition, str
     return err == OK && !reader_done(&in) ? ERR_MALFORMED : err;
 }
 
+static void recover_entry(struct vnodes *vnodes, uint16_t index, const struct dotlog_entry *entry)
+{
+    if (entry->segment <= vnodes->handoffs[index].log_floor && !MUTANT(dropped_log_returns)) {
+        return; /* The vnode was reset after this segment. */
+    }
+    (void)dotset_add(&vnodes->partitions[index].vector, entry->dot);
+    if (!MUTANT(no_log_after_restart)) {
+        dotlog_append(&vnodes->partitions[index].log, &vnodes->segments, entry);
+    }
+}
+
 enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct bytes value)
 {
     struct reader in = reader_of(value);
@@ -66,25 +77,24 @@ enum err vnodes_recover_segment(struct vnodes *vnodes, struct bytes key, struct 
         return ERR_MALFORMED;
     }
     uint64_t segment = be64_at(key.data);
-    while (!in.failed && reader_left(&in) > 0) {
+    struct buf replaced;
+    buf_init(&replaced, SIZE_MAX);
+    while (reader_left(&in) > 0) {
         uint16_t partition = reader_be16(&in);
-        struct dot dot = {reader_be64(&in), 0};
-        dot.counter = reader_varint(&in);
-        uint64_t size = reader_varint(&in);
-        struct bytes name = reader_bytes(&in, (size_t)size);
-        if (in.failed || partition >= vnodes->env->options.partitions_count || dot.counter == 0 ||
-            dot.counter > DOT_COUNTER_MAX) {
-            return ERR_MALFORMED;
+        struct dotlog_entry entry = {.segment = segment, .replaced = buf_bytes(&replaced)};
+        entry.key = dotlog_read_item(&in, &entry.dot);
+        in.failed = in.failed || partition >= vnodes->env->options.partitions_count;
+        if (in.failed) {
+            break;
         }
-        if (segment <= vnodes->handoffs[partition].log_floor && !MUTANT(dropped_log_returns)) {
-            continue; /* The vnode was reset after this segment. */
-        }
-        (void)dotset_add(&vnodes->partitions[partition].vector, dot);
-        if (!MUTANT(no_log_after_restart)) {
-            dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot, segment,
-                          name);
+        if (entry.key.size == 0) {
+            dotlog_put_item(&replaced, entry.dot, entry.key);
+        } else {
+            recover_entry(vnodes, partition, &entry);
+            buf_clear(&replaced);
         }
     }
+    buf_release(&replaced);
     if (in.failed) {
         return ERR_MALFORMED;
     }
@@ -101,14 +111,29 @@ void vnodes_set_identity(struct vnodes *vnodes, uint64_t actor, uint64_t hlc)
     hlc_observe(env, hlc);
 }
 
-void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key)
+void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key,
+               const struct dot *replaced, uint32_t replaced_count)
 {
     ASSERT(partition < vnodes->env->options.partitions_count);
+    struct vnode *vnode = &vnodes->partitions[partition];
+    const struct bytes no_key = {NULL, 0};
+    struct buf unapplied;
+
+    buf_init(&unapplied, SIZE_MAX);
+    for (uint32_t i = 0; i < replaced_count && !MUTANT(replaced_not_logged); i++) {
+        if (!dotset_has(&vnode->vector, replaced[i])) {
+            group_commit_log(vnodes->commit, partition, replaced[i], no_key);
+            dotlog_put_item(&unapplied, replaced[i], no_key);
+        }
+    }
     group_commit_log(vnodes->commit, partition, dot, key);
-    dotlog_append(&vnodes->partitions[partition].log, &vnodes->segments, dot,
-                  vnodes->commit->sequence, key);
+    const struct dotlog_entry entry = {dot, vnodes->commit->sequence, key, buf_bytes(&unapplied)};
+    dotlog_append(&vnode->log, &vnodes->segments, &entry);
+    if (unapplied.size > 0) {
+        buf_release(&unapplied);
+    }
     if (key_is_cursor(key)) {
-        vnode_note_cursor_write(&vnodes->partitions[partition], dot);
+        vnode_note_cursor_write(vnode, dot);
     }
 }
 
@@ -157,7 +182,7 @@ bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct d
         const struct version *version = &object->versions[places[i]];
         ASSERT(dotset_has(&partition->vector, version->dot));
         hlc_observe(env, version->timestamp);
-        vnode_log(vnodes, index, version->dot, key);
+        vnode_log(vnodes, index, version->dot, key, NULL, 0);
         if (version->kind == VERSION_TOMBSTONE) {
             vnode_note_tombstone(partition, key, object, true);
         }
@@ -216,7 +241,8 @@ unsigned vnodes_closed_generation(const struct vnodes *vnodes)
     return closed;
 }
 
-bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key)
+bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key,
+                   const struct dot *replaced, uint32_t replaced_count)
 {
     struct vnode *partition = &vnodes->partitions[index];
 
@@ -225,7 +251,7 @@ bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct
         return false;
     }
     vnode_mark_changed(partition);
-    vnode_log(vnodes, index, dot, key);
+    vnode_log(vnodes, index, dot, key, replaced, replaced_count);
     return true;
 }
 

@@ -130,12 +130,15 @@ void vnodes_delete_segments(struct vnodes *vnodes, size_t steps);
  * claimed; `object` may then have lost residual dots. */
 bool vnode_resolve_orphans(struct vnodes *vnodes, uint16_t index, const struct dotset *theirs,
                            struct bytes key, struct object *object);
-/* Append a dot that was just applied to the vnode's log and to the open batch. */
-void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key);
+/* Append a dot that was just applied to the vnode's log and to the open batch. Of the dots that its
+ * write has replaced, the entry names those that the vnode has not applied. */
+void vnode_log(struct vnodes *vnodes, uint16_t partition, struct dot dot, struct bytes key,
+               const struct dot *replaced, uint32_t replaced_count);
 /* Write the dot set into the open batch. */
 void vnode_checkpoint(struct vnodes *vnodes, uint16_t index);
-/* Add `dot`, a write of `key`, to the dot set and the log. Return false if it was already there. */
-bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key);
+/* Add `dot` to the dot set, and call vnode_log. Return false if it was already there. */
+bool vnode_add_dot(struct vnodes *vnodes, uint16_t index, struct dot dot, struct bytes key,
+                   const struct dot *replaced, uint32_t replaced_count);
 /* Empty the dot set and the log, discard all reports, and checkpoint that in the open batch. */
 void vnode_reset(struct vnodes *vnodes, uint16_t index);
 /* Begin an anti-entropy round. */

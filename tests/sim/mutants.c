@@ -343,6 +343,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_listed_version_forgotten] = true,
     [MUTANT_sibling_query_gives_up] = true,
     [MUTANT_truncated_log_sent] = true,
+    [MUTANT_replaced_not_logged] = true,
     [MUTANT_empty_record_drops_siblings] = true,
     [MUTANT_silent_loss_as_delete] = true,
     [MUTANT_suspect_replica_trusted] = true,

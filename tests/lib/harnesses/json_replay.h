@@ -83,7 +83,8 @@ static inline void log_dot(struct replay *replay, struct replica *replica, struc
                            struct bytes key)
 {
     if (!logged(&replica->partition.log, dot)) {
-        dotlog_append(&replica->partition.log, &replica->segments, dot, ++replay->segment, key);
+        dotlog_append(&replica->partition.log, &replica->segments,
+                      &(struct dotlog_entry){.dot = dot, .segment = ++replay->segment, .key = key});
     }
 }
 

@@ -63,9 +63,9 @@ void backups_on_logged(struct sim *sim, struct bytes segment)
         uint16_t partition = reader_be16(&in);
         (void)reader_be64(&in);
         (void)reader_varint(&in);
-        (void)snapshot_batch_field(&in);
+        bool is_entry = snapshot_batch_field(&in).size > 0 && !in.failed;
         const struct bytes entry = {start, (size_t)(in.at - start)};
-        if (!in.failed && map_set(&backups->logged, hash_xxh3(entry), backups) == NULL) {
+        if (is_entry && map_set(&backups->logged, hash_xxh3(entry), backups) == NULL) {
             buf_put(&backups->logs[partition], entry.data + 2, entry.size - 2);
         }
     }

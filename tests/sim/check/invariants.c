@@ -8,6 +8,7 @@
 #include "quorum/record/key.h"
 #include "quorum/record/object.h"
 #include "quorum/stats.h"
+#include "quorum/vnode/dotlog.h"
 #include "quorum/vnode/kept_flush.h"
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
@@ -208,10 +209,9 @@ static void note_logged(struct sim *sim, unsigned node, struct bytes segment)
     struct reader in = reader_of(segment);
     while (reader_left(&in) > 0 && !in.failed) {
         unsigned partition = reader_be16(&in);
-        struct dot dot = {reader_be64(&in), 0};
-        dot.counter = reader_varint(&in);
-        (void)reader_bytes(&in, (size_t)reader_varint(&in));
-        if (!in.failed && dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1) {
+        struct dot dot;
+        bool is_entry = dotlog_read_item(&in, &dot).size > 0 && !in.failed;
+        if (is_entry && dot.actor >> ACTOR_RANDOM_BITS == clone_member(sim, node) + 1) {
             note_issued(sim, partition, dot);
         }
     }

@@ -156,6 +156,7 @@ KILLED_BY = {
     "missed_write_suspected": "a_missed_write_casts_no_suspicion_on_a_replica",
     "listed_version_forgotten": "a_sibling_is_replaced_during_a_read",
     "sibling_query_gives_up": "new_keys_are_written_while_a_replica_fails",
+    "replaced_not_logged": "a_log_in_reverse_order_restores_no_sibling",
     "truncated_log_sent": "a_truncated_log_restores_no_sibling",
     "empty_record_drops_siblings": "an_empty_response_removes_no_sibling",
     "silent_loss_not_repaired": "a_read_reports_a_silently_lost_record",

@@ -69,7 +69,7 @@ TEST(a_key_must_match_its_slot_and_hash)
     ck_assert(!ACCEPTS(SCAN, .scan.after = TEXT));
     ck_assert(!ACCEPTS(SCAN_PAGE, .scan_page.last = TEXT));
     for (int valid = 0; valid < 2; valid++) {
-        const struct message_logged logged = {{5, 1}, valid ? a_key() : TEXT};
+        const struct message_logged logged = {.dot = {5, 1}, .key = valid ? a_key() : TEXT};
         ck_assert_int_eq(ACCEPTS(PULL_RESPONSE, .pull_response = {CLOCK, &logged, 1}), valid);
     }
 }

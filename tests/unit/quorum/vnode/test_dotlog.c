@@ -48,7 +48,9 @@ static void append(struct dotlog *log, struct plain_log *plain, struct segments 
                    struct entry entry)
 {
     ASSERT(plain->count < ENTRIES_MAX);
-    dotlog_append(log, segments, entry.dot, entry.segment, key_of(&entry));
+    dotlog_append(
+        log, segments,
+        &(struct dotlog_entry){.dot = entry.dot, .segment = entry.segment, .key = key_of(&entry)});
     plain->entries[plain->count++] = entry;
 }
 
@@ -216,10 +218,12 @@ TEST(dead_segments_behind_many_live_ones_are_found_without_walking_those_each_ti
     dotlog_init(&other);
     dotset_init(&vector);
     for (uint64_t i = 1; i <= LIVE; i++) {
-        dotlog_append(&log, &segments, (struct dot){1, i}, i, (struct bytes){letters, 3});
+        dotlog_append(&log, &segments,
+                      &(struct dotlog_entry){.dot = {1, i}, .segment = i, .key = {letters, 3}});
     }
     for (uint64_t i = LIVE + 1; i <= 2 * LIVE; i++) {
-        dotlog_append(&other, &segments, (struct dot){2, i}, i, (struct bytes){letters, 3});
+        dotlog_append(&other, &segments,
+                      &(struct dotlog_entry){.dot = {2, i}, .segment = i, .key = {letters, 3}});
         (void)dotset_add(&vector, (struct dot){2, i});
         ck_assert_uint_eq(dotlog_collect(&other, &segments, reports, 1, 1), 1);
         size_t left = 1000;

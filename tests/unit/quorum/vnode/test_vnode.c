@@ -398,7 +398,8 @@ TEST(a_missing_report_keeps_log_entries_up_to_the_size_limit)
     segments_init(&segments);
     for (uint64_t i = 1; i <= 10; i++) {
         (void)dotset_add(&partition.vector, (struct dot){1, i});
-        dotlog_append(&partition.log, &segments, (struct dot){1, i}, i, key);
+        dotlog_append(&partition.log, &segments,
+                      &(struct dotlog_entry){.dot = {1, i}, .segment = i, .key = key});
     }
     size_t size = partition.log.entries.size;
     vnode_set_report(&partition, 0, &partition.vector, 0);
