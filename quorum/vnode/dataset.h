@@ -65,7 +65,7 @@ struct dataset {
         bool is_short;        /* See dataset_set_short. */
         uint64_t sent_digest; /* Of the last report to the member. */
         uint64_t evicted_counts[QUORUM_DATABASES]; /* In its last report. */
-    } * peers;
+    } *peers;
     struct callback on_changed;
 };
 
