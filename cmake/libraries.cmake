@@ -18,7 +18,7 @@ find_library(ZSTD_LIBRARY NAMES libzstd.a zstd REQUIRED)
 # The shipped program uses jemalloc (node/io/memory_budget.c). Sanitizers bring their own allocator.
 if(NOT CMAKE_C_FLAGS MATCHES "-fsanitize")
   find_library(JEMALLOC NAMES libjemalloc_pic.a jemalloc REQUIRED)
-  set(ALLOCATOR "$<LINK_LIBRARY:WHOLE_ARCHIVE,${JEMALLOC}>")
+  set(ALLOCATOR -Wl,--push-state,--whole-archive,--no-as-needed ${JEMALLOC} -Wl,--pop-state)
 endif()
 
 # RocksDB and its compression libraries are linked statically. A write then costs a third less CPU
