@@ -564,6 +564,12 @@ bool members_settled(struct sim *sim, char *detail, size_t detail_size)
                            topology == NULL ? 0 : change_copies_left(&topology->latest));
             return false;
         }
+        const char *rack = core->env.options.rack;
+        if (rack[0] != '\0' &&
+            strcmp(rack, topology->latest.members[core->members.self].ring.rack) != 0) {
+            (void)snprintf(detail, detail_size, "n%u is not in rack %s", i + 1, rack);
+            return false;
+        }
     }
     return true;
 }

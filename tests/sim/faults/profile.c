@@ -424,6 +424,12 @@ static void profile_members(struct swarm *swarm, struct prng *prng, bool any_sha
         swarm->faults[FAULT_CORRUPTION] && !swarm->faults[FAULT_DATA_LOSS];
 }
 
+static void profile_racks(struct swarm *swarm, struct prng *prng, bool any_shape)
+{
+    profile_members(swarm, prng, any_shape);
+    swarm->changes_racks = swarm->faults_any = swarm->faults[FAULT_KILL] = true;
+}
+
 static void profile_counters(struct swarm *swarm, struct prng *prng, bool any_shape)
 {
     if (any_shape) {
@@ -1019,6 +1025,7 @@ static const struct {
     [PROFILE_CHANGES] = {"changes", profile_transactions},
     [PROFILE_BYSTANDERS] = {"bystanders", profile_bystanders},
     [PROFILE_EVICTIONS] = {"evictions", profile_evictions},
+    [PROFILE_RACKS] = {"racks", profile_racks},
 };
 
 const char *profile_name(enum profile profile)

@@ -55,6 +55,7 @@ enum profile {
     PROFILE_OUTDATED,        /* A disk returns earlier states of records. */
     PROFILE_BYSTANDERS,      /* One node fails again and again. See check/messages.h. */
     PROFILE_EVICTIONS,       /* Keys are evicted while they are written. See check/evictions.h. */
+    PROFILE_RACKS,           /* Nodes restart with other racks, while others join and leave. */
     PROFILES_COUNT,
 };
 

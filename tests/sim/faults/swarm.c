@@ -454,7 +454,7 @@ void swarm_draw(struct swarm *swarm, const struct swarm_options *options)
     }
     profile_apply(profile, swarm, &prng, options->shape.nodes == 0);
     add_faults(swarm, options->with);
-    profile = options->profile == PROFILE_MEMBERS
+    profile = options->profile == PROFILE_MEMBERS || options->profile == PROFILE_RACKS
                   ? PROFILE_RANDOM
                   : profile; /* --aim members uses all key classes. */
     draw_sloppy(swarm, profile);

@@ -98,6 +98,7 @@ struct swarm {
     struct layout layout;
     unsigned late, leavers; /* Number of nodes that join later, and that leave. */
     bool leaver_dies;       /* A leaving node fails permanently and is removed. */
+    bool changes_racks;     /* Each start of a node draws its option `rack`. */
     bool leaver_returns;    /* An empty node joins under the name of the last leaving node. */
     bool leaver_replaced;   /* The last joining node replaces the leaving node. */
     bool at_once;           /* Membership changes overlap. */

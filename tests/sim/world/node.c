@@ -137,6 +137,14 @@ static void options_of(const struct sim *sim, const struct sim_node *node, struc
     if (swarm->layout.count > 0) {
         set_regions(sim, node, options);
     }
+    if (swarm->changes_racks) {
+        struct prng prng;
+        prng_init(&prng, swarm->seed ^ node->boots << 32 ^ (uint64_t)node->index << 56);
+        unsigned rack = (unsigned)prng_below(&prng, 5);
+        if (rack > 0) { /* A node without the option keeps its rack. */
+            (void)snprintf(options->rack, sizeof(options->rack), "r%u", rack);
+        }
+    }
     evictions_configure(sim, options);
     options->request_timeout_ms = swarm->request_timeout_ms;
     options->anti_entropy_interval_ms = swarm->anti_entropy_interval_ms;
