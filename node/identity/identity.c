@@ -111,6 +111,15 @@ bool identity_load_cluster(struct identity *identity, struct bytes record, bool 
     return true;
 }
 
+unsigned identity_count_members(struct bytes record)
+{
+    struct reader in = reader_of(record);
+
+    (void)reader_bytes(&in, 16 + 16);
+    (void)reader_bytes(&in, (reader_u8(&in) & RECORD_HAS_KEY) != 0 ? 16 : 0);
+    return in.failed ? 0 : (unsigned)(reader_left(&in) / NODE_ID_SIZE);
+}
+
 static void put_record(struct identity *identity, enum bootstrap_phase phase)
 {
     const struct member_table *members = identity->members;

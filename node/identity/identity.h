@@ -51,6 +51,8 @@ void identity_adopt_cluster(struct identity *identity, const uint8_t cluster_id[
  * (`has_configuration`). Return false if the record is malformed or belongs to other options. */
 MUST_CHECK bool identity_load_cluster(struct identity *identity, struct bytes record,
                                       bool has_configuration);
+/* Return the number of node ids in a record "cluster", or 0 if it is malformed. */
+unsigned identity_count_members(struct bytes record);
 /* Rewrite a record "cluster" that lacks the token key. */
 void identity_upgrade_record(struct identity *identity);
 /* Add the record "cluster" with a higher phase to the open batch. The phase takes effect when the

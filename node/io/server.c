@@ -1,6 +1,7 @@
 #include "node/io/server.h"
 
 #include "base/time_units.h"
+#include "node/identity/identity.h"
 #include "node/io/ballast.h"
 #include "node/io/client.h"
 #include "node/io/datadir.h"
@@ -334,6 +335,24 @@ static void join_if_needed(struct server *server)
     }
 }
 
+/* Return how many entries of initial-members the core should use. With `join`, nodes may have been
+ * appended to the list, but configuration 1 is not stored and must be derived from the original. */
+static unsigned count_initial_members(struct server *server)
+{
+    unsigned count = server->options->members_count;
+    struct buf record;
+
+    buf_init(&record, SIZE_MAX);
+    if (server->options->join[0] != '\0' && !knows_cluster(server) &&
+        storage_get(server->datadir.storage, STORAGE_META, BYTES_LITERAL("cluster"),
+                    STORAGE_TIER_ALL, &record) == OK) {
+        unsigned original = identity_count_members(buf_bytes(&record));
+        count = original > 0 ? MIN(count, original) : count;
+    }
+    buf_release(&record);
+    return count;
+}
+
 /* Create the core. Clients and the log use its copy of the options, which CONFIG SET changes. */
 static void create_node(struct server *server)
 {
@@ -341,7 +360,11 @@ static void create_node(struct server *server)
         log_fatal(&server->log, "cannot create the timer that interrupts scripts: %s",
                   strerror(errno));
     }
-    server->node = node_new(server->options);
+    struct options *options = mem_alloc(sizeof(*options));
+    *options = *server->options;
+    options->members_count = count_initial_members(server);
+    server->node = node_new(options);
+    mem_free(options);
     node_set_script_timer(server->node, script_timer_watch);
     node_set_clock(server->node, uv_hrtime);
     node_set_tls_loader(server->node, (struct tls_loader){tls_reload_with, &server->tls});

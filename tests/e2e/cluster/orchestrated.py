@@ -5,13 +5,15 @@ import contextlib
 import json
 import os
 import pathlib
+import re
 import shutil
+import signal
 import sys
 import tempfile
 
 sys.path.insert(0, os.path.join(os.path.dirname(os.path.abspath(__file__)), "..", "lib"))
-from cluster import (Connection, Node, arguments, check, check_equal, exit_of, main, read_text, remove_data, reserve_ports,
-                     run, run_claims, served, stop, tail, wait_until)
+from cluster import (END_WITH_PARENT, Connection, Node, arguments, check, check_equal, exit_of, main, read_text, remove_data,
+                     reserve_ports, run, run_claims, served, stop, tail, wait_until)
 
 CHANGE_S = 120
 
@@ -24,7 +26,7 @@ class Nodes:
         self.nodes = [Node(f"n{index}", directory / f"n{index}.log") for index in range(5)]
         self.password = directory / "password"
 
-    def start(self, index, run_id="first", **more):
+    def start(self, index, run_id="first", prefix=END_WITH_PARENT, **more):
         options = {
             "NODE_NAME": f"n{index}", "DATA_DIR": self.directory / f"n{index}", "PARTITIONS": 8, "REJOIN_ID": run_id,
             "CLIENT_LISTEN": f"127.0.0.1:{self.base + index}", "PEER_LISTEN": f"127.0.0.1:{self.base + 1000 + index}",
@@ -32,7 +34,7 @@ class Nodes:
             "INITIAL_MEMBERS": ",".join(f"n{each}@127.0.0.1:{self.base + 1000 + each}" for each in range(self.initial_count)),
             "PORT": "tcp://10.96.0.5:6379", "SERVICE_HOST": "10.96.0.5",  # Kubernetes adds these two.
             **more}
-        self.nodes[index].launch([self.binary, "server"],
+        self.nodes[index].launch([self.binary, "server"], prefix,
                                  env={**os.environ, **{f"RINGFORT_{name}": str(value) for name, value in options.items()}})
 
     def command(self, subcommand, *more, index=0):
@@ -77,6 +79,19 @@ def a_bad_or_misspelled_variable_is_named(nodes):
     check(status == 2 and "RINGFORT_SYNC: sync must be" in message and "did you mean RINGFORT_NODE_NAME?" in message, message)
 
 
+def the_first_process_of_a_container_stops_while_it_waits_to_join(nodes):
+    unshare = ["unshare", "--pid", "--fork", "--kill-child", *(["--map-root-user"] if os.geteuid() else [])]
+    if exit_of([*unshare, "true"])[0] != 0:
+        print("skipped: this machine allows no PID namespace")
+        return
+    node = nodes.nodes[4]
+    nodes.start(4, prefix=[*END_WITH_PARENT, *unshare])
+    wait_until(lambda: "to admit this node" in read_text(node.log), "n4 waits to join")
+    check("pid 1:" in read_text(node.log), "n4 is the first process")
+    os.kill(int(read_text(f"/proc/{node.pid}/task/{node.pid}/children")), signal.SIGTERM)
+    node.wait_end(status=128 + signal.SIGTERM)
+
+
 def the_initial_members_create_the_cluster(nodes):
     for index in range(3):
         nodes.start(index)
@@ -115,6 +130,40 @@ def the_first_configuration_restores_one_of_two_members(nodes):
         shutil.rmtree(pair.directory / "n0")
         pair.start(0)
         pair.settle(2)
+
+
+def names_can_be_appended_before_their_nodes_join(nodes):
+    with contextlib.closing(Nodes(nodes.binary, nodes.directory / "grown", 1)) as grown:
+        shutil.copy(nodes.password, grown.password)
+        grown.start(0)
+        grown.settle(1)
+        grown.call(0, "SET", "key", "value")
+        grown.nodes[0].terminate()
+        grown.initial_count = 3
+        grown.start(0)
+        grown.settle(1)
+        for index in (1, 2):
+            grown.start(index)
+        grown.settle(3)
+        check_equal(grown.call(2, "GET", "key"), b"value", "GET")
+
+
+def one_initial_member_with_data_prevents_a_second_cluster(nodes):
+    with contextlib.closing(Nodes(nodes.binary, nodes.directory / "five", 5)) as five:
+        def cluster_ids(index):
+            return re.findall(r"member \d of 5, cluster (\w+)", read_text(five.nodes[index].log))
+        shutil.copy(nodes.password, five.password)
+        for index in range(5):
+            five.start(index)
+        five.settle(5)
+        for node in five.nodes:
+            node.kill()
+        for index in range(3):  # These include all addresses of `join`.
+            remove_data(five.directory / f"n{index}")
+        for index in range(5):
+            five.start(index)
+        wait_until(lambda: len(cluster_ids(0)) == 2, "n0 belongs to a cluster again", CHANGE_S)
+        check_equal(*cluster_ids(0), "the cluster of n0")
 
 
 def other_nodes_join(nodes):
@@ -170,9 +219,11 @@ def the_store_of_a_removed_node_is_kept(nodes):
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as name, \
             contextlib.closing(Nodes(arguments().ringfort, pathlib.Path(name))) as nodes:
-        run_claims([a_secret_is_created_once, a_bad_or_misspelled_variable_is_named, the_initial_members_create_the_cluster,
+        run_claims([a_secret_is_created_once, a_bad_or_misspelled_variable_is_named,
+                    the_first_process_of_a_container_stops_while_it_waits_to_join, the_initial_members_create_the_cluster,
                     an_initial_member_can_return_by_a_join_to_the_first_configuration,
                     an_initial_member_with_a_lost_directory_finds_the_cluster, the_first_configuration_restores_one_of_two_members,
+                    names_can_be_appended_before_their_nodes_join, one_initial_member_with_data_prevents_a_second_cluster,
                     other_nodes_join, a_node_takes_another_rack_of_its_region,
                     a_list_that_leaves_too_few_hosts_changes_nothing, the_nodes_of_a_list_leave_and_the_command_can_be_repeated,
                     a_node_that_has_left_returns_only_with_another_rejoin_id, the_store_of_a_removed_node_is_kept], nodes)
