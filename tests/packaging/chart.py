@@ -197,10 +197,14 @@ def bad_values_are_refused_with_their_names(release):
     for changes, message in [({"replicas": 0}, "replicas"), ({"replica": 3}, "replica"), ({"instances": "auto"}, "instances"),
                              ({"config.node-name": "a"}, "config.node-name cannot be set"),
                              ({"backup.location": "/backup/a"}, "backup.claimName"), ({"backup.location": "a"}, "location"),
-                             ({"tls.authClients": "true"}, "needs tls.secretName"), ({"zones.enabled": "true"}, "needs Kubernetes 1.35"),
-                             ({"monitoring.rules": "true"}, "needs the Prometheus Operator")]:
-        status, _, messages = release.api.attempt("helm", "template", "ringfort", CHART, "--kube-version=1.34.0", *release.flags(changes))
+                             ({"tls.authClients": "true"}, "needs tls.secretName")]:
+        status, _, messages = release.api.attempt("helm", "template", "ringfort", CHART, *release.flags(changes))
         check(status != 0 and message in messages, f"{changes} is refused with '{message}': {messages}")
+    for name in ("1st", "a.b"):
+        check("begins with a letter" in release.api.attempt("helm", "template", name, CHART)[2], f"the name {name} is refused")
+    version = release.api.call("GET", "/version")
+    _, _, messages = release.api.attempt("helm", "install", "ringfort", CHART, "--dry-run=server", "--set=zones.enabled=true")
+    check_equal("needs Kubernetes 1.35" in messages, int(version["minor"]) < 35, f"{messages}\nthe refusal of zones on {version}")
 
 
 def thirty_pods_with_every_feature_pass_the_api_server(release):
@@ -216,11 +220,11 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
     release.api.run("helm", "lint", "--strict", CHART)
     release.api.run("helm", "package", CHART, "--destination", release.kubelet.scratch)
     archive, = release.kubelet.scratch.glob("ringfort-*.tgz")
-    text = release.api.run("helm", "template", "cache", archive, "--values", values, "--kube-version=1.35.0",
-                           "--api-versions=monitoring.coreos.com/v1")
+    text = release.api.run("helm", "template", "cache", archive, "--values", values, "--kube-version=1.26.0")
     objects = [each for each in yaml.safe_load_all(text) if each]
     kinds = {each["kind"]: each for each in objects}
     check_equal(kinds["PrometheusRule"]["spec"], yaml.safe_load((ROOT / "packaging/prometheus/alerts.yml").read_text()), "the rules")
+    check_equal(kinds["ConfigMap"]["data"]["initial-members"].count("@"), 9, "the number of initial members")
     container, = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     check_equal(container["args"], ["server", "--latency-tracking=no", "--txn-max-keys=5000000"], "the options")
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
