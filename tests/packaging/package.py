@@ -40,7 +40,7 @@ class Roots:
         """A server with systemd, the tools of these tests, and the package with its recommendations."""
         root = self.bare.child(self.directory / "installed")
         root.run("apt-get install -y --no-install-recommends systemd procps man-db zsh openssl python3 iproute2 nftables "
-                 "redis-tools /opt/ringfort.deb")
+                 "redis-tools rclone age ca-certificates /opt/ringfort.deb")
         return root
 
 
