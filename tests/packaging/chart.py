@@ -213,7 +213,7 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
         {replicas: 30, instances: 4, zones: {enabled: true}, tls: {secretName: tls}, existingSecret: mine, antiAffinity: preferred,
          config: {txn-max-keys: 5000000, latency-tracking: no}, monitoring: {podMonitor: true, rules: true}, scaleDown: {force: true},
          backup: {location: "s3://bucket/path", envSecretName: aws, keySecretName: key, restoreArgs: [--at, "1700000000"]},
-         image: {pullSecrets: [registry]}, podLabels: {a: b}, podAnnotations: {a: b}, nodeSelector: {a: b},
+         image: {pullSecrets: [registry]}, podLabels: {a: b}, podAnnotations: {a: b}, nodeSelector: {a: b}, ipv6: true,
          tolerations: [{operator: Exists}], storage: {className: fast}, service: {type: LoadBalancer, annotations: {a: b}},
          topologySpreadConstraints: [{topologyKey: a, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway}],
          extraVolumes: [{name: users, secret: {secretName: users}}], extraVolumeMounts: [{name: users, mountPath: /users}]}""")
@@ -227,6 +227,7 @@ def thirty_pods_with_every_feature_pass_the_api_server(release):
     check_equal(kinds["ConfigMap"]["data"]["initial-members"].count("@"), 9, "the number of initial members")
     container, = kinds["StatefulSet"]["spec"]["template"]["spec"]["containers"]
     check_equal(container["args"], ["server", "--latency-tracking=no", "--txn-max-keys=5000000"], "the options")
+    check({"name": "RINGFORT_PEER_LISTEN", "value": "[::]:8379"} in container["env"], "the nodes listen on IPv6")
     ports = {port["name"]: port["containerPort"] for port in container["ports"]}
     check_equal([ports[endpoint["port"]] for endpoint in kinds["PodMonitor"]["spec"]["podMetricsEndpoints"]], list(range(9379, 9383)),
                 "the ports that Prometheus scrapes")

@@ -58,6 +58,8 @@ service:
   type: ClusterIP
   annotations: {}
 clusterDomain: cluster.local
+# Listen on IPv6 as well as on IPv4. Set it if the primary addresses of pods are IPv6.
+ipv6: false
 
 # How long a pod that is told to stop waits until every partition can spare it.
 restartWaitSeconds: 300

@@ -8,6 +8,7 @@ import pathlib
 import re
 import shutil
 import signal
+import socket
 import sys
 import tempfile
 
@@ -216,6 +217,26 @@ def the_store_of_a_removed_node_is_kept(nodes):
     check_equal(len(list((nodes.directory / "n3").glob("store.left-*"))), 1, "the stores that were moved aside")
 
 
+def a_cluster_works_over_ipv6(first):
+    try:
+        socket.create_server(("::1", 0), family=socket.AF_INET6).close()
+    except OSError:
+        print("skipped: this machine has no IPv6")
+        return
+    with contextlib.closing(Nodes(first.binary, first.directory / "ipv6")) as nodes:
+        secret, peers = nodes.directory / "secret", [f"[::1]:{nodes.base + 1000 + index}" for index in range(4)]
+        run([nodes.binary, "create-secret", nodes.password, secret])
+        for count in (3, 4):
+            for index in range(count) if count == 3 else [3]:
+                nodes.start(index, SECRET_FILE=secret, JOIN=f"[::1]:{nodes.base}", ADVERTISE_PEER=peers[index],
+                            CLIENT_LISTEN=f"[::]:{nodes.base + index}", ADVERTISE_CLIENT=f"[::1]:{nodes.base + index}",
+                            PEER_LISTEN=peers[index].replace("::1", "::"),
+                            INITIAL_MEMBERS=",".join(f"n{each}@{peers[each]}" for each in range(3)))
+            nodes.settle(count)
+        check_equal((nodes.call(0, "SET", "key", "value"), nodes.call(3, "GET", "key")), ("OK", b"value"), "SET and GET")
+        run(nodes.command("status", "-h", "::1"))
+
+
 def body():
     with tempfile.TemporaryDirectory(prefix="ringfort-e2e-") as name, \
             contextlib.closing(Nodes(arguments().ringfort, pathlib.Path(name))) as nodes:
@@ -226,7 +247,8 @@ def body():
                     names_can_be_appended_before_their_nodes_join, one_initial_member_with_data_prevents_a_second_cluster,
                     other_nodes_join, a_node_takes_another_rack_of_its_region,
                     a_list_that_leaves_too_few_hosts_changes_nothing, the_nodes_of_a_list_leave_and_the_command_can_be_repeated,
-                    a_node_that_has_left_returns_only_with_another_rejoin_id, the_store_of_a_removed_node_is_kept], nodes)
+                    a_node_that_has_left_returns_only_with_another_rejoin_id, the_store_of_a_removed_node_is_kept,
+                    a_cluster_works_over_ipv6], nodes)
 
 
 if __name__ == "__main__":

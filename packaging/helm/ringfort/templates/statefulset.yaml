@@ -2,6 +2,7 @@
 {{- $domain := include "ringfort.domain" . }}
 {{- $scheme := include "ringfort.https" . | empty | ternary "HTTP" "HTTPS" }}
 {{- $selector := dict "matchLabels" (include "ringfort.nodeLabels" . | fromYaml) }}
+{{- $any := .Values.ipv6 | ternary "[::]" "0.0.0.0" }}
 {{- $ownPort := gt (int .Values.instances) 1 | ternary 6380 6379 }}
 # There is one StatefulSet for all zones, so that an update stops one node at a time, and halts at one that fails.
 apiVersion: apps/v1
@@ -74,10 +75,10 @@ spec:
               valueFrom: {fieldRef: {fieldPath: metadata.uid}}
             - {name: RINGFORT_INSTANCES, value: "{{ .Values.instances }}"}
             - {name: RINGFORT_DATA_DIR, value: /var/lib/ringfort/data}
-            - {name: RINGFORT_CLIENT_LISTEN, value: "0.0.0.0:6379"}
-            - {name: RINGFORT_CLUSTER_LISTEN, value: "0.0.0.0:7379"}
-            - {name: RINGFORT_PEER_LISTEN, value: "0.0.0.0:8379"}
-            - {name: RINGFORT_HTTP_LISTEN, value: "0.0.0.0:9379"}
+            - {name: RINGFORT_CLIENT_LISTEN, value: "{{ $any }}:6379"}
+            - {name: RINGFORT_CLUSTER_LISTEN, value: "{{ $any }}:7379"}
+            - {name: RINGFORT_PEER_LISTEN, value: "{{ $any }}:8379"}
+            - {name: RINGFORT_HTTP_LISTEN, value: "{{ $any }}:9379"}
             - {name: RINGFORT_ADVERTISE_CLIENT, value: "$(RINGFORT_NODE_NAME).{{ $domain }}:6379"}
             - {name: RINGFORT_ADVERTISE_CLUSTER, value: "$(RINGFORT_NODE_NAME).{{ $domain }}:7379"}
             - {name: RINGFORT_ADVERTISE_PEER, value: "$(RINGFORT_NODE_NAME).{{ $domain }}:8379"}
