@@ -132,6 +132,8 @@ def check_unit(machine):
     pid = show("MainPID")
     shell("systemctl reload ringfort; dpkg --install /opt/ringfort.deb")
     check_equal((show("MainPID"), show("StatusText")), (pid, "ready"), "the node after a reload and an upgrade")
+    advice = shell("/var/lib/dpkg/info/ringfort.postinst configure 1.0.0")
+    check("prepare-upgrade" in advice and "systemctl restart" not in advice, f"the advice after an upgrade from 1.0: {advice}")
     shell("apt-get purge -y ringfort")
     check_equal(show("ActiveState"), "inactive", "the unit after a purge")
 
