@@ -11,6 +11,7 @@
 
 #include <arpa/inet.h>
 #include <errno.h>
+#include <fcntl.h>
 #include <hiredis/hiredis.h>
 #include <netinet/in.h>
 #include <signal.h>
@@ -52,7 +53,7 @@ static bool port_is_free(unsigned port)
     if (!is_free) {
         fprintf(stderr,
                 "ringfort demo: port %u is taken: %s; stop the program that uses it, or choose "
-                "other ports with --port\n",
+                "other ports with --port (and, beside another demo, a directory with --dir)\n",
                 port, strerror(errno));
     }
     close(fd);
@@ -76,6 +77,31 @@ static bool make_directory(const char *path)
     if (mkdir(path, 0700) != 0 && errno != EEXIST) {
         fprintf(stderr, "ringfort demo: cannot create %s: %s\n", path, strerror(errno));
         return false;
+    }
+    return true;
+}
+
+/* Return false after printing an error if a running node holds the lock of a store in the
+ * directory. Its configuration file must not be rewritten. */
+static bool stores_are_free(const struct demo *demo)
+{
+    char path[OPTIONS_TEXT_MAX * 4 + 64];
+
+    for (unsigned number = 1; number <= demo->config.layout.nodes_count; number++) {
+        struct flock lock = {.l_type = F_WRLCK, .l_whence = SEEK_SET};
+        snprintf(path, sizeof(path), "%s/n%u/store/LOCK", demo->directory_full, number);
+        int fd = open(path, O_RDONLY | O_CLOEXEC);
+        if (fd < 0) {
+            continue;
+        }
+        bool is_held = fcntl(fd, F_GETLK, &lock) == 0 && lock.l_type != F_UNLCK;
+        close(fd);
+        if (is_held) {
+            return flags_refuse("demo",
+                                "another demo is running in %s (n%u has pid %d): stop it, or name "
+                                "another directory with --dir",
+                                demo->config.directory, number, (int)lock.l_pid);
+        }
     }
     return true;
 }
@@ -199,6 +225,9 @@ static bool prepare(struct demo *demo)
                             "%s holds a demo of %u nodes: start it with --nodes %u --regions %u, "
                             "or name another directory with --dir",
                             demo->config.directory, nodes, nodes, regions);
+    }
+    if (!stores_are_free(demo)) {
+        return false;
     }
     for (unsigned number = 1; number <= demo->config.layout.nodes_count; number++) {
         if (!write_configuration(demo, number)) {

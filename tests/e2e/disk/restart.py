@@ -195,6 +195,16 @@ def a_demo_keeps_its_number_of_nodes(cluster):
     check("holds a demo of 3 nodes: start it with --nodes 3" in output, f"words: {output}")
 
 
+def a_second_demo_leaves_the_files_of_a_running_one_alone(cluster):
+    before = read_text(cluster[0].configuration)
+    command = cluster.command()
+    command[command.index("--port") + 1] = str(cluster.base + 5)
+    status, output = exit_of(command, REFUSES_S)
+    check_equal(status, 1, f"exit status; output: {output}")
+    check_equal(read_text(cluster[0].configuration), before, "the configuration of n1")
+    check("another demo is running" in output and "--dir" in output, f"words: {output}")
+
+
 def usage_errors_are_explained(cluster):
     """The exit status is 2, and the message names the value and what is allowed."""
     binary = cluster.binary
@@ -430,6 +440,7 @@ def body():
             a_second_process_with_the_same_directory_is_refused,
             a_taken_port_stops_the_demo,
             a_demo_keeps_its_number_of_nodes,
+            a_second_demo_leaves_the_files_of_a_running_one_alone,
             usage_errors_are_explained,
             a_bad_configuration_line_is_reported,
             options_that_contradict_the_data_are_refused,
