@@ -731,6 +731,21 @@ static bool open_ports(struct server *server, bool has_peers)
                        options->tls.http ? certificate : NULL) == OK;
 }
 
+/* Close the ports of a node that cannot start. If its disk is full, try again instead of
+ * returning. */
+static void abandon_start(struct server *server)
+{
+    client_set_close(&server->clients);
+    peer_set_close(&server->peers);
+    udp_close(&server->udp);
+    http_close(&server->http);
+    loop_release(&server->loop);
+    if (server->datadir.is_full) {
+        ballast_retry_start();
+    }
+    systemd_report_starting("failed; the log has the cause");
+}
+
 int server_run(struct options *options, const struct redis_client_options *client)
 {
     umask(077);
@@ -789,14 +804,7 @@ int server_run(struct options *options, const struct redis_client_options *clien
                  : server->rejoin_address[0] != '\0' ? prepare_rejoin(server, options)
                                                      : SERVER_RESTART;
     } else {
-        client_set_close(&server->clients);
-        peer_set_close(&server->peers);
-        udp_close(&server->udp);
-        http_close(&server->http);
-        loop_release(loop);
-        if (server->datadir.is_full) {
-            ballast_retry_start();
-        }
+        abandon_start(server);
     }
     systemd_keeper_stop(&server->keeper);
     tls_reload_release(&server->tls);

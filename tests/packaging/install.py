@@ -99,6 +99,12 @@ def node_without_its_peers_reports_why_it_is_not_ready(prefix):
     check("READY=1" not in received, received)
 
 
+def node_reports_that_its_start_has_failed(prefix):
+    service = Service(prefix, "failing", "--tls-cert-file", "missing.crt", "--tls-key-file", "missing.key")
+    service.receive_until("STATUS=starting: failed")
+    check_equal(service.process.wait(120), 1, f"the exit status; the log:\n{service.log.read_text()}")
+
+
 def second_installation_keeps_the_configuration(prefix):
     (prefix / "etc/ringfort/ringfort.conf").write_text("n = 5\n")
     install(prefix)
@@ -111,7 +117,7 @@ def body():
         run_claims([unit_names_the_installed_files, configuration_and_manual_list_every_option,
                     bash_completes_subcommands_flags_and_values, chaos_scripts_need_no_source_tree,
                     node_serves_when_it_reports_readiness, node_without_its_peers_reports_why_it_is_not_ready,
-                    second_installation_keeps_the_configuration], pathlib.Path(name))
+                    node_reports_that_its_start_has_failed, second_installation_keeps_the_configuration], pathlib.Path(name))
 
 
 if __name__ == "__main__":
