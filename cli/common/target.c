@@ -130,11 +130,11 @@ struct redis_client *target_connect(const struct target *target)
         fprintf(stderr, "ringfort %s: %s:%d: %s\n", target->subcommand, target->host, target->port,
                 error);
     } else {
-        fprintf(stderr, "ringfort %s: no node answers at %s:%d: %s%s\n", target->subcommand,
-                target->host, target->port, error,
-                target->port == TARGET_DEFAULT_PORT
-                    ? "; use -p PORT for another port (a demo starts at 7001)"
-                    : "");
+        fprintf(stderr, "ringfort %s: no node answers at %s:%d: %s\n", target->subcommand,
+                target->host, target->port, error);
+        if (target->port == TARGET_DEFAULT_PORT && strcmp(target->host, "127.0.0.1") == 0) {
+            fprintf(stderr, "Use -h HOST or -p PORT for another address. A demo starts at 7001.\n");
+        }
     }
     redis_client_free(client);
     return NULL;
