@@ -29,7 +29,7 @@ find_program(GOLD ld.gold)
 if(GOLD AND CMAKE_C_FLAGS MATCHES "-fsanitize=address")
   add_link_options(-fuse-ld=gold)
 endif()
-add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}-dev" _GNU_SOURCE)
+add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}" _GNU_SOURCE)
 include_directories(${CMAKE_SOURCE_DIR})
 
 include(libraries)
