@@ -256,7 +256,7 @@ def a_store_of_another_format_is_left_alone(cluster, given):
     check_equal(corrupt(given, node, "own", "format"), 1, "records that are spoilt")
     status, text = exit_of(node.start_command() or node.command)
     check_equal(status, 1, "exit status")
-    check("has a format that this version (format 6) cannot read: use the version that wrote it" in text, text)
+    check("requires feature level 57" in text and "install the version that wrote it" in text, text)
 
 
 def retired_actors_leave_the_version_vectors(cluster, given):
