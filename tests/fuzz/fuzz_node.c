@@ -68,6 +68,8 @@ static bool on_effect(struct cluster *cluster, unsigned index, struct effect *ef
         ASSERT(strlen(effect->type == EFFECT_FATAL ? effect->fatal.text : effect->rejoin.address) >
                0);
         node->fatal = true;
+        node->is_too_old = effect->type == EFFECT_FATAL &&
+                           strstr(effect->fatal.text, "requires feature level") != NULL;
         return true;
     case EFFECT_DISK_CORRUPT:
         node->fatal = true;

@@ -23,6 +23,7 @@ struct fuzz_node {
     bool eager;                                                    /* The disk answers in order. */
     struct fuzz_stream clients[FUZZ_STREAMS], peers[FUZZ_STREAMS]; /* By id. */
     bool stopped, fatal;
+    bool is_too_old; /* The fatal error is a feature level that the node does not support. */
     uint64_t steps;
 };
 

@@ -15,7 +15,8 @@
  * If the first byte is 2, n1 replaces a field of its HELLO: the field's number, then any bytes.
  *
  * Properties:
- * - no message crashes the node, and every client command gets one well-formed reply;
+ * - no message crashes the node, and every client command gets one well-formed reply, unless a
+ * member stops the node by requiring a later feature level;
  * - the hybrid logical clock stays within its limit;
  * - a process that is no member changes nothing, receives at most a refusal, and uses little
  * memory;
@@ -277,7 +278,7 @@ static void join(struct scene *scene)
     fuzz_peer_open(&scene->node, PEER);
     put_hello(out, &own_hello, scene);
     say_pending(scene);
-    ASSERT(scene->hello_heard || scene->other_field.size > 0);
+    ASSERT(scene->hello_heard || scene->other_field.size > 0 || scene->node.is_too_old);
     wire_put_control(
         out, &(struct control){.type = WIRE_ACCEPT, .accept.nonce = {scene->their_nonce, ID_SIZE}},
         0);
@@ -387,7 +388,7 @@ static void play(struct scene *scene, struct bytes script)
 {
     struct reader in = reader_of(script);
 
-    while (reader_left(&in) > 0 && !in.failed) {
+    while (reader_left(&in) > 0 && !in.failed && !scene->node.is_too_old) {
         uint8_t what = reader_u8(&in);
         bool is_frame = what < 0x20 || what >> 4 == 0x7 || what >> 4 == 0xc || what >> 4 == 0xd;
         if (!is_frame) {
@@ -452,6 +453,9 @@ static void play_member(struct scene *scene, struct bytes script,
     for (unsigned i = 0; i < 40 + 3 * scene->commands; i++) {
         fuzz_node_pass(&scene->node, 500);
     }
+    if (scene->node.is_too_old) {
+        return;
+    }
     ASSERT(!scene->node.fatal);
     ASSERT(!client->closed);
     ASSERT(replies_count(buf_bytes(&client->out)) == (int64_t)scene->commands);
@@ -474,7 +478,8 @@ static void check_member(struct bytes script, struct bytes other_field)
     scene_init(&whole, false);
     whole.other_field = other_field;
     play_member(&whole, script, &bootstrap_hash);
-    if (other_field.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed) {
+    if (other_field.size == 0 && hash_xxh3(script) % 4 == 0 && !whole.flushed &&
+        !whole.node.is_too_old) {
         scene_init(&cut, true);
         play_member(&cut, script, &bootstrap_hash);
         ASSERT(bytes_equal(buf_bytes(&whole.heard), buf_bytes(&cut.heard)));
@@ -514,6 +519,7 @@ static void check_unauthenticated(struct bytes stream)
     ASSERT(mem_used() <= before + STRANGER_MEMORY_MAX);
     fuzz_node_pass(&scene.node, 3000);
     fuzz_mark(MARK_STRANGER);
+    ASSERT(!scene.node.fatal);
     if (stream.size > 0 && scene.node.peers[PEER].closed) {
         fuzz_mark(MARK_CLOSED);
     }
