@@ -201,13 +201,18 @@ def a_periodic_backup_outlives_a_failure_and_deletes_old_chains(cluster, directo
     check("is intact: 1 keys" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies after kill -9")
 
 
+def refuse_writes():
+    """Make writes to files fail without a signal, as on a full disk."""
+    signal.signal(signal.SIGXFSZ, signal.SIG_IGN)
+    resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0))
+
+
 def retention_frees_a_full_disk(cluster, directory):
     directory += ".full"
     for _ in range(2):
         run(tool(cluster, "backup", "--full", directory))
     latest = snapshots(cluster, directory)[-1]
-    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False,
-                 preexec_fn=lambda: resource.setrlimit(resource.RLIMIT_FSIZE, (0, 0)))
+    output = run(tool(cluster, "backup", "--retain", "1ms", directory), check_status=False, preexec_fn=refuse_writes)
     check("cannot write" in output, output)
     check_equal(snapshots(cluster, directory), [latest], "the snapshots that remain")
     check("is intact" in run(tool(cluster, "backup", "--verify", directory)), "the backup verifies")
