@@ -61,7 +61,7 @@ void rocks_failure_set_fatal(struct rocks_failures *failures, const char *what, 
 
 enum err rocks_failure_on_write(struct rocks_failures *failures, const char *what, char *status)
 {
-    if (strstr(status, "previous error") != NULL) {
+    if (strstr(status, "previous error") != NULL || strstr(status, "Seen error") != NULL) {
         /* Another thread's sync failed first. Give that thread time to record the real cause. A
          * thread of RocksDB records none. */
         nanosleep(&(struct timespec){.tv_nsec = WAIT_FOR_CAUSE_NS}, NULL);

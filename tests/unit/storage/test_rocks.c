@@ -888,13 +888,18 @@ END_TEST
  * restarts on a full disk only if the message admits that it lacks the cause. */
 START_TEST(failure_of_an_earlier_write_has_an_unknown_cause)
 {
-    struct rocks_failures failures = {0};
-    char *status = NULL; /* The callee frees it with the C library. */
+    static const char *const TEXTS[] = {"Writer has previous error.",
+                                        "Seen error. Skip writing buffer."};
 
-    ck_assert_int_gt(asprintf(&status, "IO error: Writer has previous error."), 0);
-    ck_assert_int_eq(rocks_failure_on_write(&failures, "sync", status), ERR_IO);
-    ck_assert(rocks_failure_is_fatal(&failures));
-    ck_assert_ptr_nonnull(strstr(rocks_failure_message(&failures), ROCKS_CAUSE_UNKNOWN));
+    for (size_t i = 0; i < ARRAY_COUNT(TEXTS); i++) {
+        struct rocks_failures failures = {0};
+        char *status = NULL; /* The callee frees it with the C library. */
+
+        ck_assert_int_gt(asprintf(&status, "IO error: %s", TEXTS[i]), 0);
+        ck_assert_int_eq(rocks_failure_on_write(&failures, "sync", status), ERR_IO);
+        ck_assert(rocks_failure_is_fatal(&failures));
+        ck_assert_ptr_nonnull(strstr(rocks_failure_message(&failures), ROCKS_CAUSE_UNKNOWN));
+    }
 }
 END_TEST
 
