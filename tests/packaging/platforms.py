@@ -28,7 +28,7 @@ KEPT = ROOT / "build/platform"
 FIRST_CLUSTER = """
     : >build/demo.log
     {run} >build/demo.log &
-    trap 'kill $! 2>/dev/null || true; cat build/demo.log' EXIT
+    trap 'kill $! 2>/dev/null || true; cat build/demo.log' EXIT  # After a success, the demo has already ended.
     until grep -q 'Ctrl-C stops all nodes' build/demo.log; do kill -0 $!; sleep 0.2; done
     test "$(redis-cli -p 7001 set greeting hello)" = OK
     test "$(redis-cli -p 7002 get greeting)" = hello
