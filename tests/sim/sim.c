@@ -267,8 +267,8 @@ static void settle(struct sim *sim)
     char detail[sizeof(sim->detail)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
         unsigned damaged = damaged_replicas(sim);
-        if (damaged < damaged_min) {
-            damaged_min = damaged;
+        if (damaged < damaged_min || (sim->now_ns >= until_ns && recover_lost_votes(sim))) {
+            damaged_min = MIN(damaged_min, damaged);
             until_ns = sim->now_ns + max_ms * NS_PER_MS;
         }
         if (sim->now_ns >= until_ns) {

@@ -127,10 +127,33 @@ static void wait_until(struct sim *sim, bool (*condition)(const struct sim *sim)
     }
 }
 
-void recover_run(struct sim *sim)
+static void force(struct sim *sim)
 {
     const struct bytes recover[] = {BYTES_LITERAL("RF.RECOVER"),
                                     BYTES_LITERAL("I-ACCEPT-DATA-LOSS")};
+
+    submit(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
+}
+
+bool recover_lost_votes(struct sim *sim)
+{
+    bool is_blocked = false;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        is_blocked |= core != NULL && core->actor_gc.has_conflict &&
+                      core->actor_gc.promise == core->topology.latest.number &&
+                      !force_recover_has_majority(&core->force_recover);
+    }
+    if (!is_blocked || !all_failures_detected(sim)) {
+        return false;
+    }
+    force(sim);
+    return true;
+}
+
+void recover_run(struct sim *sim)
+{
     const struct bytes set[] = {BYTES_LITERAL("SET"), BYTES_LITERAL("after"), BYTES_LITERAL("it")};
     struct sim_workload *workload = &sim->workload;
     uint64_t *before = mem_alloc_zero(workload->keys_count + 1, sizeof(*before));
@@ -142,7 +165,7 @@ void recover_run(struct sim *sim)
             kept[i] = has_copy(sim, &workload->keys[i]);
         }
         wait_until(sim, all_failures_detected, "n1 has not detected the failed nodes");
-        submit(sim, recover, ARRAY_COUNT(recover), "RF.RECOVER");
+        force(sim);
         wait_until(sim, is_settled, "the survivors have not restored the missing replicas");
         audit_again(sim);
         for (unsigned i = 0; i < workload->keys_count && sim->failed == CHECK_NONE; i++) {
