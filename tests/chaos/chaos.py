@@ -274,6 +274,14 @@ class Chaos:
         """Remove dead nodes, all at the same time."""
         self.hit()
         self.everyone = self.others(*gone)
+        names = {self.name(index) for index in gone}
+
+        def are_down():
+            """A node that dies behind a cut closes no connection, so it counts as alive until a timeout."""
+            status = self.nodes[self.everyone[0]].status()
+            return status is not None and not any(member["live"] and member["name"] in names for member in status["members"])
+
+        wait_until(are_down, f"{self.name(self.everyone[0])} reports {', '.join(sorted(names))} as down", WHOLE_S)
         self._run_commands(*(("remove", "--force", self.name(index)) for index in gone))
         for index in gone:
             self.nodes[index].is_member, self.nodes[index].has_left = False, True
