@@ -1,7 +1,8 @@
 """Parses accepted.txt, the list of accepted differences from Redis.
 
 Each line is `COMMAND, COMMAND [... WORD WORD] | HOW | REASON`. With words, it applies only to requests that have one
-of them (\\s is a space). The lines below `[SERVER, SERVER]` apply only to those servers (reference.py). HOW is one of:
+of them (\\s is a space, and ^WORD is the first argument). The lines below `[SERVER, SERVER]` apply only to those servers
+(reference.py). HOW is one of:
 
     not sent      the tester skips the command
     alone         the command is sent only on a separate connection (alone.py)
@@ -103,7 +104,8 @@ class Line:
         return self.how not in ("not sent", "alone")
 
     def is_about(self, name, words):
-        return self.names & {name, "*"} and (not self.words or any(word.upper() in self.words for word in words[1:]))
+        return self.names & {name, "*"} and (not self.words or any(
+            word.upper() in self.words for word in [*words[1:], *(b"^" + first for first in words[1:2])]))
 
     def accepts(self, theirs, ours):
         """Return whether this line allows the difference between the two raw replies."""
