@@ -256,7 +256,8 @@ static unsigned damaged_replicas(const struct sim *sim)
 
 /* Run until the replicas have converged. Damaged replicas are rebuilt one at a time, so the time
  * limit restarts whenever their number reaches a new minimum. A replica that is rebuilt again and
- * again reaches no new minimum, and the run fails. */
+ * again reaches no new minimum, and the run fails. The limit also restarts after the one forced
+ * reconfiguration that lost votes can require. */
 static void settle(struct sim *sim)
 {
     /* Only the periodic replica comparison finds a record that was silently lost before a
@@ -264,10 +265,13 @@ static void settle(struct sim *sim)
     uint64_t max_ms = (sim->swarm.faults[FAULT_SILENT_LOSS] ? 4ULL : 1ULL) * SETTLE_MAX_MS;
     uint64_t until_ns = sim->now_ns + max_ms * NS_PER_MS;
     unsigned damaged_min = damaged_replicas(sim);
+    bool has_recovered = false;
     char detail[sizeof(sim->detail)];
     while (sim->failed == CHECK_NONE && !invariants_converged(sim, detail, sizeof(detail))) {
         unsigned damaged = damaged_replicas(sim);
-        if (damaged < damaged_min || (sim->now_ns >= until_ns && recover_lost_votes(sim))) {
+        bool recovers = sim->now_ns >= until_ns && !has_recovered && recover_lost_votes(sim);
+        has_recovered |= recovers;
+        if (damaged < damaged_min || recovers) {
             damaged_min = MIN(damaged_min, damaged);
             until_ns = sim->now_ns + max_ms * NS_PER_MS;
         }
