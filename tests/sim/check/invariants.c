@@ -13,6 +13,7 @@
 #include "tests/sim/check/backups.h"
 #include "tests/sim/check/due.h"
 #include "tests/sim/check/pages.h"
+#include "tests/sim/check/scans.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/faults/net_partition.h"
 #include "tests/sim/sim.h"
@@ -676,10 +677,9 @@ static bool quorums_are_reported(const struct sim *sim, char *detail, size_t det
     return true;
 }
 
-bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
+static bool writes_have_arrived(struct sim *sim, unsigned replicas[PARTITIONS_MAX], char *detail,
+                                size_t detail_size)
 {
-    unsigned replicas[PARTITIONS_MAX];
-    struct contents contents[SIM_NODES_MAX];
     if (!members_settled(sim, detail, detail_size) ||
         !replica_moves_settled(sim, detail, detail_size) ||
         !hints_are_gone(sim, detail, detail_size)) {
@@ -689,6 +689,28 @@ bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
         if (!clocks_agree(sim, partition, &replicas[partition], detail, detail_size)) {
             return false;
         }
+    }
+    return true;
+}
+
+bool invariants_writes_have_arrived(struct sim *sim)
+{
+    unsigned replicas[PARTITIONS_MAX];
+    char detail[sizeof(sim->detail)];
+
+    return writes_have_arrived(sim, replicas, detail, sizeof(detail));
+}
+
+bool invariants_converged(struct sim *sim, char *detail, size_t detail_size)
+{
+    unsigned replicas[PARTITIONS_MAX];
+    struct contents contents[SIM_NODES_MAX];
+    if (!writes_have_arrived(sim, replicas, detail, detail_size)) {
+        return false;
+    }
+    if (scans_have_consumer(sim)) {
+        (void)snprintf(detail, detail_size, "the consumer of changes has not been deleted");
+        return false;
     }
     for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
         if (!member_has_left(sim, i) && !contents_of(sim, i, &contents[i], detail, detail_size)) {

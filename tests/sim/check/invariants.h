@@ -72,6 +72,8 @@ void invariants_check_transfers(struct sim *sim, unsigned node);
 void invariants_on_end(struct sim *sim, unsigned node);
 /* Return whether a disk fault justifies a fatal error on `node`. */
 bool invariants_may_be_fatal(const struct sim *sim, unsigned node);
+/* Return whether all replicas have the same version vectors, and no hint or handoff is left. */
+bool invariants_writes_have_arrived(struct sim *sim);
 /* Return whether all replicas have the same version vectors and records, and no tombstones, hints
  * or log entries. Otherwise describe the first difference in `detail`. */
 bool invariants_converged(struct sim *sim, char *detail, size_t detail_size);

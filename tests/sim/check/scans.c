@@ -150,14 +150,17 @@ static void send_scan(struct sim *sim)
                            scans->has_pattern ? " MATCH *[0-6]" : "", TYPES[scans->type]));
 }
 
-/* The consumer is deleted in the end, so that the logs become empty. */
+/* The consumer is deleted in the end, so that the logs become empty. That waits for the writes of
+ * failed commands, which could otherwise restore a cursor. */
 static void send_for_consumer(struct sim *sim, bool has_ended)
 {
     struct sim_scans *scans = sim->scans;
 
     scans->is_draining = has_ended || (scans->is_draining ? !prng_chance(&scans->prng, 16)
                                                           : prng_chance(&scans->prng, 16));
-    if (scans->has_drained) {
+    if (scans->has_drained && !invariants_writes_have_arrived(sim)) {
+        sim_after(sim, &scans->step, 250 * NS_PER_MS);
+    } else if (scans->has_drained) {
         send_line(sim, DELETE_CONSUMER, "RF.CHANGES DELETE c");
     } else if (scans->is_draining || prng_chance(&scans->prng, 4)) {
         send_line(sim, CONSUME,
@@ -378,6 +381,11 @@ void scans_begin(struct sim *sim)
     arena_init(&scans->arena, 1024);
     resp_client_init(&scans->parser, 1 << 20);
     sim_after(sim, &scans->step, 200 * NS_PER_MS);
+}
+
+bool scans_have_consumer(const struct sim *sim)
+{
+    return sim->scans != NULL && sim->scans->has_consumer;
 }
 
 bool scans_have_flushes(const struct sim *sim)

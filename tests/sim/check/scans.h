@@ -22,6 +22,8 @@ enum { SCANS_CLIENT = 1000 };
 void scans_begin(struct sim *sim);
 /* Cancel its events and free its memory. */
 void scans_release(struct sim *sim);
+/* Return true if the client has yet to delete its consumer. */
+bool scans_have_consumer(const struct sim *sim);
 /* Return true if the client may send FLUSHDB. */
 bool scans_have_flushes(const struct sim *sim);
 /* Handle the opening of its connection. */
