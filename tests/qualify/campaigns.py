@@ -42,6 +42,11 @@ def counted(name):
     return rf"^COUNT {name} (\d+)$"
 
 
+def sim(name, subject, words, minutes):
+    return Step(name, subject, f"./dev sim --minutes {{minutes}} --seed {{seed}} {words}".strip(), minutes,
+                counts={"seeds": counted("sim_runs")}, failure=r"^SEED=.*\n  replay: .*")
+
+
 def chaos(name, subject, words, minutes):
     return Step(name, subject, f"./dev chaos --minutes {{minutes}} --seed {{seed}} {words}".strip(), minutes,
                 counts={"scripts": r"^(\d+) scripts, ", "operations": counted("chaos_operations")})
@@ -54,8 +59,9 @@ def long_cases(name, subject, script):
 STEPS = [
     Step("build/release", "The release build, with its test programs",
          "./dev build release ringfort ringfort-sim check_history skew crash_shim ringfort-crash-mutants store_corrupt", 2),
-    Step("sim", "The simulator", "./dev sim --minutes {minutes} --seed {seed}", 7, counts={"seeds": counted("sim_runs")},
-         failure=r"^SEED=.*\n  replay: .*"),
+    sim("sim", "The simulator", "", 7),
+    sim("sim/changes", "The same with a consumer of changes, which random seeds lack", "--aim changes", 2),
+    sim("sim/scans", "The same with scans", "--aim scans", 1),
     chaos("chaos", "Real nodes under partitions, pauses and kills", "", 5),
     chaos("backup/faults", "A backup and two followers during those faults", "--copies", 3),
     chaos("backup/changes", "The same through flushes, membership changes and their own crashes", "copies copies-and-everything", 3),
@@ -63,7 +69,7 @@ STEPS = [
          summary=TOTALS, failure=r"^  NOT PASSED: .*"),
     Step("differ", "Random commands, compared with Redis and Valkey",
          "./dev differ --seconds {seconds} --commands 100000000 --seed {seed}", 3, parts=2 * DIFFER_MODES,
-         counts={"commands": counted("commands_compared_with_redis")}, failure=r"^--- (?!\S*log$).*(\n  .*)*"),
+         counts={"commands": counted("commands_compared_with_redis")}, failure=r"^.*\n  redis: .*\n  ours: .*"),
     Step("damage", "Disks that lose synced data", "./dev damage --seconds {seconds} --seed {seed}", 2,
          counts={"damaged disks": counted("damage_rounds")}),
     Step("crash", "Power failures and failing system calls", "./dev crash --minutes {minutes}", 2,
@@ -71,9 +77,9 @@ STEPS = [
     Step("models", "The randomised models", "./dev models --minutes {minutes} --seed {seed}", 2,
          counts={"seeds": counted("model_seeds")}),
     Step("build/fuzz", "The fuzzers' build", "./dev build fuzz fuzzers", 2),
-    Step("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 3, parts=FUZZERS,
+    Step("fuzz", "The fuzzers, with all checks of both sanitizers", "./dev fuzz --seconds {seconds}", 6, parts=FUZZERS,
          counts={"inputs": r"^stat::number_of_executed_units: (\d+)$"}, failure=r"^artifact_prefix=.*"),
-    Step("soak", "More data than memory, through restarts and a join, on an idle machine", "./dev soak --size 300mb --minutes 4", 7,
+    Step("soak", "300 MB of data with 256 MB of memory, through restarts and a join, on an idle machine", "./dev soak --size 300mb --minutes 4", 7,
          is_alone=True, counts={"keys checked": r"^keys_checked: (\d+)$"}),
     Step("upgrade", "A rolling upgrade and downgrade, a new feature level, and the upgrade from 1.0, all under load",
          "./dev upgrade", 5, counts={"operations": counted("upgrade_operations")}),
