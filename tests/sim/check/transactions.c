@@ -168,14 +168,17 @@ static void send_ops(struct sim *sim, struct sim_client *client, const struct co
     client_send(sim, client, command, words.items, words.count);
 }
 
-/* Give some requests a token, unless a clock or a disk may end the token early. */
+/* Give some requests a token, unless a clock or a disk may end the token early, or a paused node
+ * may read a repetition after the token has expired. */
 static void draw_token(struct sim *sim, const struct sim_client *client, struct command *command,
                        enum sim_form form)
 {
     struct sim_transactions *transactions = &sim->transactions;
     const struct swarm *swarm = &sim->swarm;
+    bool has_long_pauses =
+        swarm->faults[FAULT_PAUSE] && swarm->load_ns / 1000000000 >= sim->options->txn_token_ttl_s;
 
-    command->has_token = command->marker == 0 && !swarm->faults[FAULT_CLOCK] &&
+    command->has_token = command->marker == 0 && !has_long_pauses && !swarm->faults[FAULT_CLOCK] &&
                          !swarm->faults[FAULT_SILENT_LOSS] && !swarm->faults[FAULT_CLONE] &&
                          swarm->wall_spread_ms < TOKEN_CLOCK_SPREAD_MAX_MS &&
                          prng_chance(&sim->prng, 4);
