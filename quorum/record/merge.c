@@ -183,6 +183,7 @@ struct copy {
     struct object held;
     const struct dotset *vector; /* NULL if it was not sent. */
     bool may_lack;               /* The replica may have silently lost versions. */
+    bool has_unapplied;          /* See object_has_unapplied. */
 };
 
 /* The inputs of a merge. Copy i is that of response i, and the coordinator's comes last. */
@@ -221,8 +222,10 @@ static struct evidence evidence_of(const struct merge_own *own, const struct res
         add_held(held, &responses[i], own->listed, own->listed_count);
         copies[i].vector = responses[i].vector;
         copies[i].may_lack = responses[i].may_lack;
+        copies[i].has_unapplied = responses[i].has_unapplied;
     }
-    copies[count] = (struct copy){*own->object, own->applied, own->may_lack};
+    copies[count] = (struct copy){*own->object, own->applied, own->may_lack,
+                                  object_has_unapplied(own->object, own->applied)};
     return (struct evidence){own, responses, count, copies};
 }
 
@@ -314,8 +317,10 @@ static enum denial weigh_denial(const struct evidence *evidence, const struct co
     ASSERT(object_find(&denier->held, version->dot) == NULL);
     for (unsigned i = 0; i <= evidence->count; i++) {
         const struct copy *holder = &evidence->copies[i];
+        /* The holder keeps a sibling beside a later one if it has missed a write between them. */
+        bool may_be_behind = holder->has_unapplied && (version->flags & VERSION_CAUSAL) != 0;
         if (object_find(&holder->held, version->dot) != NULL &&
-            may_have_lost(denier, version, holder->vector) &&
+            may_have_lost(denier, version, may_be_behind ? NULL : holder->vector) &&
             !holder_is_outdated(evidence->own, holder, denier, version)) {
             contradictions++;
             refuted = refuted ||

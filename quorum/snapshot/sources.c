@@ -220,6 +220,8 @@ static struct response response_of(const struct decoded *copy, const struct dot 
                                                                                      : DOT_UNKNOWN;
     }
     return (struct response){.answered = true,
+                             .has_unapplied =
+                                 object_has_unapplied(&copy->object, &copy->state->vector),
                              .asked = asked,
                              .asked_count = asked_count,
                              .statuses = {statuses, asked_count},

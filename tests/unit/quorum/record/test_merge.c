@@ -428,6 +428,52 @@ TEST(a_replica_that_has_lost_a_record_is_not_trusted)
     arena_release(&arena);
 }
 
+/* Three replicas have missed the second of three causal writes, and hold the third. Read repair has
+ * removed the first from one of them, which is the coordinator or not. The others still hold it. */
+TEST(a_replica_that_has_missed_a_write_refutes_no_denial)
+{
+    struct version both[] = {version_of(1, 10, 1), version_of(3, 30, 1)};
+    struct dot missed = {2, 1}, dots[] = {both[0].dot, both[1].dot};
+    const struct object stale = {
+        .versions = both, .versions_count = 2, .residual = &missed, .residual_count = 1};
+    const struct object repaired = {
+        .versions = &both[1], .versions_count = 1, .residual = &missed, .residual_count = 1};
+    struct dotset vector = {0};
+    struct arena arena;
+    struct merged merged;
+
+    arena_init(&arena, 4096);
+    ck_assert(dotset_add(&vector, dots[0]) && dotset_add(&vector, dots[1]));
+    struct response holder = {.answered = true,
+                              .has_unapplied = true,
+                              .vector = &vector,
+                              .asked = &dots[1],
+                              .asked_count = 1,
+                              .versions = both,
+                              .versions_count = 1};
+    struct merge_own own = {.object = &repaired, .vector = &vector, .applied = &vector};
+    merge_read_responses(&own, (struct response[]){holder, holder}, 2, &arena, &merged);
+    ck_assert(object_find(&merged.object, dots[0]) == NULL && !merged.own_loss_detected);
+
+    holder.has_unapplied = false; /* Then nothing that the coordinator holds has replaced it. */
+    merge_read_responses(&own, (struct response[]){holder, holder}, 2, &arena, &merged);
+    ck_assert(object_find(&merged.object, dots[0]) != NULL && merged.own_loss_detected);
+
+    const uint8_t statuses[] = {DOT_OBSOLETE, DOT_HELD};
+    const struct response denier = {.answered = true,
+                                    .has_unapplied = true,
+                                    .vector = &vector,
+                                    .asked = dots,
+                                    .asked_count = 2,
+                                    .statuses = {statuses, 2}};
+    own.object = &stale;
+    merge_read_responses(&own, &denier, 1, &arena, &merged);
+    ck_assert(object_find(&merged.object, dots[0]) == NULL && !merged.falsely_denied);
+    dotset_release(&vector);
+    arena_release(&arena);
+}
+
 UNIT_MAIN(two_and_three_replicas_match_the_model_in_every_small_case,
           up_to_five_replicas_match_the_model_with_any_missing_responses,
-          a_replica_that_has_lost_a_record_is_not_trusted)
+          a_replica_that_has_lost_a_record_is_not_trusted,
+          a_replica_that_has_missed_a_write_refutes_no_denial)
