@@ -11,6 +11,7 @@
 #include "quorum/coordinator/request.h"
 #include "quorum/env/backpressure.h"
 #include "quorum/env/env.h"
+#include "quorum/env/placement.h"
 #include "quorum/env/send.h"
 #include "quorum/replica/bulk_write.h"
 #include "quorum/round/sloppy.h"
@@ -424,10 +425,13 @@ static void on_forward_result(struct forward *forward, uint16_t from, const stru
     }
     stopwatch_charge_parts(&request->round.stopwatch, coordinator->env->now.ns,
                            &message->result.waits, WAIT_REPLICA);
-    if (outcome == OUTCOME_DONE && message->result.needs_write &&
-        request->op.step == OP_STEP_QUERY) {
+    bool is_queried =
+        outcome == OUTCOME_DONE && message->result.needs_write && request->op.step == OP_STEP_QUERY;
+    /* A member that has ceased to be a replica during the query would refuse the version. */
+    if (is_queried && replica_index(coordinator->env, request->partition, from) >= 0) {
         on_queried(coordinator, request, from, &message->result);
-    } else if (outcome == OUTCOME_NO_QUORUM && needs_new_rank(coordinator, request)) {
+    } else if (is_queried ||
+               (outcome == OUTCOME_NO_QUORUM && needs_new_rank(coordinator, request))) {
         round_return(&request->round, forward->pending.deadline_ns);
         coordinator_restart(coordinator, request);
     } else {
