@@ -124,10 +124,13 @@ static void send_read(struct sim *sim, struct cache *cache, unsigned key)
     }
 }
 
-/* A value that has expired by a wrong clock can return, without any write. */
+/* A value that has expired by a wrong clock can return, without any write. And its expiry is
+ * announced late while no majority of the clocks agrees, which drift causes in a long run. */
 static bool has_good_clocks(const struct sim *sim)
 {
-    return !sim->swarm.faults[FAULT_CLOCK] && sim->swarm.wall_spread_ms < 100;
+    int64_t drift_ms = sim->swarm.wall_drift_ppm * (int64_t)(sim->now_ns / NS_PER_MS) / 1000000;
+
+    return !sim->swarm.faults[FAULT_CLOCK] && sim->swarm.wall_spread_ms < 100 && drift_ms < 500;
 }
 
 static void send_write(struct sim *sim, struct cache *cache, unsigned key)
