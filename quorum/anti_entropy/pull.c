@@ -193,7 +193,8 @@ static uint32_t overdue_sources(const struct anti_entropy *anti_entropy, uint16_
             sources |= 1U << i;
         }
     }
-    if (!pull->is_second_opinion && (sources & ~pull->doubted) != 0) {
+    /* A replica whose log is too short is never asked, so it cannot give a second opinion. */
+    if (!pull->is_second_opinion && (sources & ~(pull->doubted | pull->truncated_by)) != 0) {
         sources &= ~pull->doubted;
     }
     bool stays = (sources & replicas->local & ~(pull->truncated_by | pull->unverified)) != 0 &&
