@@ -527,7 +527,8 @@ bool members_have_one_copy(const struct sim *sim, unsigned partition)
         }
         is_known = true;
     }
-    return !is_known && first_late(sim) == 1; /* The sole initial member may still be alone. */
+    /* The leaves may have ended before the first join, so n1 may be alone. */
+    return !is_known && first_late(sim) <= sim->swarm.leavers + 1;
 }
 
 bool members_can_lose_one(const struct sim *sim)
