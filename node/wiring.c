@@ -257,7 +257,7 @@ static void wire_member_modules(struct node *node)
     node->bootstrap = (struct bootstrap){
         USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
         USES(node, records), USES(node, topology), USES(node, rejoin),     USES(node, heartbeat),
-        USES(node, split),   USES(node, levels),
+        USES(node, split),   USES(node, levels),   USES(node, clock_skew),
     };
     node->handshake = (struct handshake){
         USES_PEERS(node),      USES(node, identity),         USES(node, durability),

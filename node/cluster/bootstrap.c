@@ -12,11 +12,13 @@
 
 enum { RESEND_MS = 500 }; /* The interval at which WIRE_BOOTSTRAP is repeated on a connection. */
 
-/* A new cluster has no data that a wrong clock could delete. */
+/* A new cluster has no data that a wrong clock could delete. The time is stored in the same batch
+ * as the cluster, because no later start confirms it. */
 static void confirm_own_time(const struct bootstrap *bootstrap)
 {
     quorum_confirm_wall_clock(bootstrap->env->quorum, bootstrap->env->now,
                               bootstrap->env->now.wall_ms);
+    clock_skew_store(bootstrap->clock_skew);
 }
 
 static void store_phase(struct bootstrap *bootstrap, enum bootstrap_phase phase)

@@ -19,6 +19,7 @@
 #include "node/cluster/heartbeat.h"
 #include "node/cluster/rejoin.h"
 #include "node/cluster/split.h"
+#include "node/peer/clock_skew.h"
 
 /* The caller sets the pointers and zeroes the rest. The phase is part of struct identity. */
 struct bootstrap {
@@ -34,6 +35,7 @@ struct bootstrap {
     const struct rejoin *rejoin;
     struct heartbeat *heartbeat;
     struct split *split;
+    struct clock_skew *clock_skew;
 
     bool is_upgrading; /* The store still has the format of release 1.0. */
     /* The last WIRE_BOOTSTRAP to each member. */
