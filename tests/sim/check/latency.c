@@ -91,6 +91,7 @@ static bool is_excused(struct sim *sim, const struct command *command, bool is_s
 void latency_check(struct sim *sim, const struct sim_client *client, const struct command *command,
                    const struct resp_value *reply)
 {
+    const struct node *core = sim->nodes[client->node].core;
     unsigned region = regions_of(sim, client->node);
     uint64_t limit_ns = LOCAL_MAX_NS, took_ns = sim->now_ns - command->sent_ns;
     const char *name = "a regional request";
@@ -99,8 +100,10 @@ void latency_check(struct sim *sim, const struct sim_client *client, const struc
         client->count > 0) {
         return; /* MULTI, or a queued command. */
     }
+    if (core != NULL && core->env.state == NODE_STOPPING) {
+        return; /* It starts no new command. */
+    }
     if (command->kind == COMMAND_TIMED && regions_has_quorum(sim, region, command->sent_ns)) {
-        const struct node *core = sim->nodes[client->node].core;
         /* Actor GC changes every epoch, which restarts the requests in flight. */
         bool is_steady = regions_are_steady(sim, command->sent_ns) &&
                          (core == NULL || core->topology.latest.generation == 0);
