@@ -93,6 +93,18 @@ bool state_awaits_cleanup(const struct sim *sim)
     return false;
 }
 
+bool state_has_jobs(const struct sim *sim)
+{
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        const struct node *core = sim->nodes[i].core;
+        if (core != NULL && !member_has_left(sim, i) && node_quorum(core) != NULL &&
+            !txn_scheduler_is_idle(&node_quorum(core)->scheduler)) {
+            return true;
+        }
+    }
+    return false;
+}
+
 bool state_has_attempts(const struct sim *sim, unsigned i)
 {
     const struct txn_protocol *txn = &node_quorum(sim->nodes[i].core)->txn;

@@ -19,6 +19,8 @@ bool state_knows(const struct sim *sim, unsigned i, uint16_t partition, bool *da
 /* Return true if writes need all replicas of a partition, and one of them is still deleting the
  * copy that it had before. That replica refuses writes until it is done. */
 bool state_awaits_cleanup(const struct sim *sim);
+/* Return true if the transaction scheduler of a running member has a job. */
+bool state_has_jobs(const struct sim *sim);
 /* Return whether running node `i` has an entry, a log segment or a decision of any attempt. */
 bool state_has_attempts(const struct sim *sim, unsigned i);
 /* Append the snapshot description of running node `i`, which must have no open batch. */
