@@ -357,6 +357,10 @@ static void send_forward(struct forward *forward, uint16_t member)
     };
 
     ASSERT(member != env->options.self);
+    if (request->op.step == OP_STEP_WRITE && env_is_overdue(env, request->round.start_ns)) {
+        /* The request ends without the answers of the targets before `member`. */
+        request->may_be_issued |= forward->targets_count > 1 || forward->has_lost_target;
+    }
     if (request_fail_if_overdue(coordinator, request)) {
         return;
     }
