@@ -495,8 +495,10 @@ static bool count_votes(struct transaction *txn)
         /* Only a conflict is likely to be the answer of the missing voters too. */
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
-            /* A new attempt can use the voters that this one has left behind. */
-            if (!txn->has_left_voter || !awaits_stopped_voter(txn, lacking)) {
+            /* A new attempt can use the voters that this one has left behind, and those that have
+             * refused its epoch. */
+            bool has_spare = txn->has_left_voter || txn->reason == OUTCOME_NO_QUORUM;
+            if (!has_spare || !awaits_stopped_voter(txn, lacking)) {
                 return false;
             }
             txn->reason = OUTCOME_CONFLICT;
