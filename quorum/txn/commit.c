@@ -496,7 +496,7 @@ static bool count_votes(struct transaction *txn)
         if (hopeless == NULL &&
             !(has_answers && txn->reason == OUTCOME_CONFLICT && are_late(txn))) {
             /* A new attempt can use the voters that this one has left behind, and those that have
-             * refused its epoch. */
+             * refused only this one, as for its epoch or because a recovery has closed it. */
             bool has_spare = txn->has_left_voter || txn->reason == OUTCOME_NO_QUORUM;
             if (!has_spare || !awaits_stopped_voter(txn, lacking)) {
                 return false;
