@@ -21,7 +21,7 @@ static void latency_note(struct latency *latency, uint64_t took_ns, uint64_t now
     latency->timed = 0;
 }
 
-static uint64_t latency_age_ns(const struct latency *latency, uint64_t now_ns)
+uint64_t latency_age_ns(const struct latency *latency, uint64_t now_ns)
 {
     return latency->timed != 0 ? now_ns - latency->timed_ns : 0;
 }

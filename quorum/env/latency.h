@@ -46,6 +46,8 @@ static inline bool latency_is_timing(const struct latency *latency, uint64_t id)
 void latency_received(struct latency *latency, uint64_t id, uint64_t now_ns);
 /* Record that the member refused a request as overloaded, which makes it slow for a while. */
 void latency_busy(struct latency *latency, uint64_t now_ns);
+/* Return how long the timed request has been unanswered, or 0 if there is none. */
+uint64_t latency_age_ns(const struct latency *latency, uint64_t now_ns);
 /* Return the larger of the mean response time and the age of the timed request. */
 uint64_t latency_expected_ns(const struct latency *latency, uint64_t now_ns);
 /* Return true if `expected_ns` is so far above `best_ns` that other members are preferable. */

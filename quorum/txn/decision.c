@@ -6,6 +6,7 @@
 #include "quorum/env/env.h"
 #include "quorum/env/placement.h"
 #include "quorum/env/send.h"
+#include "quorum/env/snitch.h"
 #include "quorum/record/message.h"
 #include "quorum/txn/voter.h"
 #include "ring/configuration.h"
@@ -526,11 +527,18 @@ static void inquire(struct txn_decision *decision)
     evaluate(decision);
 }
 
-/* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. It
- * always aborts a two-round attempt, which may be large, so that one has more time to answer. */
-static void ask_or_inquire(struct txn_decision *decision)
+/* A recovery always aborts a two-round attempt, which may be large, so that one has more time. */
+static uint64_t answer_time_ns(const struct txn_decision *decision, uint16_t member)
 {
     enum { TWO_ROUND_TIMES = 4 };
+
+    return member_patience_ns(decision->all->env, member) *
+           (decision->header.is_two_round ? TWO_ROUND_TIMES : 1);
+}
+
+/* A recovery may abort an attempt that is merely slow, so a live coordinator is asked first. */
+static void ask_or_inquire(struct txn_decision *decision)
+{
     struct env *env = decision->all->env;
     uint16_t coordinator = decision->header.id.coordinator;
 
@@ -547,8 +555,7 @@ static void ask_or_inquire(struct txn_decision *decision)
                              .request = decision->pending.id,
                              .txn_inquire.header = decision->encoded});
     decision->is_unanswered = true;
-    wake_in(decision, member_patience_ns(env, coordinator) *
-                          (decision->header.is_two_round ? TWO_ROUND_TIMES : 1));
+    wake_in(decision, answer_time_ns(decision, coordinator));
 }
 
 /* Let a live proposer with a higher ballot finish. That takes as long as a round of this one may.
@@ -749,6 +756,27 @@ bool txn_decisions_on_stalled(void *context, const struct attempt_header *header
     return true;
 }
 
+/* Return true if a quorum of every partition answers this node's probes. A coordinator that is cut
+ * off from one cannot end its attempt, but the voter `asker` may be able to. */
+static bool reaches_quorums(const struct txn_decision *decision, uint16_t asker)
+{
+    struct env *env = decision->all->env;
+    const struct attempt_header *header = &decision->header;
+    uint8_t *answers = arena_alloc_zero(&env->step, header->voters_count);
+
+    for (unsigned i = 0; i < header->groups_count; i++) {
+        snitch_probe(env, env->options.self, header->groups[i].partition);
+    }
+    for (unsigned i = 0; i < header->voters_count; i++) {
+        uint16_t member = header->voters[i].member;
+        answers[i] =
+            member == asker ||
+            (is_live(env, member) && latency_age_ns(&env->members[member].probes, env->now.ns) <=
+                                         answer_time_ns(decision, member));
+    }
+    return attempt_find_short_group(header, answers, 1) == NULL;
+}
+
 static void answer_asker(struct txn_decisions *decisions, uint16_t from,
                          const struct message *message)
 {
@@ -760,7 +788,8 @@ static void answer_asker(struct txn_decisions *decisions, uint16_t from,
     if (decision != NULL && !in.failed) {
         response.txn_promise.outcome =
             decision->phase == SPREADING ? decision->verdict : TXN_UNDECIDED;
-        response.txn_promise.is_working = decision->waiter.on_decided != NULL;
+        response.txn_promise.is_working =
+            decision->waiter.on_decided != NULL && reaches_quorums(decision, from);
         response.txn_promise.wall_ms = wall_clock_reported_ms(decisions->env);
     }
     send_message(decisions->env, from, &response);
