@@ -20,10 +20,11 @@ static unsigned damaged_max(const struct sim *sim)
     if (sim->swarm.layout.count > 0) {
         return 1; /* A regional write is on two disks. */
     }
-    /* A cluster that begins with fewer nodes than N has smaller quorums until it has grown. */
-    bool grows =
-        sim->swarm.shape.nodes - sim->swarm.late < sim->swarm.shape.n && sim->swarm.late > 0;
-    return w < 2 ? 0 : grows ? 1 : MAX(MIN(w, r), 2U) - 1;
+    /* A cluster has smaller replica sets while it has fewer nodes than N. The leaves may end before
+     * the first join. */
+    unsigned changing = sim->swarm.late + sim->swarm.leavers;
+    bool is_small = changing > 0 && sim->swarm.shape.nodes < sim->swarm.shape.n + changing;
+    return w < 2 ? 0 : is_small ? 1 : MAX(MIN(w, r), 2U) - 1;
 }
 
 bool data_loss_is_possible(const struct sim *sim)
