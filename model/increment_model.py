@@ -15,7 +15,7 @@ needs no promise that a log is complete, so logs may be lost at any time. *V* is
    whole if a copy has stored a dot that is not in V, not listed, and not among the stored dots of the cursor.
 4. A flush names no keys. Its database, which is the only one here, is read whole.
 5. The new cursor has the vectors and the stored dots of the copies that were read to the end. It is exact if these cover V.
-   Its keys are those that show a version outside V.
+   Its keys are those that show a version outside V. The implementation adds those that show a version which a copy denies.
 
 A tombstone that was collected between two snapshots needs no rule: its log entry names the key, which is then found absent.
 Nor does expiry, which has no dot: the backup has the expiry time. Actor GC and a rebuild leave dots without log entries (rule 2).

@@ -54,7 +54,7 @@ void snapshot_changes_ask(struct snapshot_changes *changes);
 void snapshot_changes_wait(struct snapshot_changes *changes);
 /* Return true if a member of changes->prefixes is a key, and false if it is a database's slot. */
 bool snapshot_changes_is_key(struct bytes prefix);
-/* Record what was read for a key. `is_partial` means that some copy's record was unreadable. */
+/* Record what was read for a key. `is_partial` means that it must be read again next time. */
 void snapshot_changes_note(struct snapshot_changes *changes, struct bytes key,
                            const struct object *object, bool is_partial);
 /* Append the cursor for a partition that has been read to its end from `copies`. */

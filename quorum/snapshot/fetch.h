@@ -44,7 +44,7 @@ struct snapshot_fetch {
     struct snapshot_fetch_options options;
     struct bytes end;              /* Once the fetch is complete: the batch ends before this key. */
     enum snapshot_failure failure; /* Why snapshot_fetch_next has returned false. */
-    bool is_partial; /* The last key was merged without the unreadable record of some copy. */
+    bool is_partial; /* The merge of the last key has returned SNAPSHOT_MERGED_SOME. */
     int nearest;     /* The copy that sends records; -1 if all have failed. */
     struct snapshot_fetched copies[QUORUM_REPLICAS_MAX];
     struct snapshot_commits_cursor locked; /* A key that a transaction creates has no record. */

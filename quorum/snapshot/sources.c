@@ -264,6 +264,22 @@ static struct object merge_copies(const struct decoded *copies, unsigned count, 
     return merged.object;
 }
 
+/* Return true if the merge has kept a version that a copy denies. The holders may drop it when they
+ * apply a write that the denier already has, which adds no dot to the union of the vectors. */
+static bool is_disputed(const struct decoded *copies, unsigned count, const struct object *merged)
+{
+    for (unsigned i = 0; i < count; i++) {
+        for (uint32_t j = 0; j < merged->versions_count; j++) {
+            struct dot dot = merged->versions[j].dot;
+            if (object_find(&copies[i].object, dot) == NULL &&
+                object_covers(&copies[i].object, &copies[i].state->vector, dot)) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *sources,
                                            const struct snapshot_copies *copies, struct bytes key,
                                            struct arena *arena, struct object *out)
@@ -293,7 +309,8 @@ enum snapshot_merge snapshot_sources_merge(const struct snapshot_sources *source
     }
     *out = are_equal ? decoded[0].object : merge_copies(decoded, count, sources->wall_ms, arena);
     out->residual_count = 0; /* No further write will arrive. */
-    return are_readable ? SNAPSHOT_MERGED_ALL : SNAPSHOT_MERGED_SOME;
+    bool is_settled = are_readable && (are_equal || !is_disputed(decoded, count, out));
+    return is_settled ? SNAPSHOT_MERGED_ALL : SNAPSHOT_MERGED_SOME;
 }
 
 void snapshot_sources_apply_range_tombstones(const struct snapshot_sources *sources,

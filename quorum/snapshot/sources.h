@@ -46,10 +46,10 @@ struct snapshot_copies {
     struct snapshot_copy items[QUORUM_REPLICAS_MAX];
 };
 
-/* Which of the copies that have not failed had a readable record. */
+/* Which of the copies that have not failed the result of a merge reflects. */
 enum snapshot_merge {
     SNAPSHOT_MERGED_ALL,
-    SNAPSHOT_MERGED_SOME,
+    SNAPSHOT_MERGED_SOME,    /* A record was unreadable, or denies a version of the result. */
     SNAPSHOT_MERGED_TOO_FEW, /* They include no snapshot quorum, so there is no result. */
 };
 

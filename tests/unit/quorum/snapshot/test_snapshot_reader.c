@@ -866,6 +866,20 @@ TEST(a_locked_write_is_read_again_because_the_cluster_may_abort_it)
     txn_cluster_free(cluster);
 }
 
+TEST(a_version_that_a_copy_denies_is_read_again_because_the_others_may_drop_it)
+{
+    struct txn_cluster *cluster = cluster_with_x_and_y(3);
+    struct chain it = {0};
+
+    collect(cluster, A, "x");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "00. whole");
+    collect(cluster, B, "x");
+    collect(cluster, C, "x");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "-.. 0");
+    ck_assert_str_eq(add_increment(&it, cluster, (struct plan){0}), "... 0");
+    txn_cluster_free(cluster);
+}
+
 static void store_unknown_dot(struct snapshot_description *description)
 {
     for (unsigned p = 0; p < TXN_CLUSTER_PARTITIONS && description->member == C; p++) {
@@ -901,6 +915,7 @@ UNIT_MAIN(values_come_from_the_nearest_copy_and_only_differences_from_the_others
           an_increment_has_only_the_changes_even_if_a_tombstone_was_collected,
           a_flush_replaces_only_its_database,
           a_locked_write_is_read_again_because_the_cluster_may_abort_it,
+          a_version_that_a_copy_denies_is_read_again_because_the_others_may_drop_it,
           a_partition_comes_whole_once_if_a_copy_may_have_an_unlisted_orphan,
           a_transaction_is_whole_or_absent_after_any_message_and_with_any_failing_source,
           an_attempt_has_committed_if_all_copies_have_said_yes,
