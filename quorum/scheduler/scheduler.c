@@ -210,6 +210,12 @@ static void on_batch_finish(void *context, struct txn_job *job, bool contended)
     struct env *env = scheduler->env;
 
     ASSERT(list_empty(&job->link));
+    /* A job in doubt gives up early only if it lacks a quorum, and not if the quorum is slow. */
+    if (txn_job_is_in_doubt(job) && has_only_outcome(job, OUTCOME_NO_QUORUM) &&
+        vnode_has_quorum(scheduler->routes.vnodes,
+                         (uint16_t)(job->programs[0].partition % env->options.partitions_count))) {
+        job->suspects_until_ns = env->now.ns + job->timeout_ms * NS_PER_MS;
+    }
     if (txn_job_is_in_doubt(job) && may_be_suspended(env, job)) {
         /* Its client could not act on a failure, so the job uses all its time. */
         txn_job_move(job, TXN_JOB_SUSPENDED, env->now.ns);

@@ -10,6 +10,7 @@ if(TARGET ringfort-sim)
   add_test(NAME sim_outdated COMMAND ringfort-sim --seed 1 --runs 5 --aim outdated)
   add_test(NAME sim_regions COMMAND ringfort-sim --seed 1 --runs 5 --aim regions)
   add_test(NAME sim_racks COMMAND ringfort-sim --seed 1 --runs 5 --aim racks)
+  add_test(NAME sim_overload COMMAND ringfort-sim --seed 1 --runs 30 --aim overload)
   add_test(NAME sim_deterministic COMMAND ringfort-sim --seed 5000 --runs 5 --verify)
 
   # Regressions that need the simulator; prefer a transcript or a unit test. A seed alone pins nothing,
