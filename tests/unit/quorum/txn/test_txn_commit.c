@@ -705,6 +705,8 @@ static unsigned run_bank(struct shape shape, uint64_t seed)
         sum += balance_of(&read->record);
     }
     ck_assert_msg(sum == 0, "seed %d: the sum is %d", (int)seed, (int)sum);
+    /* The watches of an audit whose coordinator has restarted last until its deadline. */
+    txn_cluster_run(cluster, 60000);
     ck_assert_msg(txn_cluster_leftovers(cluster) == 0, "seed %d: leftovers", (int)seed);
     txn_cluster_free(cluster);
     return commits;
