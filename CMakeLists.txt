@@ -1,5 +1,5 @@
 cmake_minimum_required(VERSION 3.25)
-project(ringfort VERSION 2.0.0 LANGUAGES C CXX)
+project(ringfort VERSION 2.1.0 LANGUAGES C CXX)
 
 # The program is C. C++ is enabled only to link RocksDB statically.
 set(CMAKE_C_STANDARD 11)
@@ -29,7 +29,7 @@ find_program(GOLD ld.gold)
 if(GOLD AND CMAKE_C_FLAGS MATCHES "-fsanitize=address")
   add_link_options(-fuse-ld=gold)
 endif()
-add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}" _GNU_SOURCE)
+add_compile_definitions(RINGFORT_VERSION="${PROJECT_VERSION}-dev" _GNU_SOURCE)
 include_directories(${CMAKE_SOURCE_DIR})
 
 include(libraries)

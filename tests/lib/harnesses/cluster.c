@@ -3,6 +3,7 @@
 
 #include "base/prng.h"
 #include "base/time_units.h"
+#include "ring/feature_level.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/replicas_step.h"
 #include "tests/lib/harnesses/resp_client.h"
@@ -773,6 +774,7 @@ void cluster_init(struct cluster *cluster, unsigned hosts_count)
         (void)snprintf(host->address, sizeof(host->address), "10.0.%u.%u:8379", (i + 1) >> 8 & 255,
                        (i + 1) & 255);
         host->directory.storage = memory_new();
+        host->feature_level = feature_level_supported();
         host->deadline_ns = UINT64_MAX;
         host->sync_ns = 2 * NS_PER_MS;
         host->scan_ns = host->read_ns = NS_PER_MS / 10;
