@@ -523,6 +523,8 @@ static void start_call(struct invocation *in)
 enum session_block dispatch_run(struct invocation *in, const struct bytes *argv, uint32_t argc)
 {
     path_choose(in);
+    /* A command that joins a subscription runs beside the exclusive call of that subscription. */
+    in->exclusive = in->exclusive && !in->session->calls.exclusive;
     enum session_block block = dispatch_wait_reason(in);
     if (block != BLOCK_NONE) {
         return block;
@@ -530,7 +532,11 @@ enum session_block dispatch_run(struct invocation *in, const struct bytes *argv,
     if (path_is_behind_key(in)) {
         return defer(in, argv, argc);
     }
-    start_call(in);
+    if (path_is_behind_calls(in)) {
+        key_order_defer_message(call_of(in), argv, argc);
+    } else {
+        start_call(in);
+    }
     return BLOCK_NONE;
 }
 

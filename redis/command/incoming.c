@@ -1,5 +1,6 @@
 #include "redis/command/incoming.h"
 
+#include "redis/command/data/pubsub.h"
 #include "redis/command/dispatch.h"
 #include "redis/command/multi.h"
 #include "redis/session/admission.h"
@@ -50,6 +51,17 @@ static bool is_request_of_user(const struct invocation *in)
            (command == NULL || !command->traits.admission.no_auth);
 }
 
+/* The commands that a subscriber may send all reply at once, so their replies can wait together
+ * with the confirmations of an earlier one. */
+static bool joins_subscription(const struct invocation *in)
+{
+    if (!pubsub_collects_confirmations(in->session)) {
+        return false;
+    }
+    const struct command *command = command_find_called(&in->clients->index, in->argv, 1);
+    return command != NULL && command->traits.admission.subscriber;
+}
+
 static enum session_block refuse_connection(struct invocation *in)
 {
     in->clients->stats.connections_rejected++;
@@ -64,7 +76,7 @@ enum session_block incoming_execute(struct session *session, const struct bytes 
 {
     struct invocation in = dispatch_invocation(session, argv, argc);
 
-    if (session->calls.exclusive) {
+    if (session->calls.exclusive && !joins_subscription(&in)) {
         return BLOCK_IDLE;
     }
     if (multi_queue_is_running(session->multi)) {

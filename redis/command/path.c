@@ -109,6 +109,23 @@ bool path_is_behind_key(const struct invocation *in)
            key_order_is_held(in->session, key_position(in->key));
 }
 
+bool path_is_behind_calls(const struct invocation *in)
+{
+    return in->order == ORDER_NONE && in->command->traits.access.publishes &&
+           key_order_delays_message(in->session);
+}
+
+/* Writes outside the stream end in any order, so the keyspace event of one could overtake a
+ * deferred PUBLISH. */
+static bool may_overtake_message(const struct session *session)
+{
+    const struct clients *clients = session->clients;
+
+    return key_order_first_message(session) != NULL && keyspace_events_enabled(clients) != 0 &&
+           (clients->pubsub->subscriptions.count > 0 ||
+            clients->io.orders_messages(clients->io.context));
+}
+
 bool path_must_wait(const struct invocation *in)
 {
     struct session *session = in->session;
@@ -116,14 +133,13 @@ bool path_must_wait(const struct invocation *in)
 
     switch (in->order) {
     case ORDER_NONE:
-        return in->command->traits.access.publishes &&
-               counts[ORDER_PLAIN_READ] + counts[ORDER_PLAIN_WRITE] + counts[ORDER_JOINED] +
-                       counts[ORDER_ONE_KEY] + counts[ORDER_ANY_KEYS] >
-                   0;
+        return path_is_behind_calls(in) &&
+               session->keys.deferred_bytes + session->input.request_size >
+                   sessions_output_limit(in->clients);
     case ORDER_PLAIN_READ:
         return counts[ORDER_ANY_KEYS] > 0;
     case ORDER_PLAIN_WRITE:
-        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0;
+        return counts[ORDER_ANY_KEYS] + counts[ORDER_ONE_KEY] > 0 || may_overtake_message(session);
     case ORDER_ANY_KEYS:
         return counts[ORDER_PLAIN_WRITE] + counts[ORDER_PLAIN_READ] > 0;
     default:

@@ -7,11 +7,12 @@
  * commits many of its transactions together, so they start without waiting for each other. Plain
  * reads and writes are ordered only by key (redis/session/key_order.h). Where the two kinds meet:
  *
- * - A transaction or a PUBLISH waits for all earlier plain writes. A client that sees a job in a
- *   queue therefore also sees the keys that were written before it in the same pipeline.
+ * - A transaction waits for all earlier plain writes. A client that sees a job in a queue therefore
+ *   also sees the keys that were written before it in the same pipeline.
  * - A transaction waits for the earlier plain reads of any key that it may use.
  * - A plain command that would have to wait for the stream joins it as a transaction if it can.
  *
+ * A PUBLISH is deferred until the earlier calls have ended, and later requests start meanwhile.
  * Pure. */
 #pragma once
 
@@ -27,3 +28,5 @@ void path_choose(struct invocation *in);
 bool path_must_wait(const struct invocation *in);
 /* Return true if a request must be deferred behind an earlier call on its key. */
 bool path_is_behind_key(const struct invocation *in);
+/* Return true if a request is a PUBLISH that must be deferred behind earlier calls. */
+bool path_is_behind_calls(const struct invocation *in);

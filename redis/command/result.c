@@ -52,6 +52,21 @@ static int64_t publish_effects(struct publisher *publisher, struct bytes effects
     return reply;
 }
 
+bool result_has_messages(struct bytes results)
+{
+    struct program_result result;
+    struct side_effect effect;
+
+    for (struct reader in = reader_of(results); program_next_result(&in, &result);) {
+        for (struct reader effects = reader_of(result.effects); effects_next(&effects, &effect);) {
+            if (effect.kind == EFFECT_EVENT || effect.kind == EFFECT_PUBLISH) {
+                return true;
+            }
+        }
+    }
+    return false;
+}
+
 struct bytes result_publish(struct publisher *publisher, struct bytes results, struct buf *copy)
 {
     struct reader in = reader_of(results);

@@ -7,6 +7,8 @@
 #include "redis/session/pubsub.h"
 #include "redis/types/program.h"
 
+/* Return true if `results` have a message or a keyspace event. */
+bool result_has_messages(struct bytes results);
 /* Publish the messages and keyspace events of all `results`, in order, and end `publisher`. Return
  * the results, in which each PUBLISH command has the number of its receivers; they are either
  * `results` or the contents of the empty buffer `copy`. */

@@ -206,6 +206,8 @@ struct reply call_reply(struct call *call)
         buf = output_discard_buffer(call->clients);
     } else if (multi_queue_is_running(session->multi)) {
         buf = &session->multi->replies;
+    } else if (session->output.held != NULL) {
+        buf = session->output.held;
     } else if ((call_is_oldest(call) && !call->trace.wraps_reply) || MUTANT(reply_out_of_order)) {
         buf = output_buffer(session);
     }

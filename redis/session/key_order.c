@@ -4,11 +4,13 @@
 #include "redis/session/inflight.h"
 #include "redis/session/session.h"
 
-enum { LOOKAHEAD_MAX = 64 }; /* Calls on other keys that a search for coalescing may skip. */
+enum { LOOKAHEAD_MAX = 64 }; /* Other calls in a row that a search for coalescing may skip. */
 
 void key_order_attach(struct session *session)
 {
     list_init(&session->keys.runnable);
+    list_init(&session->keys.unfinished);
+    list_init(&session->keys.messages);
 }
 
 /* ---- Held keys ---- */
@@ -40,7 +42,11 @@ void key_order_enter(struct call *call, enum call_order order)
 {
     ASSERT(call->key.order == ORDER_NONE);
     call->key.order = order;
-    call->session->keys.counts[order] += order != ORDER_NONE;
+    if (order != ORDER_NONE) {
+        call->session->keys.counts[order]++;
+        list_init(&call->key.unfinished_link);
+        list_push_back(&call->session->keys.unfinished, &call->key.unfinished_link);
+    }
 }
 
 void key_order_hold(struct call *call, uint64_t position)
@@ -137,6 +143,7 @@ static void wake_successors(struct session *session, const struct call *finished
             coalesced_left = coalesced_max(finished, kind_of(call));
         }
         previous = call;
+        skipped = 0;
     }
 }
 
@@ -145,9 +152,11 @@ void key_order_release(struct call *call)
     struct session *session = call->session;
     struct call_key *key = &call->key;
 
-    if (key->order != ORDER_NONE && --session->keys.counts[key->order] == 0 &&
-        session->block == BLOCK_ORDER) {
-        session_enqueue(session, SESSIONS_READY);
+    if (key->order != ORDER_NONE) {
+        list_remove(&key->unfinished_link);
+        if (--session->keys.counts[key->order] == 0 && session->block == BLOCK_ORDER) {
+            session_enqueue(session, SESSIONS_READY);
+        }
     }
     key->order = ORDER_NONE;
     if (!key->held) {
@@ -185,25 +194,61 @@ bool key_order_reserve(struct session *session, uint64_t position)
     return false;
 }
 
-void key_order_defer(struct call *call, enum coalesce_kind kind, const struct bytes *argv,
-                     uint32_t argc)
+static void defer(struct call *call, const struct bytes *argv, uint32_t argc)
 {
     struct session_keys *keys = &call->session->keys;
 
-    ASSERT(call->key.held);
     ASSERT(call->args.size == 0);
     command_args_pack(&call->args, argv, argc);
-    call->key.kind = kind;
     call->key.deferred = true;
     keys->deferred_count++;
     keys->deferred_bytes += call->args.size;
 }
 
+void key_order_defer(struct call *call, enum coalesce_kind kind, const struct bytes *argv,
+                     uint32_t argc)
+{
+    ASSERT(call->key.held);
+    call->key.kind = kind;
+    defer(call, argv, argc);
+}
+
+bool key_order_delays_message(const struct session *session)
+{
+    return !list_empty(&session->keys.unfinished) || !list_empty(&session->keys.messages);
+}
+
+void key_order_defer_message(struct call *call, const struct bytes *argv, uint32_t argc)
+{
+    list_init(&call->key.runnable_link);
+    list_push_back(&call->session->keys.messages, &call->key.runnable_link);
+    defer(call, argv, argc);
+}
+
+static struct call *first_of(const struct list *head)
+{
+    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct call, key.runnable_link);
+}
+
+struct call *key_order_first_message(const struct session *session)
+{
+    return first_of(&session->keys.messages);
+}
+
 struct call *key_order_first_runnable(const struct session *session)
 {
-    const struct list *head = &session->keys.runnable;
+    const struct session_keys *keys = &session->keys;
+    struct call *message = first_of(&keys->messages);
 
-    return list_empty(head) ? NULL : CONTAINER_OF(head->next, struct call, key.runnable_link);
+    if (message == NULL || !list_empty(&keys->runnable)) {
+        return first_of(&keys->runnable);
+    }
+    if (list_empty(&keys->unfinished)) {
+        return message;
+    }
+    const struct call *oldest =
+        CONTAINER_OF(keys->unfinished.next, struct call, key.unfinished_link);
+    return oldest->request_start > message->request_start ? message : NULL;
 }
 
 void key_order_take(struct call *call)

@@ -5,6 +5,8 @@
  * call ends, the oldest deferred call on its key becomes runnable, together with the following
  * calls that can share one operation with it (operation.h). pipeline.c resumes the runnable calls.
  *
+ * A PUBLISH is deferred in the same way, behind all earlier calls on data and all earlier messages.
+ *
  * Keys are compared by ring position. A collision only delays a command. Pure. */
 #pragma once
 
@@ -31,6 +33,8 @@ enum call_order {
 struct session_keys {
     uint32_t counts[ORDERS_COUNT]; /* The unfinished calls of each order but ORDER_NONE. */
     struct list runnable;          /* Deferred calls whose key is free, oldest first. */
+    struct list unfinished;        /* The calls that `counts` counts, oldest first. */
+    struct list messages;          /* Deferred calls of PUBLISH, oldest first. */
     uint32_t deferred_count;
     size_t deferred_bytes;                   /* The copied arguments of all deferred calls. */
     uint64_t blocked_position;               /* The key that BLOCK_KEY or BLOCK_ORDER waits for. */
@@ -45,7 +49,8 @@ struct call_key {
     enum call_order order;
     enum coalesce_kind kind;
     struct call *next, **previous_next; /* The chain of its bucket. */
-    struct list runnable_link;
+    struct list runnable_link;          /* In `runnable` or in `messages`. */
+    struct list unfinished_link;
 };
 
 /* Initialize session->keys. */
@@ -73,6 +78,12 @@ bool key_order_reserve(struct session *session, uint64_t position);
  * an operation with. */
 void key_order_defer(struct call *call, enum coalesce_kind kind, const struct bytes *argv,
                      uint32_t argc);
+/* Return true if a PUBLISH of the session would overtake a call on data or an earlier message. */
+bool key_order_delays_message(const struct session *session);
+/* Defer a new call of PUBLISH, and copy its arguments. */
+void key_order_defer_message(struct call *call, const struct bytes *argv, uint32_t argc);
+/* Return the oldest deferred PUBLISH of the session, runnable or not, or NULL. */
+struct call *key_order_first_message(const struct session *session);
 /* Return the oldest runnable call of the session, or NULL. */
 struct call *key_order_first_runnable(const struct session *session);
 /* End the deferral of a call, because the caller is about to run or discard it. */

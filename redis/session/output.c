@@ -146,19 +146,29 @@ uint64_t output_event_bytes(const struct session *session)
 
 /* ---- Push messages ---- */
 
-void output_hold(struct session *session, struct buf *reply)
+void output_hold(struct session *session, struct buf *replies)
 {
-    session->output.held = reply;
+    session->output.held = replies;
+}
+
+/* Send the replies that a push message must not overtake. */
+static void send_before_push(struct session *session)
+{
+    struct clients *clients = session->clients;
+    struct buf *held = session->output.held;
+
+    output_flush_session(session);
+    if (held != NULL && held->size > 0) {
+        count_sent(session, held->size);
+        clients->io.send(clients->io.context, session->id, buf_bytes(held));
+        buf_clear(held);
+    }
 }
 
 void output_release(struct session *session)
 {
-    const struct buf *held = session->output.held;
-
-    if (held != NULL) {
-        session->output.held = NULL;
-        output_push(session, buf_bytes(held));
-    }
+    send_before_push(session);
+    session->output.held = NULL;
 }
 
 void output_push(struct session *session, struct bytes bytes)
@@ -166,8 +176,7 @@ void output_push(struct session *session, struct bytes bytes)
     struct clients *clients = session->clients;
 
     if (!session->closed) {
-        output_release(session);
-        output_flush_session(session);
+        send_before_push(session);
         count_sent(session, bytes.size);
         clients->io.send(clients->io.context, session->id, bytes);
     }
@@ -181,8 +190,7 @@ void output_push_message(struct session *session, struct bytes encoded,
     size_t rest_size = message->share != NULL ? message->message.size + CRLF.size : 0;
 
     ASSERT(!session->closed);
-    output_release(session);
-    output_flush_session(session);
+    send_before_push(session);
     count_sent(session, encoded.size + rest_size);
     io->push(io->context, session->id, encoded, rest_size);
     if (message->share != NULL) {

@@ -22,7 +22,7 @@ struct event_bytes {
 struct session_output {
     struct event_bytes replies;  /* Flushed replies. */
     struct event_bytes messages; /* Pub/sub messages. */
-    struct buf *held; /* Borrowed, or NULL: a reply that is sent before the next push message. */
+    struct buf *held; /* Borrowed, or NULL: replies that are sent before the next push message. */
     struct list evict_link; /* Among the subscribers to be closed when the event ends. */
 };
 
@@ -65,8 +65,9 @@ bool output_reserve_message(struct session *session, size_t size);
 void output_evict_subscriber(struct session *session);
 /* Return an open subscriber that is marked to be closed, or NULL. */
 struct session *output_first_evicted(const struct clients *clients);
-/* Delay `reply`, which is borrowed and belongs to the session's only call, until output_release or
- * until a push message would overtake it. */
-void output_hold(struct session *session, struct buf *reply);
-/* Send the reply that output_hold has delayed, if that has not happened. */
+/* Collect the session's replies in `replies`, which is borrowed from its only call. They are
+ * delayed until output_release, or until a push message would overtake them. Later calls must reply
+ * at once. */
+void output_hold(struct session *session, struct buf *replies);
+/* Send the replies that are still delayed, and end output_hold. */
 void output_release(struct session *session);

@@ -367,7 +367,24 @@ static void resume_runnable(struct session *session)
             session_enqueue(session, SESSIONS_YIELDED);
             return;
         }
+        if (call == key_order_first_message(session) &&
+            !pubsub_may_publish(session, call->request_size)) {
+            session_enqueue(session, SESSIONS_PUBLISHING);
+            return;
+        }
         resume_group(session, call);
+    }
+}
+
+void pipeline_publish_earlier(const struct call *call)
+{
+    struct call *message;
+
+    ASSERT(call->key.order >= ORDER_JOINED);
+    while ((message = key_order_first_message(call->session)) != NULL &&
+           message->request_start < call->request_start) {
+        key_order_take(message);
+        call->clients->hooks.resume(message);
     }
 }
 

@@ -22,6 +22,10 @@ void pipeline_on_backlog(struct session *session, uint64_t unread_bytes);
 /* Run the ready sessions, and a bounded number of those that admission control admits. Must not be
  * called from inside a handler. */
 void pipeline_run_ready(struct clients *clients);
+/* Run the deferred calls of PUBLISH that precede a transaction of the stream, whose own messages
+ * cannot wait. The transaction has committed, so the earlier writes have ended. Its session must be
+ * open. */
+void pipeline_publish_earlier(const struct call *call);
 /* Go on receiving the large requests that have waited for memory, as far as there is room now. */
 void pipeline_resume_uploads(struct clients *clients);
 

@@ -94,13 +94,19 @@ static bool awaits_peers(const struct invocation *in)
            clients_view(in->clients)->members_count > 1;
 }
 
+/* The first of several pipelined commands holds the replies of all, and awaits one barrier. */
 static void begin_confirmations(struct invocation *in)
 {
-    in->reply = call_reply_always(in->call);
-    if (awaits_peers(in)) {
-        in->reply.buf = &in->call->args;
+    if (awaits_peers(in) && call_is_oldest(in->call)) {
         output_hold(in->session, &in->call->args);
     }
+    in->reply = call_reply_always(in->call);
+}
+
+bool pubsub_collects_confirmations(const struct session *session)
+{
+    return session->output.held != NULL &&
+           CONTAINER_OF(session->calls.list.next, struct call, link)->pending == 0;
 }
 
 static void on_confirmed(struct call *call, const void *answer)
@@ -112,12 +118,21 @@ static void on_confirmed(struct call *call, const void *answer)
     call_finish(call);
 }
 
+static void await_peers(struct call *call)
+{
+    operation_await_barrier(call, (struct barrier_request){.members = NULL}, on_confirmed);
+}
+
 static enum run end_confirmations(struct invocation *in)
 {
     if (in->reply.buf != &in->call->args) {
         return RUN_REPLIED;
     }
-    operation_await_barrier(in->call, (struct barrier_request){.members = NULL}, on_confirmed);
+    if (in->session->input.has_more) {
+        call_sleep(in->call, in->clients->now.ns, await_peers);
+    } else {
+        await_peers(in->call);
+    }
     return RUN_STARTED;
 }
 

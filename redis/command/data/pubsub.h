@@ -25,3 +25,6 @@ enum run run_pubsub_numsub(struct invocation *in);
  *     response   (number of subscribers u32)... */
 MUST_CHECK bool pubsub_numsub_respond(struct clients *clients, struct bytes request,
                                       struct buf *out);
+/* Return true if the session's exclusive call has changed its subscriptions, and has yet to tell
+ * the other nodes. Further changes can then share its wait. */
+bool pubsub_collects_confirmations(const struct session *session);

@@ -65,6 +65,21 @@ def messages_reach_all_nodes_in_order(cluster):
     count("pubsub_messages", 2 * MESSAGES * len(listeners) ** 2)
 
 
+def pipelines_mix_messages_with_other_commands(cluster):
+    channels = [f"mixed:{i}" for i in range(MANY)]
+    writes = [("SET", "v"), ("INCR",), ("HSET", "f", "v")]
+    with cluster[1].connect() as listener, cluster[0].connect() as publisher:
+        check_equal(listener.pipeline([("SUBSCRIBE", channel) for channel in channels]),
+                    [[b"subscribe", channel.encode(), i + 1] for i, channel in enumerate(channels)], "confirmations")
+        pipeline = []
+        for i, channel in enumerate(channels[:MESSAGES]):
+            name, *rest = writes[i % len(writes)]
+            pipeline += [(name, channel, *rest), ("PUBLISH", channel, i)]
+        publisher.pipeline(pipeline)
+        check_equal([int(listener.read()[2]) for _ in range(MESSAGES)], list(range(MESSAGES)), "messages")
+        check_equal(publisher.call("DEL", *channels[:MESSAGES]), MESSAGES, "the written keys")
+
+
 def listen(node, protocol, subscribe, channel):
     """Return a raw connection that has subscribed to `channel`."""
     listener = node.connect(TIMEOUT_S)
@@ -235,7 +250,8 @@ def body():
     given = arguments()
     with Cluster(given.ringfort) as cluster:
         limit_output(cluster, OUTPUT_MAX)
-        run_claims([messages_reach_all_nodes_in_order, a_burst_reaches_all_nodes,
+        run_claims([messages_reach_all_nodes_in_order, pipelines_mix_messages_with_other_commands,
+                    a_burst_reaches_all_nodes,
                     an_idle_subscriber_receives_a_message_of_any_size, python_redis_listens,
                     a_stalled_subscriber_is_disconnected, keyspace_events_are_published_once,
                     mass_expiry_completes_promptly,
