@@ -95,6 +95,7 @@
     X(message_follows_nothing, 19, "a vote names the last publications of the written keys")       \
     X(receipt_follows_nothing, 19, "a message from a receipt waits for unknown predecessors")      \
     X(message_not_held, 19, "a message waits for those that it follows")                           \
+    X(late_message_passed_over, 19, "a message is awaited while its transaction is in flight")     \
     X(publish_not_awaited, 19, "PUBLISH replies after the other nodes have delivered the message") \
     X(double_coordination, 17, "a node that forwards a write does not also coordinate it")         \
     X(slow_coordinator_selected, 15, "transactions are not forwarded to a very slow replica")      \

@@ -249,10 +249,10 @@ static void wire_member_modules(struct node *node)
         (struct liveness){USES_PEERS(node), USES(node, identity), USES(node, durability)};
     node->last_backup = (struct last_backup){USES(node, env)};
     node->heartbeat = (struct heartbeat){
-        USES_PEERS(node),        USES(node, clock_skew), USES(node, durability),
-        USES(node, records),     USES(node, duplicates), USES(node, topology),
-        USES(node, progress),    USES(node, capacity),   USES(node, actor_gc),
-        USES(node, last_backup),
+        USES_PEERS(node),       USES(node, bus),         USES(node, clock_skew),
+        USES(node, durability), USES(node, records),     USES(node, duplicates),
+        USES(node, topology),   USES(node, progress),    USES(node, capacity),
+        USES(node, actor_gc),   USES(node, last_backup),
     };
     node->bootstrap = (struct bootstrap){
         USES_PEERS(node),    USES(node, identity), USES(node, durability), USES(node, actor),
@@ -670,6 +670,7 @@ void wiring_create_clients(struct node *node, uint64_t seed)
         .context = node,
         .now = &node->env.now,
         .spare_us = &node->spare_us,
+        .delivered_ns = &node->bus.delivered_ns,
         .send = client_send,
         .keep = client_keep,
         .push = client_push,

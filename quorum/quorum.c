@@ -114,6 +114,16 @@ uint64_t quorum_next_publication(struct quorum *quorum)
     return publication_id(quorum->env.options.self, hlc_next(&quorum->env, 0));
 }
 
+void quorum_age_publications(struct quorum *quorum)
+{
+    txn_voter_age_publications(&quorum->txn.voter);
+}
+
+uint64_t quorum_oldest_transaction_ns(const struct quorum *quorum)
+{
+    return txn_scheduler_oldest_ns(&quorum->scheduler);
+}
+
 uint64_t quorum_hlc(const struct quorum *quorum)
 {
     return quorum->env.hlc;

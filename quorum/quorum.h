@@ -115,6 +115,11 @@ uint64_t quorum_sequence(const struct quorum *quorum);
 uint64_t quorum_hlc(const struct quorum *quorum);
 /* Return a new id for a pub/sub message of this node (record/publication.h). */
 uint64_t quorum_next_publication(struct quorum *quorum);
+/* Stop naming the publications that were applied before the previous call. */
+void quorum_age_publications(struct quorum *quorum);
+/* Return a monotonic time such that every transaction that this node has started earlier has had
+ * its result. Return UINT64_MAX if all have. */
+uint64_t quorum_oldest_transaction_ns(const struct quorum *quorum);
 /* Advance the HLC to at least `hlc`. */
 void quorum_observe_hlc(struct quorum *quorum, uint64_t hlc);
 /* Resume the confirmed time (env/hlc.h), by which expired data is deleted, from `stored_ms`. Call

@@ -15,6 +15,7 @@
 #include "node/cluster/progress.h"
 #include "node/identity/duplicate.h"
 #include "node/peer/clock_skew.h"
+#include "node/peer/pubsub_bus.h"
 
 /* The caller sets the pointers and zeroes the rest. */
 struct heartbeat {
@@ -30,6 +31,7 @@ struct heartbeat {
     struct capacity *capacity;
     struct actor_gc *actor_gc;
     struct last_backup *last_backup;
+    struct pubsub_bus *bus;
 
     struct {
         uint64_t pinged_ns; /* When the last periodic PING was sent. */

@@ -7,7 +7,7 @@ enum { CHECK_MS = 1000 };
 
 struct barrier_wait {
     struct list link;
-    uint64_t number, until_ns;
+    uint64_t number, sent_ns, until_ns;
     struct callback waiter;
     uint16_t count;
     uint16_t members[]; /* Those that have yet to answer. */
@@ -56,48 +56,39 @@ static void stop_awaiting(struct barrier_wait *wait, uint16_t member)
     }
 }
 
-/* Give up the members that have shown no sign of the barrier, and wait longer for the others. */
+/* Give up the members that are down or have shown no sign of the barrier, and wait longer for the
+ * others. */
 static void prolong(struct barriers *barriers, struct barrier_wait *wait)
 {
     for (uint16_t i = wait->count; i-- > 0;) {
-        struct barrier_peer *peer = &barriers->peers[wait->members[i]];
-        if (wait->members[i] != barriers->members->self &&
-            peer->answered_ns + BARRIER_WAIT_MS * NS_PER_MS < wait->until_ns) {
+        uint16_t member = wait->members[i];
+        struct barrier_peer *peer = &barriers->peers[member];
+        if (member != barriers->members->self &&
+            (peer->answered_ns < wait->sent_ns || !link_is_up(barriers->links, member))) {
             peer->is_slow = true;
-            stop_awaiting(wait, wait->members[i]);
+            stop_awaiting(wait, member);
         }
     }
-    wait->until_ns += PUBLICATION_WAIT_MS * NS_PER_MS;
+    wait->until_ns = node_env_after_ns(barriers->env, BARRIER_WAIT_MS);
     list_remove(&wait->link);
-    list_push_back(&barriers->prolonged, &wait->link);
+    list_push_back(&barriers->waits, &wait->link);
 }
 
-/* Return the first barrier of a list if it is due. Otherwise set the timer for it. */
-static struct barrier_wait *first_due(struct barriers *barriers, struct list *list)
-{
-    struct barrier_wait *wait = list_empty(list) ? NULL : wait_at(list->next);
-
-    if (wait != NULL && wait->count > 0 && wait->until_ns > barriers->env->now.ns) {
-        timer_set_by(barriers->env->timers, &barriers->timer, wait->until_ns);
-        return NULL;
-    }
-    return wait;
-}
-
-/* A waiter may start another barrier, so each list is read again after a callback. */
+/* A waiter may start another barrier, so the list is read again after a callback. */
 static void on_timer(void *context, struct timer *timer)
 {
     struct barriers *barriers = context;
 
-    (void)timer;
-    for (struct barrier_wait *wait; (wait = first_due(barriers, &barriers->waits)) != NULL;) {
+    while (!list_empty(&barriers->waits)) {
+        struct barrier_wait *wait = wait_at(barriers->waits.next);
+        if (wait->count > 0 && wait->until_ns > barriers->env->now.ns) {
+            timer_set_by(barriers->env->timers, timer, wait->until_ns);
+            return;
+        }
         prolong(barriers, wait);
         if (wait->count == 0) {
             finish(barriers, wait);
         }
-    }
-    for (struct barrier_wait *wait; (wait = first_due(barriers, &barriers->prolonged)) != NULL;) {
-        finish(barriers, wait);
     }
 }
 
@@ -174,6 +165,7 @@ void barrier_start(struct barriers *barriers, const struct barrier_request *requ
     }
     struct barrier_wait *wait = mem_alloc(sizeof(*wait) + count * sizeof(awaited[0]));
     *wait = (struct barrier_wait){.number = barriers->number,
+                                  .sent_ns = env->now.ns,
                                   .until_ns = node_env_after_ns(env, BARRIER_WAIT_MS),
                                   .waiter = waiter,
                                   .count = count};
@@ -207,7 +199,7 @@ void barriers_on_closed(struct barriers *barriers, uint16_t member)
         stop_awaiting(wait, member);
         if (wait->count == 0) {
             list_remove(&wait->link);
-            list_insert_before(barriers->prolonged.next, &wait->link);
+            list_push_front(&barriers->waits, &wait->link);
             timer_set_by(barriers->env->timers, &barriers->timer, barriers->env->now.ns);
         }
     }
@@ -291,7 +283,6 @@ void barriers_on_tick(struct barriers *barriers)
 void barriers_init(struct barriers *barriers)
 {
     list_init(&barriers->waits);
-    list_init(&barriers->prolonged);
     map_init(&barriers->by_number);
     barriers->timer = (struct timer){.fire = on_timer, .context = barriers};
 }
@@ -300,9 +291,6 @@ void barriers_release(struct barriers *barriers)
 {
     while (!list_empty(&barriers->waits)) {
         wait_free(barriers, wait_at(barriers->waits.next));
-    }
-    while (!list_empty(&barriers->prolonged)) {
-        wait_free(barriers, wait_at(barriers->prolonged.next));
     }
     map_release(&barriers->by_number);
 }

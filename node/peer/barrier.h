@@ -6,7 +6,7 @@
  *
  * Only the live members of this node's region are awaited, and for at most BARRIER_WAIT_MS. A
  * member that has taken longer is not awaited until it has answered a barrier in time again. One
- * that must hold a barrier says so at once, and then has PUBLICATION_WAIT_MS more.
+ * that must hold a barrier says so at once, and is then awaited while it is live.
  *
  * The numbers of clients travel in the answer if the barrier asks for them. Other regions get
  * no barriers, so they are told of each change within a second. */
@@ -39,7 +39,7 @@ struct barriers {
     struct delivery *delivery;
     struct barrier_events events;
 
-    struct list waits, prolonged; /* Each by ascending deadline. */
+    struct list waits; /* By ascending deadline. */
     struct map by_number;
     uint64_t number;
     struct timer timer;

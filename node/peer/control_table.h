@@ -160,7 +160,9 @@ CONTROL(5, PONG, pong, on_pong, node, true,
     FIELD_LIST(3, control_run, established)
     FIELD_LIST(4, control_run, held)  /* The duplicates. */
     /* The time by which the sender deletes expired data, in Unix ms; 0: unknown. */
-    FIELD_NUMBER(5, uint64_t, confirmed_ms, .max = INT64_MAX / 4))
+    FIELD_NUMBER(5, uint64_t, confirmed_ms, .max = INT64_MAX / 4)
+    /* The sender has sent the pub/sub messages of all transactions that it began longer ago. */
+    FIELD_NUMBER(6, uint32_t, unpublished_ms))
 
 /* The identity of a new cluster, which the receiver stores. */
 CONTROL(6, BOOTSTRAP, bootstrap, bootstrap_on_frame, &node->bootstrap, true,

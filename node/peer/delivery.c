@@ -7,9 +7,10 @@
 enum { HELD_SIZE_MAX = 32 * 1024 * 1024, DELIVERED_PER_TURN = 1024 };
 
 struct held {
-    struct list link;    /* In `held`. */
-    struct list waiting; /* In `ready`, or in the ring of the id that it waits for. */
-    uint64_t until_ns, size;
+    struct list link;       /* In `held`. */
+    struct list waiting;    /* In `ready`, or in the ring of the id that it waits for. */
+    struct heap_item order; /* In `waiting` of the module, unless the message is ready. */
+    uint64_t arrived_ns, size;
     uint32_t next; /* The ids before this one in `message.order.follows` are not awaited. */
     struct callback waiter;
     struct publication message; /* Its arrays follow the struct. */
@@ -39,6 +40,7 @@ static void advance(struct delivery *delivery, struct held *held)
 {
     const struct publication_order *order = &held->message.order;
 
+    heap_remove(&delivery->waiting, &held->order);
     while (held->next < order->follows_count && !is_awaited(delivery, order->follows[held->next])) {
         held->next++;
     }
@@ -47,11 +49,13 @@ static void advance(struct delivery *delivery, struct held *held)
         run_soon(delivery);
         return;
     }
-    struct held *first = map_get(&delivery->awaited, order->follows[held->next]);
+    uint64_t id = order->follows[held->next];
+    struct held *first = map_get(&delivery->awaited, id);
+    heap_insert(&delivery->waiting, &held->order, id);
     if (first != NULL) {
         list_insert_before(&first->waiting, &held->waiting);
     } else {
-        (void)map_set(&delivery->awaited, order->follows[held->next], held);
+        (void)map_set(&delivery->awaited, id, held);
     }
 }
 
@@ -71,6 +75,7 @@ static void note_delivered(struct delivery *delivery, uint64_t id)
 
 static void held_free(struct delivery *delivery, struct held *held)
 {
+    heap_remove(&delivery->waiting, &held->order);
     list_remove(&held->link);
     list_remove(&held->waiting);
     if (map_get(&delivery->by_id, held->message.order.id) == held) {
@@ -81,23 +86,17 @@ static void held_free(struct delivery *delivery, struct held *held)
     mem_free(held);
 }
 
-/* Give up the id that keeps `held` back, at the beginning of its chain. Nothing may be ready. Only
- * a faulty peer can make a cycle, which is then broken anywhere. */
-static void pass_over(struct delivery *delivery, const struct held *held)
+/* Give up the lowest id that is awaited, or the beginning of its chain. Two messages of a key may
+ * have arrived in any order, each behind one that is lost or unknown. Nothing may be ready. Only a
+ * faulty peer can make a cycle, which is then broken anywhere. */
+static void pass_over(struct delivery *delivery)
 {
+    const struct held *held = CONTAINER_OF(heap_first(&delivery->waiting), struct held, order);
     uint64_t id = 0;
 
     for (size_t left = delivery->by_id.count + 1; held != NULL && left > 0; left--) {
         id = held->message.order.follows[held->next];
         held = map_get(&delivery->by_id, id);
-    }
-    /* The order among publications from receipts is that of their ids. */
-    MAP_FOR (i, &delivery->awaited) {
-        uint64_t other = delivery->awaited.slots[i].key;
-        if (!is_unknown(id)) {
-            break;
-        }
-        id = is_unknown(other) && (int64_t)(other - id) < 0 ? other : id;
     }
     delivery->passed_over += !is_unknown(id);
     note_delivered(delivery, id);
@@ -110,15 +109,17 @@ static void on_timer(void *context, struct timer *timer)
 
     for (unsigned left = DELIVERED_PER_TURN; left > 0 && !list_empty(&delivery->held); left--) {
         struct held *oldest = CONTAINER_OF(delivery->held.next, struct held, link);
+        uint64_t until_ns = oldest->arrived_ns + PUBLICATION_WAIT_MS * NS_PER_MS;
         if (!list_empty(&delivery->ready)) {
             struct held *held = CONTAINER_OF(delivery->ready.next, struct held, waiting);
             callback_run(&held->waiter, &held->message);
             note_delivered(delivery, held->message.order.id);
             held_free(delivery, held);
-        } else if (oldest->until_ns <= env->now.ns || delivery->held_size > HELD_SIZE_MAX) {
-            pass_over(delivery, oldest);
+        } else if ((until_ns <= env->now.ns && oldest->arrived_ns < delivery->received_ns) ||
+                   delivery->held_size > HELD_SIZE_MAX) {
+            pass_over(delivery);
         } else {
-            timer_set(env->timers, timer, oldest->until_ns);
+            timer_set(env->timers, timer, until_ns > env->now.ns ? until_ns : UINT64_MAX);
             return;
         }
     }
@@ -172,7 +173,7 @@ bool delivery_admit(struct delivery *delivery, const struct publication *message
     struct held *held = held_new(message);
     held->next = next;
     held->waiter = waiter;
-    held->until_ns = node_env_after_ns(delivery->env, PUBLICATION_WAIT_MS);
+    held->arrived_ns = delivery->env->now.ns;
     list_push_back(&delivery->held, &held->link);
     if (order->id != 0) {
         (void)map_set(&delivery->by_id, order->id, held);
@@ -180,8 +181,17 @@ bool delivery_admit(struct delivery *delivery, const struct publication *message
     delivery->held_size += held->size;
     advance(delivery, held);
     timer_set_by(delivery->env->timers, &delivery->timer,
-                 delivery->held_size > HELD_SIZE_MAX ? delivery->env->now.ns : held->until_ns);
+                 node_env_after_ns(delivery->env,
+                                   delivery->held_size > HELD_SIZE_MAX ? 0 : PUBLICATION_WAIT_MS));
     return false;
+}
+
+void delivery_set_received(struct delivery *delivery, uint64_t received_ns)
+{
+    delivery->received_ns = received_ns;
+    if (!list_empty(&delivery->held)) {
+        run_soon(delivery);
+    }
 }
 
 void delivery_init(struct delivery *delivery)
@@ -191,6 +201,7 @@ void delivery_init(struct delivery *delivery)
     list_init(&delivery->ready);
     map_init(&delivery->by_id);
     map_init(&delivery->awaited);
+    heap_init(&delivery->waiting);
     delivery->timer = (struct timer){.fire = on_timer, .context = delivery};
 }
 
@@ -202,4 +213,5 @@ void delivery_release(struct delivery *delivery)
     recent_map_release(&delivery->delivered);
     map_release(&delivery->by_id);
     map_release(&delivery->awaited);
+    heap_release(&delivery->waiting);
 }

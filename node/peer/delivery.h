@@ -1,8 +1,9 @@
 /* node/peer/delivery.h - holds a pub/sub message until those that it follows have been delivered.
  *
- * Rule 4 of model/message_order_model.py. The messages of writes to one key come from the nodes of
- * their clients, and so can arrive in any order. A message that is missing after
- * PUBLICATION_WAIT_MS is passed over, and so is one for which there is no room to wait. */
+ * Rules 4, 6 and 7 of model/message_order_model.py. The messages of writes to one key come from the
+ * nodes of their clients, and so can arrive in any order. A message that is missing after
+ * PUBLICATION_WAIT_MS is passed over once no live node can still send it, and so is one for which
+ * there is no room to wait. */
 #pragma once
 
 #include "base/recent_map.h"
@@ -17,6 +18,8 @@ struct delivery {
     struct list ready;           /* Those of them that wait for nothing any more. */
     struct map by_id;            /* Those of them that have an id. */
     struct map awaited;          /* By a missing id: a ring of the messages that wait for it. */
+    struct heap waiting;         /* The messages of those rings, by that id. */
+    uint64_t received_ns;        /* See delivery_set_received. */
     uint64_t held_size;
     uint64_t passed_over; /* The ids that were awaited in vain. */
     struct timer timer;
@@ -26,6 +29,9 @@ struct delivery {
 void delivery_init(struct delivery *delivery);
 /* Free all held messages, without a callback. */
 void delivery_release(struct delivery *delivery);
+/* Record that the live nodes will send no further message of a transaction that began before the
+ * monotonic time `received_ns`. The time falls when a node returns. */
+void delivery_set_received(struct delivery *delivery, uint64_t received_ns);
 /* Return true if the caller must deliver `message` now. Otherwise it has been copied, and `waiter`
  * gets it as a struct publication in a later turn of the event loop. */
 MUST_CHECK bool delivery_admit(struct delivery *delivery, const struct publication *message,

@@ -1,6 +1,8 @@
 #include "node/peer/pubsub_bus.h"
 
+#include "base/mutant.h"
 #include "base/refbuf.h"
+#include "base/time_units.h"
 
 enum {
     WINDOW_SIZE = 4 * 1024 * 1024,
@@ -258,6 +260,7 @@ static uint64_t publish_large(struct pubsub_bus *bus, const struct publication *
         .number = number,
         .kind = publication->kind,
         .size = size,
+        .published_ns = bus->published_ns,
         .message = publication->message,
         .buffer = refbuf_retain(publication->share),
     };
@@ -412,11 +415,70 @@ void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member)
     resume(bus);
 }
 
+/* -- Late messages. */
+
+/* Return a time such that this node has published the messages of its earlier transactions. */
+static uint64_t published_until_ns(const struct pubsub_bus *bus)
+{
+    uint64_t oldest_ns = quorum_oldest_transaction_ns(bus->env->quorum);
+
+    return MIN(oldest_ns, bus->env->now.ns);
+}
+
+/* A PONG overtakes the large messages that are still being sent. */
+uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus)
+{
+    uint64_t until_ns = bus->large.size > 0 ? bus->large.published_ns : published_until_ns(bus);
+    uint64_t age_ns = bus->env->now.ns - until_ns;
+
+    return (uint32_t)MIN((age_ns + NS_PER_MS - 1) / NS_PER_MS, (uint64_t)UINT32_MAX);
+}
+
+void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_ns,
+                        uint32_t unpublished_ms)
+{
+    struct pubsub_stream *stream = &bus->streams[member];
+    uint64_t age_ns = MUTANT(late_message_passed_over) ? 0 : unpublished_ms * NS_PER_MS;
+
+    stream->received_ns = MAX(stream->received_ns, sent_ns - MIN(sent_ns, age_ns));
+}
+
+/* A publication that has arrived may still be held, for as long as any transaction lasts that has
+ * begun before. It is therefore forgotten after two waits for the transactions of all nodes. */
+static void forget_delivered(struct pubsub_bus *bus, uint64_t received_ns)
+{
+    struct node_env *env = bus->env;
+
+    if (bus->arrived_ns == 0 && received_ns > bus->aged_ns) {
+        bus->arrived_ns = env->now.ns;
+    }
+    if (bus->arrived_ns != 0 && received_ns > bus->arrived_ns + PUBLICATION_RECENT_MS * NS_PER_MS) {
+        quorum_age_publications(env->quorum);
+        bus->delivered_ns = bus->aged_ns;
+        bus->aged_ns = env->now.ns;
+        bus->arrived_ns = 0;
+    }
+}
+
+static void collect_reports(struct pubsub_bus *bus)
+{
+    uint64_t received_ns = bus->published_ns = published_until_ns(bus);
+
+    for (uint16_t i = 0; i < bus->members->count; i++) {
+        if (is_recipient(bus, i) && link_is_up(bus->links, i)) {
+            received_ns = MIN(received_ns, bus->streams[i].received_ns);
+        }
+    }
+    delivery_set_received(bus->delivery, received_ns);
+    forget_delivered(bus, received_ns);
+}
+
 void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns)
 {
     struct node_env *env = bus->env;
     bool any_change = false;
 
+    collect_reports(bus);
     for (uint16_t i = 0; i < bus->members->count; i++) {
         struct connection *connection = connection_of(bus, i);
         struct pubsub_stream *stream = &bus->streams[i];

@@ -11,7 +11,9 @@
  * committed cannot wait, so large ones are queued up to a limit, and dropped beyond it. Any message
  * with a `share` counts as large.
  *
- * Every message passes through delivery.h, also on the node that publishes it. */
+ * Every message passes through delivery.h, also on the node that publishes it. Each PONG reports up
+ * to which time its sender has published the messages of its transactions. That tells a late
+ * message from a lost one (rules 6 and 8 of model/message_order_model.py). */
 #pragma once
 
 #include "node/peer/delivery.h"
@@ -37,14 +39,16 @@ struct pubsub_stream {
     size_t large_sent;
     struct buf large_in;    /* The chunks of an incoming large message. */
     uint64_t full_since_ns; /* Since when publishers wait for this member; 0 if none does. */
+    uint64_t received_ns;   /* The messages of its earlier transactions have arrived. */
     bool is_slow;           /* The windows are wide, until the member has caught up. */
     bool stalled;           /* The wait timed out, so publishers no longer wait for the member. */
 };
 
 /* A large message. Its chunks are `channel` followed by `message`. */
 struct pubsub_large {
-    uint64_t number; /* A serial number, from 1. */
-    size_t size;     /* Of all chunks; 0 if no message is in flight. */
+    uint64_t number;       /* A serial number, from 1. */
+    size_t size;           /* Of all chunks; 0 if no message is in flight. */
+    uint64_t published_ns; /* That of the bus when the message was queued. */
     enum channel_kind kind;
     struct buf channel;
     struct publication_order order; /* Owns `follows`. */
@@ -63,6 +67,10 @@ struct pubsub_bus {
     struct pubsub_large large; /* In flight. */
     struct list queued;        /* The large messages that follow it, in order. */
     size_t queued_count, queued_size;
+    uint64_t published_ns; /* At the last tick, all earlier transactions had ended. */
+    uint64_t aged_ns;      /* When quorum_age_publications was last called. */
+    uint64_t arrived_ns;   /* When the messages from before `aged_ns` had all arrived, or 0. */
+    uint64_t delivered_ns; /* See clients_io. */
     struct pubsub_stream streams[CONFIGURATION_MEMBERS_MAX];
 };
 
@@ -80,6 +88,13 @@ struct published pubsub_bus_publish(struct pubsub_bus *bus, const struct publica
 /* Return whether a large message is in flight. */
 bool pubsub_bus_is_busy(const struct pubsub_bus *bus);
 
+/* Return the `unpublished_ms` of a PONG that is sent now. */
+uint32_t pubsub_bus_unpublished_ms(const struct pubsub_bus *bus);
+/* Record the `unpublished_ms` with which a member has answered a PING that was sent at `sent_ns`.
+ */
+void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_ns,
+                        uint32_t unpublished_ms);
+
 /* Handle WIRE_PUBLISH. */
 void pubsub_bus_on_message(struct pubsub_bus *bus, struct connection *connection,
                            const struct control *control);
@@ -95,5 +110,6 @@ void pubsub_bus_on_chunk_ack(struct pubsub_bus *bus, struct connection *connecti
 void pubsub_bus_on_unblocked(struct pubsub_bus *bus, const struct connection *connection);
 /* Discard the stream of a member that has lost its connection, and resume the publishers. */
 void pubsub_bus_on_closed(struct pubsub_bus *bus, uint16_t member);
-/* Stop waiting for stalled members. The `late_ns` by which this tick is late do not count. */
+/* Stop waiting for stalled members and for lost messages. The `late_ns` by which this tick is late
+ * do not count. */
 void pubsub_bus_on_tick(struct pubsub_bus *bus, uint64_t late_ns);

@@ -8,8 +8,9 @@
 #include "base/bytes.h"
 
 enum {
-    PUBLICATION_WAIT_MS = 1000, /* A publication is awaited so long. Its sender may have failed. */
-    /* It has been delivered by then, even if it was late and then held. */
+    /* A publication is awaited at least so long, because its sender may be down only briefly. */
+    PUBLICATION_WAIT_MS = 1000,
+    /* This covers that wait, and the time that a message spends in the network. */
     PUBLICATION_RECENT_MS = 2 * PUBLICATION_WAIT_MS,
     PUBLICATION_FOLLOWS_MAX = 4096,
     PUBLICATIONS_RECENT = 128 * 1024, /* A node remembers at least so many. */

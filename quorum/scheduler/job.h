@@ -102,7 +102,8 @@ struct txn_job {
 
     /* The remaining fields belong to the scheduler. */
     enum txn_job_state state;       /* Only txn_job_move changes it. */
-    struct stopwatch stopwatch;     /* Since this node received the job. */
+    uint64_t received_ns;           /* When this node received the job. */
+    struct stopwatch stopwatch;     /* Since that time. */
     struct list link;               /* In the list that corresponds to `state`. */
     struct list all;                /* In the list of all jobs. */
     uint64_t stream;                /* txn_request.stream. */

@@ -624,6 +624,7 @@ static void adopt(struct txn_scheduler *scheduler, struct txn_job *job, uint64_t
     ASSERT(list_empty(&job->all));
     pending_add(scheduler->env, &job->pending, &JOB, scheduler, deadline_ns);
     job->deadline_ns = job->pending.deadline_ns;
+    job->received_ns = scheduler->env->now.ns;
     job->stopwatch = stopwatch_start(scheduler->env->now.ns);
     list_push_back(&scheduler->jobs, &job->all);
     scheduler->programs_count += job->programs_count;
@@ -784,6 +785,17 @@ static void on_reservation_end(void *context)
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler)
 {
     return list_empty(&scheduler->jobs) && scheduler->reservations.writes_count == 0;
+}
+
+uint64_t txn_scheduler_oldest_ns(const struct txn_scheduler *scheduler)
+{
+    LIST_FOR (item, &scheduler->jobs) {
+        const struct txn_job *job = CONTAINER_OF(item, struct txn_job, all);
+        if (job->origin.member == QUORUM_MEMBER_NONE) {
+            return job->received_ns;
+        }
+    }
+    return UINT64_MAX;
 }
 
 void txn_scheduler_init(struct txn_scheduler *scheduler, struct vnodes *vnodes,

@@ -56,3 +56,5 @@ void txn_scheduler_on_message(struct txn_scheduler *scheduler, uint16_t from,
 void txn_scheduler_on_member(struct txn_scheduler *scheduler, uint16_t member, bool reconnected);
 /* Return true if no job or delayed write is in flight. */
 bool txn_scheduler_is_idle(const struct txn_scheduler *scheduler);
+/* See quorum_oldest_transaction_ns. */
+uint64_t txn_scheduler_oldest_ns(const struct txn_scheduler *scheduler);

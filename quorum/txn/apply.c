@@ -288,7 +288,7 @@ static void remember_publication(struct txn_voter *voter, const struct entry *en
         for (uint32_t i = 0; part->vote == PART_YES && i < part->count; i++) {
             const struct attempt_item *it = &part->items[i].it;
             if (it->writes && !key_is_job(it->key)) {
-                recent_map_set(voter_publications(voter),
+                recent_map_set(&voter->publications,
                                hash_seeded(it->key, voter->env->options.hash_seed),
                                entry->decoded.publication);
             }

@@ -374,7 +374,7 @@ static struct message_txn_vote name_publications(struct txn_voter *voter,
                                                  const struct entry_part *part)
 {
     struct env *env = voter->env;
-    const struct recent_map *recent = voter_publications(voter);
+    const struct recent_map *recent = &voter->publications;
     uint64_t *ids = ARENA_ARRAY(&env->step, uint64_t, part->count);
     uint32_t count = 0;
 

@@ -587,3 +587,8 @@ void txn_voter_release(struct txn_voter *voter)
     entries_release(&voter->entries);
     buf_release(&voter->dots);
 }
+
+void txn_voter_age_publications(struct txn_voter *voter)
+{
+    recent_map_age(&voter->publications);
+}

@@ -35,7 +35,6 @@ struct txn_voter {
     struct entries entries;
     struct txn_receipts receipts;
     struct recent_map publications; /* By the hash of a key: the last one of its writes. */
-    uint64_t publications_period;
     /* The store epoch in which this node last lost its log. It has not voted for an attempt that
      * names an earlier one (rule 14). */
     uint32_t log_epoch;
@@ -48,6 +47,8 @@ struct txn_voter {
 /* Initialize a voter without entries. The arguments must outlive it. */
 void txn_voter_init(struct txn_voter *voter, struct fence *fence, struct txn_absences *absences,
                     struct vnode_layer *layer, struct txn_voter_hooks hooks);
+/* Forget the publications that were applied before the previous call. */
+void txn_voter_age_publications(struct txn_voter *voter);
 /* Free all memory. */
 void txn_voter_release(struct txn_voter *voter);
 

@@ -1,7 +1,6 @@
 /* quorum/txn/waiting.c - how the files of the voter wait and answer. */
 #include "quorum/txn/waiting.h"
 
-#include "base/time_units.h"
 #include "quorum/env/env.h"
 #include "quorum/env/send.h"
 #include "quorum/record/message.h"
@@ -135,16 +134,4 @@ void voter_acknowledge(struct txn_voter *voter, uint16_t member, uint64_t id, ui
     } else {
         send_message(voter->env, member, &(struct message){.type = MESSAGE_ACKS, .acks = {&id, 1}});
     }
-}
-
-/* Their ids do not tell their age, because the hybrid clock leaps when a member restarts. */
-struct recent_map *voter_publications(struct txn_voter *voter)
-{
-    uint64_t period = voter->env->now.ns / (PUBLICATION_RECENT_MS * NS_PER_MS);
-
-    for (uint64_t i = MIN(period - voter->publications_period, (uint64_t)2); i > 0; i--) {
-        recent_map_age(&voter->publications);
-    }
-    voter->publications_period = period;
-    return &voter->publications;
 }

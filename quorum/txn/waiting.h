@@ -27,5 +27,3 @@ void voter_answer(struct txn_voter *voter, uint16_t member, const struct message
                   uint64_t sequence);
 /* As voter_answer, with a plain acknowledgement of the request `id`. */
 void voter_acknowledge(struct txn_voter *voter, uint16_t member, uint64_t id, uint64_t sequence);
-/* Return the voter's `publications`. Each stays for one to two times PUBLICATION_RECENT_MS. */
-struct recent_map *voter_publications(struct txn_voter *voter);

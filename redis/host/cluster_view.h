@@ -244,6 +244,8 @@ struct clients_io {
     void *context;
     const struct now *now;    /* The time of the current step. */
     const uint32_t *spare_us; /* The idle time that the node has to spare; 0: it is saturated. */
+    /* No node still holds or awaits a message that was published before this monotonic time. */
+    const uint64_t *delivered_ns;
     /* Append a copy of `bytes` to the client's output. */
     void (*send)(void *context, uint64_t client, struct bytes bytes);
     /* Return a copy of `bytes` that stays valid until the effects of this step are carried out. */

@@ -3,7 +3,6 @@
 #include "base/glob.h"
 #include "base/hash.h"
 #include "base/refbuf.h"
-#include "base/time_units.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/channels.h"
 #include "redis/session/output.h"
@@ -510,8 +509,7 @@ struct publisher pubsub_begin(struct clients *clients, struct session *session,
 {
     struct publisher publisher = {.clients = clients, .session = session, .order = order};
 
-    if (session != NULL &&
-        clients->now.ns - session->subscriptions.last_ns < PUBLICATION_RECENT_MS * NS_PER_MS) {
+    if (session != NULL && session->subscriptions.last_ns >= *clients->io.delivered_ns) {
         publisher.last_id = session->subscriptions.last_id;
     }
     return publisher;

@@ -192,6 +192,7 @@ static const bool HAS_TRANSCRIPT[TABLE_SIZE] = {
     [MUTANT_transfer_skips_local_keys] = true,
     [MUTANT_transfer_skips_unreadable] = true,
     [MUTANT_receipt_follows_nothing] = true,
+    [MUTANT_late_message_passed_over] = true,
     [MUTANT_script_lease_endless] = true,
     [MUTANT_script_change_not_delayed] = true,
     [MUTANT_functions_not_refreshed] = true,

@@ -845,6 +845,7 @@ static inline void fake_start(struct fake *fake)
         .stop = fake_io_stop,
         .clock_ns = fake->clock_ns,
         .spare_us = &fake->spare_us,
+        .delivered_ns = &fake->now.ns,
     };
     fake->budget.limit = &fake->options.clients_max_bytes;
     fake->clients = clients_new(&fake->options, &io, fake->now, 42);

@@ -4,6 +4,7 @@
 #include <inttypes.h>
 
 #include "base/time_units.h"
+#include "node/wiring.h"
 #include "tests/sim/sim.h"
 
 enum {
@@ -12,14 +13,16 @@ enum {
     SERIES_COUNT,
     CONNECT_MS = 1000,
     STEP_MS = 8,
+    REPLY_SIZE_MAX = 1 << 20,
 };
 
-struct connection {
+struct message_client {
     uint64_t id; /* 0: the node has none. */
     struct resp_client parser;
     unsigned awaited;               /* The number of replies. */
     unsigned series;                /* A publisher: of the command in flight. */
-    int64_t received[SERIES_COUNT]; /* A subscriber: the last numbers. */
+    int64_t received[SERIES_COUNT]; /* A subscriber: the highest numbers, */
+    int64_t counts[SERIES_COUNT];   /* and how many messages were not those of the victim. */
 };
 
 struct sim_messages {
@@ -28,13 +31,20 @@ struct sim_messages {
     struct sim_event step;
     unsigned setups_left; /* Connections and replies that are awaited before the first command. */
     bool is_relaying;
-    int64_t acknowledged[SERIES_COUNT];               /* The number of commands. */
-    struct connection connections[2 * SIM_NODES_MAX]; /* Per node: subscriber, publisher. */
+    uint64_t down_ns;                   /* When a node was last seen to take the victim for down. */
+    uint64_t changed_ns[SIM_NODES_MAX]; /* Of each node's link to the victim. */
+    int64_t acknowledged[SERIES_COUNT]; /* The number of commands. */
+    struct message_client connections[2 * SIM_NODES_MAX]; /* Per node: subscriber, publisher. */
 };
 
-static bool is_subscriber(unsigned index)
+static bool is_at_victim(const struct sim *sim, unsigned index)
 {
-    return index % 2 == 0;
+    return index / 2 == sim->swarm.victim;
+}
+
+static bool is_subscriber(const struct sim *sim, unsigned index)
+{
+    return index % 2 == 0 && !is_at_victim(sim, index);
 }
 
 /* The database holds no other keys. */
@@ -43,27 +53,58 @@ static unsigned database_of(const struct sim *sim)
     return sim->swarm.database == 12 ? 11 : 12;
 }
 
-static void send_line(struct sim *sim, struct connection *connection, const char *line)
+static void send_line(struct sim *sim, struct message_client *connection, const char *line)
 {
     trace_line(&sim->trace, sim->now_ns, "message connection %" PRIu64 " < %s", connection->id,
                line);
     net_send(sim, connection->id, bytes_of(arena_printf(&sim->messages->arena, "%s\r\n", line)));
 }
 
-static void publish(struct sim *sim, struct connection *connection)
+/* A message is a number. That of the victim is followed by a space and the time of its command. */
+static void publish(struct sim *sim, unsigned index)
 {
     static const char SCRIPT[] = "local n = redis.call('incr', KEYS[1]) "
-                                 "redis.call('publish', KEYS[1], n) return n";
+                                 "redis.call('publish', KEYS[1], table.concat({n, ARGV[1]}, ' '))";
     struct sim_messages *messages = sim->messages;
-    unsigned series = (unsigned)prng_below(&messages->prng, SERIES_COUNT - messages->is_relaying);
+    struct message_client *connection = &messages->connections[index];
+    bool may_relay = !messages->is_relaying && !is_at_victim(sim, index);
+    unsigned series = (unsigned)prng_below(&messages->prng, KEYS_COUNT + (unsigned)may_relay);
+    const char *time =
+        is_at_victim(sim, index) ? arena_printf(&messages->arena, "%" PRIu64, sim->now_ns) : "";
 
     connection->awaited++;
     connection->series = series;
     messages->is_relaying |= series == RELAY;
     send_line(sim, connection,
-              series == RELAY ? arena_printf(&messages->arena, "PUBLISH %u %" PRId64, series,
-                                             messages->acknowledged[RELAY] + 1)
-                              : arena_printf(&messages->arena, "EVAL \"%s\" 1 %u", SCRIPT, series));
+              series == RELAY
+                  ? arena_printf(&messages->arena, "PUBLISH %u %" PRId64, series,
+                                 messages->acknowledged[RELAY] + 1)
+                  : arena_printf(&messages->arena, "EVAL \"%s\" 1 %u %s", SCRIPT, series, time));
+}
+
+static void watch_victim(struct sim *sim)
+{
+    struct sim_messages *messages = sim->messages;
+
+    for (unsigned i = 0; i < sim->swarm.shape.nodes; i++) {
+        if (i == sim->swarm.victim) {
+            continue;
+        }
+        const struct link_peer *link = &sim->nodes[i].core->links.peers[sim->swarm.victim];
+        if (!link->live || link->changed_ns != messages->changed_ns[i]) {
+            messages->down_ns = sim->now_ns;
+        }
+        messages->changed_ns[i] = link->changed_ns;
+    }
+}
+
+static void connect_one(struct sim *sim, unsigned index)
+{
+    struct message_client *connection = &sim->messages->connections[index];
+
+    connection->awaited = is_subscriber(sim, index) ? SERIES_COUNT : 1;
+    connection->id =
+        net_connect(sim, MESSAGES_FIRST_CLIENT + index, index / 2, LISTENER_STANDALONE);
 }
 
 /* All idle publishers send at once, so that their commits follow each other closely. */
@@ -75,10 +116,13 @@ static void run_step(struct sim *sim, struct sim_event *event)
         return;
     }
     arena_reset(&messages->arena);
-    for (unsigned i = 0; i < ARRAY_COUNT(messages->connections); i++) {
-        struct connection *connection = &messages->connections[i];
-        if (!is_subscriber(i) && connection->id != 0 && connection->awaited == 0) {
-            publish(sim, connection);
+    watch_victim(sim);
+    for (unsigned i = 0; i < 2 * sim->swarm.shape.nodes; i++) {
+        const struct message_client *connection = &messages->connections[i];
+        if (connection->id == 0) {
+            connect_one(sim, i);
+        } else if (!is_subscriber(sim, i) && connection->awaited == 0) {
+            publish(sim, i);
         }
     }
     sim_after(sim, event, around(&messages->prng, STEP_MS * NS_PER_MS * sim->swarm.shape.nodes));
@@ -90,53 +134,78 @@ static void connect_all(struct sim *sim, struct sim_event *event)
 
     event->run = run_step;
     for (unsigned i = 0; i < 2 * sim->swarm.shape.nodes; i++) {
-        if (i / 2 != sim->swarm.victim) {
+        if (!is_at_victim(sim, i)) {
             messages->setups_left++;
-            messages->connections[i].id =
-                net_connect(sim, MESSAGES_FIRST_CLIENT + i, i / 2, LISTENER_STANDALONE);
+            connect_one(sim, i);
         }
     }
 }
 
 void messages_on_open(struct sim *sim, unsigned index)
 {
-    struct connection *connection = &sim->messages->connections[index - MESSAGES_FIRST_CLIENT];
+    struct message_client *connection = &sim->messages->connections[index -= MESSAGES_FIRST_CLIENT];
 
-    connection->awaited = is_subscriber(index) ? SERIES_COUNT : 1;
     send_line(sim, connection,
-              is_subscriber(index)
+              is_subscriber(sim, index)
                   ? "SUBSCRIBE 0 1 2"
                   : arena_printf(&sim->messages->arena, "SELECT %u", database_of(sim)));
 }
 
 void messages_on_closed(struct sim *sim, unsigned index)
 {
-    sim_fail(sim, CHECK_BYSTANDER, "n%u has closed a connection",
-             (index - MESSAGES_FIRST_CLIENT) / 2 + 1);
+    struct message_client *connection = &sim->messages->connections[index -= MESSAGES_FIRST_CLIENT];
+
+    if (!is_at_victim(sim, index)) {
+        sim_fail(sim, CHECK_BYSTANDER, "n%u has closed a connection", index / 2 + 1);
+    }
+    connection->id = 0;
+    resp_client_release(&connection->parser);
+    resp_client_init(&connection->parser, REPLY_SIZE_MAX);
+}
+
+/* `*sent_ns` is 0 unless the message is one of the victim. */
+static bool parse_message(struct bytes text, int64_t *number, int64_t *sent_ns)
+{
+    const uint8_t *space = text.size > 0 ? memchr(text.data, ' ', text.size) : NULL;
+    size_t size = space != NULL ? (size_t)(space - text.data) : text.size;
+
+    *sent_ns = 0;
+    return bytes_to_i64((struct bytes){text.data, size}, number) &&
+           (space == NULL ||
+            bytes_to_i64((struct bytes){space + 1, text.size - size - 1}, sent_ns));
 }
 
 static void on_message(struct sim *sim, unsigned index, const struct resp_value *message)
 {
-    struct connection *connection = &sim->messages->connections[index];
-    int64_t series, number;
+    struct message_client *connection = &sim->messages->connections[index];
+    int64_t series, number, sent_ns;
 
     if (message->items_count != 3 || !bytes_to_i64(message->items[1].text, &series) || series < 0 ||
-        series >= SERIES_COUNT || !bytes_to_i64(message->items[2].text, &number)) {
+        series >= SERIES_COUNT || !parse_message(message->items[2].text, &number, &sent_ns)) {
         sim_fail(sim, CHECK_REPLY, "a subscriber has received an invalid message");
-    } else if (number != ++connection->received[series]) {
+        return;
+    }
+    watch_victim(sim);
+    bool may_be_late = sent_ns != 0 && (uint64_t)sent_ns <= sim->messages->down_ns;
+    if (number <= connection->received[series] && !may_be_late) {
         sim_fail(sim, CHECK_MESSAGES,
                  "the subscriber of n%u has received %" PRId64 " after %" PRId64
                  " on channel %" PRId64,
-                 index / 2 + 1, number, connection->received[series] - 1, series);
+                 index / 2 + 1, number, connection->received[series], series);
     }
+    connection->received[series] = MAX(connection->received[series], number);
+    connection->counts[series] += sent_ns == 0;
 }
 
 static void on_reply(struct sim *sim, unsigned index, const struct resp_value *reply)
 {
     struct sim_messages *messages = sim->messages;
-    struct connection *connection = &messages->connections[index];
+    struct message_client *connection = &messages->connections[index];
 
     connection->awaited--;
+    if (is_at_victim(sim, index)) {
+        return;
+    }
     if (reply->type == RESP_ERROR) {
         sim_fail(sim, CHECK_BYSTANDER, "n%u replied -%.*s", index / 2 + 1, (int)reply->text.size,
                  (const char *)reply->text.data);
@@ -160,7 +229,7 @@ static void on_reply(struct sim *sim, unsigned index, const struct resp_value *r
 void messages_on_bytes(struct sim *sim, unsigned index, struct bytes bytes)
 {
     struct sim_messages *messages = sim->messages;
-    struct connection *connection = &messages->connections[index -= MESSAGES_FIRST_CLIENT];
+    struct message_client *connection = &messages->connections[index -= MESSAGES_FIRST_CLIENT];
     enum err err = resp_client_feed(&connection->parser, bytes);
 
     while (err == OK && sim->failed == CHECK_NONE) {
@@ -187,7 +256,7 @@ void messages_begin(struct sim *sim)
     prng_init(&messages->prng, sim->swarm.seed ^ 0x4d455353414745ULL);
     arena_init(&messages->arena, 1024);
     for (unsigned i = 0; i < ARRAY_COUNT(messages->connections); i++) {
-        resp_client_init(&messages->connections[i].parser, 1 << 20);
+        resp_client_init(&messages->connections[i].parser, REPLY_SIZE_MAX);
     }
     messages->step.run = connect_all;
     sim_after(sim, &messages->step, CONNECT_MS * NS_PER_MS);
@@ -200,22 +269,21 @@ void messages_check(struct sim *sim)
     if (messages == NULL) {
         return;
     }
-    sim_until(sim, sim->now_ns + PUBLICATION_WAIT_MS * NS_PER_MS);
+    sim_until(sim, sim->now_ns + PUBLICATION_RECENT_MS * NS_PER_MS);
     for (unsigned i = 0; i < ARRAY_COUNT(messages->connections) && sim->failed == CHECK_NONE; i++) {
-        const struct connection *connection = &messages->connections[i];
+        const struct message_client *connection = &messages->connections[i];
         if (connection->id == 0) {
             continue;
         }
-        if (connection->awaited > 0) {
+        if (connection->awaited > 0 && !is_at_victim(sim, i)) {
             sim_fail(sim, CHECK_LIVENESS, "a client of n%u gets no reply", i / 2 + 1);
         }
-        for (unsigned series = 0; is_subscriber(i) && series < SERIES_COUNT; series++) {
-            if (connection->received[series] != messages->acknowledged[series]) {
-                sim_fail(sim, CHECK_MESSAGES,
-                         "the subscriber of n%u has %" PRId64 " of %" PRId64
-                         " messages on channel %u",
-                         i / 2 + 1, connection->received[series], messages->acknowledged[series],
-                         series);
+        for (unsigned series = 0; is_subscriber(sim, i) && series < SERIES_COUNT; series++) {
+            if (connection->counts[series] != messages->acknowledged[series]) {
+                sim_fail(
+                    sim, CHECK_MESSAGES,
+                    "the subscriber of n%u has %" PRId64 " of %" PRId64 " messages on channel %u",
+                    i / 2 + 1, connection->counts[series], messages->acknowledged[series], series);
             }
         }
         net_close(sim, connection->id);

@@ -2,11 +2,14 @@
  *
  * Every node except the one that fails has a subscriber and a publisher. The publishers run a
  * script that increments one of a few keys and publishes the result. They also take turns to
- * PUBLISH the next number of a further series, each after the reply to the last. Checked are:
+ * PUBLISH the next number of a further series, each after the reply to the last. The node that
+ * fails has two publishers that only run the script. Checked are:
  *
- *   - Every subscriber receives each series as 1, 2, 3, ..., up to the last acknowledged number.
+ *   - Every subscriber receives each series in ascending order. A message of the node that fails
+ *     may be late only if another node has taken it for down since its command was sent.
+ *   - Every subscriber receives all messages of the other nodes.
  *   - PUBLISH counts all subscribers.
- *   - No command fails. */
+ *   - No command of the other nodes fails. */
 #pragma once
 
 #include "base/bytes.h"
@@ -24,7 +27,7 @@ void messages_release(struct sim *sim);
 void messages_on_open(struct sim *sim, unsigned index);
 /* Handle the bytes that it has received. */
 void messages_on_bytes(struct sim *sim, unsigned index, struct bytes bytes);
-/* Handle its end, which fails the run. */
+/* Handle its end, which fails the run unless its node is the one that fails. */
 void messages_on_closed(struct sim *sim, unsigned index);
 /* Fail the run unless all replies and messages have arrived, and disconnect. */
 void messages_check(struct sim *sim);
