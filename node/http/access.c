@@ -93,10 +93,23 @@ static void on_probe(struct exchange *exchange, redisReply *const *replies)
     }
 }
 
-void access_authenticate(struct exchange *exchange)
+bool access_queue_login(struct exchange *exchange)
 {
     const char *header = exchange_header(exchange, "Authorization");
     struct bytes user, password;
+
+    if (header == NULL || is_cross_origin(exchange) || lacks_certificate(exchange) ||
+        is_protected(exchange) || !parse_basic(&exchange->arena, header, &user, &password)) {
+        return false;
+    }
+    user = user.size == 0 ? BYTES_LITERAL("default") : user;
+    exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
+    return true;
+}
+
+void access_authenticate(struct exchange *exchange)
+{
+    const char *header = exchange_header(exchange, "Authorization");
 
     if (is_cross_origin(exchange)) {
         exchange_fail(exchange, 403, "DENIED", "requests from other web sites are not accepted");
@@ -111,11 +124,9 @@ void access_authenticate(struct exchange *exchange)
     } else if (header == NULL) {
         exchange_command(exchange, 1, &BYTES_LITERAL("PING"));
         exchange_await(exchange, on_probe);
-    } else if (!parse_basic(&exchange->arena, header, &user, &password)) {
+    } else if (!access_queue_login(exchange)) {
         exchange_fail(exchange, 401, "NOAUTH", "only Basic authentication is supported");
     } else {
-        user = user.size == 0 ? BYTES_LITERAL("default") : user;
-        exchange_command(exchange, 3, (struct bytes[]){BYTES_LITERAL("AUTH"), user, password});
         exchange_await(exchange, on_auth);
     }
 }

@@ -4,6 +4,7 @@
 #include "node/http/assets.h"
 #include "node/http/console.h"
 #include "node/http/keys.h"
+#include "redis/info/metrics.h"
 
 #define TEXT_CONTENT_TYPE "text/plain; version=0.0.4"
 
@@ -15,17 +16,44 @@ struct route {
 };
 
 /* Serve a page that the core writes. */
-static void serve_page(struct exchange *exchange)
+static void respond_with_page(struct exchange *exchange, struct bytes path)
 {
     const struct exchange_host *host = exchange->host;
     struct buf *out = exchange_respond(exchange, 503, TEXT_CONTENT_TYPE);
-    unsigned status = host->page(host->context, exchange->path, out);
+    unsigned status = host->page(host->context, path, out);
 
     if (status == 0) {
         buf_printf(out, "stopping\n");
         return;
     }
     exchange->status = status;
+}
+
+static void serve_page(struct exchange *exchange)
+{
+    bool is_private = bytes_equal(exchange->path, BYTES_LITERAL(METRICS_WITH_USERS));
+
+    respond_with_page(exchange, is_private ? BYTES_LITERAL("") : exchange->path);
+}
+
+static void on_metrics_login(struct exchange *exchange, redisReply *const *replies)
+{
+    bool shows_users =
+        replies[0]->type != REDIS_REPLY_ERROR && replies[1]->type != REDIS_REPLY_ERROR;
+
+    respond_with_page(exchange, shows_users ? BYTES_LITERAL(METRICS_WITH_USERS) : exchange->path);
+}
+
+/* The metrics of users need a login that could get the same figures from INFO. The others are
+ * served in any case, so that a wrong password does not silence the alerts. */
+static void serve_metrics(struct exchange *exchange)
+{
+    if (!access_queue_login(exchange)) {
+        serve_page(exchange);
+        return;
+    }
+    exchange_command(exchange, 2, (struct bytes[]){BYTES_LITERAL("INFO"), BYTES_LITERAL("users")});
+    exchange_await(exchange, on_metrics_login);
 }
 
 static void serve_unknown_api(struct exchange *exchange)
@@ -47,6 +75,7 @@ static const struct route ROUTES[] = {
     {ASSETS_PATH "*", "GET, HEAD", false, assets_serve},
     {KEYS_PATH "*", "GET, HEAD, PUT, DELETE", true, keys_handle},
     {"/v1/*", "GET, HEAD, PUT, DELETE", false, serve_unknown_api},
+    {"/metrics", "GET, HEAD", false, serve_metrics},
     {"*", "GET, HEAD", false, serve_page},
 };
 

@@ -22,8 +22,9 @@ unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf
     if (bytes_equal(path, BYTES_LITERAL("/restartz"))) {
         return put_probe(figures_why_no_restart(clients), "safe to restart", out);
     }
-    if (bytes_equal(path, BYTES_LITERAL("/metrics"))) {
-        prometheus_put(clients, out);
+    bool shows_users = bytes_equal(path, BYTES_LITERAL(METRICS_WITH_USERS));
+    if (shows_users || bytes_equal(path, BYTES_LITERAL("/metrics"))) {
+        prometheus_put(clients, shows_users, out);
         return 200;
     }
     buf_printf(out, "not found; the paths are /, /healthz, /readyz, /restartz, /metrics, "

@@ -5,6 +5,10 @@
 
 #include "redis/session/env.h"
 
+/* The page that replaces /metrics for a client that may see the names of users. The caller must
+ * not pass on a request for this path. */
+#define METRICS_WITH_USERS "/metrics with users"
+
 /* Append the response body for `path` to `out`. Return the HTTP status: 200, 404 for an unknown
  * path, or 503 if the check of /readyz or /restartz fails. */
 unsigned metrics_http_get(struct clients *clients, struct bytes path, struct buf *out);

@@ -267,7 +267,7 @@ static void put_regions(const struct writer *writer)
     }
 }
 
-void prometheus_put(struct clients *clients, struct buf *out)
+void prometheus_put(struct clients *clients, bool shows_users, struct buf *out)
 {
     static void (*const SOURCES[])(const struct writer *) = {
         [SOURCE_FIGURE] = put_figure,
@@ -308,7 +308,8 @@ void prometheus_put(struct clients *clients, struct buf *out)
             buf_printf(out, "# HELP %s %s\n# TYPE %s %s\n", row->prometheus, row->help,
                        row->prometheus, metric_type_name(row));
         }
-        if (row->prometheus != NULL && row->source != SOURCE_FAMILY) {
+        if (row->prometheus != NULL && row->source != SOURCE_FAMILY &&
+            (shows_users || SOURCES[row->source] != put_users)) {
             SOURCES[row->source](&writer);
         }
     }

@@ -6,7 +6,8 @@
 #include "redis/session/env.h"
 
 /* Append every metric with its help, its type and its current samples. A figure that is unknown has
- * no sample. Scratch memory comes from the arena of `clients`. */
-void prometheus_put(struct clients *clients, struct buf *out);
+ * no sample, and nor has a metric with the names of users unless `shows_users`. Scratch memory
+ * comes from the arena of `clients`. */
+void prometheus_put(struct clients *clients, bool shows_users, struct buf *out);
 /* Append a description of every metric, as Markdown or as plain text. */
 void prometheus_put_reference(struct buf *out, bool markdown);

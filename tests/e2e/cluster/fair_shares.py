@@ -32,7 +32,7 @@ def log_in(node, name):
 
 
 def http_get(node, path, user="default"):
-    headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:p".encode()).decode()}
+    headers = {"Authorization": "Basic " + base64.b64encode(f"{user}:p".encode()).decode()} if user else {}
     try:
         with urllib.request.urlopen(urllib.request.Request(f"http://127.0.0.1:{node.port + 2000}{path}", headers=headers)) as answer:
             return answer.status, answer.read().decode()
@@ -50,6 +50,11 @@ def every_node_shows_the_requests_of_all(cluster):
             wait_until(lambda: re.search(rb"name=shop,requests=300,usec=[1-9]", connection.call("INFO", "users")),
                        f"{node.name} shows the requests of all nodes")
         check('ringfort_cluster_user_requests_total{user="shop"} 300\n' in http_get(node, "/metrics")[1], "the metric")
+    add_user(cluster, "no-info", "-info")
+    for user in None, "unknown", "no-info":
+        status, text = http_get(cluster[0], "/metrics", user)
+        check(status == 200 and "\nringfort_ready " in text and "shop" not in text, f"the metrics for {user} name no user")
+    check_equal(http_get(cluster[0], "/metrics%20with%20users", None)[0], 404, "the internal page")
 
 
 def limits_are_replicated_and_survive_a_restart(cluster):

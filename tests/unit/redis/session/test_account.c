@@ -1,4 +1,5 @@
 /* tests/unit/redis/session/test_account.c - the figures of each user. */
+#include "redis/info/metrics.h"
 #include "redis/session/account.h"
 #include "tests/lib/fakes/clients_fake.h"
 
@@ -37,6 +38,8 @@ TEST(a_user_is_charged_for_its_requests_time_and_bytes)
     buf_init(&page, SIZE_MAX);
     ck_assert_uint_eq(clients_page(fake->clients, fake->now, BYTES_LITERAL("/metrics"), &page),
                       200);
+    ck_assert_ptr_null(memmem(page.data, page.size, "user=", strlen("user=")));
+    (void)clients_page(fake->clients, fake->now, BYTES_LITERAL(METRICS_WITH_USERS), &page);
     buf_put_u8(&page, 0);
     ck_assert_ptr_nonnull(strstr((const char *)page.data,
                                  "ringfort_cluster_user_request_seconds_total{user=\"app\"} "
