@@ -20,6 +20,11 @@ enum {
     SHARE_MIN = 128, /* A partition may supply this many keys of a READ, because each partition
                         costs a write of its cursor. */
     LAG_MARGIN = 8,  /* For the writes that arrive after the poll. */
+    /* After this time, a name with cursors or an owner but no consumer counts as abandoned. */
+    ABANDONED_MS = 30 * 1000,
+    EXAMINE_MS = 10 * 1000, /* A node examines one name for that in each such interval. */
+    OWNER_KIND = 'o',
+    OWNER_HEAD_SIZE = 8,
 };
 
 enum stage {
@@ -30,6 +35,23 @@ enum stage {
     STAGE_OTHERS,    /* A task for every other partition. */
     STAGE_GIVEN,     /* A task for each cursor of the query. */
     STAGE_DUE,       /* Poll one name, and then a task for each partition that has changes. */
+    STAGE_OWNER,     /* Read the owner, and refuse other users. */
+    STAGE_CLAIM,     /* Replace the owner that was read by the user. */
+    STAGE_DISOWN,    /* Delete the owner that was read. */
+    STAGE_OWNERS,    /* Read the owner of each summary, and drop those of other users. */
+};
+
+/* A consumer that is found to exist has its owner already, so STAGE_OWNER follows STAGE_CHECK. Of
+ * two users who claim a name at once, the second STAGE_OWNER refuses one. */
+static const enum stage STAGES[][8] = {
+    [CHANGES_CREATE] = {STAGE_CHECK, STAGE_OWNER, STAGE_SUMMARIES, STAGE_CLAIM, STAGE_OWNER,
+                        STAGE_OTHERS, STAGE_FIRST},
+    [CHANGES_READ] = {STAGE_CHECK, STAGE_OWNER, STAGE_DUE},
+    [CHANGES_ACKNOWLEDGE] = {STAGE_CHECK, STAGE_OWNER, STAGE_GIVEN},
+    [CHANGES_HOLD] = {STAGE_GIVEN},
+    [CHANGES_DELETE] = {STAGE_CHECK, STAGE_OWNER, STAGE_FIRST, STAGE_OTHERS, STAGE_DISOWN},
+    [CHANGES_LIST] = {STAGE_SUMMARIES, STAGE_OWNERS},
+    [CHANGES_COLLECT] = {STAGE_CHECK, STAGE_GIVEN},
 };
 
 /* The work for one partition. */
@@ -45,9 +67,10 @@ struct task {
     struct bytes stored; /* The encoded cursor, as last read or written; empty: none. */
     const struct seen_dot *context;
     uint32_t context_count;
-    struct forward *forward; /* While a page is awaited. Owned. */
-    bool has_gap;            /* The log of some replica lacks dots that the cursor lacks. */
-    enum outcome refusal;    /* Of a replica that could not say whether it has them. */
+    struct forward *forward;        /* While a page is awaited. Owned. */
+    bool has_gap;                   /* The log of some replica lacks dots that the cursor lacks. */
+    enum outcome refusal;           /* Of a replica that could not say whether it has them. */
+    struct cursor_summary *summary; /* In STAGE_OWNERS. */
 };
 
 struct changes_request {
@@ -60,6 +83,13 @@ struct changes_request {
     struct changes_result result;
     struct partition_changes *changes;
     const enum stage *stage;
+    bool exists;                          /* STAGE_CHECK has found the consumer. */
+    const struct seen_dot *owner_context; /* What STAGE_OWNER has read. */
+    uint32_t owner_context_count;
+    struct cursor_summary *summaries;  /* LIST. The name of one that is dropped is empty. */
+    int64_t abandoned_ms;              /* COLLECT: a cursor that was renewed later stays. */
+    bool may_appear;                   /* COLLECT: the failed CREATE had reached STAGE_FIRST. */
+    struct op_result creation_failure; /* COLLECT: why that CREATE has failed. */
 
     struct task *tasks; /* Of the stage. */
     uint32_t tasks_count, started_count, ended_count;
@@ -336,6 +366,29 @@ static void hold(struct task *task)
     dotset_release(&cursor.dots);
 }
 
+static void on_written(void *context, uint64_t token, const void *answer)
+{
+    const struct op_result *result = answer;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE) {
+        task_fail(context, result);
+    } else {
+        task_end(context);
+    }
+}
+
+/* Delete the versions that the task has seen. */
+static void delete_seen(struct task *task)
+{
+    struct op op = change_source_operation(task->request->env, OP_CAUSAL_DEL, task->key);
+
+    op.context = task->context;
+    op.context_count = task->context_count;
+    coordinator_start(task->request->consumers->source->coordinator, &op,
+                      (struct callback){on_written, task, 0});
+}
+
 static void on_cursor(void *context, uint64_t token, const void *answer)
 {
     struct task *task = context;
@@ -355,10 +408,11 @@ static void on_cursor(void *context, uint64_t token, const void *answer)
     task->context_count = result->context_count;
     bool exists = task->stored.size > 0;
     if (*request->stage == STAGE_CHECK) {
-        if (exists == (action == CHANGES_CREATE)) {
-            request->result.refusal = exists ? CHANGES_NAME_TAKEN : CHANGES_NAME_UNKNOWN;
-        }
+        request->exists = exists;
         task_end(task);
+    } else if (action == CHANGES_COLLECT) {
+        bool is_abandoned = exists && head_of(task->stored).renewed_ms <= request->abandoned_ms;
+        (is_abandoned ? delete_seen : task_end)(task);
     } else if (action == CHANGES_CREATE) {
         uint16_t databases = request->query.skips_existing ? 0 : CURSOR_ALL_DATABASES;
         store_reset(task, (struct log_cursor){.phase = CURSOR_STARTING, .databases = databases});
@@ -389,12 +443,96 @@ static void on_deleted(void *context, uint64_t token, const void *answer)
     task_end(task);
 }
 
+/* -- Owners. */
+
+/* Return true if the owner in `result` keeps the request's user from the name. */
+static bool excludes_user(const struct changes_request *request, const struct op_result *result,
+                          bool exists)
+{
+    struct bytes oldest = {NULL, 0};
+
+    for (uint32_t i = 0; i < result->siblings_count; i++) {
+        struct bytes owner = result->siblings[i].payload;
+        if (owner.size >= OWNER_HEAD_SIZE &&
+            (oldest.size == 0 || bytes_compare(owner, oldest) < 0)) {
+            oldest = owner;
+        }
+    }
+    if (!request->query.is_confined || oldest.size == 0) {
+        return false;
+    }
+    struct bytes user = {oldest.data + OWNER_HEAD_SIZE, oldest.size - OWNER_HEAD_SIZE};
+    return !bytes_equal(user, request->query.user) &&
+           (exists || (int64_t)be64_at(oldest.data) > request->env->now.wall_ms - ABANDONED_MS);
+}
+
+static void on_owner(void *context, uint64_t token, const void *answer)
+{
+    struct task *task = context;
+    struct changes_request *request = task->request;
+    const struct op_result *result = answer;
+
+    (void)token;
+    if (result->outcome != OUTCOME_DONE) {
+        task_fail(task, result);
+        return;
+    }
+    if (*request->stage == STAGE_OWNERS) {
+        if (excludes_user(request, result, true /* exists */)) {
+            task->summary->name.size = 0;
+        }
+    } else if (excludes_user(request, result, request->exists)) {
+        request->result.refusal = CHANGES_NOT_OWNER;
+    } else {
+        request->owner_context = arena_copy(&request->arena, result->context,
+                                            result->context_count * sizeof(*result->context));
+        request->owner_context_count = result->context_count;
+    }
+    task_end(task);
+}
+
+static void start_on_owner(struct task *task)
+{
+    struct changes_request *request = task->request;
+    struct bytes name = task->summary != NULL ? task->summary->name : request->query.name;
+    uint8_t *renamed = arena_copy(&request->arena, name.data, name.size);
+    bool claims = *request->stage == STAGE_CLAIM;
+
+    renamed[0] = OWNER_KIND;
+    task->key = key_of_cursor(&request->arena, 0, (struct bytes){renamed, name.size});
+    if (*request->stage == STAGE_DISOWN) {
+        task->context = request->owner_context;
+        task->context_count = request->owner_context_count;
+        delete_seen(task);
+        return;
+    }
+    struct op op =
+        change_source_operation(request->env, claims ? OP_CAUSAL_SET : OP_CAUSAL_GET, task->key);
+    if (claims) {
+        struct buf owner = arena_buf(&request->arena, OWNER_HEAD_SIZE + request->query.user.size);
+        buf_put_be64(&owner, (uint64_t)MAX(request->env->now.wall_ms, 0));
+        buf_put_bytes(&owner, request->query.user);
+        op.value = buf_bytes(&owner);
+        op.context = request->owner_context;
+        op.context_count = request->owner_context_count;
+        op.restores = true;
+    }
+    coordinator_start(request->consumers->source->coordinator, &op,
+                      (struct callback){claims ? on_written : on_owner, task, 0});
+}
+
 static void task_start(struct task *task)
 {
     struct changes_request *request = task->request;
     struct env *env = request->env;
-    bool deletes = request->query.action == CHANGES_DELETE;
+    enum stage stage = *request->stage;
+    bool deletes = request->query.action == CHANGES_DELETE && stage != STAGE_CHECK;
 
+    if (stage == STAGE_OWNER || stage == STAGE_OWNERS || stage == STAGE_CLAIM ||
+        stage == STAGE_DISOWN) {
+        start_on_owner(task);
+        return;
+    }
     task->key = key_of_cursor(&request->arena,
                               slot_partition_first(task->partition, env->options.partitions_count),
                               request->query.name);
@@ -415,19 +553,78 @@ static void request_free(struct changes_request *request)
 
 static void finish(struct changes_request *request)
 {
+    struct changes_result *result = &request->result;
+    uint32_t kept_count = 0;
+
     list_remove(&request->link);
     request->consumers->requests_count--;
-    request->result.changes = request->changes;
-    callback_run(&request->waiter, &request->result);
+    for (uint32_t i = 0; i < result->summaries_count; i++) {
+        request->summaries[kept_count] = request->summaries[i];
+        kept_count += request->summaries[i].name.size > 0;
+    }
+    result->summaries = request->summaries;
+    result->summaries_count = kept_count;
+    result->changes = request->changes;
+    if (request->query.action == CHANGES_COLLECT) {
+        result->failure = request->creation_failure;
+        result->failure.outcome = request->may_appear ? OUTCOME_UNCERTAIN : result->failure.outcome;
+    }
+    callback_run(&request->waiter, result);
     request_free(request);
+}
+
+/* Turn a CREATE that has failed into the deletion of the cursors that it may have stored. */
+static void undo_creation(struct changes_request *request)
+{
+    bool has_all = *request->stage == STAGE_FIRST;
+    uint32_t count = has_all ? request->env->options.partitions_count - 1 : request->started_count;
+    struct partition_cursor *cursors = ARENA_ARRAY(&request->arena, struct partition_cursor, count);
+
+    for (uint32_t i = 0; i < count; i++) {
+        cursors[i] = (struct partition_cursor){.partition = (uint16_t)(i + 1)};
+    }
+    request->may_appear = has_all && request->tasks[0].stored.size > 0;
+    request->creation_failure = request->result.failure;
+    request->result.failure = (struct op_result){.outcome = OUTCOME_DONE};
+    request->abandoned_ms = request->env->now.wall_ms;
+    request->query.action = CHANGES_COLLECT;
+    request->query.cursors = cursors;
+    request->query.cursors_count = count;
+    request->stage = STAGES[CHANGES_COLLECT];
+    begin_stage(request);
+}
+
+/* Return true if the request ends with this stage because of what it has found. */
+static bool is_settled(struct changes_request *request)
+{
+    enum changes_action action = request->query.action;
+    enum changes_refusal *refusal = &request->result.refusal;
+
+    if (*refusal == CHANGES_NOT_OWNER || *refusal == CHANGES_TOO_MANY_NAMES) {
+        return true;
+    }
+    if (*request->stage == STAGE_OWNER && action == CHANGES_CREATE && request->exists) {
+        *refusal = CHANGES_NAME_TAKEN;
+        return true;
+    }
+    if (*request->stage != STAGE_CHECK) {
+        return false;
+    }
+    if (action == CHANGES_READ && !request->exists) {
+        *refusal = CHANGES_NAME_UNKNOWN;
+    }
+    return request->exists ? action == CHANGES_COLLECT
+                           : action == CHANGES_READ || action == CHANGES_ACKNOWLEDGE;
 }
 
 static void end_stage(struct changes_request *request)
 {
-    bool is_refused =
-        request->result.refusal != CHANGES_ACCEPTED && request->query.action != CHANGES_DELETE;
+    bool has_failed = request->result.failure.outcome != OUTCOME_DONE;
 
-    if (request->result.failure.outcome != OUTCOME_DONE || is_refused) {
+    if (has_failed && request->query.action == CHANGES_CREATE &&
+        (*request->stage == STAGE_OTHERS || *request->stage == STAGE_FIRST)) {
+        undo_creation(request);
+    } else if (has_failed || is_settled(request)) {
         finish(request);
     } else {
         request->stage++;
@@ -435,7 +632,7 @@ static void end_stage(struct changes_request *request)
     }
 }
 
-/* A READ goes on after a failure, because the other partitions may have changes. */
+/* A READ or a COLLECT goes on after a failure, because the other partitions may have work. */
 static bool may_start_task(const struct changes_request *request)
 {
     if (request->started_count == request->tasks_count ||
@@ -444,7 +641,9 @@ static bool may_start_task(const struct changes_request *request)
         return false;
     }
     if (*request->stage != STAGE_DUE) {
-        return request->result.failure.outcome == OUTCOME_DONE;
+        return request->result.failure.outcome == OUTCOME_DONE ||
+               (request->query.action == CHANGES_COLLECT &&
+                request->env->now.ns < request->stop_ns);
     }
     return request->keys_left > 0 && request->bytes < BATCH_BYTES &&
            (request->started_count == 0 || request->env->now.ns < request->stop_ns);
@@ -536,13 +735,39 @@ static void on_summaries(void *context, uint64_t token, const void *answer)
         alike_count += poll->summaries[i].name.data[0] == name.data[0];
         is_known = is_known || bytes_equal(poll->summaries[i].name, name);
     }
-    if (request->query.action == CHANGES_LIST) { /* The request ends within this call. */
-        request->result.summaries = poll->summaries;
+    if (request->query.action == CHANGES_LIST) {
+        request->summaries = arena_copy(&request->arena, poll->summaries,
+                                        poll->summaries_count * sizeof(*poll->summaries));
+        for (uint32_t i = 0; i < poll->summaries_count; i++) {
+            request->summaries[i].name = arena_copy_bytes(&request->arena, poll->summaries[i].name);
+        }
+        request->tasks = ARENA_ARRAY(&request->arena, struct task, poll->summaries_count);
         request->result.summaries_count = poll->summaries_count;
     } else if (alike_count >= CURSORS_MAX && !is_known) {
         request->result.refusal = CHANGES_TOO_MANY_NAMES;
     }
     end_stage(request);
+}
+
+/* Return false for a stage that this request can do without. It then has no tasks. */
+static bool needs_stage(const struct changes_request *request)
+{
+    const struct changes_query *query = &request->query;
+    bool is_consumer = query->name.size > 0 && query->name.data[0] == CURSOR_OF_CONSUMER;
+
+    switch (*request->stage) {
+    case STAGE_CHECK:
+        return query->action != CHANGES_DELETE || query->is_confined;
+    case STAGE_OWNER:
+        return query->is_confined || query->sets_owner ||
+               (query->action == CHANGES_DELETE && is_consumer);
+    case STAGE_CLAIM:
+        return query->sets_owner;
+    case STAGE_DISOWN:
+        return request->owner_context_count > 0;
+    default:
+        return true;
+    }
 }
 
 static void begin_stage(struct changes_request *request)
@@ -565,7 +790,19 @@ static void begin_stage(struct changes_request *request)
         return;
     case STAGE_CHECK:
     case STAGE_FIRST:
-        (void)add_task(request, 0);
+    case STAGE_OWNER:
+    case STAGE_CLAIM:
+    case STAGE_DISOWN:
+        if (needs_stage(request)) {
+            (void)add_task(request, 0);
+        }
+        break;
+    case STAGE_OWNERS:
+        for (uint32_t i = 0; query->is_confined && i < request->result.summaries_count; i++) {
+            if (request->summaries[i].name.data[0] == CURSOR_OF_CONSUMER) {
+                add_task(request, 0)->summary = &request->summaries[i];
+            }
+        }
         break;
     case STAGE_OTHERS:
         for (uint32_t i = 1; i < request->env->options.partitions_count; i++) {
@@ -573,6 +810,8 @@ static void begin_stage(struct changes_request *request)
         }
         break;
     case STAGE_GIVEN:
+        request->stop_ns =
+            request->env->now.ns + request->env->config->request_timeout_ms * NS_PER_MS;
         for (uint32_t i = 0; i < query->cursors_count; i++) {
             add_task(request, query->cursors[i].partition)->given = query->cursors[i].encoded;
         }
@@ -584,14 +823,6 @@ static void begin_stage(struct changes_request *request)
 static const enum stage *stages_of(const struct changes_query *query)
 {
     static const enum stage BEGIN_HOLD[] = {STAGE_SUMMARIES, STAGE_OTHERS, STAGE_FIRST, STAGE_END};
-    static const enum stage STAGES[][5] = {
-        [CHANGES_CREATE] = {STAGE_CHECK, STAGE_SUMMARIES, STAGE_OTHERS, STAGE_FIRST},
-        [CHANGES_READ] = {STAGE_CHECK, STAGE_DUE},
-        [CHANGES_ACKNOWLEDGE] = {STAGE_GIVEN},
-        [CHANGES_HOLD] = {STAGE_GIVEN},
-        [CHANGES_DELETE] = {STAGE_FIRST, STAGE_OTHERS},
-        [CHANGES_LIST] = {STAGE_SUMMARIES},
-    };
 
     return query->action == CHANGES_HOLD && query->cursors_count == 0 ? BEGIN_HOLD
                                                                       : STAGES[query->action];
@@ -614,7 +845,8 @@ void consumers_start(struct consumers *consumers, const struct changes_query *qu
         .query = *query,
         .waiter = waiter,
         .result.refusal = query->action == CHANGES_DELETE ? CHANGES_NAME_UNKNOWN : CHANGES_ACCEPTED,
-        .stage = stages_of(query)};
+        .stage = stages_of(query),
+        .abandoned_ms = env->now.wall_ms - ABANDONED_MS};
     arena_init(arena, 4096);
     struct partition_cursor *cursors =
         arena_copy(arena, query->cursors, query->cursors_count * sizeof(*cursors));
@@ -624,6 +856,7 @@ void consumers_start(struct consumers *consumers, const struct changes_query *qu
     }
     request->query.cursors = cursors;
     request->query.name = arena_copy_bytes(arena, query->name);
+    request->query.user = arena_copy_bytes(arena, query->user);
     request->query.extra_key = arena_copy_bytes(arena, query->extra_key);
     request->tasks =
         ARENA_ARRAY(arena, struct task, MAX(env->options.partitions_count, query->cursors_count));
@@ -632,11 +865,81 @@ void consumers_start(struct consumers *consumers, const struct changes_query *qu
     begin_stage(request);
 }
 
+/* -- Abandoned cursors. */
+
+/* Return true for the cursor of a consumer that this node is to examine. */
+static bool may_be_abandoned(const struct vnodes *vnodes, uint16_t partition,
+                             const struct log_hold *hold)
+{
+    return hold != NULL && hold->name[0] == CURSOR_OF_CONSUMER &&
+           hold->cursor.renewed_ms <= vnodes->env->now.wall_ms - ABANDONED_MS &&
+           vnode_runs_deletes(vnodes, partition);
+}
+
+/* Return the first name after `previous` that has such a cursor, or an empty one. */
+static struct bytes next_name(const struct vnodes *vnodes, struct bytes previous)
+{
+    struct bytes next = {NULL, 0};
+
+    for (uint32_t i = 1; i < vnodes->env->options.partitions_count; i++) {
+        for (const struct log_hold *hold = holds_first(vnodes, (uint16_t)i); hold != NULL;
+             hold = hold->next) {
+            struct bytes name = hold_name(hold);
+            if (bytes_compare(name, previous) > 0 &&
+                (next.size == 0 || bytes_compare(name, next) < 0) &&
+                may_be_abandoned(vnodes, (uint16_t)i, hold)) {
+                next = name;
+            }
+        }
+    }
+    return next;
+}
+
+static void on_examined(void *context, uint64_t token, const void *answer)
+{
+    struct consumers *consumers = context;
+    struct env *env = consumers->layer->env;
+
+    (void)token;
+    (void)answer;
+    timer_set(env->background, &consumers->timer, env->now.ns + EXAMINE_MS * NS_PER_MS);
+}
+
+static void on_timer(void *context, struct timer *timer)
+{
+    struct consumers *consumers = context;
+    const struct vnodes *vnodes = &consumers->layer->vnodes;
+    uint32_t count = vnodes->env->options.partitions_count;
+    struct bytes name =
+        next_name(vnodes, (struct bytes){consumers->examined, consumers->examined_size});
+
+    (void)timer;
+    name = name.size > 0 ? name : next_name(vnodes, name);
+    if (name.size == 0) {
+        on_examined(consumers, 0, NULL);
+        return;
+    }
+    struct partition_cursor *cursors =
+        ARENA_ARRAY(&vnodes->env->step, struct partition_cursor, count);
+    struct changes_query query = {CHANGES_COLLECT, .name = name, .cursors = cursors};
+    for (uint32_t i = 1; i < count; i++) {
+        if (may_be_abandoned(vnodes, (uint16_t)i, holds_find(vnodes, (uint16_t)i, name))) {
+            cursors[query.cursors_count++] = (struct partition_cursor){.partition = (uint16_t)i};
+        }
+    }
+    memcpy(consumers->examined, name.data, name.size);
+    consumers->examined_size = name.size;
+    consumers_start(consumers, &query, (struct callback){on_examined, consumers, 0});
+}
+
 void consumers_init(struct consumers *consumers, struct vnode_layer *layer,
                     struct change_source *source)
 {
     *consumers = (struct consumers){.layer = layer, .source = source};
     list_init(&consumers->requests);
+    consumers->timer =
+        (struct timer){.fire = on_timer, .context = consumers, .rank = TIMER_RANK_SWEEP};
+    timer_set(layer->env->background, &consumers->timer, 0);
 }
 
 void consumers_release(struct consumers *consumers)

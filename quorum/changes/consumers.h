@@ -8,11 +8,22 @@
  *                           +-- store the next cursor
  *
  * A consumer exists if it has a cursor in partition 0, which is created last and deleted first. A
- * partition whose cursor is missing is sent whole. model/changes_model.py is the specification. */
+ * partition whose cursor is missing is sent whole. model/changes_model.py is the specification.
+ *
+ * A CREATE that fails deletes its cursors. If that fails too, or a DELETE does, or their node does,
+ * the replicas of the remaining cursors find that the consumer does not exist, and delete them.
+ *
+ * The owner of a consumer is in a record of partition 0 whose name has "o" in place of the kind:
+ *
+ *     owner   Unix ms u64 | name of the user
+ *
+ * It is written before the cursors and deleted after them, and of several siblings the oldest
+ * counts. While the consumer does not exist, it reserves the name only for a short time. */
 #pragma once
 
 #include "base/callback.h"
 #include "base/list.h"
+#include "base/timers.h"
 #include "quorum/record/changes_query.h"
 
 struct change_source;
@@ -23,6 +34,9 @@ struct consumers {
     struct change_source *source;
     struct list requests; /* Owned. */
     uint32_t requests_count;
+    struct timer timer;                    /* Examines one name for abandoned cursors. */
+    uint8_t examined[1 + CURSOR_NAME_MAX]; /* The last such name. */
+    size_t examined_size;
 };
 
 /* Initialize the module. The arguments must outlive it. */
@@ -32,6 +46,7 @@ void consumers_init(struct consumers *consumers, struct vnode_layer *layer,
 void consumers_release(struct consumers *consumers);
 /* Start a request, which is copied. `waiter` receives a struct changes_result, possibly before this
  * function returns. Its failure is OUTCOME_BUSY if too many requests are in flight, or that of a
- * read or write. A request that has failed may have changed some cursors, and can be repeated. */
+ * read or write. A request that has failed may have changed some cursors, and can be repeated. A
+ * CREATE that may have made the consumer fails with OUTCOME_UNCERTAIN. */
 void consumers_start(struct consumers *consumers, const struct changes_query *query,
                      struct callback waiter);

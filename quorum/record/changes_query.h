@@ -14,7 +14,8 @@ enum changes_action {
     CHANGES_ACKNOWLEDGE, /* Store those of `cursors` that are newer than the stored ones. */
     CHANGES_HOLD,        /* Store a backup's `cursors`, or without any, the missing ones, empty. */
     CHANGES_DELETE,      /* Delete the cursors of a consumer or a backup. */
-    CHANGES_LIST,        /* Describe all consumers and backups. */
+    CHANGES_LIST,        /* Describe the backups, and the consumers that the user may use. */
+    CHANGES_COLLECT,     /* Internal: delete the cursors of a consumer that does not exist. */
 };
 
 struct partition_cursor {
@@ -25,6 +26,9 @@ struct partition_cursor {
 struct changes_query {
     enum changes_action action;
     struct bytes name;      /* An enum cursor_kind, and at most CURSOR_NAME_MAX bytes. */
+    struct bytes user;      /* Who asks. */
+    bool is_confined;       /* The user may not use the consumers that others own. */
+    bool sets_owner;        /* CREATE: the consumer belongs to the user. */
     bool skips_existing;    /* CREATE: the consumer wants only later changes. */
     uint32_t count;         /* READ: about the number of keys. */
     struct bytes extra_key; /* READ: the stored key of an internal record to report too. */
@@ -64,6 +68,7 @@ enum changes_refusal {
     CHANGES_NAME_UNKNOWN,
     CHANGES_NAME_TAKEN,
     CHANGES_TOO_MANY_NAMES,
+    CHANGES_NOT_OWNER,
 };
 
 /* Everything is borrowed for the duration of the callback. */

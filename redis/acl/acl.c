@@ -88,6 +88,20 @@ static struct acl_user *user_copy(const struct acl_user *from)
     return to;
 }
 
+/* Derive from the selectors what each delivery of data needs to know. */
+static void summarize(struct acl_user *user)
+{
+    const struct acl_selector *root = root_selector(user);
+
+    user->unrestricted = root->any_command && root->any_key && root->any_channel;
+    user->databases = 1;
+    LIST_FOR (item, &user->selectors) {
+        struct acl_selector *selector = CONTAINER_OF(item, struct acl_selector, link);
+        acl_selector_summarize(selector);
+        user->databases |= acl_selector_databases(selector);
+    }
+}
+
 /* Move the rules of `from` into `to` and free `from`. Sessions keep their pointers to `to`. */
 static void user_replace(struct acl_user *to, struct acl_user *from)
 {
@@ -106,8 +120,7 @@ static void user_replace(struct acl_user *to, struct acl_user *from)
         list_remove(first);
         list_push_back(&to->selectors, first);
     }
-    const struct acl_selector *root = root_selector(to);
-    to->unrestricted = root->any_command && root->any_key && root->any_channel;
+    summarize(to);
     list_push_back(&from->selectors, &acl_selector_new(from->table)->link);
     user_free(from);
 }
@@ -284,7 +297,8 @@ struct acl *acl_new(const struct command_table *table, const char *password)
     default_user->acl = acl;
     acl_selector_set_all(root, true);
     root->any_key = root->any_channel = true;
-    default_user->unrestricted = default_user->on = true;
+    default_user->on = true;
+    summarize(default_user);
     acl_set_password(acl, password);
     return acl;
 }
@@ -719,40 +733,40 @@ bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool i
     return false;
 }
 
-bool acl_may_read(const struct acl_user *user, struct bytes key)
+bool acl_may_see(const struct acl_user *user, struct acl_sight sight)
 {
+    bool may_select = (sight.databases & ~user->databases) == 0;
     uint64_t budget = GLOB_STEPS;
 
+    if (user->unrestricted) {
+        return true;
+    }
     LIST_FOR (item, &user->selectors) {
-        if (acl_selector_may_read(CONTAINER_OF(item, struct acl_selector, link), key, &budget)) {
+        const struct acl_selector *selector = CONTAINER_OF(item, struct acl_selector, link);
+        if ((may_select || !selector->reads) && acl_selector_shows(selector, &sight, &budget)) {
             return true;
         }
     }
     return false;
 }
 
-bool acl_reads_every_key(const struct acl_user *user)
+bool acl_may_see_request(const struct acl_user *user, const struct bytes *author, unsigned database,
+                         const struct command *command)
+{
+    const struct acl_sight all = {.databases = 1U << MIN(database, (unsigned)QUORUM_DATABASES),
+                                  .value_group = command != NULL ? command->group : ""};
+
+    return (author != NULL && bytes_equal(user->name, *author)) || acl_may_see(user, all);
+}
+
+bool acl_is_administrator(const struct acl_user *user)
 {
     LIST_FOR (item, &user->selectors) {
-        if (acl_selector_reads_all_keys(CONTAINER_OF(item, struct acl_selector, link))) {
+        if (acl_selector_allows(CONTAINER_OF(item, struct acl_selector, link), "acl|setuser")) {
             return true;
         }
     }
     return false;
-}
-
-uint32_t acl_databases(const struct acl_user *user, const struct command_index *index)
-{
-    const struct command *select = command_find_called(index, &BYTES_LITERAL("SELECT"), 1);
-    uint32_t databases = 1, denied_at;
-
-    for (unsigned i = 1; i < QUORUM_DATABASES; i++) {
-        char number[4];
-        snprintf(number, sizeof(number), "%u", i);
-        const struct bytes argv[] = {BYTES_LITERAL("SELECT"), bytes_of(number)};
-        databases |= (uint32_t)(acl_check(user, select, argv, 2, &denied_at) == ACL_ALLOWED) << i;
-    }
-    return databases;
 }
 
 bool acl_is_unconfined(const struct acl_user *user)

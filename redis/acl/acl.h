@@ -14,7 +14,6 @@
 
 struct acl;
 struct command;
-struct command_index;
 struct command_table;
 
 enum {
@@ -41,6 +40,7 @@ struct acl_user {
     bool on, nopass;
     uint32_t limits[ACL_LIMITS_COUNT]; /* 0: none. */
     bool unrestricted;                 /* The root selector allows every request. */
+    uint32_t databases;                /* A bit for database 0, and for each that it may SELECT. */
     bool loaded_from_file;             /* The user was defined by acl_load. */
     bool has_unknown_rule;             /* acl_define_user has skipped a rule of a later release. */
     const char *sanitize;  /* "" or a *sanitize-payload flag, which is only displayed. */
@@ -64,6 +64,16 @@ enum acl_denial {
     ACL_DENIED_KEY,
     ACL_DENIED_CHANNEL,
     ACL_OVER_BUDGET, /* Matching the arguments against the user's patterns takes too long. */
+};
+
+/* What a reply or a message would reveal about keys that the user's request has not named. */
+struct acl_sight {
+    const struct bytes *key; /* The name of the key, or NULL for all keys. */
+    uint32_t databases;      /* A bit for each of their databases; 0 for that of the connection. */
+    /* NULL if only names are revealed. Otherwise values are too, and this is the `group` of the
+     * commands of their type. Any other group stands for strings. */
+    const char *value_group;
+    const struct command *through; /* Unless NULL, the same selector must allow this command. */
 };
 
 /* Return the limit that a rule sets, or ACL_LIMITS_COUNT if the rule is of another kind. */
@@ -118,14 +128,22 @@ bool acl_may_write_keys(const struct acl_user *user);
  * runs out. */
 bool acl_may_subscribe(const struct acl_user *user, struct bytes channel, bool is_pattern,
                        uint64_t *budget);
-/* Return whether the user may read a key, and therefore learn its name. The result is false if
- * matching the key against the user's patterns would take too long. */
-bool acl_may_read(const struct acl_user *user, struct bytes key);
-/* Return whether a rule such as `~*` or `%R~*` lets the user read every key. */
-bool acl_reads_every_key(const struct acl_user *user);
-/* Return a bit for each database that the user may SELECT, and for database 0, in which every
- * connection begins. */
-uint32_t acl_databases(const struct acl_user *user, const struct command_index *index);
+/* Return whether data may be sent to the user. Ask at the time of sending, because rules change.
+ *
+ * One selector must have a pattern for reading the key, and a command that reads: any of @read for
+ * a name, and for a value the one that returns all of it, such as GET or HGETALL. The user must be
+ * able to select the databases. A selector without such commands still shows the names that match
+ * its %R~ patterns, in any database, if it may subscribe: it exists to hear keyspace notifications.
+ *
+ * The result is false if matching the key against the user's patterns would take too long. */
+bool acl_may_see(const struct acl_user *user, struct acl_sight sight);
+/* Return whether the user may see the arguments of a request that the user `author` has made in
+ * `database`. They can name any key, so those of others need acl_may_see for all values. `author`
+ * and `command` are NULL if they are unknown. */
+bool acl_may_see_request(const struct acl_user *user, const struct bytes *author, unsigned database,
+                         const struct command *command);
+/* Return whether the user may run ACL SETUSER, and could therefore act as any other user. */
+bool acl_is_administrator(const struct acl_user *user);
 /* Return whether the user may see and stop the running scripts of others: its root selector has
  * the rule `~*`, or could add it with ACL SETUSER. */
 bool acl_is_unconfined(const struct acl_user *user);

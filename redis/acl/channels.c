@@ -1,6 +1,7 @@
 #include "redis/acl/channels.h"
 
 #include "config/options.h"
+#include "quorum/record/key.h"
 #include "redis/acl/selector.h"
 #include "redis/resp/spec.h"
 
@@ -54,4 +55,17 @@ bool channels_find_key(struct bytes channel, struct bytes message, struct bytes 
         *key = acl_skip(channel, (size_t)(colon + 1 - channel.data));
     }
     return colon != NULL;
+}
+
+uint32_t channels_databases(struct bytes channel)
+{
+    struct bytes rest = acl_skip(channel, MIN(channel.size, strlen("__keyspace@")));
+    const uint8_t *end = rest.size > 0 ? memchr(rest.data, '_', rest.size) : NULL;
+    int64_t number;
+
+    return end != NULL &&
+                   bytes_to_i64((struct bytes){rest.data, (size_t)(end - rest.data)}, &number) &&
+                   number >= 0 && number < QUORUM_DATABASES
+               ? 1U << number
+               : 0;
 }

@@ -12,3 +12,5 @@ bool channels_is_reserved(const struct options *options, struct bytes channel);
 /* Return true if `message` on `channel` has the form of a keyspace notification, and set `*key` to
  * the part of either that names the key. */
 bool channels_find_key(struct bytes channel, struct bytes message, struct bytes *key);
+/* Return the bit of the database that the channel of a keyspace notification names, or 0. */
+uint32_t channels_databases(struct bytes channel);

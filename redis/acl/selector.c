@@ -1,6 +1,7 @@
 #include "redis/acl/selector.h"
 
 #include "base/glob.h"
+#include "quorum/record/key.h"
 #include "redis/acl/acl.h"
 #include "redis/acl/categories.h"
 #include "redis/acl/channels.h"
@@ -496,18 +497,17 @@ static uint32_t access_of(const char *flags)
     return (strstr(flags, "access") != NULL ? ACL_READ : 0U) | (writes ? ACL_WRITE : 0U);
 }
 
-bool acl_selector_may_read(const struct acl_selector *selector, struct bytes key, uint64_t *budget)
+bool acl_selector_allows(const struct acl_selector *selector, const char *name)
 {
-    return selector->any_key || allows_key(selector, key, ACL_READ, budget);
+    int id = redis_id(name);
+
+    ASSERT(id >= 0);
+    return acl_selector_has_command(selector, (unsigned)id);
 }
 
 bool acl_selector_is_unconfined(const struct acl_selector *selector)
 {
-    if (selector->any_key || selector->any_command) {
-        return true;
-    }
-    int id = find_id(selector->table, BYTES_LITERAL("acl|setuser"));
-    return acl_selector_has_command(selector, (unsigned)id);
+    return selector->any_key || acl_selector_allows(selector, "acl|setuser");
 }
 
 bool acl_selector_reads_all_keys(const struct acl_selector *selector)
@@ -586,7 +586,7 @@ static bool allows_counterpart(const struct acl_selector *selector, const struct
 
     for (size_t i = 0; i < ARRAY_COUNT(COUNTERPARTS); i++) {
         if (strcmp(command->name, COUNTERPARTS[i][0]) == 0) {
-            return acl_selector_has_command(selector, (unsigned)redis_id(COUNTERPARTS[i][1]));
+            return acl_selector_allows(selector, COUNTERPARTS[i][1]);
         }
     }
     return true;
@@ -634,4 +634,86 @@ enum acl_denial acl_selector_check(const struct acl_selector *selector,
         }
     }
     return ACL_ALLOWED;
+}
+
+/* ---- What a selector shows ---- */
+
+/* Return whether the selector allows a command of @read that has keys or lists them. */
+static bool allows_reading(const struct acl_selector *selector)
+{
+    const struct command_table *table = selector->table;
+
+    for (const struct command *row = table->rows; row < table->rows + table->count; row++) {
+        if (row->key_flags != NULL && command_has_word(row->acl, BYTES_LITERAL("read")) &&
+            acl_selector_has_command(selector, acl_command_id(table, row)) &&
+            allows_counterpart(selector, row)) {
+            return true;
+        }
+    }
+    return acl_selector_allows(selector, "scan") || acl_selector_allows(selector, "keys") ||
+           acl_selector_allows(selector, "randomkey");
+}
+
+void acl_selector_summarize(struct acl_selector *selector)
+{
+    selector->reads = selector->any_command || allows_reading(selector);
+    selector->listens =
+        acl_selector_allows(selector, "subscribe") || acl_selector_allows(selector, "psubscribe");
+}
+
+uint32_t acl_selector_databases(const struct acl_selector *selector)
+{
+    struct acl_entry entry = {0};
+    uint32_t databases = 0;
+    int64_t number;
+
+    if (acl_selector_allows(selector, "select")) {
+        return (1U << QUORUM_DATABASES) - 1;
+    }
+    while (acl_next_entry(&selector->first_args, &entry)) {
+        if (entry.tag == (uint32_t)redis_id("select") && bytes_to_i64(entry.text, &number) &&
+            number >= 0 && number < QUORUM_DATABASES) {
+            databases |= 1U << number;
+        }
+    }
+    return databases;
+}
+
+/* Return the command that returns a whole value of the type whose commands have this group. */
+static const char *reader_of_group(const char *group)
+{
+    static const char *const READERS[][2] = {
+        {"hash", "hgetall"},      {"list", "lrange"}, {"set", "smembers"},
+        {"sorted-set", "zrange"}, {"geo", "zrange"},  {"stream", "xrange"},
+    };
+
+    for (size_t i = 0; i < ARRAY_COUNT(READERS); i++) {
+        if (strcmp(group, READERS[i][0]) == 0) {
+            return READERS[i][1];
+        }
+    }
+    return "get";
+}
+
+bool acl_selector_shows(const struct acl_selector *selector, const struct acl_sight *sight,
+                        uint64_t *budget)
+{
+    struct acl_entry entry = {0};
+
+    if ((sight->value_group != NULL &&
+         !acl_selector_allows(selector, reader_of_group(sight->value_group))) ||
+        (sight->through != NULL &&
+         !acl_selector_has_command(selector, acl_command_id(selector->table, sight->through)))) {
+        return false;
+    }
+    while (spend_on_entry(budget) && acl_next_entry(&selector->keys, &entry)) {
+        bool counts = selector->reads ? (entry.tag & ACL_READ) != 0
+                                      : selector->listens && entry.tag == ACL_READ;
+        if (counts &&
+            (sight->key != NULL ? glob_match(entry.text, *sight->key, budget) == GLOB_MATCH
+                                : bytes_equal(entry.text, BYTES_LITERAL("*")))) {
+            return true;
+        }
+    }
+    return selector->any_key && selector->reads;
 }

@@ -17,7 +17,8 @@ struct acl_selector {
     struct list link;
     const struct command_table *table; /* Borrowed. */
     bool any_command, any_key, any_channel;
-    bool allows_future; /* The rules start from +@all, so future commands are allowed too. */
+    bool allows_future;  /* The rules start from +@all, so future commands are allowed too. */
+    bool reads, listens; /* It allows a command that reads or lists keys, or one that subscribes. */
     uint64_t commands[ACL_COMMAND_IDS_MAX / 64];
     /* Lists of struct acl_entry. The tag of a key pattern is its enum acl_access. The tag of a
      * first argument is the id of the command that is allowed with that argument. */
@@ -52,8 +53,15 @@ enum acl_error acl_selector_apply(struct acl_selector *selector, struct bytes ru
 enum acl_denial acl_selector_check(const struct acl_selector *selector,
                                    const struct command *command, const struct bytes *argv,
                                    uint32_t argc, uint32_t *at, uint64_t *budget);
-/* Return whether the selector allows reading a key; see acl_may_read. */
-bool acl_selector_may_read(const struct acl_selector *selector, struct bytes key, uint64_t *budget);
+/* Set `reads` and `listens`, after the last rule has been applied. */
+void acl_selector_summarize(struct acl_selector *selector);
+/* Return a bit for each database that the selector allows to SELECT. */
+uint32_t acl_selector_databases(const struct acl_selector *selector);
+/* Return whether the selector allows the command of Redis with this full name. */
+bool acl_selector_allows(const struct acl_selector *selector, const char *name);
+/* Decide acl_may_see for one selector, apart from the databases. Matching consumes `*budget`. */
+bool acl_selector_shows(const struct acl_selector *selector, const struct acl_sight *sight,
+                        uint64_t *budget);
 /* Return whether the selector has the rule `~*`, or could add it with ACL SETUSER. */
 bool acl_selector_is_unconfined(const struct acl_selector *selector);
 /* Return whether the selector has a rule such as `~*` or `%R~*`. */

@@ -142,18 +142,14 @@ static int compare_keys(const void *left, const void *right)
 static bool may_inspect(const struct clients *clients, const struct acl_user *user,
                         const struct hot_key *key)
 {
-    const struct bytes argv[] = {BYTES_LITERAL("RF.EXPLAIN"), hot_keys_name(key)};
-    const struct command *command = command_find_called(&clients->index, argv, 1);
-    uint32_t denied_at;
+    struct bytes name = hot_keys_name(key);
 
-    if (key->database >= QUORUM_DATABASES ||
-        (acl_databases(user, &clients->index) >> key->database & 1) == 0) {
-        return false;
-    }
-    if (key->size > argv[1].size) { /* A pattern may match the prefix but not the whole name. */
-        return acl_may_read_all_keys(user, command, argv, 2);
-    }
-    return acl_check(user, command, argv, 2, &denied_at) == ACL_ALLOWED;
+    /* A pattern may match a shortened name but not the whole one. */
+    return key->database < QUORUM_DATABASES &&
+           acl_may_see(user, (struct acl_sight){.key = key->size > name.size ? NULL : &name,
+                                                .databases = 1U << key->database,
+                                                .through = command_find_full(
+                                                    &clients->index, BYTES_LITERAL("rf.explain"))});
 }
 
 static void put_hot_keys(struct summary *summary, const struct acl_user *user, struct buf *out)

@@ -147,6 +147,7 @@ static void record_script_call(struct call *call, const struct side_effect *effe
 {
     struct clients *clients = call->clients;
     struct invocation in = {.clients = clients,
+                            .session = call->session,
                             .command = command_find_full(&clients->index, effect->first)};
 
     if (in.command == NULL) {

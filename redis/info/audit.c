@@ -75,7 +75,7 @@ static bool is_covered(const struct command *command)
 {
     static const char OTHERS[] =
         "flushall flushdb function|delete function|flush function|kill function|load "
-        "function|restore script|flush script|kill swapdb";
+        "function|restore rf.changes|create rf.changes|delete script|flush script|kill swapdb";
     static const char HARMLESS[] =
         "acl|dryrun acl|getuser acl|list acl|users client|list client|no-evict "
         "cluster|count-failure-reports cluster|replicas cluster|slaves commandlog|get "
@@ -339,6 +339,24 @@ void audit_on_rejected(const struct invocation *in)
                   is_audited ? text_of(in, false /* is_accepted */, &clients->arena)
                              : bytes_of(in->command->name),
                   outcome_of(in->command, (struct bytes){reply.data + 1, reply.size - 1}));
+    }
+}
+
+void audit_on_refused(const struct call *call, struct bytes object)
+{
+    struct clients *clients = call->clients;
+
+    if (call->session == NULL || audit_covers(clients, call->command)) {
+        return;
+    }
+    const struct entry entry = {.client = client_of(call->session), .database = call->database};
+    if (admit_failure(clients, FAILURE_OTHER, &entry.client)) {
+        struct buf text = arena_buf(&clients->arena, PART_SIZE_MAX);
+        buf_printf(&text, "%s%s", call->command->name, object.size > 0 ? " " : "");
+        if (object.size > 0) {
+            put_word(&text, object, PART_SIZE_MAX / 2);
+        }
+        log_entry(clients, &entry, buf_bytes(&text), BYTES_LITERAL("NOPERM"));
     }
 }
 

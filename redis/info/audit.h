@@ -1,5 +1,5 @@
-/* redis/info/audit.h - the audit log: commands that change users, settings, members or code, or
- * destroy much data, with their outcomes; failed logins; and refusals by ACL.
+/* redis/info/audit.h - the audit log: commands that change users, settings, members, code or
+ * consumers, or destroy much data, with their outcomes; failed logins; and refusals by ACL.
  *
  *     audit: user NAME at ADDRESS, db N: COMMAND               has started, and will take time
  *     audit: user NAME at ADDRESS, db N: COMMAND -> OUTCOME    OK, or the error
@@ -52,6 +52,9 @@ void audit_end_queued(const struct call *exec, const struct bytes *results);
 /* Log a request that was rejected with the error in in->reply, if its command is audited or the
  * error is a refusal by ACL. */
 void audit_on_rejected(const struct invocation *in);
+/* Log that a handler has refused its call with -NOPERM, unless audit_end will. `object` is what the
+ * call has tried to use, or empty. */
+void audit_on_refused(const struct call *call, struct bytes object);
 /* Log a wrong password of the session for the user `name`. */
 void audit_on_failed_login(const struct session *session, struct bytes name);
 

@@ -1,6 +1,7 @@
 #include "redis/script/function.h"
 
 #include "base/glob.h"
+#include "redis/acl/acl.h"
 #include "redis/rdb/payload.h"
 #include "redis/script/catalog.h"
 #include "redis/script/sandbox.h"
@@ -347,13 +348,17 @@ static void describe_busy_function(struct script_run *run)
         reply_null(reply);
         return;
     }
+    const struct acl_user *user = acl_find(run->context->host.acl, run->context->user);
+    bool shows_arguments = !run->context->restricted ||
+                           (user != NULL && acl_may_see_request(user, &busy->context->user,
+                                                                busy->context->database, NULL));
     reply_map(reply, 3);
     reply_bulk_text(reply, "name");
     reply_bulk(reply, busy->argv[1]);
     reply_bulk_text(reply, "command");
     reply_array(reply, busy->argc);
     for (uint32_t i = 0; i < busy->argc; i++) {
-        reply_bulk(reply, busy->argv[i]);
+        reply_bulk(reply, i < 2 || shows_arguments ? busy->argv[i] : BYTES_LITERAL("(redacted)"));
     }
     reply_bulk_text(reply, "duration_ms");
     reply_integer(reply, (int64_t)duration_ms);

@@ -96,8 +96,16 @@ static void push_names(struct session *target, struct bytes names, struct refbuf
     push(target, &message, share);
 }
 
+/* The node that has chosen the names may have older rules. The target then drops all keys. */
 void invalidations_push(struct session *target, struct bytes names)
 {
+    for (struct reader in = reader_of(names); reader_left(&in) > 0 && !in.failed;) {
+        struct bytes name = effects_read_string(&in);
+        if (!acl_may_see(target->user, (struct acl_sight){.key = &name})) {
+            names.size = 0;
+            break;
+        }
+    }
     push_names(target, names, NULL);
 }
 

@@ -297,7 +297,8 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     struct bytes key;
     bool names_key = topic->kind != CHANNEL_SHARD &&
                      channels_find_key(publication->channel, publication->message, &key);
-    const struct acl_user *checked = NULL;
+    uint32_t databases = names_key ? channels_databases(publication->channel) : 0;
+    const struct session *checked = NULL;
     bool is_allowed = true;
     uint32_t count = 0;
 
@@ -318,9 +319,12 @@ static uint32_t deliver_to(struct clients *clients, const struct topic *topic,
     }
     LIST_FOR (item, &topic->subscriptions) {
         struct session *session = CONTAINER_OF(item, struct subscription, topic_link)->session;
-        if (names_key && session->user != checked) {
-            checked = session->user;
-            is_allowed = acl_may_read(checked, key);
+        if (names_key && (checked == NULL || session->user != checked->user ||
+                          session->database != checked->database)) {
+            checked = session;
+            is_allowed = acl_may_see(
+                session->user,
+                (struct acl_sight){&key, .databases = databases & ~(1U << session->database)});
         }
         if (!is_allowed) {
             continue;

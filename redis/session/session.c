@@ -3,6 +3,7 @@
 #include "base/glob.h"
 #include "base/map.h"
 #include "redis/acl/acl.h"
+#include "redis/acl/channels.h"
 #include "redis/session/multi_queue.h"
 
 #include <stdio.h>
@@ -261,8 +262,13 @@ bool session_may_list(const struct session *session, struct bytes name, bool is_
     if (user == NULL) {
         return false;
     }
-    return is_channel ? acl_may_subscribe(user, name, false /* is_pattern */, &budget)
-                      : acl_may_read(user, name);
+    if (!is_channel) {
+        return acl_may_see(user, (struct acl_sight){.key = &name});
+    }
+    struct bytes key; /* The channel of a keyspace notification can contain one. */
+    return acl_may_subscribe(user, name, false /* is_pattern */, &budget) &&
+           (!channels_find_key(name, BYTES_LITERAL(""), &key) || key.size == 0 ||
+            acl_may_see(user, (struct acl_sight){&key, .databases = channels_databases(name)}));
 }
 
 uint64_t session_active_ns(const struct session *session)

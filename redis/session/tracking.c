@@ -469,6 +469,12 @@ static bool may_have_written(const struct tracking_client *client)
     return client->is_writer || multi_queue_is_running(client->session->multi);
 }
 
+static struct acl_sight sight_of(const struct key_parts *key, unsigned own_database)
+{
+    return (struct acl_sight){&key->user,
+                              .databases = key->database != own_database ? 1U << key->database : 0};
+}
+
 static void announce_each(const struct tracking_prefix *prefix)
 {
     struct tracking_client *client = prefix->client;
@@ -478,7 +484,7 @@ static void announce_each(const struct tracking_prefix *prefix)
         struct key_parts parts;
         if (key_decode(change->invalidation.key, &parts) == OK &&
             begins_with(parts.user, prefix->name) &&
-            acl_may_read(client->session->user, parts.user) &&
+            acl_may_see(client->session->user, sight_of(&parts, client->session->database)) &&
             (change->writer != client->id || !client->options.noloop)) {
             change->invalidation.prefix = prefix;
             invalidations_send(client, &change->invalidation);
@@ -507,7 +513,7 @@ static const struct user_changes *changes_for(const struct prefix_group *group,
     LIST_FOR (item, &group->changes) {
         struct bytes key = CONTAINER_OF(item, struct change, link)->invalidation.key;
         struct key_parts parts;
-        if (key_decode(key, &parts) == OK && acl_may_read(user, parts.user)) {
+        if (key_decode(key, &parts) == OK && acl_may_see(user, sight_of(&parts, 0))) {
             invalidations_put_name(&own->names, key);
         }
     }
@@ -531,12 +537,14 @@ static void announce_group(struct tracking *tracking, struct prefix_group *group
     }
     LIST_FOR (item, &group->prefixes) {
         struct tracking_prefix *prefix = CONTAINER_OF(item, struct tracking_prefix, group_link);
-        if (prefix->name.size > group->size || may_have_written(prefix->client)) {
+        const struct session *session = prefix->client->session;
+        /* A connection stays in its database even if its user may not select that one. */
+        if (prefix->name.size > group->size || may_have_written(prefix->client) ||
+            (session->user->databases >> session->database & 1) == 0) {
             announce_each(prefix);
             continue;
         }
-        const struct user_changes *own =
-            changes_for(group, prefix->client->session->user, &by_user);
+        const struct user_changes *own = changes_for(group, session->user, &by_user);
         if (own->names.size > 0) {
             invalidations_send(prefix->client,
                                &(struct invalidation){.names = buf_bytes(&own->names),
@@ -784,7 +792,8 @@ void tracking_on_user_changed(struct session *session, bool is_replaced)
     if (is_replaced && session->tracking.is_target) {
         invalidations_push(session, (struct bytes){NULL, 0});
     }
-    if (client == NULL || (!is_replaced && acl_reads_every_key(session->user))) {
+    const struct acl_sight all = {.databases = (1U << QUORUM_DATABASES) - 1};
+    if (client == NULL || (!is_replaced && acl_may_see(session->user, all))) {
         return;
     }
     (void)map_remove(&tracking->by_id, client->id); /* The table ignores former readers. */

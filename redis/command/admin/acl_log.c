@@ -94,7 +94,8 @@ void acl_log_add_script(struct session *session, enum acl_denial denial, struct 
     add_entry(session, "lua", denial, session->user->name, object);
 }
 
-static void reply_entry(struct reply *reply, const struct denial *entry, int64_t now_ms)
+static void reply_entry(struct reply *reply, const struct denial *entry, int64_t now_ms,
+                        bool shows_keys)
 {
     static const char *const REASONS[] = {"auth", "command", "key", "channel"};
 
@@ -106,7 +107,8 @@ static void reply_entry(struct reply *reply, const struct denial *entry, int64_t
     reply_bulk_text(reply, "context");
     reply_bulk_text(reply, entry->context);
     reply_bulk_text(reply, "object");
-    reply_bulk_text(reply, entry->object);
+    reply_bulk_text(reply,
+                    entry->denial != ACL_DENIED_KEY || shows_keys ? entry->object : "(redacted)");
     reply_bulk_text(reply, "username");
     reply_bulk_text(reply, entry->user);
     reply_bulk_text(reply, "age-seconds");
@@ -141,9 +143,13 @@ enum run run_acl_log(struct invocation *in)
         return RUN_REPLIED;
     }
     unsigned count = log == NULL || wanted < 0 ? 0 : (unsigned)MIN(wanted, (int64_t)log->count);
+    const struct acl_user *user = in->session->user;
+    bool sees_all = acl_may_see(user, (struct acl_sight){.key = NULL});
     reply_array(&in->reply, count);
     for (unsigned i = 0; i < count; i++) {
-        reply_entry(&in->reply, log->entries + i, in->clients->now.wall_ms);
+        const struct denial *entry = &log->entries[i];
+        reply_entry(&in->reply, entry, in->clients->now.wall_ms,
+                    sees_all || bytes_equal(user->name, bytes_of(entry->user)));
     }
     return RUN_REPLIED;
 }

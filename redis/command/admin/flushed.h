@@ -5,6 +5,6 @@
 #include "redis/session/env.h"
 
 /* RF.FLUSHED LIST, SCAN, DISCARD and RELEASE, whose variant is an enum kept_action: reply with a
- * bulk string. Errors: -BUSY, and -ERR for a bad argument, a flush that is not kept, or an
- * unreadable store. */
+ * bulk string. Errors: -BUSY; -NOPERM for SCAN unless the user may see all values; and -ERR for a
+ * bad argument, a flush that is not kept, or an unreadable store. */
 enum run run_rf_flushed(struct invocation *in);

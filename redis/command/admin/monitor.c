@@ -1,5 +1,6 @@
 #include "redis/command/admin/monitor.h"
 
+#include "redis/acl/acl.h"
 #include "redis/session/invocation.h"
 #include "redis/session/output.h"
 
@@ -70,6 +71,32 @@ bool monitor_is_secret(const struct invocation *in, uint32_t index)
     return strcmp(name, "acl|setuser") == 0 && index >= 2;
 }
 
+/* A data command of another user is visible if its keys are. Other commands, such as scripts, can
+ * have any key or value as an argument. */
+static bool may_see(const struct acl_user *user, const struct invocation *in, uint8_t database)
+{
+    const struct command *command = in->command;
+    const struct bytes *author = in->session != NULL ? &in->session->user->name : NULL;
+
+    if (acl_may_see_request(user, author, database, command)) {
+        return true;
+    }
+    if (!command_accesses_data(command) || command->traits.transaction.script ||
+        !command_arity_fits(command, in->argc)) {
+        return false;
+    }
+    struct command_keys keys = command_keys(command, in->argv, in->argc);
+    struct acl_sight sight = {.databases = 1U << MIN(database, (uint8_t)QUORUM_DATABASES),
+                              .value_group = command->group};
+    for (uint32_t i = 0; i < keys.count; i++) {
+        sight.key = &in->argv[command_key_index(&keys, i)];
+        if (!acl_may_see(user, sight)) {
+            return false;
+        }
+    }
+    return keys.count > 0;
+}
+
 void monitor_feed(struct invocation *in)
 {
     monitor_feed_from(in, in->session->database, in->session->address);
@@ -106,7 +133,8 @@ void monitor_feed_from(struct invocation *in, uint8_t database, const char *sour
     LIST_FOR (item, sessions_all(clients)) {
         struct session *session = CONTAINER_OF(item, struct session, link);
         bool resets = session == from && strcmp(in->command->name, "reset") == 0;
-        if (session->mode.monitor && !resets && !session->mode.reply_off) {
+        if (session->mode.monitor && !resets && !session->mode.reply_off &&
+            may_see(session->user, in, database)) {
             output_push(session, buf_bytes(&line));
         }
     }

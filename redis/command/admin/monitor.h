@@ -7,8 +7,8 @@
 
 /* Return true if argv[index] may be a password, which MONITOR and SLOWLOG must not show. */
 bool monitor_is_secret(const struct invocation *in, uint32_t index);
-/* Send the command, truncated to 1 MB, to every monitoring client. Do not call this while a reply
- * is being written. */
+/* Send the command, truncated to 1 MB, to every monitoring client that may see it. Do not call
+ * this while a reply is being written. */
 void monitor_feed(struct invocation *in);
 /* Like monitor_feed, but show `database` and `source` as the origin. in->session may be NULL. */
 void monitor_feed_from(struct invocation *in, uint8_t database, const char *source);

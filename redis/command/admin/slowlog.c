@@ -193,16 +193,28 @@ static void reply_name_and_waits(struct reply *reply, const struct slowlog_entry
     reply_bulk_text(reply, text);
 }
 
-/* Append the fields of an entry of SLOWLOG GET. */
-static void reply_fields(struct reply *reply, const struct slowlog_entry *entry)
+static bool may_see(const struct session *session, const struct slowlog_entry *entry)
 {
+    struct reader args = reader_of(buf_bytes(&entry->args));
+    struct bytes name = reader_bytes(&args, reader_be32(&args)), author = buf_bytes(&entry->user);
+
+    return acl_may_see_request(session->user, author.size > 0 ? &author : NULL, entry->database,
+                               command_find_full(&session->clients->index, name));
+}
+
+/* Append the fields of an entry of SLOWLOG GET. */
+static void reply_fields(struct reply *reply, const struct slowlog_entry *entry,
+                         bool shows_arguments)
+{
+    struct reader args = reader_of(buf_bytes(&entry->args));
+
     reply_integer(reply, (int64_t)entry->id);
     reply_integer(reply, entry->unix_ms / 1000);
     reply_integer(reply, (int64_t)entry->figure);
     reply_array(reply, entry->args_count);
-    for (struct reader r = reader_of(buf_bytes(&entry->args)); reader_left(&r) > 0;) {
-        uint32_t size = reader_be32(&r);
-        reply_bulk(reply, reader_bytes(&r, size));
+    for (uint32_t i = 0; i < entry->args_count; i++) {
+        struct bytes word = reader_bytes(&args, reader_be32(&args));
+        reply_bulk(reply, i == 0 || shows_arguments ? word : BYTES_LITERAL("(redacted)"));
     }
     reply_bulk_text(reply, entry->address);
     reply_name_and_waits(reply, entry);
@@ -248,8 +260,9 @@ enum run run_slowlog_get(struct invocation *in)
         if (shown == 0) {
             break;
         }
+        const struct slowlog_entry *entry = CONTAINER_OF(item, struct slowlog_entry, link);
         reply_array(&in->reply, ENTRY_FIELDS);
-        reply_fields(&in->reply, CONTAINER_OF(item, struct slowlog_entry, link));
+        reply_fields(&in->reply, entry, may_see(in->session, entry));
         shown--;
     }
     return RUN_REPLIED;
@@ -374,7 +387,7 @@ static void on_entries(struct call *call, const struct survey_item *items, size_
         if (items[i].member < view->members_count &&
             decode_entry(&items[i], &call->clients->arena, &entry)) {
             reply_array(&reply, ENTRY_FIELDS + 3);
-            reply_fields(&reply, &entry);
+            reply_fields(&reply, &entry, call->session != NULL && may_see(call->session, &entry));
             reply_bulk_text(&reply, view->members[items[i].member].name);
             reply_bulk(&reply, buf_bytes(&entry.user));
             reply_integer(&reply, entry.database);
@@ -391,12 +404,12 @@ enum run run_rf_slowlog(struct invocation *in)
     const struct bytes get[] = {BYTES_LITERAL("SLOWLOG"), BYTES_LITERAL("GET")};
     const struct command *command = command_find_called(&in->clients->index, get, 2);
     uint32_t denied_at;
-    bool sees_others =
-        acl_reads_every_key(user) && acl_check(user, command, get, 2, &denied_at) == ACL_ALLOWED;
+    bool sees_others = acl_may_see(user, (struct acl_sight){.key = NULL}) &&
+                       acl_check(user, command, get, 2, &denied_at) == ACL_ALLOWED;
     struct buf request;
 
     buf_init(&request, CLIENTS_BUF_SIZE_MAX);
-    buf_put_varint(&request, sees_others ? acl_databases(user, &in->clients->index) : 0);
+    buf_put_varint(&request, sees_others ? user->databases : 0);
     effects_put_string(&request, user->name);
     survey_start(in->call, &(struct survey){SERVER_TOPIC_SLOWLOG, buf_bytes(&request),
                                             slowlog_respond, on_entries});

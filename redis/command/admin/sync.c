@@ -356,6 +356,7 @@ enum run run_sync(struct invocation *in)
     }
     struct transfer *transfer =
         call_set_state(in->call, mem_alloc_zero(1, sizeof(*transfer)), on_free);
+    invocation_keep_args(in); /* A change of the user checks them again. */
     transfer->call = in->call;
     transfer->options = session->mode.sync;
     transfer->snapshots =

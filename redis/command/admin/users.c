@@ -5,6 +5,7 @@
 #include "config/cluster_settings.h"
 #include "redis/acl/catalog.h"
 #include "redis/acl/selector.h"
+#include "redis/command/admin/sync.h"
 #include "redis/session/invocation.h"
 #include "redis/session/lifecycle.h"
 #include "redis/session/operation.h"
@@ -383,8 +384,11 @@ static bool may_keep_waiting(const struct session *session, uint64_t *budget)
             }
         }
     }
-    if (session->wait.call != NULL) {
-        const struct call *call = CONTAINER_OF(session->calls.list.next, struct call, link);
+    /* A call that can last for any time is exclusive, and has kept its arguments. */
+    const struct call *call =
+        session->calls.count > 0 ? CONTAINER_OF(session->calls.list.next, struct call, link) : NULL;
+    if (call != NULL && call->command != NULL && !call->done &&
+        (call->path == PATH_BLOCKING || call->command->run == run_sync)) {
         uint32_t argc;
         const struct bytes *argv =
             command_args_unpack(&session->clients->arena, buf_bytes(&call->args), &argc);

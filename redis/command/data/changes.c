@@ -5,12 +5,14 @@
 #include "base/time_units.h"
 #include "quorum/record/changes_query.h"
 #include "redis/acl/acl.h"
+#include "redis/info/audit.h"
 #include "redis/script/catalog.h"
 #include "redis/session/hold.h"
 #include "redis/session/invocation.h"
 #include "redis/session/operation.h"
 #include "redis/session/outcome.h"
 #include "redis/types/generic/type_table.h"
+#include "ring/feature_level.h"
 #include "ring/slot.h"
 
 enum {
@@ -22,7 +24,7 @@ enum {
     PAUSE_MAX_MS = 160,
 };
 
-/* The state of a READ. */
+/* The state of a READ. Other requests keep only the name. */
 struct reading {
     uint8_t name[1 + CURSOR_NAME_MAX];
     size_t name_size;
@@ -53,22 +55,29 @@ static bool check_node(struct invocation *in)
     return is_serving;
 }
 
-static bool check_user(struct invocation *in)
+static bool may_see_stream(const struct call *call)
 {
-    const struct acl_user *user = in->session->user;
-    bool is_allowed = acl_reads_every_key(user) && (acl_databases(user, &in->clients->index) &
-                                                    CURSOR_ALL_DATABASES) == CURSOR_ALL_DATABASES;
+    return call->session != NULL &&
+           acl_may_see(call->session->user, (struct acl_sight){.databases = CURSOR_ALL_DATABASES,
+                                                               .value_group = "string",
+                                                               .through = call->command});
+}
+
+static bool check_user(const struct call *call, struct reply *reply)
+{
+    bool is_allowed = may_see_stream(call);
 
     if (!is_allowed) {
-        reply_error(&in->reply, "NOPERM RF.CHANGES needs permission to read all keys (%R~*) and "
-                                "to select every database");
+        reply_error(reply, "NOPERM RF.CHANGES needs permission to read all keys (%R~*) and to run "
+                           "GET, in the same selector, and to select every database");
+        audit_on_refused(call, BYTES_LITERAL(""));
     }
     return is_allowed;
 }
 
 static bool parse_name(struct invocation *in, enum cursor_kind kind, struct bytes *name)
 {
-    if ((kind == CURSOR_OF_CONSUMER && !check_user(in)) || !check_node(in)) {
+    if ((kind == CURSOR_OF_CONSUMER && !check_user(in->call, &in->reply)) || !check_node(in)) {
         return false;
     }
     if (in->argv[2].size == 0 || in->argv[2].size > CURSOR_NAME_MAX) {
@@ -166,18 +175,39 @@ static bool decode_token(struct clients *clients, struct bytes text, struct chan
 
 /* -- Requests. */
 
+static void keep_name(struct reading *reading, struct bytes name)
+{
+    reading->name_size = name.size;
+    if (name.size > 0) {
+        memcpy(reading->name, name.data, name.size);
+    }
+}
+
 static enum run start(struct call *call, const struct changes_query *query,
                       void (*on_result)(struct call *, const void *))
 {
     static const struct changes_result BUSY = {.failure.outcome = OUTCOME_BUSY};
+    const struct acl_user *user = call->session->user;
+    bool is_backup = query->name.size > 0 && query->name.data[0] == CURSOR_OF_BACKUP;
+    struct changes_query asked = *query;
 
-    operation_query(call, (struct cluster_query){CLUSTER_QUERY_CHANGES, .changes = query},
+    asked.user = user->name;
+    asked.is_confined = !is_backup && !acl_is_administrator(user);
+    /* A node of 2.0 would delete a consumer without its owner. */
+    asked.sets_owner = query->action == CHANGES_CREATE &&
+                       clients_view(call->clients)->agreed->feature_level >= FEATURE_LEVEL_2_1;
+    if (call->state == NULL) {
+        struct reading *kept = call_set_state(call, mem_alloc_zero(1, sizeof(*kept)), NULL);
+        keep_name(kept, query->name);
+    }
+    operation_query(call, (struct cluster_query){CLUSTER_QUERY_CHANGES, .changes = &asked},
                     on_result, &BUSY);
     return RUN_STARTED;
 }
 
 /* Return true if the request has succeeded. Otherwise write its error. */
-static bool check_result(struct reply *reply, const struct changes_result *result)
+static bool check_result(const struct call *call, struct reply *reply,
+                         const struct changes_result *result)
 {
     const struct op_result *failure = &result->failure;
     bool is_unreadable = failure->outcome == OUTCOME_UNREADABLE;
@@ -200,6 +230,10 @@ static bool check_result(struct reply *reply, const struct changes_result *resul
                     "NOCONSUMER no consumer has this name; create it with RF.CHANGES CREATE");
     } else if (result->refusal == CHANGES_NAME_TAKEN) {
         reply_error(reply, "BUSYCONSUMER a consumer with this name already exists");
+    } else if (result->refusal == CHANGES_NOT_OWNER) {
+        const struct reading *kept = call->state;
+        reply_error(reply, "NOPERM this consumer belongs to another user; choose another name");
+        audit_on_refused(call, (struct bytes){kept->name + 1, kept->name_size - 1});
     } else if (result->refusal == CHANGES_TOO_MANY_NAMES) {
         reply_error_printf(reply,
                            "ERR a cluster can have at most %d consumers, and as many holds of "
@@ -213,7 +247,7 @@ static void on_done(struct call *call, const void *result)
 {
     struct reply reply = call_reply(call);
 
-    if (check_result(&reply, result)) {
+    if (check_result(call, &reply, result)) {
         reply_ok(&reply);
     }
     call_finish(call);
@@ -224,7 +258,9 @@ static void on_deleted(struct call *call, const void *answer)
     const struct changes_result *result = answer;
     struct reply reply = call_reply(call);
 
-    if (outcome_check(&reply, &result->failure, true)) {
+    if (result->refusal == CHANGES_NOT_OWNER) {
+        (void)check_result(call, &reply, result);
+    } else if (outcome_check(&reply, &result->failure, true)) {
         reply_integer(&reply, result->refusal == CHANGES_ACCEPTED);
     }
     call_finish(call);
@@ -269,7 +305,7 @@ static void on_list(struct call *call, const void *answer)
     const struct changes_result *result = answer;
     struct reply reply = call_reply(call);
 
-    if (check_result(&reply, result)) {
+    if (check_result(call, &reply, result)) {
         reply_array(&reply, result->summaries_count);
         for (uint32_t i = 0; i < result->summaries_count; i++) {
             const struct cursor_summary *summary = &result->summaries[i];
@@ -287,7 +323,7 @@ static void on_list(struct call *call, const void *answer)
 
 enum run run_rf_changes_list(struct invocation *in)
 {
-    return check_user(in) && check_node(in)
+    return check_user(in->call, &in->reply) && check_node(in)
                ? start(in->call, &(struct changes_query){.action = CHANGES_LIST}, on_list)
                : RUN_REPLIED;
 }
@@ -419,12 +455,13 @@ static void on_read(struct call *call, const void *answer)
     const struct changes_result *result = answer;
     const struct reading *reading = call->state;
 
-    if (waits(call, result)) {
+    if (may_see_stream(call) && waits(call, result)) {
         return;
     }
     uint32_t partitions = partitions_count(call->clients);
     struct reply reply = call_reply(call);
-    if (result->changes_count > 0 || check_result(&reply, result)) {
+    if (check_user(call, &reply) &&
+        (result->changes_count > 0 || check_result(call, &reply, result))) {
         reply_array(&reply, 3);
         reply_token(&reply, (struct bytes){reading->name, reading->name_size}, result);
         reply_integer(&reply, MIN(result->pending_count, partitions));
@@ -454,7 +491,6 @@ enum run run_rf_changes_read(struct invocation *in)
     }
     struct reading *reading = call_set_state(in->call, mem_alloc(sizeof(*reading)), NULL);
     *reading = (struct reading){
-        .name_size = name.size,
         .count = (uint32_t)count,
         .block_until_ns =
             block_ms == 0 ? UINT64_MAX : now_ns + (uint64_t)MAX(block_ms, 0) * NS_PER_MS,
@@ -462,7 +498,7 @@ enum run run_rf_changes_read(struct invocation *in)
             block_ms < 0 ? now_ns + in->clients->options->request_timeout_ms * NS_PER_MS : 0,
         .pause_ms = PAUSE_MIN_MS,
     };
-    memcpy(reading->name, name.data, name.size);
+    keep_name(reading, name);
     attempt(in->call);
     return RUN_STARTED;
 }

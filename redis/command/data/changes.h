@@ -11,8 +11,9 @@
 
 #include "redis/session/env.h"
 
-/* RF.CHANGES CREATE name [NOW]. Errors: -NOPERM unless the user may read all keys of all databases,
- * which holds for every subcommand; -BUSYCONSUMER; -ERR with too many consumers. */
+/* RF.CHANGES CREATE name [NOW]. Errors: -BUSYCONSUMER; -ERR with too many consumers. Every
+ * subcommand fails with -NOPERM unless the user may see all strings of all databases, and if the
+ * consumer belongs to another user and this one is no administrator. */
 enum run run_rf_changes_create(struct invocation *in);
 /* RF.CHANGES READ name [COUNT count] [BLOCK ms]: reply with a token, the number of partitions that
  * may have more, and the entries. Errors: -NOCONSUMER. */
@@ -21,7 +22,8 @@ enum run run_rf_changes_read(struct invocation *in);
 enum run run_rf_changes_ack(struct invocation *in);
 /* RF.CHANGES DELETE name: reply with 1 if the consumer existed, or else 0. */
 enum run run_rf_changes_delete(struct invocation *in);
-/* RF.CHANGES LIST: reply with the name, kind, lag, whole partitions and age of each cursor name. */
+/* RF.CHANGES LIST: reply with the name, kind, lag, whole partitions and age of each backup, and
+ * of each consumer that the user may use. */
 enum run run_rf_changes_list(struct invocation *in);
 
 /* RF.SNAPSHOT HOLD name [partition dot-set ...]: move and renew these holds of a backup. Without

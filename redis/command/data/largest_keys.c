@@ -53,6 +53,11 @@ static const struct measured *measured_of(const struct fanout_part *part)
     return (const void *)part->value.data;
 }
 
+static bool is_visible(const struct call *call, struct bytes name)
+{
+    return call->session != NULL && session_may_list(call->session, name, false /* is_channel */);
+}
+
 static void reply_keys(struct call *call, struct reply *reply)
 {
     const struct fanout *fanout = call->state;
@@ -61,7 +66,7 @@ static void reply_keys(struct call *call, struct reply *reply)
 
     for (const struct fanout_part *part = fanout->parts; part < fanout->parts + fanout->parts_count;
          part++) {
-        if (part->found) {
+        if (part->found && is_visible(call, part->user)) {
             unsigned at = count++;
             for (; at > 0 && measured_of(sorted[at - 1])->size < measured_of(part)->size; at--) {
                 sorted[at] = sorted[at - 1];
@@ -103,8 +108,7 @@ static void on_candidates(struct call *call, const struct survey_item *items, si
         while (same < count && !bytes_equal(names[same], name)) {
             same++;
         }
-        if (same == count && name.size <= KEY_USER_MAX &&
-            session_may_list(call->session, name, false /* is_channel */)) {
+        if (same == count && name.size <= KEY_USER_MAX && is_visible(call, name)) {
             names[count++] = name;
         }
     }

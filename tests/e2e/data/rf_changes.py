@@ -155,6 +155,16 @@ def a_user_needs_access_to_all_keys(cluster, _):
             check_equal(connection.call("RF.CHANGES", *command).word(), "NOPERM", command[0])
 
 
+def another_user_cannot_use_a_consumer(cluster, _):
+    with cluster[0].connect() as connection:
+        rules = "on nopass ~* +@read +select +rf.changes +rf.status".split()  # As in the manual.
+        check_equal(connection.call("ACL", "SETUSER", "reader", *rules), "OK", "SETUSER")
+        check_equal(connection.call("AUTH", "reader", "x"), "OK", "AUTH")
+        for command in (("READ", "c"), ("DELETE", "c"), ("ACK", "c", ""), ("CREATE", "c")):
+            check("another user" in connection.call("RF.CHANGES", *command), command[0])
+        check_equal(connection.call("RF.CHANGES", "LIST"), [], "LIST")
+
+
 def a_backup_holds_and_lists_the_log(cluster, _):
     check_equal([call(cluster[0], "RF.CHANGES", "DELETE", name) for name in ("c", "late", "c")], [1, 1, 0], "DELETE")
     check_equal(call(cluster[0], "RF.SNAPSHOT", "HOLD", "b"), "OK", "HOLD")
@@ -179,7 +189,7 @@ def run_all():
         return run_claims([a_new_consumer_gets_every_key, changes_are_repeated_until_they_are_acknowledged,
                            a_blocked_read_returns_the_next_change, the_log_is_held_across_the_death_of_all_nodes,
                            a_flush_resets_only_its_database, a_consumer_whose_log_is_gone_gets_partitions_whole,
-                           now_skips_the_existing_keys, a_user_needs_access_to_all_keys,
+                           now_skips_the_existing_keys, a_user_needs_access_to_all_keys, another_user_cannot_use_a_consumer,
                            a_backup_holds_and_lists_the_log], cluster, Consumer("c"))
 
 

@@ -96,6 +96,82 @@ TEST(listings_show_only_what_the_user_may_read)
 }
 END_TEST
 
+/* The ways in which a key reaches a user who has not named it. */
+static const struct {
+    const char *before, *after; /* What the user sends before and after the key is written. */
+    bool has_value;
+} WAYS[] = {
+    {"PING", "SCAN 0 COUNT 1000", false},
+    {"PING", "KEYS *", false},
+    {"PING", "RANDOMKEY", false},
+    {"PSUBSCRIBE __keyspace*", "PING", false},
+    {"SUBSCRIBE __keyevent@0__:set", "PING", false},
+    {"PING", "PUBSUB CHANNELS", false},
+    {"PING", "ACL LOG", false},
+    {"MONITOR", "PING", true},
+    {"PING", "SLOWLOG GET 100", true},
+    {"PING", "COMMANDLOG GET 100 slow", true},
+};
+
+/* Return whether a user with `rules` learns of the key "secret" in one of these ways. */
+static bool learns(const char *rules, size_t way, unsigned database)
+{
+    struct fake *fake = fake_with_app("&*");
+    struct arena *arena = &fake->kept;
+
+    fake->options.slowlog_slower_than_us = 0;
+    expect_of(fake, ADMIN, "CONFIG SET notify-keyspace-events KEA", "+OK\r\n");
+    expect_of(fake, ADMIN, "ACL SETUSER app +@all -acl|setuser", "+OK\r\n");
+    ck_assert_int_ne(fake_ask(fake, APP, WAYS[way].before)[0], '-');
+    expect_of(fake, ADMIN, arena_printf(arena, "ACL SETUSER app %s", rules), "+OK\r\n");
+    fake_ask(fake, ADMIN, arena_printf(arena, "SELECT %u\r\nSET secret v", database));
+    fake_ask(fake, ADMIN, "ACL SETUSER other on nopass &* +get +subscribe\r\nAUTH other x");
+    fake_ask(fake, ADMIN,
+             arena_printf(arena, "GET secret\r\nSUBSCRIBE __keyspace@%u__:secret", database));
+    fake->now.ns++; /* A scan takes a whole turn of its user. */
+    bool has_learned = strstr(fake_read(fake, APP), "secret") != NULL;
+    has_learned = has_learned || strstr(fake_ask(fake, APP, WAYS[way].after), "secret") != NULL;
+    fake_free(fake);
+    return has_learned;
+}
+
+TEST(a_key_is_shown_only_through_a_selector_that_reads_it)
+{
+    static const struct {
+        const char *rules;
+        bool sees_name, sees_value;
+    } USERS[] = {
+        {"\"(%R~* +get)\"", true, true},
+        {"\"(~* +exists)\"", true, false},
+        {"\"(%R~* +psubscribe)\"", true, false},
+        {"\"(~* +function|load)\"", false, false},
+        {"\"(%R~* +dbsize +set +ping)\"", false, false},
+        {"\"(%W~* +get)\"", false, false},
+        {"\"(~* +@all -@read)\"", false, false},
+        {"~* -@read", false, false},
+    };
+
+    for (size_t way = 0; way < ARRAY_COUNT(WAYS); way++) {
+        for (size_t i = 0; i < ARRAY_COUNT(USERS); i++) {
+            ck_assert_msg(learns(USERS[i].rules, way, 0) ==
+                              (WAYS[way].has_value ? USERS[i].sees_value : USERS[i].sees_name),
+                          "%s: %s, %s", USERS[i].rules, WAYS[way].before, WAYS[way].after);
+        }
+    }
+}
+END_TEST
+
+TEST(a_key_of_another_database_is_shown_only_to_a_user_that_may_select_it)
+{
+    for (size_t way = 0; way < ARRAY_COUNT(WAYS); way++) {
+        if (WAYS[way].has_value || strstr(WAYS[way].before, "PSUBSCRIBE") != NULL) {
+            ck_assert(learns("~* -select +select|3", way, 3));
+            ck_assert(!learns("~* -select +select|2", way, 3));
+        }
+    }
+}
+END_TEST
+
 #define LIBRARY "\"#!lua name=l\\nredis.register_function('f', function() return 1 end)\""
 
 TEST(a_user_with_some_keys_cannot_replace_shared_code)
@@ -203,7 +279,9 @@ TEST(a_user_that_only_reads_cannot_store_large_code)
 }
 END_TEST
 
-UNIT_MAIN(expensive_patterns_disconnect_only_their_own_user, a_user_cannot_use_up_the_subscriptions,
+UNIT_MAIN(a_key_is_shown_only_through_a_selector_that_reads_it,
+          a_key_of_another_database_is_shown_only_to_a_user_that_may_select_it,
+          expensive_patterns_disconnect_only_their_own_user, a_user_cannot_use_up_the_subscriptions,
           a_user_that_only_reads_cannot_store_large_code,
           no_client_can_publish_on_a_channel_of_the_server,
           keyspace_notifications_follow_the_key_patterns, listings_show_only_what_the_user_may_read,
