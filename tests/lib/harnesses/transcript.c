@@ -3,6 +3,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/record/key.h"
+#include "ring/feature_level.h"
 #include "storage/memory.h"
 #include "tests/lib/harnesses/transcript_world.h"
 
@@ -356,7 +357,8 @@ static void start_clone(struct world *world, unsigned node)
  * `ringfort join`. The new node stays down. */
 static bool do_join(struct world *world, const struct line *line)
 {
-    struct change_request request = {.kind = CHANGE_JOIN, .member.ring.weight = 1};
+    struct change_request request = {
+        .kind = CHANGE_JOIN, .member.ring.weight = 1, .feature_level = feature_level_supported()};
     struct change_result result = {0};
     unsigned through, replaced = 0;
     bool has_region = line->count == 4 && bytes_equal(line->words[2], BYTES_LITERAL("in"));

@@ -8,6 +8,7 @@
 #include "base/time_units.h"
 #include "node/wiring.h"
 #include "quorum/membership.h"
+#include "ring/feature_level.h"
 #include "ring/region.h"
 #include "tests/sim/check/tombstones.h"
 #include "tests/sim/sim.h"
@@ -200,7 +201,8 @@ static bool lose_leaver(struct sim *sim)
 
 static void join_step(struct sim *sim, unsigned index)
 {
-    struct change_request change = {.kind = CHANGE_JOIN};
+    struct change_request change = {.kind = CHANGE_JOIN,
+                                    .feature_level = feature_level_supported()};
     struct change_result result;
     bool replaces = is_replaced(sim) && index + 1 == sim->swarm.shape.nodes;
 
@@ -260,7 +262,8 @@ static bool is_new_member(struct bytes encoded, unsigned index)
 /* Let an empty node join under the name of the last node that has left. */
 static void return_step(struct sim *sim)
 {
-    struct change_request change = {.kind = CHANGE_JOIN};
+    struct change_request change = {.kind = CHANGE_JOIN,
+                                    .feature_level = feature_level_supported()};
     struct change_result result;
     unsigned index = sim->members.leaver - 1;
     struct sim_node *node = &sim->nodes[index];

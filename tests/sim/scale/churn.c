@@ -175,7 +175,8 @@ static void join(struct churn *churn, unsigned index, unsigned except)
 
     storage_close(cluster_take_directory(cluster, index).storage);
     do {
-        reply = cluster_call(cluster, via, 0, "RF.JOIN %s %s \"\" 1", host->name, host->address);
+        reply = cluster_call(cluster, via, 0, "RF.JOIN %s %s \"\" 1 LEVEL %u", host->name,
+                             host->address, host->feature_level);
     } while (reply.type != RESP_BULK && keep_waiting(churn, &polls, "a join"));
     if (reply.type != RESP_BULK) {
         return;

@@ -231,7 +231,8 @@ static bool measure_join(struct sizing *sizing)
     for (unsigned ms = 0; !has_grown(sizing); ms += SLICE_MS) {
         if (joiner->admission.size == 0) {
             struct resp_value reply =
-                cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1", joiner->name, joiner->address);
+                cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1 LEVEL %u", joiner->name,
+                             joiner->address, joiner->feature_level);
             if (reply.type == RESP_BULK) {
                 buf_put_bytes(&joiner->admission, reply.text);
                 cluster_start(cluster, sizing->options->nodes);

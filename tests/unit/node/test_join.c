@@ -51,7 +51,8 @@ static void join_last(struct cluster *cluster)
 
     for (unsigned i = 0; i < 100 && reply.type != RESP_BULK; i++) {
         cluster_run(cluster, 10 * NS_PER_MS);
-        reply = cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1", host->name, host->address);
+        reply = cluster_call(cluster, 0, 0, "RF.JOIN %s %s \"\" 1 LEVEL %u", host->name,
+                             host->address, host->feature_level);
     }
     ck_assert_int_eq(reply.type, RESP_BULK);
     buf_put_bytes(&host->admission, reply.text);
