@@ -438,7 +438,7 @@ void pubsub_bus_on_pong(struct pubsub_bus *bus, uint16_t member, uint64_t sent_n
                         uint32_t unpublished_ms)
 {
     struct pubsub_stream *stream = &bus->streams[member];
-    uint64_t age_ns = MUTANT(late_message_passed_over) ? 0 : unpublished_ms * NS_PER_MS;
+    uint64_t age_ns = unpublished_ms * NS_PER_MS;
 
     stream->received_ns = MAX(stream->received_ns, sent_ns - MIN(sent_ns, age_ns));
 }
@@ -469,7 +469,8 @@ static void collect_reports(struct pubsub_bus *bus)
             received_ns = MIN(received_ns, bus->streams[i].received_ns);
         }
     }
-    delivery_set_received(bus->delivery, received_ns);
+    delivery_set_received(bus->delivery,
+                          MUTANT(late_message_passed_over) ? UINT64_MAX : received_ns);
     forget_delivered(bus, received_ns);
 }
 
