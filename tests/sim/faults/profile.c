@@ -827,6 +827,8 @@ static void profile_bystanders(struct swarm *swarm, struct prng *prng, bool any_
                            1U << FAULT_PARTITION | 1U << FAULT_LINK);
     if (prng_chance(prng, 3)) { /* The victim keeps writing, and one replica misses that. */
         only_faults(swarm, 1U << FAULT_LINK);
+    } else if (swarm->seed % 5 == 0) { /* The victim stays live, but its replies are late. */
+        only_faults(swarm, 1U << FAULT_LATENCY);
     }
     wide_limits(swarm);
     busy(swarm, 600);

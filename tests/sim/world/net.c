@@ -81,6 +81,11 @@ static uint64_t conn_latency(struct sim *sim, const struct sim_conn *conn)
     bool client = conn->ends[0].is_client;
     uint64_t at = delay_draw(client ? &sim->swarm.client_net : &sim->swarm.net, &sim->prng);
     bool slow = sim->now_ns < sim->net.slow_until_ns;
+    if (slow && sim->swarm.has_victim) { /* Its peers still hear from it often enough. */
+        unsigned victim = sim->swarm.victim;
+        bool is_far = !client && (conn->ends[0].index == victim || conn->ends[1].index == victim);
+        return at + (is_far ? sim->swarm.peer_alive_ms * NS_PER_MS * 7 / 10 : 0);
+    }
     return MIN(slow ? at * sim->net.slow_factor : at, DELAY_MAX_NS);
 }
 

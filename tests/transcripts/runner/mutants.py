@@ -26,7 +26,7 @@ KILLED_BY = {
     "message_follows_nothing": "the_last_event_agrees_with_the_key",
     "receipt_follows_nothing": "a_message_from_a_receipt_keeps_its_place",
     "message_not_held": "the_last_event_agrees_with_the_key",
-    "late_message_passed_over": "a_late_message_is_not_forgotten",
+    "late_message_passed_over": "a_late_message_keeps_its_place",
     "publish_not_awaited": "publish_waits_only_for_near_and_prompt_nodes",
     "tracking_forgets_recent": "a_change_before_the_key_is_tracked",
     "tracking_ignores_loss": "a_lost_link_drops_everything",
